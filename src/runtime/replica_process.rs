@@ -50,8 +50,13 @@ const ABANDON_PATIENCE: Duration = Duration::from_millis(500);
 /// For an election callback that began before the drain. Of `drain_ms`, which may be an hour, and of the ten seconds after which a
 /// shutdown says what still runs.
 const QUIET_PATIENCE: Duration = Duration::from_secs(5);
-/// Length of a segment of the durable log: long enough that starting one is rare, short enough to prepare ahead.
-const SEGMENT_BYTES: u64 = 64 << 20;
+
+/// Length of a segment of the durable log. 64 MiB is long enough that starting one is rare, and short enough to prepare ahead.
+/// The log is cut by whole segments, so a short log gets shorter ones.
+fn segment_bytes(log_disk_bytes: u64) -> u64 {
+    const MIB: u64 = 1 << 20;
+    (log_disk_bytes / 8 / MIB).clamp(1, 64) * MIB
+}
 
 /// One group of this process.
 #[derive(Clone, Debug)]
@@ -223,7 +228,7 @@ impl Storage {
     /// # Errors
     /// The first log that can't be opened.
     pub fn open(config: &RuntimeConfig) -> Result<Storage, StartError> {
-        Self::open_on(config, SEGMENT_BYTES, &(Arc::new(RealFiles) as Arc<dyn FileSystem>))
+        Self::open_on(config, segment_bytes(config.limits.log_disk_bytes), &(Arc::new(RealFiles) as Arc<dyn FileSystem>))
     }
 
     /// The same on other files than the system's, with segments of another length in bytes.

@@ -187,3 +187,15 @@ fn a_host_with_files_of_its_own_gets_the_logs_behind_them_and_the_log_before_the
     let refused = Bound::new(config, storage, &callbacks).map(drop).unwrap_err().to_string();
     assert!(refused.contains("through slot 7 of partition 1"), "{refused}");
 }
+
+#[test]
+fn a_short_log_on_disk_has_short_segments() {
+    for (log_mib, segment_mib) in [(1, 1), (20, 2), (64, 8), (4096, 64)] {
+        let place = tempfile::tempdir().unwrap();
+        let mut config = Shard { disk: Some(place.path().into()), ..Shard::new(1, 1) }.config(0);
+        config.limits.log_disk_bytes = log_mib << 20;
+        drop(Storage::open(&config).unwrap());
+        let segment = place.path().join("0/group-0/segment-0000000001.log");
+        assert_eq!(segment.metadata().unwrap().len(), segment_mib << 20, "of {log_mib} MiB");
+    }
+}

@@ -95,6 +95,22 @@ fn two_lives(script: u64, stop: u64, tear: u64) -> bool {
 }
 
 #[test]
+fn the_length_of_segments_may_change_from_one_start_to_the_next() {
+    for script in 0..60 {
+        let (files, mut writer) = (SimulatedFiles::new(), writer_of(script));
+        let mut run = Run { handed: Vec::new(), durable: 0 };
+        for (life, segment_kib) in [64, 8, 32, 8, 64].into_iter().enumerate() {
+            let options = DiskOptions { segment_bytes: segment_kib << 10, ..options() };
+            files.stop_at(1 + writer.random.below(80));
+            let _ = run.append_with(&files, options, &mut writer, 20);
+            files.crash(writer.random.next_u64());
+            run.recover(&files, &format!("script {script}, life {life}"));
+            writer.model = Model::after(&run.handed).clamped();
+        }
+    }
+}
+
+#[test]
 fn a_crash_at_any_operation_leaves_a_prefix_with_everything_that_was_synced() {
     for script in 0..5 {
         for stop in 1.. {
