@@ -79,6 +79,10 @@ impl Loading {
         is_over
     }
 
+    pub(super) fn has_failed(&self) -> bool {
+        locked(&self.outcome).failure.is_some()
+    }
+
     /// Behind the last partition: `complete` makes it count, whose bytes are so many.
     pub(super) fn conclude(&self, complete: impl FnOnce(u64) -> Result<(), String>) {
         let failure = locked(&self.outcome).failure.take();

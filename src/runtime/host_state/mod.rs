@@ -141,10 +141,7 @@ impl Transfers {
     ) -> Arc<Loading> {
         let loading = self.begin_loading(number, on_disk::hosts(&states, &state));
         let keeping = loading.clone();
-        let began = self.spawn(move || {
-            on_disk::for_each(&state.partitions, |partition| keeping.load_part(partition, Slot(0)));
-            keeping.conclude(|bytes| on_disk::keep(&states, KeptState { bytes, ..state }));
-        });
+        let began = self.spawn(move || on_disk::keep(&keeping, &states, state));
         if let Err(error) = began {
             loading.conclude(|_| Err(format!("no thread writes it: {error}")));
         }

@@ -6,7 +6,7 @@ use crate::ids::{LogIndex, PartitionId, Slot};
 use crate::replica::output::KeptState;
 use crate::storage::disk::{DiskError, KeptStates};
 
-use super::{HostDatabase, HostDatabases, StateReader, StateWriter};
+use super::{HostDatabase, HostDatabases, Loading, StateReader, StateWriter};
 
 /// Read, summed and written at once.
 const PIECE_BYTES: usize = 256 << 10;
@@ -33,31 +33,47 @@ pub(super) fn for_each<T>(partitions: &[PartitionId], act: impl Fn(PartitionId) 
     });
 }
 
-/// All parts are written: `state` is the one that a restart finds.
-pub(super) fn keep(states: &KeptStates, state: KeptState) -> Result<(), String> {
-    states.commit(&state).map_err(|error| error.to_string())
+/// Writes what `loading` brings, and makes `state` the one that a restart finds. If one part fails none stays: the log needs the
+/// room.
+pub(super) fn keep(loading: &Loading, states: &KeptStates, state: KeptState) {
+    for_each(&state.partitions, |partition| loading.load_part(partition, Slot(0)));
+    if loading.has_failed() {
+        state.partitions.iter().for_each(|&partition| states.discard(state.index, partition));
+    }
+    loading.conclude(|bytes| states.commit(&KeptState { bytes, ..state }).map_err(reason));
+}
+
+/// The error without the remedy for a log that has stopped: this replica goes on, and tries again.
+fn reason(error: DiskError) -> String {
+    match error {
+        DiskError::Full { operation, path, source } => {
+            format!("the disk is full ({operation} {}: {source}); make room there", path.display())
+        }
+        DiskError::Corrupt { path, offset, what } => {
+            format!("{} is damaged at byte {offset}: {what}", path.display())
+        }
+        other => other.to_string(),
+    }
 }
 
 impl OnDisk {
     fn read(&self, partition: PartitionId, writer: &mut StateWriter) -> Result<(), String> {
-        let mut part =
-            self.states.open(self.index, partition).map_err(|error| error.to_string())?;
-        while let Some(piece) = part.next_piece().map_err(|error| error.to_string())? {
+        let mut part = self.states.open(self.index, partition).map_err(reason)?;
+        while let Some(piece) = part.next_piece().map_err(reason)? {
             writer.write(&piece)?;
         }
         Ok(())
     }
 
     fn write(&self, partition: PartitionId, reader: &mut StateReader) -> Result<(), String> {
-        let text = |error: DiskError| error.to_string();
-        let mut part = self.states.create(self.index, partition).map_err(text)?;
+        let mut part = self.states.create(self.index, partition).map_err(reason)?;
         let mut buffer = vec![0; PIECE_BYTES];
         loop {
             let length = reader.read(&mut buffer)?;
             if length == 0 {
-                return part.finish().map_err(text);
+                return part.finish().map_err(reason);
             }
-            part.write(&buffer[..length]).map_err(text)?;
+            part.write(&buffer[..length]).map_err(reason)?;
         }
     }
 }
@@ -75,7 +91,7 @@ impl HostDatabase for OnDisk {
         _slot: Slot,
         reader: &mut StateReader,
     ) -> Result<(), String> {
-        self.write(partition, reader).inspect_err(|_| self.states.discard(self.index, partition))
+        self.write(partition, reader)
     }
 
     fn saves_as_leader(&self) -> bool {
