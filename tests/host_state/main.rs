@@ -3,6 +3,7 @@
 #[path = "../harness/mod.rs"]
 mod harness;
 
+mod failed_saves;
 mod hosts;
 mod on_disk;
 mod transfers;

@@ -17,11 +17,19 @@ use crate::replica::output::{KeptState, Severity};
 
 use super::HostState;
 
+/// A failed save is repeated when the log has grown by this part of the usual distance. Not by the clock: each try begins a
+/// segment, and would fill the disk of an idle shard.
+const RETRY_DIVISOR: u64 = 8;
+/// So many tries follow each other at once where a restart would find no database at all.
+const URGENT_TRIES: u32 = 4;
+
 /// What is on disk.
 #[derive(Default)]
 pub(super) struct Keeping {
     /// The last database that is whole there.
     state: Option<KeptState>,
+    /// Saves that have begun since then, each with a checkpoint.
+    pub(super) tries: u32,
     /// The log before this entry is to go.
     cut: Option<LogIndex>,
     /// What the log has taken there since its last checkpoint.
@@ -39,6 +47,18 @@ impl Keeping {
     /// the log is cut there.
     pub(super) fn due_from(&self) -> LogIndex {
         LogIndex(self.state.as_ref().map_or(0, |state| state.index.0 + 1))
+    }
+
+    /// By how much the log grows between two checkpoints.
+    fn checkpoint_distance(&self, log_disk_bytes: u64, log_is_whole: bool) -> u64 {
+        // With a mark there is nothing to hurry for: the host's files have yet to reach it.
+        let can_wait = log_is_whole || self.state.is_some() || !self.marks.is_empty();
+        let usual = log_disk_bytes.max(self.state.as_ref().map_or(0, |state| state.bytes));
+        match self.tries {
+            0..URGENT_TRIES if !can_wait => 0,
+            0 => usual,
+            _ => usual / RETRY_DIVISOR,
+        }
     }
 
     fn host_has_all_before(&self, start: &LogStart, own: &[PartitionId]) -> bool {
@@ -64,6 +84,7 @@ impl HostState {
     /// The log begins behind this entry: an earlier database is of no use.
     pub(in crate::replica) fn forget_kept_before(&mut self, index: LogIndex) {
         self.keeping.state.take_if(|state| state.index < index);
+        self.keeping.tries = 0;
         self.keeping.cut.take_if(|cut| *cut <= index);
         self.keeping.marks.retain(|mark| mark.index > index);
     }
@@ -139,15 +160,10 @@ impl Replica {
         let Some(node) = self.node().filter(|node| node.level() >= Level::LOG_STARTS) else {
             return false;
         };
-        let keeping = &self.host_state.keeping;
-        // With a mark there is nothing to hurry for: the host's files have yet to reach it.
-        let can_wait = !keeping.marks.is_empty() || node.log().reaches_back_to_the_start();
-        let limit = match &keeping.state {
-            Some(state) => self.config.limits.log_disk_bytes.max(state.bytes),
-            None if can_wait => self.config.limits.log_disk_bytes,
-            None => 0,
-        };
-        self.is_log_longer_than(limit)
+        let (keeping, log_is_whole) =
+            (&self.host_state.keeping, node.log().reaches_back_to_the_start());
+        let distance = keeping.checkpoint_distance(self.config.limits.log_disk_bytes, log_is_whole);
+        self.is_log_longer_than(distance)
     }
 
     fn is_log_longer_than(&self, bytes: u64) -> bool {
@@ -168,6 +184,7 @@ impl Replica {
                 state.index, state.bytes
             ),
         };
+        self.host_state.keeping.tries = 0;
         let former = self.host_state.keeping.state.replace(state);
         self.host_state.keeping.cut = former.map(|former| former.index);
         self.say(Severity::Info, text);
@@ -221,5 +238,20 @@ impl Replica {
             ),
         };
         self.say(severity, text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn saves_that_fail_for_ever_begin_only_a_few_segments_in_a_log_that_does_not_grow() {
+        let distances = |log_is_whole| {
+            let after = |tries| Keeping { tries, ..Keeping::default() };
+            [0, 1, 3, 4, 1_000].map(|tries| after(tries).checkpoint_distance(800, log_is_whole))
+        };
+        assert_eq!(distances(true), [800, 100, 100, 100, 100]);
+        assert_eq!(distances(false), [0, 0, 0, 100, 100]);
     }
 }

@@ -269,6 +269,7 @@ impl Replica {
         if !self.set_checkpoint(start) {
             return Err("it is too far from the end of this log".to_owned());
         }
+        self.host_state.keeping.tries += 1;
         self.order_to_keep(number, start, partitions)
     }
 
