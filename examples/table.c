@@ -4,8 +4,9 @@
 //   cc -o table table.c $(pkg-config --cflags --libs mako-raft)
 //   ./table -f shard.yml -P localhost           and in two more terminals with -P p1 and -P p2
 //
-// Type into the leader: "fill 7" writes every record, "write 1000" some of them, and with "sum" all
-// replicas print the sum of their tables.
+// Type into the leader: "fill 7" changes every record, "write 1000" some of them ("write 1000 256"
+// in logs of 256 bytes), and with "sum" all replicas print the sum of their tables ("sum 3" prints
+// the 3 with it).
 #include <mako_raft.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,23 +16,31 @@ enum { WORDS = 128 };  // a record has 1 KiB
 static size_t records = 1000;
 static uint64_t *table;
 
+// A log has the record and at least one of the values. A shorter one asks for the sum.
 struct change {
-  uint64_t record, value;
+  uint64_t record, values[WORDS];
 };
+enum { WORD = sizeof(uint64_t), SHORTEST_CHANGE = 2 * WORD };
 
 // Called for each log, on all replicas in the same order: nothing else changes the table.
 static uint32_t apply(void *context, const char *log, size_t len, uint32_t partition,
                       uint64_t slot) {
   (void)context, (void)partition;
   struct change change;
-  if (len == sizeof change) {
+  if (len >= SHORTEST_CHANGE && len <= sizeof change) {
     memcpy(&change, log, len);
     uint64_t *record = table + change.record % records * WORDS;
-    for (int i = 0; i < WORDS; ++i) record[i] = change.value * 31 + i;
-  } else {
+    // Mixed in, not overwritten: a log that was lost or applied twice shows in every later sum.
+    uint64_t mixed = slot;
+    for (size_t i = 0; i < len / WORD - 1; ++i) mixed = mixed * 31 + change.values[i];
+    for (int i = 0; i < WORDS; ++i) record[i] = record[i] * 31 + mixed + i;
+  } else if (len == WORD) {
+    unsigned long long label;
+    memcpy(&label, log, WORD);
     uint64_t sum = 0;
     for (size_t i = 0; i < records * WORDS; ++i) sum = sum * 3 + table[i];
-    printf("slot %llu: sum %llx\n", (unsigned long long)slot, (unsigned long long)sum);
+    printf("slot %llu: sum %llu is %llx\n", (unsigned long long)slot, label,
+           (unsigned long long)sum);
   }
   return 0;
 }
@@ -74,6 +83,20 @@ static bool submit(const void *log, size_t len) {
   return false;
 }
 
+// `count` logs of `bytes` each, for records that lie `stride` apart.
+static void submit_changes(uint64_t count, uint64_t stride, uint64_t first_value, size_t bytes) {
+  struct change change;
+  if (bytes < SHORTEST_CHANGE || bytes > sizeof change || bytes % WORD != 0) {
+    printf("a log has %d to %zu bytes, in steps of %d\n", SHORTEST_CHANGE, sizeof change, WORD);
+    return;
+  }
+  for (uint64_t i = 0; i < count; ++i) {
+    change.record = i * stride;
+    for (size_t j = 0; j < bytes / WORD - 1; ++j) change.values[j] = first_value + i + j;
+    if (!submit(&change, bytes)) return;
+  }
+}
+
 int main(int argc, char **argv) {
   setvbuf(stdout, NULL, _IOLBF, 0);
   if (getenv("TABLE_RECORDS")) records = strtoull(getenv("TABLE_RECORDS"), NULL, 10);
@@ -95,18 +118,14 @@ int main(int argc, char **argv) {
   char line[100];
   while (fgets(line, sizeof line, stdin)) {
     unsigned long long number = 0;
+    size_t bytes = SHORTEST_CHANGE;
     if (sscanf(line, "fill %llu", &number) == 1) {
-      for (size_t i = 0; i < records; ++i) {
-        struct change change = {i, number + i};
-        if (!submit(&change, sizeof change)) break;
-      }
-    } else if (sscanf(line, "write %llu", &number) == 1) {
-      for (unsigned long long i = 0; i < number; ++i) {
-        struct change change = {i * 7919, i};
-        if (!submit(&change, sizeof change)) break;
-      }
+      submit_changes(records, 1, number, bytes);
+    } else if (sscanf(line, "write %llu %zu", &number, &bytes) >= 1) {
+      submit_changes(number, 7919, 0, bytes);
     } else {
-      submit("sum", 3);
+      sscanf(line, "sum %llu", &number);
+      submit(&number, WORD);
     }
   }
   mako_raft_pre_shutdown_step();

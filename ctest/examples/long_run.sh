@@ -3,7 +3,8 @@
 #
 # Three replicas of examples/table.c with logs on disk, which are cut behind the table again and again. While logs are written a
 # follower, the leader and all at once are killed in turn, a disk fills, and another one fails. Each time all come back with the
-# same table, and what they have on disk does not grow. At least one turn; then until the time is over.
+# same table, and their disks and memory stay within bounds. At least one turn; then until the time is over. A restart would hide
+# a leak, so the last three processes then go on without faults for a sixth of that time.
 #
 # A disk that can fill is a file system of its own, in memory, and goes with this script's own mounts. Without the rights for
 # those no disk fills.
@@ -17,22 +18,24 @@ if [ -z "${OWN_MOUNTS:-}" ]; then
   done
   echo "no disk fills: this user may not mount any"
 fi
-program=$1 shard=$2 failing_sync=$3 end=$((SECONDS + ${4:-0} * 60)) megabytes=${5:-20}
+program=$1 shard=$2 failing_sync=$3 seconds=$((${4:-0} * 60)) megabytes=${5:-20}
 export TABLE_RECORDS=$((megabytes * 1000000 / 1024)) MAKO_RAFT_LOG_DISK_BYTES=$((megabytes < 64 ? 8 : 64))MiB
 export MAKO_RAFT_LOG_MEMORY_BYTES=64MiB MAKO_RAFT_FORM_WAIT_MS=1000 MAKO_RAFT_PREFERRED_LEADER=none
 patience=$((120 + megabytes))
 # shellcheck source=ctest/examples/terminals.sh
 . "$(dirname "$0")/terminals.sh"
 names=(localhost p1 p2)
-# Logs of 16 bytes: as many as fill the log several times between two tables.
-writes=$((megabytes < 64 ? 2000000 : 20000000))
+# So many logs between two comparisons that a table is saved meanwhile.
+log_bytes=64 writes=$((megabytes < 64 ? 500000 : 5000000))
 
-most=$((8 * 64 + 4 * megabytes + 512))
+# In MiB. On disk two tables and the log between three, and more log for each save that a fault ends. In memory the table, its
+# copies for the own disk and for another process, log and queues.
+disk_most=$((8 * megabytes + 256)) memory_most=$((3 * megabytes + 384))
 small=p2 # Who has a disk that can fill.
 mkdir "$work/disk-$small"
 size() { mount -t tmpfs -o "${2:-}size=$1" none "$work/disk-$small"; }
 if [ -n "${OWN_MOUNTS:-}" ]; then
-  size "$((2 * most))m"
+  size "$((2 * disk_most))m"
   trap 'umount --lazy "$work/disk-$small"; end' EXIT
 fi
 
@@ -43,55 +46,81 @@ run() {
   LD_PRELOAD=$work/failing_sync.so MAKO_RAFT_TEST_FAILING_SYNC=$work/fails-$1 start "$1" -b -r "$work/disk-$1"
 }
 
-segments() { # NAME
-  local files=("$work/disk-$1"/group-0/segment-*.log)
-  local first=${files[0]##*-} last=${files[-1]##*-}
-  echo $((10#${first%.log})) $((10#${last%.log}))
-}
-
-# All print the same sum of their tables. Who loads a table that has a sum behind it does not print that one, so it is asked for
-# again. On a machine that stands still for a second another replica leads.
-compare() {
-  local -A count=() sums=()
-  local line name slot sum until=$((SECONDS + patience))
-  type_into "$leader" "sum"
-  while [ "$SECONDS" -lt "$until" ]; do
-    if ! read -r -t 2 -u "$printed" line; then
-      type_into "$leader" "sum"
-      continue
-    fi
-    if [[ $line =~ ^([^ ]+)\ This\ replica\ leads ]]; then
-      # The former one may print for long that its logs are refused.
-      leader=${BASH_REMATCH[1]}
-      type_into "$leader" "sum"
-    fi
-    [[ $line =~ ^([^ ]+)\ slot\ ([0-9]+):\ sum\ (.*)$ ]] || continue
-    name=${BASH_REMATCH[1]} slot=${BASH_REMATCH[2]} sum=${BASH_REMATCH[3]}
-    if [ "${sums[$slot]:-$sum}" != "$sum" ]; then
-      echo "$name has $sum at slot $slot, and others have ${sums[$slot]}" && exit 1
-    fi
-    sums[$slot]=$sum count[$slot]=$((${count[$slot]:-0} + 1))
-    [ "${count[$slot]}" -lt 3 ] || return 0
-  done
-  echo "not all have printed a sum in $patience s"
-  tail -n 20 "$work"/*.log
+fail() { # WHY
+  tail -n 40 "$work"/*.log
+  echo "$1"
   exit 1
 }
 
-new_leader() { # AMONG
-  expect "($1) This replica leads: type here\."
-  leader=$who
+# The label and sum of each slot that has one, and who has printed the sum with the latest label.
+declare -A sums=() answered=()
+leader=localhost label=0 last_slot=0
+
+# Takes the next line that a replica prints; false if none comes for a second. A sum must be that which anybody has ever printed
+# for its slot, so what a restart replays is compared too.
+listen() {
+  local line
+  # Only the first byte has a time limit: `read` would cut a line at it.
+  read -r -t 1 -N 1 -u "$printed" line || [ -n "$line" ] || return 1
+  read -r -u "$printed"
+  line+=$REPLY
+  if [[ $line =~ ^([^ ]+)\ This\ replica\ leads ]]; then leader=${BASH_REMATCH[1]}; fi
+  [[ $line =~ ^([^ ]+)\ slot\ ([0-9]+):\ (sum\ ([0-9]+)\ .*)$ ]] || return 0
+  local name=${BASH_REMATCH[1]} slot=${BASH_REMATCH[2]} sum=${BASH_REMATCH[3]} its_label=${BASH_REMATCH[4]}
+  [ "${sums[$slot]:=$sum}" = "$sum" ] || fail "at slot $slot $name says \"$sum\", and others \"${sums[$slot]}\""
+  if [ "$its_label" -eq "$label" ]; then answered[$slot]+=" $name"; fi
 }
 
-report() {
-  local name line
-  for name in "${names[@]}"; do
-    read -r first last <<<"$(segments "$name")"
-    line+="$name: $(du -sm "$work/disk-$name" | cut -f1) MB on disk, segments $first to $last, "
-    line+="$(($(ps -o rss= -p "${pid[$name]}") / 1024)) MB of memory; "
-    if [ "$(du -sm "$work/disk-$name" | cut -f1)" -gt "$most" ]; then echo "$line" && exit 1; fi
+# await_sum COUNT: so many replicas print a new sum at one slot. It is asked for until then: a replica that leads no more refuses
+# it, and one that loads a later table does not print it.
+await_sum() {
+  local slot printers asked_at=-5 until=$((SECONDS + patience))
+  label=$((label + 1)) answered=()
+  while [ "$SECONDS" -lt "$until" ]; do
+    if [ $((SECONDS - asked_at)) -ge 3 ]; then
+      type_into "$leader" "sum $label"
+      asked_at=$SECONDS
+    fi
+    listen || continue
+    for slot in "${!answered[@]}"; do
+      read -r -a printers <<<"${answered[$slot]}"
+      [ "${#printers[@]}" -ge "$1" ] || continue
+      [ "$slot" -gt "$last_slot" ] || fail "slot $last_slot was delivered, and a later log has slot $slot"
+      last_slot=$slot
+      return
+    done
   done
-  echo "$((SECONDS / 60)) min, after $1: ${line%; }"
+  fail "fewer than $1 replicas have printed sum $label in $patience s"
+}
+
+compare() { await_sum 3; }
+
+write() { # COUNT
+  type_into "$leader" "write $1 $log_bytes"
+}
+
+await_other_leader() { # NAME
+  local until=$((SECONDS + patience))
+  while [ "$leader" = "$1" ]; do
+    [ "$SECONDS" -lt "$until" ] || fail "nobody has taken over from $1 in $patience s"
+    listen || true
+  done
+}
+
+# Behind "fill", nearly all slots are logs of that length.
+megabytes_of_logs() { echo $(((last_slot - TABLE_RECORDS - ${#sums[@]}) * log_bytes / 1000000)); }
+
+report() { # AFTER
+  local name line="" disk memory peak
+  for name in "${names[@]}"; do
+    # A segment may go while it is counted.
+    disk=$(du -sm "$work/disk-$name" 2>/dev/null | cut -f1) || true
+    read -r peak memory < <(awk '/^Vm(HWM|RSS):/ { printf "%d ", $2 / 1024 } END { print "" }' "/proc/${pid[$name]}/status")
+    line+="; $name: disk $disk MiB, memory $memory MiB (peak $peak)"
+    [ "$disk" -le "$disk_most" ] || fail "$name has $disk MiB on disk, more than $disk_most"
+    [ "$peak" -le "$memory_most" ] || fail "$name had $peak MiB of memory, more than $memory_most"
+  done
+  echo "$SECONDS s, $(megabytes_of_logs) MB of logs, $1$line"
 }
 
 fill_disk() {
@@ -101,72 +130,71 @@ fill_disk() {
 
 # strike NAME COMMAND WHY: its disk takes no more, so it says why, and stops. What it had accepted may be lost. Then it is killed.
 strike() {
-  local said others="" name line until=$((SECONDS + patience))
+  local said until=$((SECONDS + patience))
   said=$(wc -l <"$work/$1.log")
-  $2
-  # More than two segments: one is in use, and one may be prepared.
-  type_into "$leader" "write 10000000"
   until grep -q "this replica stops .*$3" <(tail -n "+$((said + 1))" "$work/$1.log"); do
-    if [ "$SECONDS" -ge "$until" ]; then echo "$1 has not said \"$3\" in $patience s" && exit 1; fi
-    read -r -t 1 -u "$printed" line || continue
-    # Who leads no more has stopped writing.
-    if [[ $line =~ ^([^ ]+)\ This\ replica\ leads ]]; then
-      leader=${BASH_REMATCH[1]}
-      type_into "$leader" "write 10000000"
-    fi
+    [ "$SECONDS" -lt "$until" ] || fail "$1 has not said \"$3\" in $patience s"
+    # Again and again, since a cut of the log makes room.
+    $2
+    listen || write $((writes / 20))
   done
-  for name in "${names[@]}"; do [ "$name" = "$1" ] || others+="${others:+|}$name"; done
-  if [ "$1" = "$leader" ]; then new_leader "$others"; fi
+  await_other_leader "$1"
   kill_one "$1"
 }
 
 for name in "${names[@]}"; do run "$name"; done
-new_leader ".*"
+compare
 type_into "$leader" "fill 7"
 compare
 while :; do
-  for victim in follower leader all full failing; do
-    type_into "$leader" "write $writes"
-    compare
-    type_into "$leader" "write $writes"
-    case $victim in
-      follower)
-        for name in "${names[@]}"; do [ "$name" = "$leader" ] || follower=$name; done
-        kill_one "$follower"
-        run "$follower"
+  for fault in "follower killed" "leader killed" "all killed" "full disk" "failed sync"; do
+    # The fault comes anywhere between two saves, and waits for no replica that is behind.
+    write $((writes / 2 + RANDOM * writes / 32768))
+    await_sum 1
+    write "$writes"
+    victim=${names[RANDOM % 3]}
+    case $fault in
+      "follower killed")
+        while [ "$victim" = "$leader" ]; do victim=${names[RANDOM % 3]}; done
+        kill_one "$victim"
+        run "$victim"
         ;;
-      leader)
-        former=$leader others=""
-        kill_one "$former"
-        for name in "${names[@]}"; do [ "$name" = "$former" ] || others+="${others:+|}$name"; done
-        new_leader "$others"
-        run "$former"
+      "leader killed")
+        victim=$leader
+        kill_one "$victim"
+        await_other_leader "$victim"
+        write "$writes"
+        run "$victim"
         ;;
-      all)
+      "all killed")
+        kill -STOP "${pid[@]}"
         for name in "${names[@]}"; do kill_one "$name"; done
         for name in "${names[@]}"; do run "$name"; done
-        new_leader ".*"
         ;;
-      full)
+      "full disk")
         [ -n "${OWN_MOUNTS:-}" ] || continue
         strike "$small" fill_disk "No space left"
-        size "$((2 * most))m" remount,
+        size "$((2 * disk_most))m" remount,
         run "$small"
         ;;
-      failing)
-        follower=${names[RANDOM % 3]}
-        strike "$follower" "touch $work/fails-$follower" "Input/output error"
-        run "$follower"
+      "failed sync")
+        strike "$victim" "touch $work/fails-$victim" "Input/output error"
+        run "$victim"
         ;;
     esac
     compare
-    report "the end of $victim"
+    report "$fault"
   done
-  [ "$SECONDS" -lt "$end" ] || break
+  [ "$SECONDS" -lt "$seconds" ] || break
+done
+calm_until=$((SECONDS + seconds / 6))
+while [ "$SECONDS" -lt "$calm_until" ]; do
+  write "$writes"
+  compare
+  report "no fault"
 done
 for name in "${names[@]}"; do
-  read -r first last <<<"$(segments "$name")"
-  if [ "$first" -eq 1 ]; then echo "the log of $name was never cut" && exit 1; fi
+  [ ! -e "$work/disk-$name/group-0/segment-0000000001.log" ] || fail "the log of $name was never cut"
 done
-echo "all three have the same table, and the end of a log of $((last * 64 / 1000)) GB that made it"
+echo "all three have the same table after $(megabytes_of_logs) MB of logs"
 end_all "${names[@]}"
