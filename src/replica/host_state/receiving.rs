@@ -22,6 +22,8 @@ const ANSWER_MS: u64 = 10_000;
 /// After a transfer that came to nothing the next one begins so much later, then ever later.
 const RETRY_MS: u64 = 100;
 const RETRY_MS_MAX: u64 = 10_000;
+/// The same bound where the donor refused before it began. That has cost no host anything, and the log grows meanwhile.
+const ASK_AGAIN_MS_MAX: u64 = 400;
 
 /// The transfer that this member asked for.
 pub(super) struct Receiving {
@@ -471,17 +473,17 @@ impl Replica {
     pub(in crate::replica) fn stop_loading(&mut self, why: &str) {
         let Some(Receiving { from, number, .. }) = self.host_state.receiving else { return };
         self.tell(from, number, StateMessage::Over(Some(why.to_owned())));
-        self.end_loading(why);
+        self.end_loading(why, RETRY_MS_MAX);
     }
 
-    fn end_loading(&mut self, why: &str) {
+    fn end_loading(&mut self, why: &str, retry_ms_max: u64) {
         let Some(Receiving { from, purpose, stage, .. }) = self.host_state.receiving.take() else {
             return;
         };
         if matches!(stage, Stage::Loading(_)) {
             self.out.events.push(Event::State(StateOrder::StopLoading(why.to_owned())));
         }
-        let retry_ms = (RETRY_MS << self.host_state.failed.min(10)).min(RETRY_MS_MAX);
+        let retry_ms = (RETRY_MS << self.host_state.failed.min(10)).min(retry_ms_max);
         self.host_state.failed += 1;
         self.host_state.next_at = self.clock.now.plus_millis(retry_ms);
         let text = match purpose {
@@ -495,15 +497,18 @@ impl Replica {
     }
 
     pub(super) fn on_refused(&mut self, from: ProcessId, number: u64, why: String) {
-        let receiving = self.host_state.receiving.as_ref();
-        if receiving.is_some_and(|receiving| (receiving.from, receiving.number) == (from, number)) {
-            self.end_loading(&why);
-        }
+        let is_it = |receiving: &&Receiving| (receiving.from, receiving.number) == (from, number);
+        let Some(receiving) = self.host_state.receiving.as_ref().filter(is_it) else { return };
+        let retry_ms_max = match receiving.stage {
+            Stage::Asked(_) => ASK_AGAIN_MS_MAX,
+            Stage::Loading(_) => RETRY_MS_MAX,
+        };
+        self.end_loading(&why, retry_ms_max);
     }
 
     pub(super) fn donor_is_gone(&mut self, process: ProcessId) {
         if self.host_state.is_receiving_from(process) {
-            self.end_loading("the connection to it is gone");
+            self.end_loading("the connection to it is gone", RETRY_MS_MAX);
         }
     }
 }
