@@ -79,6 +79,10 @@ struct Flow {
 }
 
 impl Receiving {
+    fn is(&self, from: ProcessId, number: u64) -> bool {
+        (self.from, self.number) == (from, number)
+    }
+
     pub(super) fn transfer(&self) -> StateTransfer {
         let received = match &self.stage {
             Stage::Asked(_) => 0,
@@ -112,9 +116,7 @@ impl super::HostState {
     }
 
     fn loading_from(&mut self, process: ProcessId, number: u64) -> Option<&mut Loading> {
-        let is_it =
-            |receiving: &&mut Receiving| (receiving.from, receiving.number) == (process, number);
-        match &mut self.receiving.as_mut().filter(is_it)?.stage {
+        match &mut self.receiving.as_mut().filter(|it| it.is(process, number))?.stage {
             Stage::Loading(loading) => Some(loading),
             Stage::Asked(_) => None,
         }
@@ -239,9 +241,8 @@ impl Replica {
         start: Box<LogStart>,
         partitions: Vec<PartitionId>,
     ) {
-        let is_it = |receiving: &&Receiving| (receiving.from, receiving.number) == (from, number);
         let Some(Receiving { purpose, stage: Stage::Asked(asked), .. }) =
-            self.host_state.receiving.as_ref().filter(is_it)
+            self.host_state.receiving.as_ref().filter(|it| it.is(from, number))
         else {
             return;
         };
@@ -497,8 +498,10 @@ impl Replica {
     }
 
     pub(super) fn on_refused(&mut self, from: ProcessId, number: u64, why: String) {
-        let is_it = |receiving: &&Receiving| (receiving.from, receiving.number) == (from, number);
-        let Some(receiving) = self.host_state.receiving.as_ref().filter(is_it) else { return };
+        let Some(receiving) = self.host_state.receiving.as_ref().filter(|it| it.is(from, number))
+        else {
+            return;
+        };
         let retry_ms_max = match receiving.stage {
             Stage::Asked(_) => ASK_AGAIN_MS_MAX,
             Stage::Loading(_) => RETRY_MS_MAX,
