@@ -30,7 +30,7 @@ log_bytes=64 writes=$((megabytes < 64 ? 500000 : 5000000))
 
 # In MiB. On disk two tables and the log between three, and more log for each save that a fault ends. In memory the table, its
 # copies for the own disk and for another process, log and queues.
-disk_most=$((8 * megabytes + 256)) memory_most=$((3 * megabytes + 384))
+disk_most=$((megabytes < 192 ? 8 * megabytes + 256 : 4 * megabytes + 1024)) memory_most=$((3 * megabytes + 384))
 small=p2 # Who has a disk that can fill.
 mkdir "$work/disk-$small"
 size() { mount -t tmpfs -o "${2:-}size=$1" none "$work/disk-$small"; }
