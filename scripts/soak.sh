@@ -7,7 +7,7 @@
 # Or one shard in memory under 40 MB/s, whose followers are killed or stand still:
 #   scripts/soak.sh --volume [MINUTES]  (default 60, 144 GB; `mako-raft-bench soak`)
 # Or a shard with logs on disk that are cut behind the host's database, whose replicas are killed one by one and all at once, and
-# whose disks fill or fail:
+# whose disks fill or fail; a sixth of the time is added without faults:
 #   scripts/soak.sh --disk [MINUTES] [MEGABYTES]     (default 60, and 200 for the database)
 # Or a killed replica that gets a database of so many megabytes from another one:  scripts/soak.sh --rebuild [MEGABYTES]   (default 2000)
 # and what that costs the others:                                                  scripts/soak.sh --transfer [MEGABYTES]  (default 2000)
