@@ -238,6 +238,7 @@ fn reopens(files: &SimulatedFiles) -> bool {
         restore: None,
         durable: true,
         older: Some(reader),
+        spill: None,
         timing: Timing::default(),
         limits: Limits::default(),
         seed: 1,

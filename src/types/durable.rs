@@ -57,8 +57,10 @@ pub struct Recovered {
     pub tail: Vec<Entry>,
     /// Reads entries that are not in memory any more; where it is missing, `ReplicaConfig::older` does.
     pub older: Option<Box<dyn OlderEntries>>,
-    /// The host's database as it is on this disk.
+    /// The stored snapshot. Its parts have not been verified yet.
     pub state: Option<KeptState>,
+    /// The checkpoints that [`Write::cut`] can name, ascending. The log may already begin at the first.
+    pub checkpoints: Vec<LogIndex>,
     /// Files of the host's own have the logs of these partitions through these slots.
     pub host_has: Vec<(PartitionId, Slot)>,
 }

@@ -10,7 +10,6 @@ use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
 use super::index::LogIndex;
-use super::kept::KeptStates;
 use super::directory::meta::{self, Meta};
 use super::prepare::{Pace, Preparer, Workshop};
 use super::directory::presence::Presence;
@@ -27,6 +26,8 @@ use crate::types::durable::Recovered;
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
 use crate::types::durable::Write;
+use crate::types::host_state::KeptState;
+use crate::storage::snapshot::SnapshotStore;
 use crate::storage::OlderEntries;
 
 /// Left free at a segment's end for the marks that the log goes on elsewhere, or was closed.
@@ -50,6 +51,7 @@ pub struct DiskLog {
     options: DiskOptions,
     files: Arc<dyn FileSystem>,
     shared: Arc<Shared>,
+    snapshots: SnapshotStore,
     /// Declared before the lock: its thread ends before another process may open the directory.
     preparer: Preparer,
     meta: Meta,
@@ -139,14 +141,15 @@ impl DiskLog {
         let index = std::mem::take(&mut found.index);
         let (first_index, last_index) = (index.first_index(), index.last_index());
         let shared = Arc::new(Shared::new(directory, index));
-        let recovered = recovered(&found, &shared, options.memory_tail_bytes)?;
-        KeptStates::in_directory(shared.directory.clone()).clear()?;
+        let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), options.segment_bytes, found.is_compacted())?;
+        let recovered = recovered(&found, &shared, state, options.memory_tail_bytes)?;
         let preparer = Preparer::start(workshop, options.prepare, found.segment.number + 1)?;
         if found.first_segment > 1 {
             preparer.remove_before(found.first_segment);
         }
         let log = DiskLog {
             shared,
+            snapshots,
             preparer,
             meta,
             meta_file,
@@ -219,9 +222,9 @@ impl DiskLog {
         self.preparer.room_left()
     }
 
-    /// The host's databases beside this log.
-    pub fn kept_states(&self) -> KeptStates {
-        KeptStates::in_directory(self.shared.directory.clone())
+    /// The store for the snapshots in this log's directory.
+    pub fn snapshot_store(&self) -> SnapshotStore {
+        self.snapshots.clone()
     }
 
     /// Reads entries, from any thread, while this log goes on appending.
@@ -319,6 +322,7 @@ impl DiskLog {
             } else {
                 self.checkpoints.clear();
                 self.first_segment = segment;
+                self.shared.close_before(segment);
                 self.preparer.remove_before(segment);
             }
         }
@@ -334,7 +338,11 @@ impl DiskLog {
         let Checkpoint { index, term, segment } = self.checkpoints[0];
         (self.first_index, self.first_segment) = (index + 1, segment);
         self.shared.index.write().cut((index, term));
-        self.preparer.remove_before(segment);
+        self.shared.close_before(segment);
+        match self.snapshots.ensure_state_file() {
+            Ok(()) => self.preparer.remove_before(segment),
+            Err(reason) => log::warn!("old segments stay until the next compaction: {reason}"),
+        }
     }
 
     /// Before something is written that earlier versions don't know, `META` says that it may be there.
@@ -633,6 +641,7 @@ fn first_segment(workshop: &Workshop, options: &DiskOptions, meta: &Meta) -> Res
 fn recovered(
     found: &Found,
     shared: &Arc<Shared>,
+    state: Option<KeptState>,
     memory_tail_bytes: u64,
 ) -> Result<Option<Recovered>, DiskError> {
     if found.ordinal == 0 {
@@ -649,15 +658,9 @@ fn recovered(
     let tail = tail(shared, last_index, memory_tail_bytes)?;
     let older = (last_index > 0).then(|| Box::new(Reader { shared: shared.clone() }) as Box<dyn OlderEntries>);
     let start = found.log_start.clone();
-    let state = match KeptStates::in_directory(shared.directory.clone()).current() {
-        Err(error @ DiskError::Corrupt { .. }) => {
-            log::warn!("the host's database on this disk can't be used, and comes from another replica: {error}");
-            None
-        }
-        state => state?,
-    };
+    let checkpoints = found.checkpoints.iter().map(|checkpoint| crate::ids::LogIndex(checkpoint.index)).collect();
     let host_has = Vec::new();
-    Ok(Some(Recovered { lineage, member, hard_state, start, last_index, tail, older, state, host_has }))
+    Ok(Some(Recovered { lineage, member, hard_state, start, last_index, tail, older, state, checkpoints, host_has }))
 }
 
 /// The log's last entries, as many as take at most `bytes` of memory; at least one if there is any.

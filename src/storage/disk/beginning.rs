@@ -5,12 +5,13 @@
 //! and each opening goes on with that. A removal is not synced: one that a power cut undoes is done again.
 //!
 //! What lies before a checkpoint counts, as long as it is there without a gap. It is removed in the same way, from the
-//! checkpoint back, once the host's database is on the disk as it was behind the next one.
+//! checkpoint back, once a snapshot or the host's own files cover it. The file `STATE` is created first, and tells
+//! compaction from the loss of segments.
 
 use super::directory::Directory;
 use super::error::DiskError;
-use super::kept;
 use super::segment::{self, Scanner, Segment, RECORDS_START};
+use crate::storage::snapshot::{is_snapshot_file, STATE};
 
 /// The numbers of the log's segments, ascending and without a gap.
 pub(super) fn segment_numbers(directory: &Directory) -> Result<Vec<u32>, DiskError> {
@@ -29,8 +30,8 @@ pub(super) fn segment_numbers(directory: &Directory) -> Result<Vec<u32>, DiskErr
             could_end_at = Some(numbers.len());
         }
         if present.last() != Some(&(number - 1)) {
-            // Without a database behind which it was cut the log has lost a part.
-            let Some(end) = could_end_at.filter(|_| kept::is_there(directory)) else {
+            let is_compacted = is_compaction_gap(directory, log_start.is_some(), &present)?;
+            let Some(end) = could_end_at.filter(|_| is_compacted) else {
                 return Err(nothing_before(directory, &segment)?);
             };
             numbers.truncate(end);
@@ -39,6 +40,19 @@ pub(super) fn segment_numbers(directory: &Directory) -> Result<Vec<u32>, DiskErr
     }
     numbers.reverse();
     Ok(numbers)
+}
+
+/// Whether compaction explains the gap that follows the `earlier` segments.
+fn is_compaction_gap(
+    directory: &Directory,
+    ends_at_checkpoint: bool,
+    earlier: &[u32],
+) -> Result<bool, DiskError> {
+    let names = directory.names()?;
+    // `STATE` itself can be lost. Then the gap must look like a completed compaction, or like an
+    // interrupted one for which there was a snapshot.
+    let is_plausible = earlier.is_empty() || names.iter().any(|name| is_snapshot_file(name));
+    Ok(names.iter().any(|name| name == STATE) || ends_at_checkpoint && is_plausible)
 }
 
 /// All that are there, ascending.

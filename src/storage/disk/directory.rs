@@ -19,7 +19,7 @@ use super::files::{FileSystem, LogFile, OpenDirectory, OpenMode};
 
 /// An open directory, and its path for messages.
 #[derive(Clone)]
-pub(super) struct Directory {
+pub(in crate::storage) struct Directory {
     pub path: PathBuf,
     handle: Arc<dyn OpenDirectory>,
 }

@@ -145,7 +145,7 @@ pub enum DiskError {
 
 impl DiskError {
     /// An error of `operation` on `path`; what an operator can mend becomes a kind of its own.
-    pub(super) fn io(operation: &'static str, path: &Path, source: io::Error) -> Self {
+    pub(in crate::storage) fn io(operation: &'static str, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();
         match Errno::from_io_error(&source) {
             Some(Errno::NOSPC | Errno::DQUOT) => Self::Full { operation, path, source },
@@ -166,7 +166,7 @@ impl DiskError {
         [Errno::MFILE, Errno::NFILE].map(|errno| Some(errno.raw_os_error())).contains(&source.raw_os_error())
     }
 
-    pub(super) fn corrupt(path: &Path, offset: u64, what: impl Into<String>) -> Self {
+    pub(in crate::storage) fn corrupt(path: &Path, offset: u64, what: impl Into<String>) -> Self {
         Self::Corrupt { path: path.to_path_buf(), offset, what: what.into() }
     }
 }

@@ -79,6 +79,11 @@ pub trait LogFile: Send + Sync {
     fn length(&self) -> io::Result<u64>;
     /// Which file this is.
     fn identity(&self) -> io::Result<FileIdentity>;
+    /// Protects the file from [`Self::shrink_if_unused`] on other handles, in any process, until this one is closed.
+    fn pin(&self) {}
+    /// Called before closing. If the file has no name and no other handle pins it, frees its space in synced steps:
+    /// freeing gigabytes in one transaction of the file system would delay the log's syncs.
+    fn shrink_if_unused(&self) {}
 }
 
 /// Holds a lock until dropped.
@@ -107,6 +112,8 @@ pub enum OpenMode {
 
 /// Most pieces that one gathering write may have (IOV_MAX on Linux).
 const PIECES_MAX: usize = 1024;
+/// The space of a removed file is freed in steps of this size.
+const SHRINK_BYTES: u64 = 16 << 20;
 
 /// The operating system's files.
 #[derive(Clone, Copy, Debug, Default)]
@@ -261,7 +268,7 @@ struct RealFile {
 }
 
 /// An open file of the log.
-pub(super) fn real_file(file: OwnedFd) -> Arc<dyn LogFile> {
+pub(in crate::storage) fn real_file(file: OwnedFd) -> Arc<dyn LogFile> {
     Arc::new(RealFile { file: file.into() })
 }
 
@@ -328,6 +335,24 @@ impl LogFile for RealFile {
 
     fn identity(&self) -> io::Result<FileIdentity> {
         self.file.metadata().map(|metadata| identity_of(&metadata))
+    }
+
+    fn pin(&self) {
+        // A file system without locks also refuses the lock that shrinking needs.
+        let _ = rustix::fs::flock(&self.file, FlockOperation::NonBlockingLockShared);
+    }
+
+    fn shrink_if_unused(&self) {
+        let Ok(metadata) = self.file.metadata() else { return };
+        if metadata.nlink() > 0 || metadata.len() < SHRINK_BYTES {
+            return;
+        }
+        if rustix::fs::flock(&self.file, FlockOperation::NonBlockingLockExclusive).is_err() {
+            return;
+        }
+        // Closing the file frees the rest, also after an error.
+        let mut lengths = (1..=metadata.len() / SHRINK_BYTES).map(|step| metadata.len() - step * SHRINK_BYTES);
+        let _ = lengths.try_for_each(|length| self.file.set_len(length).and_then(|()| self.sync()));
     }
 }
 

@@ -12,7 +12,7 @@
 //! segment-0000000001.log    records from byte 4096 on, up to `segment_bytes`; a larger record has a
 //! segment-0000000002.log    segment of its own, longer than the others
 //! spare.log                 is to become the next segment
-//! STATE, state-*            the host's database (`kept.rs`)
+//! STATE, state-*            the snapshot (`../snapshot/durable.rs`)
 //! ```
 //!
 //! Open `append.rs` first for the way in, `recovery.rs` for the way back, `record.rs` for the bytes. `survey.rs` looks at a log
@@ -34,7 +34,6 @@ pub mod error;
 pub mod files;
 mod in_place;
 mod index;
-mod kept;
 mod prepare;
 mod progress;
 mod reader;
@@ -50,10 +49,10 @@ mod tests;
 use crate::ids::{GroupId, PartitionId, ProcessId};
 
 pub use append::DiskLog;
+pub(super) use directory::Directory;
 pub use error::DiskError;
 pub use files::{FileSystem, RealFiles};
 pub use room::RoomLeft;
-pub use kept::{KeptStates, PartReader, PartWriter};
 pub use directory::layout::{check_layout, group_directory, logged_groups, make_private};
 pub use directory::presence::Presence;
 

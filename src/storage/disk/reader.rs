@@ -5,7 +5,7 @@
 //! again, header and body: old data that went bad on the disk becomes an error, never an entry.
 
 use std::io;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
@@ -29,11 +29,21 @@ pub(super) struct Shared {
     pub log_starts: AtomicU64,
     /// Open segments, the most recently used last.
     open: Mutex<Vec<Segment>>,
+    /// Earlier segments are being removed, and must not stay open. Accessed with `open` locked.
+    first_segment: AtomicU32,
 }
 
 impl Shared {
     pub fn new(directory: Directory, index: LogIndex) -> Self {
-        Self { directory, index: RwLock::new(index), log_starts: AtomicU64::new(0), open: Mutex::new(Vec::new()) }
+        let (log_starts, first_segment) = (AtomicU64::new(0), AtomicU32::new(0));
+        Self { directory, index: RwLock::new(index), log_starts, open: Mutex::new(Vec::new()), first_segment }
+    }
+
+    /// Closes the segments before `first`, so that removing them frees their space.
+    pub fn close_before(&self, first: u32) {
+        let mut open = self.open.lock();
+        self.first_segment.store(first, Ordering::Relaxed);
+        open.retain(|segment| segment.number >= first);
     }
 
     fn segment(&self, number: u32) -> Result<Segment, DiskError> {
@@ -45,7 +55,10 @@ impl Shared {
         if open.len() == OPEN_SEGMENTS_MAX {
             open.remove(0);
         }
-        open.push(segment.clone());
+        // This read may have begun before a compaction.
+        if number >= self.first_segment.load(Ordering::Relaxed) {
+            open.push(segment.clone());
+        }
         Ok(segment)
     }
 

@@ -41,8 +41,7 @@ pub(super) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// One that is not before this one came to nothing: its database did not get whole, and this one's was saved by a process
-    /// that was further behind.
+    /// It replaces the checkpoints at the same or a later entry, because it repeats the entries that follow them.
     pub fn add_to(self, checkpoints: &mut Vec<Checkpoint>) {
         checkpoints.retain(|earlier| earlier.index < self.index);
         checkpoints.push(self);
@@ -302,6 +301,11 @@ impl Found {
              written, and the system has dropped it meanwhile; look at the disk, and restart"
         );
         DiskError::io("write again", &segment.path, std::io::Error::other(what))
+    }
+
+    /// Whether the log begins with a checkpoint because the segments before it were removed.
+    pub fn is_compacted(&self) -> bool {
+        self.first_segment > 1 && self.checkpoints.first().is_some_and(|first| first.segment == self.first_segment)
     }
 
     /// The format that `META` has to name for it.

@@ -21,6 +21,7 @@ use super::reader::Shared;
 use super::recovery::{self, Found};
 use super::segment::Segment;
 use crate::ids::{GroupId, MemberId, ProcessId};
+use crate::storage::snapshot::SnapshotSurvey;
 use crate::sys::descriptors;
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
@@ -47,6 +48,9 @@ pub struct Survey {
     pub is_closed: bool,
     /// What is wrong with it, and where. All before that is whole.
     pub damage: Option<DiskError>,
+    /// The stored snapshot, if there is one and it was read.
+    pub snapshot: Option<SnapshotSurvey>,
+    is_compacted: bool,
     entries: Shared,
 }
 
@@ -62,18 +66,29 @@ pub struct SegmentSummary {
 }
 
 impl Survey {
-    /// Reads the whole log in the directory of a group.
+    /// Reads the whole log and the whole snapshot in the directory of a group.
+    ///
+    /// # Errors
+    /// There is no log, or a file cannot be read. Damage is not an error.
+    pub fn of(group_directory: &Path) -> Result<Survey, DiskError> {
+        let mut survey = Self::of_log(group_directory)?;
+        survey.snapshot = SnapshotSurvey::of(&survey.entries.directory, survey.is_compacted)?;
+        Ok(survey)
+    }
+
+    /// Reads the whole log, but not the snapshot.
     ///
     /// # Errors
     /// There is no log, or it can't be read. Damage is no error.
-    pub fn of(group_directory: &Path) -> Result<Survey, DiskError> {
+    pub fn of_log(group_directory: &Path) -> Result<Survey, DiskError> {
         let mut before: Option<String> = None;
         loop {
-            let survey = Self::once(group_directory)?;
-            // Its replica may have written a record while it was read: real damage stays where it is.
-            let damage = survey.damage.as_ref().map(ToString::to_string);
+            let survey = Self::once(group_directory);
+            // Its replica may have written a record or removed a segment meanwhile. Real damage is found twice.
+            let damage = survey.as_ref().map_or_else(Some, |survey| survey.damage.as_ref());
+            let damage = damage.map(ToString::to_string);
             if damage.is_none() || damage == before {
-                return Ok(survey);
+                return survey;
             }
             before = damage;
         }
@@ -95,6 +110,8 @@ impl Survey {
             process: ProcessId(meta.process as u16),
             group: GroupId(meta.group as u16),
             segments,
+            snapshot: None,
+            is_compacted: found.is_compacted(),
             start: found.log_start,
             membership: found.membership,
             hard_state: found.hard_state,

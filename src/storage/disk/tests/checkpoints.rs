@@ -9,9 +9,11 @@ use super::model::{entries_write, entry, first_write, open, Model, DIRECTORY};
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::simulated::SimulatedFiles;
 use crate::storage::disk::{DiskError, DiskLog, FileSystem};
+use crate::storage::snapshot::{ReadError, SnapshotStore};
 use crate::types::durable::Write;
 use crate::types::host_state::KeptState;
 use crate::types::log_start::tests::sample;
+use crate::types::snapshot::{Draft, Job, SnapshotEvent, StoreTask};
 
 const P: PartitionId = PartitionId(3);
 
@@ -49,18 +51,33 @@ fn state(index: u64) -> KeptState {
     KeptState { lineage: 78, index: LogIndex(index), bytes: 6, partitions: vec![P], start }
 }
 
-/// A database of two pieces, whole on the disk.
-fn keep(log: &DiskLog, index: u64) -> Result<(), DiskError> {
-    let states = log.kept_states();
-    let mut part = states.create(LogIndex(index), P)?;
-    part.write(b"data")?;
-    part.write(&(index as u16).to_le_bytes())?;
-    part.finish()?;
-    states.commit(&state(index))
+fn create_draft(log: &DiskLog, index: u64) -> SnapshotStore {
+    let (store, start, partitions) = (log.snapshot_store(), sample(index, 1), vec![P]);
+    let draft = Draft { lineage: 78, start, partitions, expected_bytes: 0, expected_id: None };
+    store.run(StoreTask::Create(Job(index), Box::new(draft)));
+    store
 }
 
-fn kept(log: &DiskLog, index: u64) -> Result<Vec<u8>, DiskError> {
-    let (mut part, mut all) = (log.kept_states().open(LogIndex(index), P)?, Vec::new());
+/// Stores a snapshot of two pieces.
+fn keep(log: &DiskLog, index: u64) -> Result<(), String> {
+    let store = create_draft(log, index);
+    store.append(Job(index), P, b"data")?;
+    store.append(Job(index), P, &(index as u16).to_le_bytes())?;
+    match store.run(StoreTask::Commit(Job(index))) {
+        Some(SnapshotEvent::Stored(..)) => Ok(()),
+        other => Err(format!("{other:?}")),
+    }
+}
+
+fn kept(log: &DiskLog, index: u64) -> Result<Vec<u8>, ReadError> {
+    let store = log.snapshot_store();
+    let id = match store.run(StoreTask::Verify(Job(0))) {
+        Some(SnapshotEvent::Verified(_, manifest)) => manifest.id(),
+        Some(SnapshotEvent::Damaged(_, reason)) => return Err(ReadError::Damaged(reason)),
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(id.index, LogIndex(index));
+    let (mut part, mut all) = (store.reader(id, P)?.unwrap(), Vec::new());
     while let Some(piece) = part.next_piece()? {
         all.extend_from_slice(&piece);
     }
@@ -227,7 +244,7 @@ fn a_power_cut_leaves_the_log_and_a_whole_database_or_none() {
             log.append(&[cut(10)])?;
             log.append(&entries(21, 22))?;
             acknowledged = 22;
-            Ok::<(), DiskError>(())
+            Ok::<(), Box<dyn std::error::Error>>(())
         })();
         drop(log);
         files.crash(stop);
@@ -277,7 +294,7 @@ fn a_damaged_database_is_found_when_it_is_read_and_the_log_opens_all_the_same() 
         assert_eq!(recovered.unwrap().state, Some(state(30)));
         let error = kept(&log, 30).unwrap_err();
         assert!(
-            matches!(&error, DiskError::Corrupt { path, .. } if *path == part),
+            matches!(&error, ReadError::Damaged(reason) if reason.contains("state-30-p3")),
             "byte {byte}: {error}"
         );
     }
@@ -302,7 +319,7 @@ fn a_damaged_database_is_found_when_it_is_read_and_the_log_opens_all_the_same() 
 fn what_is_left_of_a_database_that_did_not_become_whole_is_removed() {
     let files = SimulatedFiles::new();
     let log = cut_log(&files);
-    log.kept_states().create(LogIndex(35), P).unwrap().write(b"half").unwrap();
+    create_draft(&log, 35).append(Job(35), P, b"half").unwrap();
     drop(log);
     files.kill_process();
     let parts = || {
@@ -352,4 +369,62 @@ fn a_log_start_makes_checkpoints_and_databases_before_it_void() {
     assert_eq!((expected.start, recovered.last_index), (Some(sample(50, 2)), 51));
     let unused: Bytes = recovered.state.unwrap().start;
     assert_eq!(unused, sample(30, 1).encode());
+}
+
+#[test]
+fn readers_close_the_segments_that_compaction_or_a_log_start_removes() {
+    for removal in [cut(30), super::model::log_start_write(3_000, 50, 2, Vec::new())] {
+        let files = SimulatedFiles::new();
+        cut_log(&files).close().unwrap();
+        let (_, mut log) = open(&files).unwrap();
+        log.reader().read(11, 41, u64::MAX).unwrap();
+        let read = segments(&files);
+        log.append(&[removal]).unwrap();
+        let remaining = read.iter().filter(|path| files.contents(path).is_some());
+        assert_eq!(log.open_segments(), remaining.count());
+    }
+}
+
+fn remove(files: &SimulatedFiles, path: &Path) {
+    let name = path.file_name().unwrap().to_str().unwrap();
+    files.open_directory(Path::new(DIRECTORY)).unwrap().remove(name).unwrap();
+}
+
+#[test]
+fn a_compacted_log_opens_without_its_state_file_but_not_without_a_segment() {
+    let files = SimulatedFiles::new();
+    cut_log(&files).close().unwrap();
+    let state = Path::new(DIRECTORY).join("STATE");
+    remove(&files, &state);
+    remove(&files, &Path::new(DIRECTORY).join("state-30-p3"));
+    for segment in segments(&files) {
+        let incomplete = files.copy();
+        remove(&incomplete, &segment);
+        assert!(matches!(open(&incomplete), Err(DiskError::Corrupt { .. })), "{segment:?}");
+    }
+    let recovered = open(&files).unwrap().0.unwrap();
+    assert_eq!((recovered.state, recovered.last_index), (None, 40));
+    assert_eq!(recovered.checkpoints, [LogIndex(10), LogIndex(30)]);
+    assert!(files.contents(&state).is_some(), "earlier releases need it");
+}
+
+#[test]
+fn compaction_without_a_snapshot_creates_the_state_file_before_it_removes_a_segment() {
+    let mut compacted = 0;
+    for seed in 0..120 {
+        let files = SimulatedFiles::new();
+        let (_, mut log) = open(&files).unwrap();
+        log.append(&[first_write()]).unwrap();
+        log.append(&entries(1, 34)).unwrap();
+        log.append(&[checkpoint(30, 34)]).unwrap();
+        files.stop_at(seed / 10 + 1);
+        log.append(&[cut(30)]).unwrap();
+        files.crash(seed);
+        let has_state_file = files.contents(&Path::new(DIRECTORY).join("STATE")).is_some();
+        let recovered = open(&files).unwrap().0.unwrap();
+        assert_eq!((recovered.state, recovered.last_index), (None, 34));
+        assert!(has_state_file || recovered.start.is_none(), "seed {seed}");
+        compacted += u32::from(recovered.start.is_some());
+    }
+    assert!(compacted > 10, "{compacted}");
 }
