@@ -79,6 +79,8 @@
  *   register_for_leader[_par_id[_return]]      mako_raft_register_for_leader
  *   register_for_follower[_par_id[_return]]    mako_raft_register_for_follower
  *   register_leader_election_callback          mako_raft_register_leader_election_callback
+ *   register_pause_callbacks                   mako_raft_register_pause
+ *   set_on_step_down                           mako_raft_set_on_step_down
  *   submit, add_log, add_log_without_queue,
  *   add_log_to_nc                              mako_raft_submit
  *   wait_for_submit                            mako_raft_wait_for_submit
@@ -103,6 +105,21 @@
 
 // "Nobody knows", where a site id is returned.
 #define MAKO_RAFT_UNKNOWN_SITE 65535
+
+// For mako_raft_set_on_step_down: the host promises nothing. A former leader never loads a
+// snapshot, and needs a restart if one of its logs was lost or refused.
+#define MAKO_RAFT_STEP_DOWN_UNKNOWN 0
+
+// The host takes back every transaction whose log was not accepted.
+#define MAKO_RAFT_STEP_DOWN_UNDO 1
+
+// When the election callback returns from announcing a step-down, the host's workers have stopped
+// and dropped their batches. The library then replaces the database with a snapshot. The logs
+// after it go to the follower callback, so the host may see a slot twice.
+#define MAKO_RAFT_STEP_DOWN_RELOAD 2
+
+// The host's save callbacks write committed state only, even while it leads.
+#define MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER 3
 
 // A kind of request: YCSB's read-modify-write.
 #define MAKO_RAFT_NC_RMW 0
@@ -250,17 +267,21 @@ typedef void (*mako_raft_save_callback)(void *context,
                                         uint64_t slot,
                                         struct mako_raft_state_writer *writer);
 
-// Loads what another process's save callback of this partition has written. The database is then what it
-// was there behind the log with this slot: whatever the host had before is replaced.
+// Loads what this partition's save callback wrote, in this process or another. It replaces the whole
+// database with its state after the log with this slot, and delivery continues with the next slot.
+// The snapshot is already in the local store, and with raft.data_dir it is durable.
 //
-// Called on the partition's own thread, while no log callback of any partition runs: at the start, and
-// later where the others have gone on without this process. Returns true when everything was read, to
-// the end, and loaded. On false, and where the transfer breaks, it is called again with another
-// transfer. Leadership is never announced, and no log delivered, before all partitions are loaded.
+// Called on the partition's own thread, while no log callback of any partition runs: at the start, if
+// this process has missed logs, and to reload a former leader (MAKO_RAFT_STEP_DOWN_RELOAD). Returns true
+// if everything was read and loaded. After false, or a failed read, it is called again later.
+// Leadership is never announced, and no log delivered, before all partitions are loaded.
 typedef bool (*mako_raft_load_callback)(void *context,
                                         uint32_t partition,
                                         uint64_t slot,
                                         struct mako_raft_state_reader *reader);
+
+// Stops or restarts the host's workers. See mako_raft_register_pause.
+typedef void (*mako_raft_pause_callback)(void *context);
 
 // One partition's counters. submitted = accepted + refused, and
 // accepted = delivered_own + lost + outstanding.
@@ -362,7 +383,8 @@ mako_raft_status mako_raft_setup2(int32_t action,
 // process keeps acknowledging and delivering until mako_raft_shutdown. Where it leads, it hands leadership
 // to a process that stays, 2 s after nothing is undecided any more.
 //
-// From its start on no callback is called but those of deliveries and their outcomes. An election callback
+// From its start on no callback is called but those of deliveries and their outcomes, and the
+// resume that a paused host is owed. An election callback
 // that had begun has returned when this returns, or has taken longer than raft.drain_ms (a warning).
 //
 // May be called again, after a shutdown, or without a setup: then it does nothing.
@@ -473,7 +495,8 @@ mako_raft_status mako_raft_register_outcome_callback(mako_raft_outcome_callback 
 // MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL (also when a hand-over of leadership took so long),
 // MAKO_RAFT_SHUT_DOWN, MAKO_RAFT_INVALID (null with a length, too long, unknown partition),
 // MAKO_RAFT_ORDER before setup2, MAKO_RAFT_INTERNAL once the replica has stopped itself (a full disk,
-// say; the text tells why). The log was then not accepted and will not be delivered.
+// say; the text tells why). The log was then not accepted and will not be delivered. The library assumes
+// that the host had executed it: see mako_raft_set_on_step_down.
 mako_raft_status mako_raft_submit(const char *log,
                                   size_t len,
                                   uint32_t partition,
@@ -485,6 +508,12 @@ mako_raft_status mako_raft_submit(const char *log,
 // `reason` may be null.
 void mako_raft_refuse(uint32_t partition,
                       const char *reason);
+
+// For a layer whose own submit function has no result, as most of Mako's C++ functions: call this
+// after a failed mako_raft_submit or after mako_raft_refuse. It records that the host was not told
+// about the refusal, so the status can show its database as diverged. Changes no counter, and works
+// in C++ thread_local destructors.
+void mako_raft_report_dropped(uint32_t partition);
 
 // Stores how many logs of `partition` have been accepted here and are neither delivered here nor
 // lost. Errors: MAKO_RAFT_INVALID for an unknown partition or a null `outstanding`.
@@ -563,7 +592,8 @@ mako_raft_database_state mako_raft_get_database_state(uint32_t partition);
 // own, and all are saved at the same moment. All processes of the shard register the same partitions.
 //
 // `saves_as_leader`: what `save` writes is committed, also on a process that leads. False where the host
-// executes before it submits, as Mako does: then only processes that follow are asked to save.
+// executes before it submits, as Mako does: then a leader saves only while it is paused
+// (mako_raft_register_pause). True in every registration means MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
 //
 // Allowed at any time; the last registration of a partition wins. Forgotten by a clean shutdown.
 // Errors: MAKO_RAFT_INVALID for a null callback or an unknown partition; the destructor has then been
@@ -582,14 +612,18 @@ mako_raft_status mako_raft_register_database(uint32_t partition,
 // the log on disk (raft.log_disk_bytes); a slot is safe once the files would survive what the log survives
 // (raft.durability). Only with raft.data_dir, and only with the data directory that the logs came from:
 // mako_raft_setup2 fails where that is empty and a slot above 0 was given. Forgotten by a clean shutdown.
-// Errors: MAKO_RAFT_INVALID for an unknown partition.
+//
+// The files must hold committed logs only. If a slot given before mako_raft_setup2 turns out to be past
+// the end of the shard's log, an error is logged and the database counts as missing.
+// Errors: MAKO_RAFT_INVALID for an unknown partition, and after mako_raft_setup2 for a slot above all
+// that were committed here, loaded, or given before mako_raft_setup2.
 mako_raft_status mako_raft_set_persisted(uint32_t partition,
                                          uint64_t slot);
 
-// Writes `length` bytes of a partition's state, and copies them. Waits while the network, or the process
-// that loads, is slower. Any thread, one at a time for each writer.
+// Writes `length` bytes of a partition's state, and copies them. Waits if the snapshot store is
+// slower than the host. Any thread, one at a time for each writer.
 //
-// Errors: MAKO_RAFT_UNFINISHED when the transfer has ended: the state is not needed any more. The writer
+// Errors: MAKO_RAFT_UNFINISHED when the save has ended: the state is not needed any more. The writer
 // still has to be given to mako_raft_state_finish.
 mako_raft_status mako_raft_state_write(struct mako_raft_state_writer *writer,
                                        const void *bytes,
@@ -610,15 +644,50 @@ mako_raft_status mako_raft_state_give(struct mako_raft_state_writer *writer,
 mako_raft_status mako_raft_state_finish(struct mako_raft_state_writer *writer,
                                         const char *failure);
 
+// The total number of bytes in a partition's state, including those already read, so that the load
+// callback can allocate once. 0 for a null reader.
+uint64_t mako_raft_state_size(const struct mako_raft_state_reader *reader);
+
 // Reads what comes next of a partition's state, at most `capacity` bytes, and stores how many in `*length`:
-// 0 when all was read, and is whole. Waits until there is something.
+// 0 once everything was read and verified.
 //
-// Errors: MAKO_RAFT_UNFINISHED when the transfer has broken. What was read is worth nothing then: the
-// callback returns false, and is called again for another transfer.
+// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load was cancelled. The bytes read so
+// far must not be used: the callback returns false, and is called again later.
 mako_raft_status mako_raft_state_read(struct mako_raft_state_reader *reader,
                                       void *buffer,
                                       size_t capacity,
                                       size_t *length);
+
+// Declares what the host does with executed transactions when it stops leading, as one of
+// MAKO_RAFT_STEP_DOWN_.... This overrides the setting raft.on_step_down.
+//
+// MAKO_RAFT_STEP_DOWN_RELOAD needs an election callback. It is ignored, with a warning, if
+// raft.election_codes silences `lost`.
+//
+// Allowed at any time, and best called before mako_raft_setup2. Forgotten by a clean shutdown.
+// Errors: MAKO_RAFT_INVALID for any other value.
+mako_raft_status mako_raft_set_on_step_down(int32_t declaration);
+
+// Registers the callbacks with which the library stops a leading host: before a planned leadership
+// transfer, which then refuses no log, and to save a snapshot if no follower can.
+//
+// `pause` returns once the host's workers have stopped and have submitted everything that they
+// executed. Logs are still accepted meanwhile. If it takes longer than raft.pause_timeout_ms (5 s),
+// the transfer or save is cancelled. `resume` follows every `pause` once, even a late one, and at
+// the latest during mako_raft_shutdown or exit(). After a transfer it follows the announcement of
+// the step-down, so it must restart the workers only if this process still leads. Both run on the
+// thread of the election callback. No pause begins after mako_raft_pre_shutdown_step.
+//
+// Unless the host declares something else, this implies MAKO_RAFT_STEP_DOWN_RELOAD for a step-down
+// that was not planned, and is ignored whenever that declaration would be.
+//
+// Allowed at any time; the last registration wins, and two null callbacks remove it. Forgotten by
+// a clean shutdown. Errors: MAKO_RAFT_INVALID if only one callback is null; the destructor has
+// then been called.
+mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
+                                          mako_raft_pause_callback resume,
+                                          void *context,
+                                          mako_raft_destructor destructor);
 
 // Fills `*counters` for `partition`. After a shutdown they are the last run's, until the next setup.
 // Errors: MAKO_RAFT_INVALID for a null pointer, a `size` that is not set, a partition that the shard

@@ -45,6 +45,8 @@ void register_for_follower_par_id_return(
 void register_leader_election_callback(std::function<void(int control)> callback);
 void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreateSnapshotFn create,
                                                janus::RaftPrepareSnapshotFn prepare);
+void register_pause_callbacks(std::function<void()> pause, std::function<void()> resume);
+void set_on_step_down(int declaration);
 
 void submit(const char* log, int len, uint32_t par_id);
 void add_log(const char* log, int len, uint32_t par_id);
@@ -52,6 +54,7 @@ void add_log_without_queue(const char* log, int len, uint32_t par_id);
 
 // True when the log was accepted. On false, *leader_hint_out (may be null) is the site id of the leader in
 // this partition where this process does not lead and knows who does, and 65535 otherwise.
+// The library assumes that the caller checks the result.
 bool add_log_to_nc(const char* log, int len, uint32_t par_id, int batch_size,
                    uint16_t* leader_hint_out = nullptr);
 

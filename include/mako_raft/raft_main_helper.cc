@@ -106,6 +106,21 @@ void announce(void* context, int32_t code) noexcept {
                });
 }
 
+struct PauseCallbacks {
+  std::function<void()> pause;
+  std::function<void()> resume;
+};
+
+void call_pause(void* context) noexcept {
+  or_terminate(static_cast<const PauseCallbacks*>(context)->pause,
+               [](char* text, size_t size) { std::snprintf(text, size, "the pause callback"); });
+}
+
+void call_resume(void* context) noexcept {
+  or_terminate(static_cast<const PauseCallbacks*>(context)->resume,
+               [](char* text, size_t size) { std::snprintf(text, size, "the resume callback"); });
+}
+
 // The destructor of a callback's context. What a std::function captured must not throw when it is
 // destroyed; where it does, this ends the process.
 template <class T>
@@ -151,7 +166,7 @@ void register_log(const char* function, Role role, Form form, uint32_t partition
 
 // Must work in a thread_local destructor: no static with a destructor, no allocation. True when the log was
 // accepted; a refusal is counted and warned about by the library, at a bounded rate.
-bool submit_log(const char* log, int length, uint32_t partition, uint16_t* leader_site = nullptr) {
+bool submit_log(const char* log, int length, uint32_t partition, uint16_t* leader_site) {
   if (leader_site != nullptr) *leader_site = MAKO_RAFT_UNKNOWN_SITE;
   if (length < 0) {
     char reason[128];
@@ -162,6 +177,12 @@ bool submit_log(const char* log, int length, uint32_t partition, uint16_t* leade
   }
   const size_t bytes = static_cast<size_t>(length);
   return mako_raft_submit(log, bytes, partition, nullptr, leader_site) == MAKO_RAFT_OK;
+}
+
+// For the functions without a result, whose caller cannot learn of a refusal. A return type is not part of a symbol, so
+// the parameters decide: add_log_to_nc with four counts as void, and with five as bool, as in every vintage of Mako.
+void submit_or_drop(const char* log, int length, uint32_t partition) {
+  if (!submit_log(log, length, partition, nullptr)) mako_raft_report_dropped(partition);
 }
 
 // --- requests of Mako's network clients ---------------------------------------------------------
@@ -311,13 +332,24 @@ void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreat
                                                      context.release(), &destroy<Snapshots>));
 }
 
+void register_pause_callbacks(std::function<void()> pause, std::function<void()> resume) {
+  withdraw_when_unloaded();
+  const mako_raft_pause_callback on_pause = pause ? &call_pause : nullptr;
+  const mako_raft_pause_callback on_resume = resume ? &call_resume : nullptr;
+  std::unique_ptr<PauseCallbacks> context(new PauseCallbacks{std::move(pause), std::move(resume)});
+  ok_or_logged("register_pause_callbacks",
+               mako_raft_register_pause(on_pause, on_resume, context.release(), &destroy<PauseCallbacks>));
+}
+
+void set_on_step_down(int declaration) { ok_or_logged("set_on_step_down", mako_raft_set_on_step_down(declaration)); }
+
 // --- logs ---------------------------------------------------------------------------------------
 
-void submit(const char* log, int len, uint32_t par_id) { submit_log(log, len, par_id); }
+void submit(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
 
-void add_log(const char* log, int len, uint32_t par_id) { submit_log(log, len, par_id); }
+void add_log(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
 
-void add_log_without_queue(const char* log, int len, uint32_t par_id) { submit_log(log, len, par_id); }
+void add_log_without_queue(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
 
 bool add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */, uint16_t* leader_hint_out) {
   return submit_log(log, len, par_id, leader_hint_out);
@@ -457,12 +489,16 @@ void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreat
                                                janus::RaftPrepareSnapshotFn prepare) {
   raft_impl::register_snapshot_callbacks_for_partition(par_id, std::move(create), std::move(prepare));
 }
+void register_pause_callbacks(std::function<void()> pause, std::function<void()> resume) {
+  raft_impl::register_pause_callbacks(std::move(pause), std::move(resume));
+}
+void set_on_step_down(int declaration) { raft_impl::set_on_step_down(declaration); }
 
-void submit(const char* log, int len, uint32_t par_id) { submit_log(log, len, par_id); }
-void add_log(const char* log, int len, uint32_t par_id) { submit_log(log, len, par_id); }
-void add_log_without_queue(const char* log, int len, uint32_t par_id) { submit_log(log, len, par_id); }
+void submit(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
+void add_log(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
+void add_log_without_queue(const char* log, int len, uint32_t par_id) { submit_or_drop(log, len, par_id); }
 void add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */) {
-  submit_log(log, len, par_id);
+  submit_or_drop(log, len, par_id);
 }
 // Of late 2026, declared by that tree's own headers: beside the one above a call with four arguments would be ambiguous.
 bool add_log_to_nc(const char* log, int len, uint32_t par_id, int /* batch_size */, uint16_t* leader_hint_out) {

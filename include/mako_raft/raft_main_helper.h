@@ -103,12 +103,23 @@ void register_for_follower_par_id_return(
 void register_leader_election_callback(std::function<void(int control)> callback);
 
 // With these a process that misses logs gets the database of another and can lead again: see
-// mako_raft_register_database in mako_raft.h. `create` saves it on a process that follows, and `prepare` loads it. Both run on
+// mako_raft_register_database in mako_raft.h. `create` saves it, and `prepare` loads it. Both run on
 // the partition's thread, and no log is delivered meanwhile. One partition may stand for those behind it, up to the next that is
 // registered. What waits in the un-replayed queues travels with it. A callback refuses with an empty string, null or false, or
 // by an exception: that is logged, and another try follows.
+// With a data directory, the snapshot is durable before `prepare` and Commit run. The string given to `prepare` stays valid until
+// the object that it returned has been destroyed.
 void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreateSnapshotFn create,
                                                janus::RaftPrepareSnapshotFn prepare);
+
+// Lets the library stop a leading host for a planned leadership transfer or a snapshot. `pause` returns once the workers have
+// stopped and submitted all that they executed. `resume` follows each pause once, after any announcement of a step-down.
+// Two empty functions remove the registration. See mako_raft_register_pause in mako_raft.h.
+void register_pause_callbacks(std::function<void()> pause, std::function<void()> resume);
+
+// Declares what the host does with executed transactions when it stops leading: one of MAKO_RAFT_STEP_DOWN_... in mako_raft.h.
+// Overrides raft.on_step_down. shutdown_paxos forgets this and the pause callbacks.
+void set_on_step_down(int declaration);
 
 // --- logs ---------------------------------------------------------------------------------------
 
@@ -116,6 +127,7 @@ void register_snapshot_callbacks_for_partition(uint32_t par_id, janus::RaftCreat
 // log with a length, a negative length, an unknown partition, and any log where this process does not
 // lead are refused: counted, and warned about at a bounded rate. A full queue makes the caller wait.
 // The four are the same; batch_size is a hint that changes nothing.
+// They cannot report a refusal, so the library counts a refused log as silently dropped: see mako_raft_report_dropped.
 void submit(const char* log, int len, uint32_t par_id);
 void add_log(const char* log, int len, uint32_t par_id);
 void add_log_without_queue(const char* log, int len, uint32_t par_id);

@@ -4,7 +4,6 @@
 #ifndef MAKO_RAFT_SNAPSHOTS_H
 #define MAKO_RAFT_SNAPSHOTS_H
 
-#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <cstring>
@@ -31,21 +30,21 @@ void append_number(std::string* out, Number number) {
 // Reads a state to its end.
 class StateSource {
  public:
-  explicit StateSource(mako_raft_state_reader* reader) : reader_(reader) {}
+  explicit StateSource(mako_raft_state_reader* reader)
+      : reader_(reader), left_(mako_raft_state_size(reader)) {}
 
-  // The next `length` bytes. False: there are fewer, or the transfer has broken.
+  // Reads the next `length` bytes. Returns false if there are fewer, or if the load has ended.
   bool take(std::string* out, uint64_t length) {
-    static const uint64_t kStep = 1 << 20;
-    out->clear();
-    while (out->size() < length) {
-      // Memory is taken for what is there, not for what a length promises.
-      const size_t had = out->size();
-      out->resize(had + static_cast<size_t>(std::min(kStep, length - had)));
+    if (length > left_) return false;
+    left_ -= length;
+    // One allocation: a string that grows needs twice its size while it is copied.
+    out->resize(static_cast<size_t>(length));
+    for (size_t done = 0; done < out->size();) {
       size_t got = 0;
       const mako_raft_status status =
-          mako_raft_state_read(reader_, &(*out)[had], out->size() - had, &got);
-      out->resize(had + got);
+          mako_raft_state_read(reader_, &(*out)[done], out->size() - done, &got);
       if (status != MAKO_RAFT_OK || got == 0) return false;
+      done += got;
     }
     return true;
   }
@@ -67,6 +66,7 @@ class StateSource {
 
  private:
   mako_raft_state_reader* reader_;
+  uint64_t left_;
 };
 
 // The callbacks of one partition, which may stand for others. A state is
@@ -112,6 +112,8 @@ class Snapshots {
 
  private:
   typedef Unreplayed<int> Logs;
+  // What the log callbacks of August 2025 return. A snapshot has no format for their queues.
+  typedef std::vector<uint32_t> AugustValue;
 
   struct Registered {
     std::mutex mutex;
@@ -148,6 +150,10 @@ class Snapshots {
     const std::vector<uint32_t> partitions = covered();
     append_number(head.get(), static_cast<uint32_t>(partitions.size()));
     for (const uint32_t partition : partitions) {
+      if (!unreplayed_of<AugustValue>(partition)->logs().empty()) {
+        mako_raft_state_finish(writer, "an un-replayed queue of the August 2025 form is not empty");
+        return;
+      }
       Logs::Queue logs = unreplayed_of<int>(partition)->logs();
       append_number(head.get(), partition);
       append_number(head.get(), static_cast<uint32_t>(logs.size()));
@@ -161,7 +167,7 @@ class Snapshots {
       }
     }
     append_number(head.get(), static_cast<uint64_t>(image->size()));
-    // Where the transfer has ended meanwhile the next call says so too.
+    // If the save has ended meanwhile, these calls only free the strings.
     for (std::unique_ptr<std::string>* part : {&head, &image}) {
       std::string* bytes = part->release();
       mako_raft_state_give(writer, bytes->data(), bytes->size(), bytes, &free_string);
@@ -176,6 +182,11 @@ class Snapshots {
     uint32_t partitions = 0;
     if (!source.take_number(&partitions)) return false;
     queues_.clear();
+    // The queued logs belong to the database that is being replaced.
+    for (const uint32_t partition : covered()) {
+      clear_queue<int>(partition);
+      clear_queue<AugustValue>(partition);
+    }
     for (uint32_t i = 0; i < partitions; ++i) {
       if (!load_queue(&source)) return false;
     }
@@ -183,6 +194,7 @@ class Snapshots {
     std::string image;
     if (!source.take_number(&length) || !source.take(&image, length) || !source.is_at_end())
       return false;
+    // The prepared object may point into the image, so the image outlives it.
     const std::unique_ptr<janus::PreparedStateMachineSnapshotInstall> prepared =
         prepare_(image, slot);
     if (!prepared) return refused(partition_, "null");
@@ -199,6 +211,13 @@ class Snapshots {
     return false;
   }
 
+  template <class Returned>
+  static void clear_queue(uint32_t partition) {
+    const std::shared_ptr<Unreplayed<Returned>> queue = unreplayed_of<Returned>(partition);
+    queue->clear();
+    queue->report(partition);
+  }
+
   bool load_queue(StateSource* source) {
     uint32_t partition = 0;
     uint32_t count = 0;
@@ -206,7 +225,6 @@ class Snapshots {
     // No log is delivered meanwhile, so nobody else uses it. It lives as long as these callbacks,
     // or the partition's.
     queues_.push_back(unreplayed_of<int>(partition));
-    queues_.back()->clear();
     for (uint32_t i = 0; i < count; ++i) {
       int fields[4] = {0, 0, 0, 0};
       std::string log;

@@ -129,7 +129,8 @@ pub extern "C" fn mako_raft_setup2(action: i32, shard_index: i32) -> mako_raft_s
 /// process keeps acknowledging and delivering until mako_raft_shutdown. Where it leads, it hands leadership
 /// to a process that stays, 2 s after nothing is undecided any more.
 ///
-/// From its start on no callback is called but those of deliveries and their outcomes. An election callback
+/// From its start on no callback is called but those of deliveries and their outcomes, and the
+/// resume that a paused host is owed. An election callback
 /// that had begun has returned when this returns, or has taken longer than raft.drain_ms (a warning).
 ///
 /// May be called again, after a shutdown, or without a setup: then it does nothing.

@@ -32,7 +32,8 @@ pub const MAKO_RAFT_UNKNOWN_SITE: u16 = 65535;
 /// MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL (also when a hand-over of leadership took so long),
 /// MAKO_RAFT_SHUT_DOWN, MAKO_RAFT_INVALID (null with a length, too long, unknown partition),
 /// MAKO_RAFT_ORDER before setup2, MAKO_RAFT_INTERNAL once the replica has stopped itself (a full disk,
-/// say; the text tells why). The log was then not accepted and will not be delivered.
+/// say; the text tells why). The log was then not accepted and will not be delivered. The library assumes
+/// that the host had executed it: see mako_raft_set_on_step_down.
 #[no_mangle]
 pub unsafe extern "C-unwind" fn mako_raft_submit(
     log: *const c_char,
@@ -106,6 +107,15 @@ pub unsafe extern "C" fn mako_raft_refuse(partition: u32, reason: *const c_char)
         let reason = unsafe { c_text::read(reason, "reason") };
         helper::refuse(partition, reason.as_deref().unwrap_or("refused by the caller's own layer"));
     });
+}
+
+/// For a layer whose own submit function has no result, as most of Mako's C++ functions: call this
+/// after a failed mako_raft_submit or after mako_raft_refuse. It records that the host was not told
+/// about the refusal, so the status can show its database as diverged. Changes no counter, and works
+/// in C++ thread_local destructors.
+#[no_mangle]
+pub extern "C" fn mako_raft_report_dropped(partition: u32) {
+    infallible((), || helper::report_dropped(partition));
 }
 
 /// Stores how many logs of `partition` have been accepted here and are neither delivered here nor

@@ -5,12 +5,13 @@
 //! `thread_local` destructors.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::config::Topology;
 use crate::ids::{PartitionId, ProcessId, SiteId};
 use crate::runtime::Port;
+use crate::types::snapshot::RefusalKind;
 
 use super::{network_client, HelperError};
 
@@ -29,6 +30,10 @@ static STAGE: AtomicU8 = AtomicU8::new(Stage::Fresh as u8);
 static REFUSED_ELSEWHERE: AtomicU64 = AtomicU64::new(0);
 /// Logs that were refused between `setup` and `setup2`, by partition: the ports begin with them. Locked before a shard.
 static REFUSED_EARLY: Mutex<BTreeMap<u32, u64>> = Mutex::new(BTreeMap::new());
+/// A log was refused before `setup2`, and the replica has to learn of it. Used under the lock of [`REFUSED_EARLY`].
+static HAS_EARLY_REFUSAL: AtomicBool = AtomicBool::new(false);
+/// The host was not told about one of those logs.
+static HAS_EARLY_DROP: AtomicBool = AtomicBool::new(false);
 
 /// How far the host has come, for messages.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -61,6 +66,11 @@ fn place(partition: PartitionId) -> (usize, usize) {
 pub(super) fn port(partition: u32) -> Option<Arc<Port>> {
     let (shard, index) = place(PartitionId(partition));
     read(&PORTS[shard].0).get(index).cloned().flatten()
+}
+
+/// The same, except for the ports that remain after a shutdown.
+pub(super) fn running_port(partition: u32) -> Option<Arc<Port>> {
+    port(partition).filter(|_| STAGE.load(Ordering::SeqCst) == Stage::Running as u8)
 }
 
 /// The shard's shape, from `setup` on.
@@ -101,6 +111,11 @@ pub(super) fn publish_ports(ports: &[Arc<Port>]) {
     let mut early = early();
     for port in ports {
         port.count_refused(early.remove(&port.partition().0).unwrap_or(0));
+        if HAS_EARLY_DROP.load(Ordering::Relaxed) {
+            port.report_refusal(RefusalKind::Dropped);
+        } else if HAS_EARLY_REFUSAL.load(Ordering::Relaxed) {
+            port.report_refusal(RefusalKind::Error);
+        }
         let (shard, index) = place(port.partition());
         let mut shard = write(&PORTS[shard].0);
         if shard.len() <= index {
@@ -126,6 +141,8 @@ pub(super) fn note_shutdown() {
     let mut early = early();
     // Without a `setup2` they have come to no partition.
     REFUSED_ELSEWHERE.fetch_add(std::mem::take(&mut *early).into_values().sum(), Ordering::Relaxed);
+    HAS_EARLY_REFUSAL.store(false, Ordering::Relaxed);
+    HAS_EARLY_DROP.store(false, Ordering::Relaxed);
     STAGE.store(Stage::ShutDown as u8, Ordering::SeqCst);
 }
 
@@ -194,6 +211,23 @@ pub(super) fn count_refused(partition: u32) {
         None => {
             REFUSED_ELSEWHERE.fetch_add(1, Ordering::Relaxed);
         }
+    }
+}
+
+/// Tells the replica about a refusal that no intake has seen, at once or when `setup2` creates it.
+#[cold]
+pub(super) fn report_refusal(partition: u32, kind: RefusalKind) {
+    if let Some(port) = port(partition) {
+        return port.report_refusal(kind);
+    }
+    let _early = early();
+    let stage = STAGE.load(Ordering::SeqCst);
+    if stage == Stage::Running as u8 {
+        // The partition is wrong, but the host may have executed the log all the same.
+        served_ports().iter().for_each(|port| port.report_refusal(kind));
+    } else if stage != Stage::ShutDown as u8 {
+        HAS_EARLY_REFUSAL.store(true, Ordering::Relaxed);
+        HAS_EARLY_DROP.fetch_or(kind == RefusalKind::Dropped, Ordering::Relaxed);
     }
 }
 

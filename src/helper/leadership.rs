@@ -93,3 +93,14 @@ pub fn restore_alone() -> Result<(), HelperError> {
         NotRestored::NoAnswer(no_answer) => unanswered("restore_alone", runtime, no_answer),
     })
 }
+
+/// Starts a snapshot on the operator's command; the status shows its result. With `adopt`, this process's database
+/// replaces all others.
+///
+/// # Errors
+/// `Order` with the replica's reason if it refuses. Otherwise as [`restore_alone`].
+pub fn request_snapshot(adopt: bool) -> Result<(), HelperError> {
+    let runtime = &lifecycle::running("snapshot")?.runtime;
+    let answer = runtime.request_snapshot(adopt).map_err(|no_answer| unanswered("snapshot", runtime, no_answer))?;
+    answer.map_err(HelperError::Order)
+}

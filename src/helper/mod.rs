@@ -24,19 +24,22 @@ mod usable_memory;
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
 pub use crate::runtime::{
     in_callback, Attempt, CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback,
-    PartitionCounters, StateReader, StateWriter,
+    PartitionCounters, PauseCallbacks, StateReader, StateWriter,
 };
+pub use crate::types::snapshot::OnStepDown;
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
-pub use leadership::{is_leader, leader_site, restore_alone, set_preferred_leader, upgrade_to_leader};
+pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};
 pub use lifecycle::{end_callbacks, hosts, pre_shutdown_step, setup, setup2, shutdown, shutdown_and_forget};
 pub use microbench::microbench;
 pub use noops::{send_no_ops_for_mark, send_no_ops_to_all_workers};
-pub use registration::{register_database, register_election, register_log, register_outcome, set_persisted};
+pub use registration::{
+    register_database, register_election, register_log, register_outcome, register_pause, set_on_step_down, set_persisted,
+};
 pub(crate) use stats::count_dropped_message;
 pub use stats::{counters, has_complete_database, outstanding, partitions, report, set_unreplayed, worker_info_stats};
 pub use callback_value::decode_value;
-pub use submission::{refuse, submit, submit_step, wait_for_submit, wait_for_submit_step};
+pub use submission::{refuse, report_dropped, submit, submit_step, wait_for_submit, wait_for_submit_step};
 
 use std::fmt;
 

@@ -6,8 +6,9 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use crate::ids::{PartitionId, Slot};
 use crate::runtime::{
     CallbackRole, Callbacks, ElectionCallback, ElectionSlot, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
-    PartitionCallbacks,
+    PartitionCallbacks, PauseCallbacks, StepDownSlot,
 };
+use crate::types::snapshot::OnStepDown;
 
 use super::{directory, HelperError};
 
@@ -18,6 +19,12 @@ const PARTITIONS_MAX: u32 = 1 << 16;
 static PARTITIONS: Mutex<BTreeMap<PartitionId, Arc<PartitionCallbacks>>> = Mutex::new(BTreeMap::new());
 static ELECTION: LazyLock<Arc<ElectionSlot>> = LazyLock::new(Arc::default);
 static OUTCOME: LazyLock<Arc<OutcomeSlot>> = LazyLock::new(Arc::default);
+/// Forgotten at shutdown, with the partition callbacks.
+static STEP_DOWN: Mutex<Option<Arc<StepDownSlot>>> = Mutex::new(None);
+
+fn step_down() -> Arc<StepDownSlot> {
+    STEP_DOWN.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(Arc::default).clone()
+}
 
 fn registered() -> MutexGuard<'static, BTreeMap<PartitionId, Arc<PartitionCallbacks>>> {
     PARTITIONS.lock().unwrap_or_else(PoisonError::into_inner)
@@ -48,10 +55,28 @@ pub fn register_database(partition: u32, database: Arc<dyn HostDatabase>) -> Res
 /// callback.
 ///
 /// # Errors
-/// `Invalid` for a partition that the shard does not have.
+/// `Invalid` for a partition that the shard does not have, and after `setup2` for a slot that this process has not reached.
 pub fn set_persisted(partition: u32, slot: u64) -> Result<(), HelperError> {
+    let highest = directory::running_port(partition).map(|port| port.highest_slot());
+    if let Some(highest) = highest.filter(|highest| slot > highest.0) {
+        return Err(HelperError::Invalid(format!(
+            "mako_raft_set_persisted: partition {partition} has only reached slot {highest} in this process, not {slot}; \
+             report only logs that were delivered or loaded"
+        )));
+    }
     slot_of(partition)?.set_persisted(Slot(slot));
     Ok(())
+}
+
+/// Declares what the host does when it steps down, overriding `raft.on_step_down` until the shutdown. Any thread, also
+/// inside a callback.
+pub fn set_on_step_down(declaration: OnStepDown) {
+    step_down().declare(declaration);
+}
+
+/// Registers the pause and resume callbacks until the shutdown, or removes them. Any thread, also inside a callback.
+pub fn register_pause(callbacks: Option<Arc<dyn PauseCallbacks>>) {
+    step_down().register_pause(callbacks);
 }
 
 fn slot_of(partition: u32) -> Result<Arc<PartitionCallbacks>, HelperError> {
@@ -86,12 +111,13 @@ pub fn register_outcome(callback: Option<OutcomeCallback>) -> Result<(), HelperE
 /// Callbacks that nobody will call any more. Dropping it runs the host's destructors, which may wait for another
 /// thread's call: not while the library's life is changing.
 #[must_use]
-pub(super) struct Forgotten(Vec<Arc<PartitionCallbacks>>);
+pub(super) struct Forgotten(Vec<Arc<PartitionCallbacks>>, Option<Arc<StepDownSlot>>);
 
 impl Drop for Forgotten {
     fn drop(&mut self) {
         // An apply worker that was left alone may hold the slot as well.
         self.0.iter().for_each(|slot| slot.forget());
+        self.1.iter().for_each(|slot| slot.register_pause(None));
     }
 }
 
@@ -105,7 +131,7 @@ pub(super) fn keep_below(partitions: u32) -> Forgotten {
             numbers.join(", ")
         );
     }
-    Forgotten(beyond.into_values().collect())
+    Forgotten(beyond.into_values().collect(), None)
 }
 
 /// The slots that a new life's apply workers read, one per partition, so that later registrations reach them.
@@ -116,10 +142,12 @@ pub(super) fn callbacks(partitions: u32) -> Callbacks {
         partitions: slots.map(|p| (p, registered.entry(p).or_default().clone())).collect(),
         election: ELECTION.clone(),
         outcome: OUTCOME.clone(),
+        step_down: step_down(),
     }
 }
 
-/// Takes the partition callbacks away (contract section 3.8).
+/// Takes the partition callbacks away (contract section 3.8), with the pause callbacks and the declaration.
 pub(super) fn forget_partitions() -> Forgotten {
-    Forgotten(std::mem::take(&mut *registered()).into_values().collect())
+    let step_down = STEP_DOWN.lock().unwrap_or_else(PoisonError::into_inner).take();
+    Forgotten(std::mem::take(&mut *registered()).into_values().collect(), step_down)
 }

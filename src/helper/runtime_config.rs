@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::config::settings::{Durability, PreferredLeader, Settings};
 use crate::config::topology::{GroupLayout, Process};
 use crate::config::{Configuration, Topology};
-use crate::ids::{Levels, PartitionId, ProcessId, RunId};
+use crate::ids::{Level, Levels, PartitionId, ProcessId, RunId};
 use crate::replica::{self, FormerMembers, Limits, Timing};
-use crate::runtime::{ElectionCodes, GroupConfig, RuntimeConfig};
+use crate::runtime::{ElectionCodes, GroupConfig, RuntimeConfig, SnapshotConfig};
 use crate::storage::disk::{self, MovedFrom};
 use crate::transport::{FormerFiles, PeerAddress};
 
@@ -44,7 +44,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         run,
         seed: run_id::random(),
         fingerprint: topology.greeted_fingerprint(),
-        levels: Levels { max: settings.level_max, ..Levels::OURS },
+        levels: offered_levels(settings.level_max),
         shard_fingerprint: topology.names_fingerprint,
         addressed_fingerprint: topology.fingerprint,
         moved_from: configuration.former_fingerprints().map(|(addressed_fingerprint, shard_fingerprint)| {
@@ -74,7 +74,18 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         }),
         busy_poll: Duration::from_micros(settings.busy_poll_us),
         election_codes: ElectionCodes { first: codes.first, gained: codes.gained, lost: codes.lost },
+        snapshots: SnapshotConfig {
+            on_step_down: settings.on_step_down,
+            spill_dir: settings.spill_dir.as_deref().map(absolute),
+            spill_bytes: settings.spill_bytes,
+        },
     }
+}
+
+/// The snapshot level concerns only the link between two processes, so it does not prevent a rollback to level 2.
+fn offered_levels(level_max: Level) -> Levels {
+    let max = if level_max == Level::HOST_STATE { Level::SNAPSHOTS } else { level_max };
+    Levels { max, ..Levels::OURS }
 }
 
 /// Where a place names no port, at that of this process: while it moves, at both.
@@ -144,6 +155,7 @@ fn timing(settings: &Settings) -> Timing {
         form_wait_ms: settings.form_wait_ms,
         absent_ms: settings.absent_ms,
         slow_member_ms: settings.slow_member_ms,
+        pause_timeout_ms: settings.pause_timeout_ms,
         ..Timing::default()
     }
 }
@@ -256,6 +268,7 @@ mod tests {
         };
         assert_eq!(levels(None), Levels::OURS);
         assert_eq!(levels(Some("0")), Levels { min: Level(0), max: Level(0) });
+        assert_eq!(["1", "2", "3", "4"].map(|max| levels(Some(max)).max.0), [1, 3, 3, 4]);
     }
 
     /// Mako's shards have the same names: only ports tell these two apart.

@@ -9,6 +9,7 @@ use crate::replica::output::{Status, Survives};
 use crate::runtime::{NoAnswer, PartitionCounters, Port, Runtime};
 use crate::transport::TransportCounters;
 
+use super::status::snapshot::{self, SnapshotReport};
 use super::{directory, lifecycle, HelperError};
 
 /// Messages for which standard error, or the host's sink, left no room, in all lives.
@@ -89,7 +90,7 @@ fn say_refused_elsewhere() {
     }
 }
 
-/// Everything that the status endpoint says: one line per group, then one per partition.
+/// Everything that the status endpoint says: one line per group, one per partition, then those about snapshots.
 pub fn report(runtime: &Runtime, topology: &Topology) -> String {
     let mut lines = vec![format!("process {}", topology.process(topology.me).name)];
     let status = runtime.status();
@@ -105,6 +106,7 @@ pub fn report(runtime: &Runtime, topology: &Topology) -> String {
     lines.extend(groups.iter().map(|(group, status)| group_line(*group, status, runtime, topology)));
     lines.extend(traffic.map(|traffic| traffic_line(&traffic)));
     lines.extend(partition_lines(runtime, topology, &status).map(|(port, line)| format!("{line}, {}", waits_line(port))));
+    lines.extend(groups.iter().flat_map(|(_, status)| snapshot::text::lines(&SnapshotReport::new(status, topology))));
     lines.push(format!("messages: dropped {}", MESSAGES_DROPPED.load(Ordering::Relaxed)));
     lines.push(String::new());
     lines.join("\n")

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::runtime::threads::throttle::Throttle;
 use crate::runtime::{Attempt, Port, Refusal, Waited};
 use crate::sys::cancel;
+use crate::types::snapshot::RefusalKind;
 
 use super::{directory, refuse_in_callback, HelperError};
 
@@ -31,6 +32,7 @@ pub fn submit_step(log: &[u8], partition: u32, attempt: &mut Attempt) -> Option<
         },
         None => {
             directory::count_refused(partition);
+            directory::report_refusal(partition, RefusalKind::Error);
             directory::no_port("submit", partition)
         }
     };
@@ -65,7 +67,13 @@ pub fn refuse(partition: u32, reason: &str) {
         Some(port) => port.count_refused(1),
         None => directory::count_refused(partition),
     }
+    directory::report_refusal(partition, RefusalKind::Error);
     warn(partition, reason);
+}
+
+/// Records that the host was not told about a log that has just been refused. Changes no counter.
+pub fn report_dropped(partition: u32) {
+    directory::report_refusal(partition, RefusalKind::Dropped);
 }
 
 #[cold]

@@ -2,6 +2,7 @@
 
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
 use crate::types::durable::OlderEntries;
+use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
 
 use super::membership::moving::FormerMembers;
@@ -38,6 +39,8 @@ pub struct ReplicaConfig {
     pub durable: bool,
     /// Reads what was written, once it has left memory; `None` when not durable.
     pub older: Option<Box<dyn OlderEntries>>,
+    /// Holds the backlog of a save or a load; `None` if the log is durable or spilling is off.
+    pub spill: Option<Box<dyn Spill>>,
     /// The operator's act, given to this process at its start.
     pub restore: Option<RestoreOrder>,
     /// Timing.
@@ -78,6 +81,8 @@ pub struct Timing {
     /// In microseconds: while logs come closer than this to each other, a commit index waits for the next entries, and no
     /// longer than this after the last log (`pace.rs`). 0: it is sent at once.
     pub commit_wait_us: u64,
+    /// A pause callback that takes longer cancels the leadership transfer or the save.
+    pub pause_timeout_ms: u64,
 }
 
 /// Bounds in bytes.
@@ -108,7 +113,7 @@ pub struct Limits {
 
 impl Default for Timing {
     fn default() -> Self {
-        Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000 }
+        Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000, pause_timeout_ms: 5_000 }
     }
 }
 

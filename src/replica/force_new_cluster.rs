@@ -184,7 +184,7 @@ impl Replica {
         let Phase::Member(node) = std::mem::replace(&mut self.phase, Phase::Stopped) else {
             return Err("this replica is not a member".into());
         };
-        let (last_write, applied) = (node.last_write(), self.streams.applied().0);
+        let (last_write, applied) = (node.last_write(), self.head().applied().0);
         let mut log = node.into_log();
         let mut hard_state = log.hard_state().clone();
         hard_state.term += 1;
@@ -212,7 +212,9 @@ impl Replica {
         self.waiting.stuck_since = None;
         // The next wait is another one: its line names another lineage to go on from.
         self.lines.forget("waits");
+        let inherited = node.last_index();
         self.become_member(node);
+        self.with_snapshots(|snapshots, view| snapshots.forced_new_cluster(inherited, view));
         Ok(())
     }
 }

@@ -34,7 +34,8 @@ use super::membership::peers::Peers;
 use super::transfer::{Transfer, Wishes};
 use super::logs::retention::Retention;
 use super::logs::streams::Streams;
-use super::host_state::HostState;
+use super::logs::backlog::Backlog;
+use super::snapshot::{Compaction, HostFiles, Snapshots};
 use super::waiting::Waiting;
 
 /// What this replica is in the life of the shard.
@@ -97,8 +98,6 @@ pub(super) struct Incarnation {
     pub(super) superseded: bool,
     /// It began the next generation.
     pub(super) restored: bool,
-    /// Logs that it had accepted are lost.
-    pub(super) lost_accepted: bool,
 }
 
 /// What this process was, and is, in which lineage.
@@ -138,7 +137,10 @@ pub struct Replica {
     pub(super) streams: Streams,
     pub(super) outbox: Outbox,
     pub(super) disk: OwnDisk,
-    pub(super) host_state: HostState,
+    pub(super) backlog: Backlog,
+    pub(super) snapshots: Snapshots,
+    pub(super) compaction: Compaction,
+    pub(super) host_files: HostFiles,
     pub(super) waiting: Waiting,
     pub(super) told: Told,
     pub(super) lines: Lines,
@@ -147,9 +149,10 @@ pub struct Replica {
 
 impl Replica {
     /// A replica that knows nobody yet, or the member that `recovered` describes.
-    pub fn new(config: ReplicaConfig, recovered: Option<Recovered>) -> Result<Self, NotResumed> {
+    pub fn new(mut config: ReplicaConfig, recovered: Option<Recovered>) -> Result<Self, NotResumed> {
         let now = config.now;
         let all = processes(&config.voters, &config.learners, config.former.as_ref());
+        let is_alone = all.len() == 1;
         let others = all.into_iter().filter(|&p| p != config.me);
         let is_designated = config.designated == Some(config.me);
         let mut replica = Self {
@@ -168,7 +171,10 @@ impl Replica {
             streams: Streams::new(&config.partitions, &config.own_partitions),
             outbox: Outbox::new(&config.partitions),
             disk: OwnDisk::default(),
-            host_state: HostState::default(),
+            backlog: Backlog::new(config.spill.take(), config.limits.log_memory_bytes),
+            snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
+            compaction: Compaction::default(),
+            host_files: HostFiles::default(),
             waiting: Waiting::default(),
             told: Told { standing_at: now, report_at: now, delivered: LogIndex(0) },
             lines: Lines::default(),
@@ -202,7 +208,7 @@ impl Replica {
 
     /// Continues as the member that the data directory describes.
     fn resume(&mut self, recovered: Recovered) -> Result<(), NotResumed> {
-        let Recovered { lineage, member, hard_state, start, last_index, tail, older, state, host_has } = recovered;
+        let Recovered { lineage, member, hard_state, start, last_index, tail, older, state, host_has, checkpoints } = recovered;
         judging::lineage(&lineage).map_err(str::to_owned)?;
         let conf_state = members::initial_conf_state(&lineage);
         let older = older.or(self.config.older.take());
@@ -211,12 +217,14 @@ impl Replica {
             log.set_conf_state(conf_state);
         }
         let mut node = Node::new(lineage, member, log, 0, &self.config.timing, &self.config.limits, self.config.durable)?;
-        self.host_state.find_kept(state, node.lineage());
-        host_has.into_iter().for_each(|(partition, slot)| self.streams.host_has(partition, slot));
+        state.iter().for_each(|state| self.snapshots.found_on_disk(state, node.lineage()));
+        host_has.iter().for_each(|&(partition, slot)| self.streams.host_has(partition, slot));
+        self.host_files = HostFiles::new(host_has);
         if let Some(start) = start {
             self.restart_from(&start);
             node.begin_at(&start);
         }
+        self.compaction = Compaction::new(checkpoints);
         self.become_member(node);
         Ok(())
     }
@@ -297,7 +305,6 @@ impl Replica {
     /// microseconds; it moves on between ticks too, which only `tick` counts.
     pub fn begin_turn(&mut self, at: Time) {
         self.clock.pace.turn(at);
-        self.earn_state_room();
         let delay = !self.incarnation.leaving && self.clock.pace.next_log_by().is_some();
         if let Some(node) = self.node_mut() {
             node.delay_commits(delay);
@@ -321,7 +328,7 @@ impl Replica {
         self.stir();
         let is_another = self.peers.get(peer).and_then(|p| p.last_run).is_some_and(|last| last != run);
         // On a former connection that was replaced.
-        self.end_transfers_with(peer);
+        self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
         self.peers.up(peer, run, levels, self.clock.now);
         if is_another {
             self.ask_anew(peer);
@@ -341,7 +348,7 @@ impl Replica {
             .node()
             .and_then(|node| self.peers.get(peer)?.member_in(node.lineage().id));
         self.peers.down(peer);
-        self.end_transfers_with(peer);
+        self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
         match &mut self.phase {
             Phase::Unformed(shaping) => shaping.forming.forget(peer),
             Phase::Member(node) => {
@@ -386,7 +393,7 @@ impl Replica {
             PeerMessage::Restore(lineage) => self.on_restore(from, lineage),
             PeerMessage::AskFitness(theirs) => self.on_asked(from, theirs),
             PeerMessage::Fitness(theirs) => self.on_fitness(from, theirs),
-            PeerMessage::State(number, step) => self.on_state(from, number, step),
+            PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => self.on_snapshot_message(from, message),
             forming => self.on_forming(from, forming),
         }
     }
@@ -401,7 +408,7 @@ impl Replica {
         // and not known to be lost yet: only this run can tell for sure.
         // And raft-rs looks through all that is not applied yet before it campaigns, which may be a whole log on disk.
         let replays = self.node().is_some_and(Node::applies_from_disk);
-        let declines = self.incarnation.leaving || self.incarnation.lost_accepted || replays || !self.outbox.is_settled();
+        let declines = self.incarnation.leaving || self.snapshots.database().is_unfit_to_lead() || replays || !self.outbox.is_settled();
         let is_ours = self.node().is_some_and(|n| n.lineage().id == lineage);
         if !is_ours || sender.map(MemberId::get) != Some(message.from) {
             return;
@@ -466,7 +473,7 @@ impl Replica {
     /// for what is missing while more is sent behind it.
     pub fn not_sent(&mut self, to: ProcessId, message: &PeerMessage) {
         if matches!(message, PeerMessage::State(..)) {
-            return self.state_was_not_sent(to);
+            return self.with_snapshots(|snapshots, view| snapshots.messages_lost(to, "the send queue is full", view));
         }
         let PeerMessage::Raft(lineage, message) = message else { return };
         let (is_append, entries) = (message.get_msg_type() == MessageType::MsgAppend, &message.entries);
@@ -482,7 +489,7 @@ impl Replica {
     pub fn submit(&mut self, chunk: Chunk) {
         self.stir();
         self.clock.pace.took_logs();
-        self.outbox.push(chunk);
+        self.accept(chunk);
         if self.leadership.is_closed() {
             self.lose_queued();
         }
@@ -492,8 +499,15 @@ impl Replica {
     /// lost, also where logs of another leadership are taken by now.
     pub fn surrender(&mut self, chunk: Chunk) {
         self.stir();
-        self.outbox.push(chunk);
+        self.accept(chunk);
         self.lose_queued();
+    }
+
+    fn accept(&mut self, chunk: Chunk) {
+        self.outbox.push(chunk);
+        if self.snapshots.log_accepted() {
+            self.with_snapshots(Snapshots::invalidate);
+        }
     }
 
     /// Whether the outbox of `partition` wants more chunks now. Leave logs in the intake otherwise, so
@@ -574,16 +588,16 @@ impl Replica {
         if !std::mem::replace(&mut self.incarnation.leaving, true) {
             self.announce_standing();
         }
-        self.stop_loading("this process is about to end");
+        self.with_snapshots(|_, _| ());
         // No log may follow.
         if let Some(node) = self.node_mut() {
             node.delay_commits(false);
         }
     }
 
-    /// Logs accepted here and neither committed nor lost yet (outbox and proposals).
+    /// Logs accepted here and neither committed nor lost yet (outbox and proposals), or whose outcome waits in the backlog.
     pub fn undecided_logs(&self) -> u64 {
-        self.outbox.undecided_logs()
+        self.outbox.undecided_logs() + self.backlog.undelivered_logs()
     }
 
     /// XXH3 of an entry's payload, where whoever submitted it here computed it and it is not decided yet.
@@ -679,7 +693,8 @@ impl Replica {
                 };
                 let since = self.leading.insert(leading).since;
                 // Without its database a host has nothing to lead.
-                if self.has_database() { RaftView::Leading { since } } else { RaftView::Following { leader: None } }
+                let may_lead = self.has_database() && !self.snapshots.policy().suspends_leadership();
+                if may_lead { RaftView::Leading { since } } else { RaftView::Following { leader: None } }
             }
             Phase::Member(node) if node.leader().is_some() => RaftView::Following { leader: self.leader_process() },
             Phase::Member(_) => RaftView::Leaderless,

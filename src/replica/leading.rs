@@ -9,6 +9,7 @@ use super::lineage::Member;
 use super::logs::retention::Standpoint;
 use super::node::Node;
 use super::output::Survives;
+use super::stalls::CommitWatch;
 
 /// What a member has only while it leads.
 pub(super) struct Leading {
@@ -26,6 +27,10 @@ pub(super) struct Leading {
     pub(super) given: BTreeMap<MemberId, LogIndex>,
     /// Who keeps up with the log.
     pub(super) marks: Marks,
+    /// Detects stalled commits.
+    pub(super) commits: CommitWatch,
+    /// The index of the last snapshot whose adoption this leader has proposed.
+    pub(super) adopted: LogIndex,
 }
 
 impl Leading {
@@ -39,6 +44,8 @@ impl Leading {
             has_raised_level: false,
             given: BTreeMap::new(),
             marks: Marks::default(),
+            commits: CommitWatch::default(),
+            adopted: LogIndex(0),
         }
     }
 }
@@ -105,6 +112,7 @@ impl Replica {
         let in_reach =
             is_here && peer.was_heard_as(member, self.clock.now, self.config.timing.election_ms);
         let votes = node.log().conf_state().voters.contains(&member.id.get());
+        let advert = self.snapshots.policy().sources.get(member.process);
         let has = match report {
             // It needs a log start, whatever is kept.
             _ if node.has_outrun(member.id) => LogIndex(0),
@@ -113,7 +121,7 @@ impl Replica {
             None if is_here => self.retention.droppable(),
             // Who is away goes on from what it has acknowledged.
             None => matched,
-            Some(_) if is_witness => matched,
+            Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog) => matched,
             Some(report) => report.delivered.min(matched),
         };
         Some(Standpoint {

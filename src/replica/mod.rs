@@ -15,13 +15,15 @@ pub mod output;
 mod bootstrap;
 mod election;
 mod force_new_cluster;
-mod host_state;
 mod leading;
 mod lines;
 mod logs;
 mod membership;
 mod node;
 mod passes;
+mod snapshot;
+mod snapshot_routing;
+mod stalls;
 mod status;
 mod submission_gate;
 mod ticking;
@@ -33,7 +35,6 @@ pub use config::{Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, Tim
 pub use group::Replica;
 pub(crate) use membership::moving::processes;
 pub use membership::moving::FormerMembers;
-pub use host_state::SavingHost;
 pub use submission_gate::NeverLeads;
 
 // For the simulator and the fuzz targets, which encode messages as the runtime does.

@@ -28,8 +28,6 @@ pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// Append messages on the way to one follower. With [`MESSAGE_BYTES_MAX`] it stays below the transport's
 /// bound for a peer (64 MiB).
 pub const IN_FLIGHT_MESSAGES: usize = 48;
-/// What stands behind a checkpoint is written once more: so much at most.
-const CHECKPOINT_BYTES_MAX: usize = 64 << 20;
 /// raft-rs would pick election timeouts from the thread's random generator, which no seed reaches. Its own
 /// timer is therefore set out of reach, and `campaigns.rs` counts instead.
 const NEVER_TICKS: usize = 1 << 40;
@@ -114,8 +112,6 @@ pub struct Node {
 pub enum Applying {
     /// It does.
     Goes,
-    /// It does, up to this entry and no further.
-    Through(LogIndex),
     /// The apply workers have enough; everything else goes on.
     Waits,
 }
@@ -543,7 +539,7 @@ impl Node {
     /// raft-rs wants a pass.
     pub fn has_ready(&self, applying: Applying) -> bool {
         let wants = match applying {
-            Applying::Goes | Applying::Through(_) => self.raw.has_ready(),
+            Applying::Goes => self.raw.has_ready(),
             Applying::Waits => self.has_ready_beside_committed(),
         };
         wants || !self.released.is_empty()
@@ -626,7 +622,6 @@ impl Node {
         // It hands out what is committed and on disk, and looks at neither for anything else here.
         match applying {
             Applying::Goes => {}
-            Applying::Through(index) => log.persisted = persisted.min(index.0),
             Applying::Waits => log.persisted = log.applied,
         }
         let ready = self.raw.ready();
@@ -655,13 +650,13 @@ impl Node {
     }
 
     /// A place behind which the log on disk can be cut one day: behind `start`, as far as this member has committed. `None` where
-    /// too much would have to be written again.
-    pub fn checkpoint(&mut self, start: LogStart) -> Option<Write> {
+    /// more than `bytes_max` would have to be written again.
+    pub fn checkpoint(&mut self, start: LogStart, bytes_max: usize) -> Option<Write> {
         let log = self.log();
         if self.commit_index() < start.index || log.term(start.index.0) != Ok(start.term.0) {
             return None;
         }
-        let entries = log.tail_behind(start.index.0, CHECKPOINT_BYTES_MAX)?;
+        let entries = log.tail_behind(start.index.0, bytes_max)?;
         let mut hard_state = log.hard_state().clone();
         hard_state.commit = hard_state.commit.max(start.index.0);
         self.last_write += 1;

@@ -8,9 +8,10 @@ use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
 use super::message::PeerMessage;
 pub use crate::types::host_state::KeptState;
-pub use super::host_state::StateTransfer;
+pub use super::snapshot::StateTransfer;
 use super::payload::LogRun;
 use crate::types::histogram::Durations;
+use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
 
 pub use crate::types::durable::Write;
 
@@ -42,7 +43,7 @@ pub enum WorkItem {
     },
     /// The host saves its database here: all apply workers stop at the item with this number, together.
     Save {
-        /// As in [`StateOrder::Save`].
+        /// The job of [`SnapshotTask::Save`].
         number: u64,
         /// The apply worker's.
         partition: PartitionId,
@@ -51,7 +52,7 @@ pub enum WorkItem {
     },
     /// The host loads the database of a partition here.
     Load {
-        /// As in [`StateOrder::Load`].
+        /// The job of [`SnapshotTask::Load`].
         number: u64,
         /// Which.
         partition: PartitionId,
@@ -68,49 +69,6 @@ impl WorkItem {
             Self::Lost { partition, .. } | Self::Save { partition, .. } | Self::Load { partition, .. } => *partition,
         }
     }
-}
-
-/// What the host does with its database, and what comes for it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum StateOrder {
-    /// The callbacks of these partitions save, at [`WorkItem::Save`]. What they save goes to [`super::Replica::send_state`].
-    Save {
-        /// One more each time.
-        number: u64,
-        /// Whose callbacks.
-        partitions: Vec<PartitionId>,
-    },
-    /// What was kept on disk goes to [`super::Replica::send_state`], as if the host saved it now.
-    Read {
-        /// As in [`StateOrder::Save`].
-        number: u64,
-        /// What.
-        state: KeptState,
-    },
-    /// What is saved or read is not needed any more, for this reason.
-    StopSaving(String),
-    /// The callbacks of these partitions load, at [`WorkItem::Load`], what follows.
-    Load {
-        /// One more each time.
-        number: u64,
-        /// Whose callbacks.
-        partitions: Vec<PartitionId>,
-    },
-    /// What follows goes to the disk, and is whole with its last partition.
-    Keep {
-        /// As in [`StateOrder::Load`].
-        number: u64,
-        /// What it is; its size is not known yet.
-        state: KeptState,
-    },
-    /// More of a partition's state.
-    Piece(PartitionId, Bytes),
-    /// That was all of it.
-    Ends(PartitionId),
-    /// Nothing more comes, for this reason. What was loaded, or written, is void.
-    StopLoading(String),
-    /// The database is complete, through these slots.
-    Complete(Vec<(PartitionId, Slot)>),
 }
 
 /// Committed logs with consecutive slots.
@@ -232,8 +190,8 @@ pub enum Event {
         /// under this id.
         member: MemberId,
     },
-    /// The host's database travels.
-    State(StateOrder),
+    /// Snapshot work for the store or the host. Report the result with [`super::Replica::snapshot_event`].
+    Snapshot(SnapshotTask),
     /// The members of the shard speak this level, from now on each that connects must.
     Level(Level),
     /// A line for the operator.
@@ -364,7 +322,7 @@ pub struct Status {
     /// A membership change is under way, by what this member has applied or, on a leader, proposed: until
     /// it is over the shard may need a majority of the old members as well.
     pub changing_members: bool,
-    /// This run lost a log that it had accepted.
+    /// This run lost a log that it had accepted, and has not loaded a snapshot since.
     pub lost_accepted: bool,
     /// What has to come from elsewhere before this replica can go on.
     pub waits_for: WaitsFor,
@@ -374,6 +332,10 @@ pub struct Status {
     pub survives: Option<Survives>,
     /// The host's database on its way.
     pub transfer: StateTransfer,
+    /// The state of the host's database, and this replica's snapshots.
+    pub snapshot: SnapshotStatus,
+    /// On a leader whose commits have stalled: the replicas that cause it.
+    pub stalls: Vec<Stall>,
     /// It has said goodbye: what it accepted is drained, or was.
     pub leaving: bool,
     /// This run began the next generation by an operator's act.

@@ -12,7 +12,7 @@ use super::log_start::LogStart;
 use super::message::PeerMessage;
 use super::node::{Applying, Node, MESSAGE_BYTES_MAX};
 use super::logs::outbox::Decided;
-use super::output::{Event, WorkItem, Outputs, Severity};
+use super::output::{Event, Leadership, WorkItem, Outputs, Severity};
 use super::payload::Payload;
 use super::transfer::Applied;
 
@@ -31,6 +31,7 @@ impl Replica {
             || !self.out.deliveries.is_empty()
             || !self.out.writes.is_empty()
             || self.node().is_some_and(|n| n.has_ready(self.applying()) || n.has_postponed_reads())
+            || self.can_replay()
             || self.may_propose() && !self.outbox.is_queue_empty()
     }
 
@@ -41,6 +42,7 @@ impl Replica {
             node.resume_reads();
         }
         self.campaign_if_due();
+        self.replay_backlog();
         self.make_room();
         for pass in 1.. {
             self.update_leadership();
@@ -55,7 +57,11 @@ impl Replica {
             }
         }
         self.save_if_due();
-        self.mark_log_if_due();
+        self.checkpoint_if_due();
+        if self.backlog.is_active() {
+            // Otherwise this turn's entries could make the next turn refuse appends.
+            self.make_room();
+        }
         if !self.out.writes.is_empty() || !self.out.deliveries.is_empty() || !self.out.events.is_empty() {
             self.stir();
         }
@@ -72,16 +78,26 @@ impl Replica {
     }
 
     fn update_leadership(&mut self) {
+        self.check_host_files();
         self.observe();
-        self.mind_giving();
         let own_term = match &self.phase {
             Phase::Unformed(_) => Term(0),
             Phase::Member(node) => node.term(),
             Phase::Stopped => return,
         };
-        let delivered = self.streams.delivered_index();
-        let holding = self.transfer.is_active();
+        let policy = self.snapshots.policy();
+        let delivered = if policy.delays_announcement() { LogIndex(0) } else { self.streams.delivered_index() };
+        let holding = self.transfer.is_active() || policy.holds_submitters();
+        let first_event = self.out.events.len();
         let loses = self.leadership.update(self.clock.now, own_term, self.config.me, delivered, holding, &mut self.out.events);
+        for event in &self.out.events[first_event..] {
+            match event {
+                Event::Leadership(Leadership::Gained { .. }) => self.snapshots.became_leader(),
+                Event::Leadership(Leadership::Lost) => self.snapshots.lost_leadership(),
+                _ => {}
+            }
+        }
+        self.run_snapshot_actions();
         if loses && !self.outbox.is_queue_empty() {
             self.lose_queued();
         }
@@ -91,20 +107,19 @@ impl Replica {
     /// half of what the log may, and for the next tick where there was no file handle to read it with. What is in memory
     /// anyway does not wait.
     pub(super) fn applying(&self) -> Applying {
-        let through = self.applies_through();
-        if through.is_some_and(|index| self.streams.applied() >= index) {
-            return Applying::Waits;
-        }
-        let goes = through.map_or(Applying::Goes, Applying::Through);
-        let Some(node) = self.node().filter(|node| node.applies_from_disk()) else { return goes };
-        let is_full = self.streams.held_bytes() >= self.config.limits.log_memory_bytes / 2;
-        let waits = is_full || self.streams.moving_bytes() >= REPLAYED_BYTES || node.log().has_put_off();
-        if waits { Applying::Waits } else { goes }
+        let Some(node) = self.node().filter(|node| node.applies_from_disk()) else { return Applying::Goes };
+        let waits = !self.backlog.is_active() && self.workers_have_enough() || node.log().has_put_off();
+        if waits { Applying::Waits } else { Applying::Goes }
+    }
+
+    /// No more entries should be read back for the apply workers.
+    pub(super) fn workers_have_enough(&self) -> bool {
+        self.streams.held_bytes() >= self.config.limits.log_memory_bytes / 2 || self.streams.moving_bytes() >= REPLAYED_BYTES
     }
 
     /// An apply worker's progress lets this replica go on.
     pub fn waits_for_deliveries(&self) -> bool {
-        self.applying() == Applying::Waits && self.applies_through().is_none()
+        self.applying() == Applying::Waits || self.replays_locally()
     }
 
     /// One pass over raft-rs; false when there was nothing to do.
@@ -140,17 +155,22 @@ impl Replica {
     /// The log begins anew, now or in an earlier life: streams, wishes and level are what the log start says.
     pub(super) fn restart_from(&mut self, start: &LogStart) {
         let was_complete = self.streams.is_complete();
-        self.stop_loading("the others' log begins behind it by now");
-        self.host_state.forget_kept_before(start.index);
+        // The host's own files may reach further than what it was given since its start.
+        let seen_through = if self.host_files.exist() { start.index } else { self.streams.applied() };
+        self.abandon_backlog();
+        self.backlog.keep_after(None);
+        self.compaction.restart(self.node().map_or(0, Node::last_write));
         self.streams.restart(start);
         self.wishes.restart(start);
         let mut decided = self.outbox.buffer();
         self.outbox.lose_through(start.index, &mut decided);
+        // An idle shard would never commit another entry that decides the proposals of earlier terms.
+        self.outbox.decide(start.index, start.term, &mut decided);
         self.tell_decided(decided);
         self.out.events.push(Event::Level(start.level));
         if was_complete && !self.streams.is_complete() {
-            self.leadership.never_comes();
-            self.say_what_is_missing(start.index);
+            self.report_gap(start.index);
+            self.database_dropped(seen_through, "the leader has compacted entries that this replica needs");
         }
     }
 
@@ -176,7 +196,10 @@ impl Replica {
     /// `shared`: the log in memory holds it too.
     fn apply(&mut self, entry: &Entry, shared: bool) -> Result<(), String> {
         let (index, term) = (LogIndex(entry.index), Term(entry.term));
-        self.streams.begin_entry(index, term);
+        self.backlog.head_mut().unwrap_or(&mut self.streams).begin_entry(index, term);
+        if shared && self.replays_locally() {
+            self.backlog.appended(entry.data.len());
+        }
         match entry.get_entry_type() {
             EntryType::EntryConfChangeV2 => {
                 let node = self.node_mut().ok_or("applying without a node")?;
@@ -189,6 +212,8 @@ impl Replica {
         let mut decided = self.outbox.buffer();
         self.outbox.decide(index, term, &mut decided);
         self.tell_decided(decided);
+        self.check_host_files();
+        self.save_if_due();
         Ok(())
     }
 
@@ -203,10 +228,12 @@ impl Replica {
                 // Only processes that had several groups wrote it.
                 Control::Void => {}
                 Control::Level(level) => self.reach_level(level),
+                Control::Adopt(index) => self.with_snapshots(|snapshots, view| snapshots.adoption_logged(index, view)),
             }
             return Ok(());
         }
-        if let Some(delivery) = self.streams.apply(payload, self.origin(), shared)? {
+        let origin = self.origin();
+        if let Some(delivery) = self.backlog.head_mut().unwrap_or(&mut self.streams).apply(payload, origin, shared)? {
             self.out.deliveries.push(WorkItem::Deliver(delivery));
         }
         Ok(())
@@ -230,6 +257,7 @@ impl Replica {
             && self.memory_bytes() < limits.log_memory_bytes
             && self.leadership.is_announced()
             && !self.transfer.has_called()
+            && !self.backlog.is_outpaced()
             && self.outbox.in_flight_bytes() < limits.in_flight_bytes
     }
 
@@ -264,20 +292,34 @@ impl Replica {
             if d.bytes > 0 {
                 self.out.events.push(Event::Released { partition: d.partition, bytes: d.bytes });
             }
-            if !d.committed && d.logs > 0 {
+            if d.logs > 0 && !d.committed {
                 self.note_lost();
-                self.out.deliveries.push(WorkItem::Lost { partition: d.partition, logs: d.logs });
+            }
+            // Without a database, even a committed log is never delivered here.
+            if d.logs > 0 && !self.backlog.defer(d) && !(d.committed && self.streams.is_complete()) {
+                self.report_lost(d);
             }
         }
         self.outbox.keep_buffer(decided);
     }
 
+    pub(super) fn report_lost(&mut self, Decided { partition, logs, .. }: Decided) {
+        self.note_lost();
+        self.out.deliveries.push(WorkItem::Lost { partition, logs });
+    }
+
     /// Contract section 6: from here on this run is not given leadership by preference.
     fn note_lost(&mut self) {
-        if std::mem::replace(&mut self.incarnation.lost_accepted, true) || self.incarnation.leaving {
+        let had_lost = self.snapshots.database().has_lost_logs();
+        self.snapshots.log_lost();
+        if had_lost || self.incarnation.leaving {
             return;
         }
         self.draw_timeout();
+        if self.snapshots.database().needs_reload() {
+            let text = "the database has diverged because accepted logs were lost; it will be reloaded from a snapshot";
+            return self.say(Severity::Warning, text);
+        }
         let text = "logs that this run had accepted are lost: its host has executed them, so its database may differ from \
                     the others'; it is not given leadership by preference until it is restarted";
         self.say(Severity::Warning, text);

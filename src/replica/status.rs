@@ -6,21 +6,25 @@ use super::group::{Phase, Replica};
 use super::node::Node;
 use super::membership::peers::Peer;
 use super::output::{PeerView, Status};
+use super::{snapshot, stalls};
 
 impl Replica {
     /// A moment's view.
     pub fn status(&self) -> Status {
+        let (snapshot, transfer) = snapshot::report(self.snapshots.policy(), self.backlog.spilled_bytes(), &self.snapshot_view());
         let mut status = Status {
             role: "stopped",
             delivered: self.streams.delivered_index(),
-            lost_accepted: self.incarnation.lost_accepted,
+            lost_accepted: self.snapshots.database().has_lost_logs(),
             waits_for: self.waits_for(),
             leaving: self.incarnation.leaving,
             restored: self.incarnation.restored,
             absent: self.leading.iter().flat_map(|leading| leading.absent.iter().copied()).collect(),
             is_witness: self.node().is_some() && !self.has_database(),
             survives: self.survives(),
-            transfer: self.host_state.transfer(),
+            transfer,
+            snapshot,
+            stalls: stalls::diagnose(self),
             refused_messages: self.peers.refused_messages,
             leader_changes: self.peers.leaders.saturating_sub(1),
             connected: self.peers.connected().map(|(process, _)| process).collect(),

@@ -62,6 +62,7 @@ pub struct Leadership {
     view: RaftView,
     told_leader: Option<(Term, Option<ProcessId>)>,
     lost_to: bool,
+    has_led: bool,
 }
 
 impl Leadership {
@@ -76,6 +77,7 @@ impl Leadership {
             view: RaftView::Leaderless,
             told_leader: None,
             lost_to: false,
+            has_led: false,
         }
     }
 
@@ -145,7 +147,8 @@ impl Leadership {
                 self.announced = true;
                 self.early = Early::Over;
                 self.seek_until = None;
-                events.push(Event::Leadership(Announcement::Gained { first: since == LogIndex(1) }));
+                let has_led = std::mem::replace(&mut self.has_led, true);
+                events.push(Event::Leadership(Announcement::Gained { first: since == LogIndex(1) && !has_led }));
             }
         }
         if self.other_since.is_some_and(|since| now.millis_since(since) >= EARLY_QUEUE_MS) {

@@ -47,7 +47,7 @@ impl Replica {
         let election_ms = self.config.timing.election_ms;
         let is_quiet = self.clock.now.millis_since(self.clock.stirred) >= election_ms
             && self.waits_for() == WaitsFor::Nothing
-            && !self.host_state.is_busy();
+            && !self.snapshots.policy().is_busy();
         let Some(node) = self.node().filter(|_| is_quiet) else { return 1 };
         let ticks = if node.is_leader() {
             node.ticks_to_heartbeat()
@@ -64,6 +64,8 @@ impl Replica {
             // What others say of themselves is a way old, and what they had heard another one.
             let every_ms = (self.config.timing.election_ms / 2).max(2 * exchange_ms);
             leading.marks.note(self.clock.now, every_ms, node.last_index(), node.commit_index());
+            let logs_wait = self.outbox.undecided_logs() > 0 || !self.leadership.is_announced();
+            leading.commits.observe(node.commit_index(), logs_wait, self.clock.now);
         }
         self.clock.ticked = true;
         self.send_wish();
@@ -72,7 +74,7 @@ impl Replica {
         self.make_room();
         self.look_at_a_replay();
         self.mind_own_disk();
-        self.mind_database();
+        self.tick_snapshots();
         self.mind_unread();
         self.mind_put_off();
         if self.leads() {
@@ -144,7 +146,7 @@ impl Replica {
         }
         let report = Report {
             delivered,
-            lost_accepted: self.incarnation.lost_accepted,
+            lost_accepted: self.snapshots.database().is_unfit_to_lead(),
             droppable: if node.is_leader() { self.retention.droppable() } else { LogIndex(0) },
             start: node.log().start(),
             is_witness: !self.has_database(),
@@ -176,7 +178,7 @@ impl Replica {
 
     /// Where a log on disk is read to be applied, apply workers that stand still hold memory.
     fn look_at_a_replay(&mut self) {
-        if self.node().is_some_and(Node::applies_from_disk) {
+        if self.backlog.is_active() || self.node().is_some_and(Node::applies_from_disk) {
             self.streams.look(self.clock.now);
         }
     }

@@ -57,7 +57,7 @@ impl Replica {
             Phase::Member(node) if node.leader().is_none() => WaitsFor::Election,
             Phase::Member(_) if self.transfer.is_active() => WaitsFor::HandOver,
             Phase::Member(node) if node.is_leader() && !self.has_database() => WaitsFor::Database,
-            Phase::Member(_) if self.applies_through().is_some() => WaitsFor::HostState,
+            Phase::Member(_) if self.is_loading() => WaitsFor::HostState,
             Phase::Member(_) if self.refuses_payload() => WaitsFor::Callbacks,
             Phase::Member(node) if node.is_leader() && self.is_at_bound() => self.whom_the_bound_waits_for(node),
             Phase::Member(node) if !node.is_voter() && self.may_vote() => WaitsFor::Promotion,
@@ -75,7 +75,7 @@ impl Replica {
 
     /// A log on disk leaves memory once it is delivered here; one in memory only, once the others have it too.
     fn whom_the_bound_waits_for(&self, node: &Node) -> WaitsFor {
-        let delivered = self.streams.delivered_index();
+        let delivered = self.held_index();
         if delivered < node.commit_index() && (node.log().has_older() || self.retention.droppable() >= delivered) {
             WaitsFor::Callbacks
         } else if !node.log().has_older() && self.retention.droppable() < delivered {
@@ -161,6 +161,7 @@ impl Replica {
             // No election has failed yet.
             WaitsFor::Election if self.campaigns.leaves_the_first_move(self.clock.now) => None,
             WaitsFor::Election | WaitsFor::Replay => Some(LATE_ELECTIONS * timing.election_ms),
+            WaitsFor::Database if self.is_loading() => None,
             WaitsFor::Promotion | WaitsFor::Database => Some(CATCHING_UP_MS),
         }
     }

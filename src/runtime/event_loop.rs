@@ -17,7 +17,7 @@ use raft::eraftpb::Entry;
 
 use crate::ids::{GroupId, PartitionId, ProcessId, Time};
 use crate::replica::message::PeerMessage;
-use crate::replica::output::{Event, Gate, WorkItem, Leadership, Outputs, Severity, Write};
+use crate::replica::output::{Event, Gate, WorkItem, Outputs, Severity, Write};
 use crate::replica::wire;
 use crate::transport::frame::SMALL_BODY_MAX;
 use crate::transport::{NoticeLevel, SendOutcome, Transport, TransportEvent};
@@ -26,6 +26,7 @@ use super::threads::busy_poll::BusyPoll;
 use super::connection_lines::ConnectionLines;
 use super::group_run::GroupRun;
 use super::host::apply_worker::ApplyWorker;
+use super::host::election::Announcement;
 use super::shared::{mark_loop_thread, Command, Shared, Sought};
 use super::threads::throttle::Throttle;
 use super::threads::ticks::Ticks;
@@ -85,8 +86,8 @@ pub(super) struct EventLoop {
     bad_frames: Throttle,
     connection_lines: ConnectionLines,
     watch: Watch,
-    /// Changes of leadership of the pass that is acted on.
-    announcements: Vec<Leadership>,
+    /// Changes of leadership, pauses and resumes of the pass that is acted on.
+    announcements: Vec<Announcement>,
     /// Who asked for leadership and waits for the gates to follow, and the answer.
     after_turn: Vec<(mpsc::SyncSender<Sought>, Sought)>,
 }
@@ -156,6 +157,7 @@ impl EventLoop {
         let now = Instant::now();
         let time = self.time(now);
         self.groups.iter_mut().for_each(|group| group.replica.begin_turn(time));
+        self.groups.iter_mut().for_each(GroupRun::report_refusals);
         let ticks = self.ticks.passed(now);
         if self.ticks.take_look(now, ticks) {
             self.transport.tick(time);
@@ -172,15 +174,19 @@ impl EventLoop {
         let more_to_read = self.transport.poll_io(time, &mut self.arrivals);
         self.take_arrivals();
         if self.shared.is_commanded() {
-            self.shared.take_commands().into_iter().for_each(|command| self.obey(command));
+            let commands = self.shared.take_commands();
+            // A command sees everything that its caller did before it.
+            for group in &mut self.groups {
+                group.publish_host_profile();
+                group.report_refusals();
+            }
+            commands.into_iter().for_each(|command| self.obey(command));
         }
         for index in 0..self.groups.len() {
             if self.shared.failure.is_set() {
                 return false;
             }
-            self.groups[index].report_progress();
-            self.groups[index].drain_intakes();
-            self.groups[index].carry_state();
+            self.groups[index].feed_replica();
             self.advance(index);
             let group = &self.groups[index];
             // The first callback may ask.
@@ -188,7 +194,7 @@ impl EventLoop {
                 group.publish_database();
             }
             if ticks > 0 {
-                self.groups[index].publish_saving_host();
+                self.groups[index].publish_host_profile();
             }
         }
         let more_to_send = self.transport.flush();
@@ -401,6 +407,10 @@ impl EventLoop {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().restore_alone());
             }
+            Command::Snapshot { adopt, question } => {
+                let Some(answer) = question.take() else { return };
+                let _ = answer.try_send(self.own_group().replica.request_snapshot(adopt));
+            }
             Command::Status(question) => {
                 let Some(answer) = question.take() else { return };
                 let status = self.groups.iter().map(|group| (group.id, group.replica.status())).collect();
@@ -543,7 +553,7 @@ impl EventLoop {
                     group.surrender_intakes();
                 }
             }
-            Event::Leadership(change) => self.announcements.push(change),
+            Event::Leadership(change) => self.announcements.push(change.into()),
             Event::Leader { term, leader } => {
                 group.view.set_leader(leader);
                 let who = leader.map_or("nobody known".to_string(), |leader| leader.to_string());
@@ -557,7 +567,7 @@ impl EventLoop {
             Event::Joined { lineage, member } => {
                 log::info!("{}: joined lineage {lineage:016x} as {member}", group.id);
             }
-            Event::State(order) => group.obey_state_order(order),
+            Event::Snapshot(task) => group.start_snapshot_task(task, &mut self.announcements),
             Event::Level(level) => self.transport.require_level(level),
             Event::Notice(Severity::Info, text) => log::info!("{}: {text}", group.id),
             Event::Notice(Severity::Warning, text) => log::warn!("{}: {text}", group.id),

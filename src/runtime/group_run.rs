@@ -4,13 +4,15 @@
 use std::sync::Arc;
 
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
-use crate::replica::output::{Gate, StateOrder, Write};
-use crate::replica::{Replica, SavingHost};
+use crate::replica::output::{Gate, Write};
+use crate::replica::Replica;
+use crate::types::snapshot::{SnapshotEvent, SnapshotTask};
 
-use super::host_state::{HostDatabases, Loading, Saving, Transfers};
+use super::host::election::Announcement;
 use super::log_writer::LogWriter;
 use super::replica_process::NotRestored;
 use super::shared::{GroupView, Port};
+use super::snapshot::{Executor, ProfileSource};
 
 /// One group in the loop.
 pub(super) struct GroupRun {
@@ -30,11 +32,8 @@ pub(super) struct GroupRun {
     /// This process may vote there. It does so in one group at most.
     pub(super) votes: bool,
     pub(super) gate: Gate,
-    transfers: Arc<Transfers>,
-    saving: Option<Arc<Saving>>,
-    loading: Option<Arc<Loading>>,
-    /// Registrations that the replica was told of.
-    databases: u64,
+    snapshots: Executor,
+    profile: ProfileSource,
     /// How far the host's own files reach, as the replica was told, per port.
     persisted_by_host: Vec<Slot>,
 }
@@ -47,7 +46,7 @@ impl GroupRun {
         view: Arc<GroupView>,
         votes: bool,
         writer: Option<Arc<LogWriter>>,
-        transfers: Arc<Transfers>,
+        (snapshots, profile): (Executor, ProfileSource),
     ) -> Self {
         let mut group = Self {
             id: view.group,
@@ -62,13 +61,11 @@ impl GroupRun {
             view,
             votes,
             gate: Gate::Closed { leader: None },
-            transfers,
-            saving: None,
-            loading: None,
-            databases: 0,
+            snapshots,
+            profile,
         };
         // What is on disk is of use only until the log behind it is applied.
-        group.publish_saving_host();
+        group.publish_host_profile();
         group
     }
 
@@ -96,15 +93,13 @@ impl GroupRun {
         self.replica.has_all_logs().into_iter().for_each(|has_all| self.view.set_database(has_all));
     }
 
-    /// Tells the replica which callbacks save and load the host's database, when one was registered since.
-    pub(super) fn publish_saving_host(&mut self) {
-        let registered = self.ports.iter().map(|port| port.worker.callbacks().databases()).sum();
-        if std::mem::replace(&mut self.databases, registered) != registered {
-            let hosts = self.host_databases(|_| true);
+    /// Tells the replica about the host's snapshot callbacks and declarations, if they have changed.
+    pub(super) fn publish_host_profile(&mut self) {
+        let Some(profile) = self.profile.take_change() else { return };
+        if !profile.partitions.is_empty() {
             self.expect_cuts();
-            let saves_as_leader = hosts.values().all(|host| host.saves_as_leader());
-            self.replica.set_saving_host(SavingHost { partitions: hosts.into_keys().collect(), saves_as_leader });
         }
+        self.replica.set_host_profile(profile);
     }
 
     /// The host makes the beginning of the log on disk superfluous.
@@ -112,78 +107,47 @@ impl GroupRun {
         self.writer.iter().for_each(|writer| writer.room_left().expect_cuts());
     }
 
-    fn host_databases(&self, which: impl Fn(&PartitionId) -> bool) -> HostDatabases {
-        let ports = self.ports.iter().filter(|port| which(&port.partition));
-        ports.filter_map(|port| Some((port.partition, port.worker.callbacks().database()?))).collect()
-    }
-
-    /// What the replica wants of the host's database.
-    pub(super) fn obey_state_order(&mut self, order: StateOrder) {
-        match order {
-            StateOrder::Save { number, partitions } => {
-                let hosts = self.host_databases(|partition| partitions.contains(partition));
-                self.saving = Some(self.transfers.begin_saving(number, hosts, self.ports.len()));
-            }
-            StateOrder::Read { number, state } => {
-                let states = self.writer.as_ref().map(|writer| writer.kept_states());
-                self.saving = states.map(|states| self.transfers.begin_reading(number, states, &state));
-            }
-            StateOrder::Keep { number, state } => {
-                let states = self.writer.as_ref().map(|writer| writer.kept_states());
-                self.loading = states.map(|states| self.transfers.begin_keeping(number, states, state));
-            }
-            StateOrder::StopSaving(why) => self.saving.take().into_iter().for_each(|saving| saving.cancel(&why)),
-            StateOrder::Load { number, partitions } => {
-                let hosts = self.host_databases(|partition| partitions.contains(partition));
-                self.loading = Some(self.transfers.begin_loading(number, hosts));
-            }
-            StateOrder::Piece(partition, piece) => {
-                self.loading.iter().for_each(|loading| loading.push(partition, piece.clone()));
-            }
-            StateOrder::Ends(partition) => self.loading.iter().for_each(|loading| loading.end(partition)),
-            StateOrder::StopLoading(why) => self.loading.take().into_iter().for_each(|loading| loading.cancel(&why)),
-            StateOrder::Complete(slots) => {
-                for (port, reported) in self.ports.iter().zip(&mut self.reported) {
-                    let slot = slots.iter().find(|(partition, _)| *partition == port.partition);
-                    if let Some(&(_, slot)) = slot {
-                        port.worker.begin_behind(slot);
-                        *reported = slot;
-                    }
-                }
-            }
+    /// Starts a snapshot task. Those for the election thread are appended to `announcements`.
+    pub(super) fn start_snapshot_task(&mut self, task: SnapshotTask, announcements: &mut Vec<Announcement>) {
+        match task {
+            SnapshotTask::Store(task) => self.snapshots.run(task),
+            SnapshotTask::Save(job, draft) => self.snapshots.save(job, draft),
+            SnapshotTask::Load(job, id) => self.snapshots.load(job, id, self.profile.partitions().to_vec()),
+            SnapshotTask::Loaded(slots) => self.continue_after(&slots),
+            SnapshotTask::Pause(job) => announcements.push(Announcement::Pause(job)),
+            SnapshotTask::Resume => announcements.push(Announcement::Resume),
         }
     }
 
-    /// Carries what the host has saved to the replica, and tells it how far the host has loaded.
-    pub(super) fn carry_state(&mut self) {
-        if self.transfers.has_news() {
-            self.transfers.note_news();
+    /// A partition without a slot has no log in the snapshot.
+    fn continue_after(&mut self, slots: &[(PartitionId, Slot)]) {
+        for (port, reported) in self.ports.iter().zip(&mut self.reported) {
+            let slot = slots.iter().find(|(partition, _)| *partition == port.partition);
+            *reported = slot.map_or(Slot(0), |&(_, slot)| slot);
+            port.worker.continue_after(*reported);
         }
-        if let Some(saving) = self.saving.clone() {
-            while let Some((partition, piece)) = saving.take(|partition| self.replica.state_room(partition)) {
-                self.replica.send_state(partition, piece);
-            }
-            while let Some((partition, ended)) = saving.take_end() {
-                match ended {
-                    Ok(()) => self.replica.end_state(partition),
-                    Err(why) => self.replica.refuse_state(why),
-                }
-            }
-        }
-        if let Some(loading) = self.loading.clone() {
-            loading.taken().for_each(|(partition, bytes)| self.replica.took_state(partition, bytes));
-            match loading.take_outcome() {
-                Some(Ok(())) => {
-                    self.loading = None;
-                    self.replica.loaded_state();
-                }
-                Some(Err(why)) => self.replica.could_not_load_state(&why),
-                None => {}
+    }
+
+    pub(super) fn report_refusals(&mut self) {
+        self.snapshots.take_refusals().for_each(|kind| self.replica.log_refused(kind));
+    }
+
+    /// Gives the replica what other threads have produced. Snapshot events are collected first and handed over last, so
+    /// that it knows of the logs that were delivered, refused or accepted before each of them.
+    pub(super) fn feed_replica(&mut self) {
+        let events = self.snapshots.take_events();
+        self.report_progress();
+        self.report_refusals();
+        self.drain_intakes();
+        for event in events {
+            match event {
+                SnapshotEvent::Paused(job) if self.has_filled_intake() => self.snapshots.hold_pause(job),
+                event => self.replica.snapshot_event(event),
             }
         }
     }
 
-    pub(super) fn drain_intakes(&mut self) {
+    fn drain_intakes(&mut self) {
         for port in &self.ports {
             while port.intake.is_filled() && self.replica.wants(port.partition) {
                 let Some(chunk) = port.intake.take() else { break };
@@ -213,7 +177,7 @@ impl GroupRun {
         }
     }
 
-    pub(super) fn report_progress(&mut self) {
+    fn report_progress(&mut self) {
         for (port, reported) in self.ports.iter().zip(&mut self.reported) {
             let delivered = port.worker.delivered();
             if delivered > *reported {
@@ -239,7 +203,8 @@ impl GroupRun {
 
     /// Something that the replica would act on now has arrived from another thread.
     pub(super) fn has_arrivals(&self) -> bool {
-        self.transfers.has_news()
+        self.snapshots.has_events()
+            || (self.snapshots.holds_pause() && !self.has_filled_intake())
             || self.writer.as_ref().is_some_and(|writer| writer.persisted() > self.persisted)
             || self.ports.iter().any(|port| port.intake.is_filled() && self.replica.wants(port.partition))
     }

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use crate::ids::GroupId;
 use crate::replica::output::Write;
-use crate::storage::disk::{DiskError, DiskLog, KeptStates, RoomLeft};
+use crate::storage::disk::{DiskError, DiskLog, RoomLeft};
 use crate::types::histogram::{Durations, Histogram};
 
 use super::host::callbacks::locked;
@@ -62,7 +62,6 @@ pub(super) struct LogWriter {
     room_bytes: AtomicU64,
     /// What the log has taken since its last checkpoint.
     log_bytes: AtomicU64,
-    kept_states: KeptStates,
     room_left: Arc<RoomLeft>,
     pace: DiskPace,
     sync_times: Histogram,
@@ -82,7 +81,6 @@ impl LogWriter {
             group,
             room_bytes: AtomicU64::new(disk.room_bytes()),
             log_bytes: AtomicU64::new(disk.bytes_since_checkpoint()),
-            kept_states: disk.kept_states(),
             room_left: disk.room_left(),
             disk: Mutex::new(Some(disk)),
             failed: AtomicBool::new(false),
@@ -108,11 +106,6 @@ impl LogWriter {
     /// How much is left for the log.
     pub(super) fn room_left(&self) -> &RoomLeft {
         &self.room_left
-    }
-
-    /// The host's databases beside the log.
-    pub(super) fn kept_states(&self) -> KeptStates {
-        self.kept_states.clone()
     }
 
     /// Loop: queues `writes` in order for the thread and leaves an empty vector.

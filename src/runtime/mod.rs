@@ -10,7 +10,7 @@
 //!                                 '-- sockets (transport), replicas, the clock
 //! ```
 //!
-//! `host_state/` has the host's database on its way to another process.
+//! `snapshot/` has the store thread, and the saves and loads that the apply workers run.
 //!
 //! Open `replica_process.rs` for start and shutdown, `event_loop.rs` for a turn (`group_run.rs` is a group in it),
 //! `submissions/intake.rs` and `host/apply_worker.rs` for the two ends of a log's journey.
@@ -19,10 +19,10 @@ mod connection_lines;
 mod event_loop;
 mod group_run;
 mod host;
-mod host_state;
 mod log_writer;
 mod replica_process;
 mod shared;
+mod snapshot;
 mod submissions;
 #[cfg(test)]
 mod tests;
@@ -36,7 +36,8 @@ pub use host::callbacks::{
 };
 pub use host::election::ElectionCodes;
 pub use host::host_log::HostLog;
-pub use host_state::{HostDatabase, StateReader, StateWriter};
+pub use host::step_down::{PauseCallbacks, StepDownSlot};
+pub use snapshot::{HostDatabase, SnapshotConfig, StateReader, StateWriter};
 pub use submissions::intake::{Attempt, Refusal};
 pub use submissions::ledger::{PartitionCounters, Waited};
 #[cfg(test)]

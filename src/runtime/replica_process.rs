@@ -16,10 +16,12 @@ use crate::replica::{self, FormerMembers, Limits, NeverLeads, NotResumed, Recove
 use crate::storage::disk::{
     self, DiskError, DiskLog, DiskOptions, Durability, FileSystem, MovedFrom, Prepare, RealFiles, RoomLeft,
 };
+use crate::storage::snapshot::{spill_directory, SnapshotStore, SpillFile};
 use crate::storage::OlderEntries;
 use crate::sys::descriptors;
 use crate::transport::{FormerFiles, PeerAddress, Transport, TransportConfig, TransportCounters, TransportError, TransportLimits};
 use crate::types::histogram::Durations;
+use crate::types::snapshot::Spill;
 
 use super::submissions::buffers::Buffers;
 use super::host::callbacks::{ElectionSlot, OutcomeSlot, PartitionCallbacks};
@@ -30,7 +32,8 @@ use super::group_run::GroupRun;
 use super::submissions::intake::{Intake, IntakeLimits};
 use super::host::apply_worker::{ApplyWorker, WorkerThread};
 use super::submissions::ledger::Ledger;
-use super::host_state::Transfers;
+use super::host::step_down::StepDownSlot;
+use super::snapshot::{ActiveJobs, Executor, Inbox, ProfileSource, SnapshotConfig, StoreThread};
 use super::log_writer::LogWriter;
 use super::threads::roster::{Lingering, Roster};
 use super::shared::{is_loop_thread, Command, GroupView, Port, Question, Shared};
@@ -133,6 +136,8 @@ pub struct RuntimeConfig {
     pub busy_poll: Duration,
     /// What the election callback is called with.
     pub election_codes: ElectionCodes,
+    /// The host's declaration, and the spill directory.
+    pub snapshots: SnapshotConfig,
 }
 
 /// The host's callbacks. They outlive the replica process and may be registered at any time.
@@ -144,6 +149,8 @@ pub struct Callbacks {
     pub election: Arc<ElectionSlot>,
     /// Fates.
     pub outcome: Arc<OutcomeSlot>,
+    /// The declaration for a step-down, and the pause callbacks.
+    pub step_down: Arc<StepDownSlot>,
 }
 
 /// Why a replica process could not start.
@@ -154,6 +161,8 @@ pub enum StartError {
     Transport(TransportError),
     /// The durable log can't be opened.
     Disk(DiskError),
+    /// The configured spill directory cannot be used.
+    Spill(String),
     /// The operating system refused a poll or a thread.
     System(io::Error),
     /// A replica refused its configuration or what was recovered.
@@ -181,7 +190,7 @@ impl fmt::Display for StartError {
             Self::System(error) => {
                 write!(f, "can't start: {error}; look at the limits of this process (ulimit -n, -u and -v)")
             }
-            Self::Replica(text) => f.write_str(text),
+            Self::Replica(text) | Self::Spill(text) => f.write_str(text),
             Self::Unread(text) => write!(f, "can't start: {text}"),
         }
     }
@@ -193,7 +202,7 @@ impl std::error::Error for StartError {
             Self::Transport(error) => Some(error),
             Self::Disk(error) => Some(error),
             Self::System(error) => Some(error),
-            Self::Replica(_) | Self::Unread(_) => None,
+            Self::Replica(_) | Self::Unread(_) | Self::Spill(_) => None,
         }
     }
 }
@@ -220,6 +229,8 @@ pub struct Runtime {
 pub struct Storage {
     /// In the order of the groups.
     logs: Vec<(Option<Recovered>, DiskLog)>,
+    /// `None` with a data directory, or if spilling is off. An error if no default directory is usable.
+    spill_dir: Option<Result<PathBuf, String>>,
 }
 
 impl Storage {
@@ -240,7 +251,7 @@ impl Storage {
         segment_bytes: u64,
         files: &Arc<dyn FileSystem>,
     ) -> Result<Storage, StartError> {
-        let Some((directory, durability)) = &config.disk else { return Ok(Storage { logs: Vec::new() }) };
+        let Some((directory, durability)) = &config.disk else { return Self::without_data_directory(&config.snapshots) };
         let options = |group: &GroupConfig| DiskOptions {
             segment_bytes,
             durability: *durability,
@@ -272,7 +283,14 @@ impl Storage {
                 empty.join(", ")
             );
         }
-        Ok(Storage { logs })
+        Ok(Storage { logs, spill_dir: None })
+    }
+
+    fn without_data_directory(config: &SnapshotConfig) -> Result<Storage, StartError> {
+        match (config.spill_bytes > 0).then(|| spill_directory(config.spill_dir.as_deref())) {
+            Some(Err(reason)) if config.spill_dir.is_some() => Err(StartError::Spill(reason)),
+            spill_dir => Ok(Storage { logs: Vec::new(), spill_dir }),
+        }
     }
 }
 
@@ -329,6 +347,9 @@ pub struct Bound {
 pub struct Threads {
     event_loop: EventLoop,
     outcome: Arc<OutcomeSlot>,
+    store_threads: Vec<Arc<StoreThread>>,
+    /// Of the group in which this process votes, and so may lead.
+    election_inbox: Option<Arc<Inbox>>,
 }
 
 impl Bound {
@@ -348,19 +369,21 @@ impl Bound {
         let roster = Roster::new(failure.clone());
         let groups = open_groups(&config, storage, callbacks, &wakeup, &failure)?;
         let buffers = groups.iter().map(|group| group.buffers.clone()).collect();
-        let election = Election::new(config.election_codes, callbacks.election.clone());
-        let mut ports: Vec<Arc<Port>> = groups.iter().flat_map(|group| group.ports.iter().cloned()).collect();
+        let election = Election::new(config.election_codes, callbacks.election.clone(), callbacks.step_down.clone());
+        let mut ports: Vec<Arc<Port>> = groups.iter().flat_map(|group| group.run.ports.iter().cloned()).collect();
         ports.sort_by_key(|port| port.partition);
         let shared = Arc::new(Shared::new(ports, buffers, wakeup, failure, election));
 
-        let writers: Vec<Arc<LogWriter>> = groups.iter().filter_map(|group| group.writer.clone()).collect();
-        let groups = groups.into_iter().map(OpenGroup::into_run).collect();
+        let writers: Vec<Arc<LogWriter>> = groups.iter().filter_map(|group| group.run.writer.clone()).collect();
+        let election_inbox = groups.iter().find(|group| group.run.votes).map(|group| group.inbox.clone());
+        let (groups, store_threads) = groups.into_iter().map(|group| (group.run, group.store_thread)).unzip();
         let tick = Duration::from_millis(config.timing.tick_ms.max(1));
         let clock = Clock { origin, tick, busy_poll: config.busy_poll };
         let addresses = transport.addresses();
         let event_loop = EventLoop::new(poll, transport, config.me, groups, shared.clone(), clock);
         let runtime = Runtime { shared, roster, drain_wait: config.drain_wait, writers, addresses };
-        Ok(Bound { runtime, threads: Threads { event_loop, outcome: callbacks.outcome.clone() } })
+        let threads = Threads { event_loop, outcome: callbacks.outcome.clone(), store_threads, election_inbox };
+        Ok(Bound { runtime, threads })
     }
 
     /// [`Runtime::start`] at once.
@@ -387,18 +410,18 @@ impl Runtime {
     /// # Errors
     /// The operating system refused a thread; those that were started end.
     pub fn start(&self, threads: Threads) -> Result<(), StartError> {
-        let Threads { event_loop, outcome } = threads;
-        self.start_threads(event_loop, &outcome).map_err(|error| {
+        self.start_threads(threads).map_err(|error| {
             // The next try may want the same directory, and a shutdown says that nothing runs.
             self.roster.join(Instant::now() + QUICK_END);
             StartError::System(error)
         })
     }
 
-    fn start_threads(&self, event_loop: EventLoop, outcome: &Arc<OutcomeSlot>) -> io::Result<()> {
+    fn start_threads(&self, threads: Threads) -> io::Result<()> {
+        let Threads { event_loop, outcome, store_threads, election_inbox } = threads;
         let shared = &self.shared;
         // Whatever ends the loop, a panic included, ends the others: see its `Drop`.
-        let ending = LoopEnd { shared: shared.clone(), writers: self.writers.clone() };
+        let ending = LoopEnd { shared: shared.clone(), writers: self.writers.clone(), store_threads };
         // Where the host's callbacks run.
         let host = HostMask::of_the_caller();
         for port in &shared.ports {
@@ -409,7 +432,7 @@ impl Runtime {
                 wakeup: shared.wakeup.clone(),
                 failure: shared.failure.clone(),
                 chain: shared.chain.clone(),
-                transfers: port.transfers.clone(),
+                snapshot_jobs: port.snapshot_jobs.clone(),
             };
             let body = move || {
                 host.take_on();
@@ -425,7 +448,12 @@ impl Runtime {
         let electing = shared.clone();
         self.roster.spawn_for_host("mako-raft-elect".into(), move || {
             host.take_on();
-            electing.election.run(|| warn_of_unreplayed(&electing));
+            let report = |event| {
+                if let Some(inbox) = &election_inbox {
+                    inbox.push(event);
+                }
+            };
+            electing.election.run(|| warn_of_unreplayed(&electing), report);
         })?;
         self.roster.spawn("mako-raft-loop".into(), move || {
             let _ending = ending;
@@ -484,6 +512,14 @@ impl Runtime {
     /// The replica's reason, or that the event loop does not answer.
     pub fn restore_alone(&self) -> Result<(), NotRestored> {
         self.ask(Command::RestoreAlone).map_err(NotRestored::NoAnswer)?
+    }
+
+    /// Starts the operator's snapshot command, or returns the replica's reason for refusing it. The status shows the result.
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub fn request_snapshot(&self, adopt: bool) -> Result<Result<(), String>, NoAnswer> {
+        self.ask(|question| Command::Snapshot { adopt, question })
     }
 
     /// Where each group stands.
@@ -617,8 +653,7 @@ impl Runtime {
     /// long as the process lives, so that what was accepted still reaches the others.
     pub fn end_callbacks(&self, patience: Duration) {
         let deadline = Instant::now() + patience;
-        self.shared.election.mute();
-        self.shared.election.stop();
+        self.shared.stop_election();
         // Apply workers report as lost what they have not delivered: nothing may be accepted after.
         self.shared.stop_intakes();
         self.shared.stop_workers();
@@ -629,8 +664,7 @@ impl Runtime {
     }
 
     fn stop(&self) {
-        self.shared.election.mute();
-        self.shared.election.stop();
+        self.shared.stop_election();
         self.shared.stop_intakes();
         self.shared.command(Command::Stop);
     }
@@ -675,6 +709,7 @@ fn warn_of_unreplayed(shared: &Shared) {
 struct LoopEnd {
     shared: Arc<Shared>,
     writers: Vec<Arc<LogWriter>>,
+    store_threads: Vec<Arc<StoreThread>>,
 }
 
 impl Drop for LoopEnd {
@@ -682,38 +717,29 @@ impl Drop for LoopEnd {
         // Apply workers report as lost whatever is accepted and not delivered: nothing may be accepted after.
         self.shared.stop_intakes();
         self.shared.stop_workers();
-        self.shared.ports.iter().for_each(|port| port.transfers.leave_disk());
         for port in &self.shared.ports {
             port.intake.discard();
             port.ledger.set_ended(true);
             port.view.forget_leader();
         }
         self.shared.buffers.iter().for_each(|buffers| buffers.free());
-        self.writers.iter().for_each(|writer| writer.stop());
         self.shared.election.stop();
         self.shared.turning.open();
         self.shared.drained.open();
         // Whoever waits for an answer learns that there is none.
         self.shared.close_commands();
+        // This may wait for the disk. The log writers go last, because they hold the lock on the data directory.
+        self.store_threads.iter().for_each(|thread| thread.stop());
+        self.writers.iter().for_each(|writer| writer.stop());
     }
 }
 
 /// A group that is ready to run.
 struct OpenGroup {
-    replica: Replica,
-    peers: Vec<ProcessId>,
-    ports: Vec<Arc<Port>>,
-    view: Arc<GroupView>,
-    votes: bool,
-    writer: Option<Arc<LogWriter>>,
+    run: GroupRun,
     buffers: Arc<Buffers>,
-    transfers: Arc<Transfers>,
-}
-
-impl OpenGroup {
-    fn into_run(self) -> GroupRun {
-        GroupRun::new(self.replica, self.peers, self.ports, self.view, self.votes, self.writer, self.transfers)
-    }
+    inbox: Arc<Inbox>,
+    store_thread: Arc<StoreThread>,
 }
 
 /// Room for what all groups may have on the way to one follower: a message that is dropped for lack of room costs its group
@@ -754,6 +780,8 @@ fn open_groups(
 ) -> Result<Vec<OpenGroup>, StartError> {
     let mut groups = Vec::with_capacity(config.groups.len());
     let mut logs = storage.logs.into_iter();
+    let spill_dir = storage.spill_dir.clone().and_then(Result::ok);
+    let mut spill_problem = storage.spill_dir.and_then(Result::err);
     for layout in &config.groups {
         let (mut recovered, disk) = logs.next().map_or((None, None), |(recovered, disk)| (recovered, Some(disk)));
         let host_has = persisted_by_host(layout, callbacks);
@@ -770,27 +798,42 @@ fn open_groups(
         }
         let view = Arc::new(GroupView::new(layout.id));
         let older = disk.as_ref().map(|disk| disk.reader());
-        let replica = Replica::new(replica_config(config, layout, older), recovered)
+        let spill_bytes = config.snapshots.spill_bytes / config.groups.len() as u64;
+        let spill = spill_dir.clone().map(|directory| Box::new(SpillFile::new(directory, spill_bytes)) as Box<dyn Spill>);
+        let replica = Replica::new(replica_config(config, layout, older, spill), recovered)
             .map_err(|reason| StartError::of_replica(layout.id, reason))?;
         let buffers = Arc::new(Buffers::new(config.fragment_bytes, config.groups.len()));
-        let transfers = Arc::new(Transfers::new(wakeup.clone()));
+        let (inbox, jobs) = (Arc::new(Inbox::new(wakeup.clone())), Arc::new(ActiveJobs::default()));
         let port = |&partition| {
             let (intake, ledger, worker) = open_port(config, callbacks, &buffers, wakeup, partition);
-            let (view, failure, transfers) = (view.clone(), failure.clone(), transfers.clone());
-            Arc::new(Port { partition, intake, ledger, worker, view, failure, transfers })
+            let (view, failure, snapshot_jobs, inbox) = (view.clone(), failure.clone(), jobs.clone(), inbox.clone());
+            Arc::new(Port { partition, intake, ledger, worker, view, failure, snapshot_jobs, inbox })
         };
-        groups.push(OpenGroup {
-            replica,
-            peers: replica::processes(&layout.voters, &layout.learners, layout.former.as_ref()),
-            ports: layout.partitions.iter().map(port).collect(),
-            view: view.clone(),
-            votes: layout.voters.contains(&config.me),
-            writer: disk.map(|disk| Arc::new(LogWriter::new(layout.id, disk))),
-            buffers,
-            transfers: transfers.clone(),
-        });
+        let ports: Vec<Arc<Port>> = layout.partitions.iter().map(port).collect();
+        let store = disk.as_ref().map_or_else(|| SnapshotStore::temporary(spill_dir.clone()), DiskLog::snapshot_store);
+        let store_thread = Arc::new(StoreThread::new(store, inbox.clone(), failure.clone()));
+        let executor = Executor::new(store_thread.clone(), jobs, inbox.clone(), ports.len());
+        let profile = profile_source(config, layout, callbacks, &ports, spill_problem.take());
+        let peers = replica::processes(&layout.voters, &layout.learners, layout.former.as_ref());
+        let votes = layout.voters.contains(&config.me);
+        let writer = disk.map(|disk| Arc::new(LogWriter::new(layout.id, disk)));
+        let run = GroupRun::new(replica, peers, ports, view, votes, writer, (executor, profile));
+        groups.push(OpenGroup { run, buffers, inbox, store_thread });
     }
     Ok(groups)
+}
+
+fn profile_source(
+    config: &RuntimeConfig,
+    layout: &GroupConfig,
+    callbacks: &Callbacks,
+    ports: &[Arc<Port>],
+    spill_problem: Option<String>,
+) -> ProfileSource {
+    let partitions = ports.iter().map(|port| (port.partition, port.worker.callbacks().clone())).collect();
+    let has_other_voters = layout.voters.len() > 1 || layout.former.is_some();
+    let is_silent = has_other_voters && config.election_codes.lost.is_none();
+    ProfileSource::new(partitions, callbacks.step_down.clone(), config.snapshots.on_step_down, is_silent, spill_problem)
 }
 
 /// The partitions of which the host's own files have logs, each with the last slot.
@@ -805,6 +848,7 @@ fn replica_config(
     config: &RuntimeConfig,
     layout: &GroupConfig,
     older: Option<Box<dyn OlderEntries>>,
+    spill: Option<Box<dyn Spill>>,
 ) -> ReplicaConfig {
     ReplicaConfig {
         group: layout.id,
@@ -822,6 +866,7 @@ fn replica_config(
         restore: config.restore.clone(),
         durable: config.disk.is_some(),
         older,
+        spill,
         timing: config.timing.clone(),
         limits: config.limits.clone(),
         // Groups of one process must not choose the same timeouts for ever.

@@ -10,6 +10,7 @@ use crate::replica::output::{PeerView, Status};
 use crate::replica::NeverLeads;
 use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
+use crate::types::snapshot::RefusalKind;
 
 use super::submissions::buffers::Buffers;
 use super::host::callbacks::locked;
@@ -17,7 +18,7 @@ use super::host::election::Election;
 use super::threads::failure::Failure;
 use super::submissions::intake::{Attempt, Intake, Refusal, STEP};
 use super::host::apply_worker::ApplyWorker;
-use super::host_state::Transfers;
+use super::snapshot::{ActiveJobs, Inbox};
 use super::threads::wake_chain::WakeChain;
 use super::submissions::ledger::{Ledger, PartitionCounters, Waited};
 use super::replica_process::{NoAnswer, NotRestored};
@@ -31,7 +32,8 @@ pub struct Port {
     pub(super) worker: Arc<ApplyWorker>,
     pub(super) view: Arc<GroupView>,
     pub(super) failure: Arc<Failure>,
-    pub(super) transfers: Arc<Transfers>,
+    pub(super) snapshot_jobs: Arc<ActiveJobs>,
+    pub(super) inbox: Arc<Inbox>,
 }
 
 impl Port {
@@ -46,12 +48,24 @@ impl Port {
     /// # Errors
     /// Why the log was not accepted; it is counted as refused.
     pub fn submit(&self, log: &[u8]) -> Result<u64, Refusal> {
-        self.intake.submit(log)
+        self.intake.submit(log).inspect_err(|refusal| self.report_refusal(refusal.kind()))
     }
 
     /// The same in steps of 100 ms at most; `None`: it waits, and goes on with the next call.
     pub fn submit_step(&self, log: &[u8], attempt: &mut Attempt) -> Option<Result<u64, Refusal>> {
-        self.intake.submit_step(log, attempt)
+        let result = self.intake.submit_step(log, attempt)?;
+        Some(result.inspect_err(|refusal| self.report_refusal(refusal.kind())))
+    }
+
+    /// Tells the replica that the host may have executed a log that was not accepted. Changes no counter.
+    #[cold]
+    pub fn report_refusal(&self, kind: RefusalKind) {
+        self.inbox.note_refusal(kind);
+    }
+
+    /// The highest slot that the host can have: from its own files, from a snapshot, or by delivery.
+    pub fn highest_slot(&self) -> Slot {
+        self.worker.highest_slot()
     }
 
     /// Counts logs that were refused before they came here.
@@ -269,6 +283,8 @@ pub(super) enum Command {
     SeekLeadership(Question<Sought>),
     /// See [`crate::replica::Replica::restore_alone`].
     RestoreAlone(Question<Result<(), NotRestored>>),
+    /// See [`crate::replica::Replica::request_snapshot`].
+    Snapshot { adopt: bool, question: Question<Result<(), String>> },
     /// A status per group.
     Status(Question<Vec<(GroupId, Status)>>),
     /// The other processes.
@@ -351,10 +367,20 @@ impl Shared {
         *locked(&self.commands) = None;
     }
 
+    /// Ends the election thread. That resumes a paused host, so a save in progress has to fail first.
+    pub(super) fn stop_election(&self) {
+        self.election.mute();
+        self.stop_snapshot_jobs();
+        self.election.stop();
+    }
+
+    fn stop_snapshot_jobs(&self) {
+        self.ports.iter().for_each(|port| port.snapshot_jobs.stop());
+    }
+
     /// Ends all apply workers, each after the callback that is running.
     pub(super) fn stop_workers(&self) {
-        // A callback may be waiting for more of another one's database.
-        self.ports.iter().for_each(|port| port.transfers.cancel("this process is about to end"));
+        self.stop_snapshot_jobs();
         self.ports.iter().for_each(|port| port.worker.stop());
     }
 

@@ -229,8 +229,22 @@ impl MemoryLog {
     }
 
     /// The first entry that can be read, from memory or from disk.
-    fn first_kept(&self) -> u64 {
+    pub fn first_kept(&self) -> u64 {
         if self.older.is_some() { self.start.0 + 1 } else { self.first }
+    }
+
+    /// The first entry in memory.
+    pub fn oldest(&self) -> Option<&Entry> {
+        self.entries.front()
+    }
+
+    /// At least one of the committed entries `low..high`, for a reader other than raft-rs.
+    pub fn read_committed(&self, low: u64, high: u64, max_bytes: u64) -> std::io::Result<Vec<Entry>> {
+        match &self.older {
+            _ if low >= self.first => Ok(self.slice(low, high, max_bytes)),
+            Some(older) => older.read(low, high.min(self.first), max_bytes),
+            None => Err(std::io::Error::other("the log is compacted")),
+        }
     }
 
     /// Entries that left memory can be read from disk.

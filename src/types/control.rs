@@ -1,6 +1,6 @@
 //! What the replica room says to itself through the log: the preferred leader of the shard, and its level.
 
-use super::ids::{Level, ProcessId, RunId};
+use super::ids::{Level, LogIndex, ProcessId, RunId};
 
 use super::payload::{Origin, PayloadError};
 
@@ -27,6 +27,8 @@ pub enum Control {
     Void,
     /// From here on members send and write what this level knows. Two bytes.
     Level(Level),
+    /// The snapshot at this index supersedes all earlier snapshots, entries and databases. Eight bytes.
+    Adopt(LogIndex),
 }
 
 impl Control {
@@ -35,10 +37,18 @@ impl Control {
         level.0.to_le_bytes()
     }
 
-    /// The reverse of [`Preference::encode`] and [`Control::encode_level`].
+    /// The body of a control entry that records an adoption.
+    pub fn encode_adoption(index: LogIndex) -> [u8; 8] {
+        index.0.to_le_bytes()
+    }
+
+    /// The reverse of [`Preference::encode`], [`Control::encode_level`] and [`Control::encode_adoption`].
     pub fn decode(bytes: &[u8]) -> Result<Self, PayloadError> {
         if let Ok(level) = <[u8; 2]>::try_from(bytes) {
             return Ok(Control::Level(Level(u16::from_le_bytes(level))));
+        }
+        if let Ok(index) = <[u8; 8]>::try_from(bytes) {
+            return Ok(Control::Adopt(LogIndex(u64::from_le_bytes(index))));
         }
         let wish = Preference::decode(bytes)?;
         Ok(if wish.number == 0 { Control::Void } else { Control::Prefer(wish) })

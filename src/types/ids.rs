@@ -50,6 +50,10 @@ impl Level {
     pub const LOG_STARTS: Level = Level(1);
     /// Host state, from one process to another.
     pub const HOST_STATE: Level = Level(2);
+    /// Snapshot adverts, manifests and resumable transfers. It concerns single links, and is never committed.
+    pub const SNAPSHOTS: Level = Level(3);
+    /// The entry that records an adopted database.
+    pub const ADOPTION: Level = Level(4);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -63,7 +67,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::HOST_STATE };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::ADOPTION };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

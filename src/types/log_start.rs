@@ -221,7 +221,7 @@ impl Reader {
     }
 
     /// `least_bytes`: of one item. A count that can't be true takes no memory.
-    fn list<T>(
+    pub(super) fn list<T>(
         &mut self,
         least_bytes: usize,
         mut item: impl FnMut(&mut Self) -> Result<T, Malformed>,

@@ -6,6 +6,7 @@ use super::ids::{LogIndex, MemberId, Term};
 
 use super::control::Preference;
 use super::lineage::Lineage;
+use super::snapshot::SnapshotMessage;
 
 pub use super::host_state::StateMessage;
 
@@ -108,6 +109,10 @@ pub enum PeerMessage {
     Fitness(Fitness),
     /// A step of the receiver's transfer with this number. To processes of level 2 and later.
     State(u64, StateMessage),
+    /// About the snapshots of the lineage with this id. To processes of level 3 and later.
+    Snapshot(u64, Box<SnapshotMessage>),
+    /// Committed entries of the lineage with this id: the answer to [`SnapshotMessage::FetchEntries`].
+    Entries(u64, Vec<raft::eraftpb::Entry>),
 }
 
 impl PeerMessage {
@@ -119,6 +124,7 @@ impl PeerMessage {
                 message.get_msg_type() != raft::eraftpb::MessageType::MsgAppend
             }
             PeerMessage::State(_, step) => !step.keeps_its_place(),
+            PeerMessage::Entries(..) => false,
             _ => true,
         }
     }

@@ -5,6 +5,7 @@
 //! - [`lineage`], [`log_start`]: with what a shard, and a member's log, begins
 //! - [`message`], [`host_state`], [`wire`]: what processes say to each other, and its bytes
 //! - [`durable`]: what the log on disk is given, and gives back
+//! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
 //! - [`histogram`]: how long things took
 //! - `checksum.rs`, `reader.rs`, `repeats.rs`: checksums; reading bytes; when a line about something that lasts is due again
 
@@ -20,6 +21,7 @@ pub mod message;
 pub mod payload;
 pub(crate) mod reader;
 pub(crate) mod repeats;
+pub mod snapshot;
 // Hidden: only the runtime, the simulator and the tools encode messages.
 #[doc(hidden)]
 pub mod wire;

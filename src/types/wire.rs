@@ -15,6 +15,7 @@ use super::lineage::{Lineage, Member, ANCESTORS_MAX};
 use super::log_start::LogStart;
 use super::message::{Ballot, Fitness, PeerMessage, Report, Standing, StateMessage};
 use super::reader::{Malformed, Reader};
+use super::snapshot::SnapshotMessage;
 
 /// Payloads up to this size are copied out of their message: a log of little ones would keep the heads of all messages in
 /// memory, which nothing counts.
@@ -48,6 +49,8 @@ const RESTORE: u8 = 12;
 const ASK_FITNESS: u8 = 13;
 const FITNESS: u8 = 14;
 const STATE: u8 = 15;
+const SNAPSHOT: u8 = 16;
+const ENTRIES: u8 = 17;
 
 const UNFORMED: u8 = 0;
 const MEMBER: u8 = 1;
@@ -362,6 +365,17 @@ impl Encoder {
                 w.tail.put_u64_le(*number);
                 w.state(step);
             }
+            PeerMessage::Snapshot(lineage, message) => {
+                w.tail.put_u8(SNAPSHOT);
+                w.tail.put_u64_le(*lineage);
+                message.encode(w.tail);
+            }
+            PeerMessage::Entries(lineage, entries) => {
+                w.tail.put_u8(ENTRIES);
+                w.tail.put_u64_le(*lineage);
+                w.tail.put_u32_le(entries.len() as u32);
+                entries.iter().for_each(|entry| w.entry(entry));
+            }
             PeerMessage::Restore(lineage) => {
                 w.tail.put_u8(RESTORE);
                 w.tail.put_u64_le(*lineage);
@@ -579,6 +593,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness })
         }
         STATE => PeerMessage::State(r.u64()?, r.state()?),
+        SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),
+        ENTRIES => PeerMessage::Entries(r.u64()?, r.list(ENTRY_HEADER_BYTES, |r| r.entry().map_err(|e| e.0))?),
         RESTORE => PeerMessage::Restore(r.u64()?),
         ASK_FITNESS => PeerMessage::AskFitness(r.fitness()?),
         FITNESS => PeerMessage::Fitness(r.fitness()?),

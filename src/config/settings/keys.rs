@@ -1,6 +1,8 @@
 //! The one list of the `raft` section's keys. Parsing, the environment variables, the suggestions for a
 //! mistyped key, the defaults and the configuration page's table all come from it.
 
+use std::path::PathBuf;
+
 use super::{Settings, LOG_MEMORY_BYTES, QUEUE_BYTES};
 
 /// One key of the `raft` section.
@@ -27,7 +29,8 @@ pub(super) enum Kind {
     PreferredLeader,
     Grouping,
     ElectionCodes,
-    DataDir,
+    OnStepDown,
+    Directory { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     Durability,
     Listen,
     StatusListen,
@@ -173,10 +176,39 @@ pub const KEYS: &[Key] = &[
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.log_disk_bytes },
     },
     Key {
+        name: "on_step_down",
+        default: "unknown",
+        about: "What the host does with executed transactions when it stops leading: see [snapshots](snapshots.md). \
+                `mako_raft_set_on_step_down` overrides it. Versions without this key or the next three refuse a file that has \
+                them, and ignore their variables.",
+        kind: Kind::OnStepDown,
+    },
+    Key {
+        name: "pause_timeout_ms",
+        default: "5000",
+        about: "How long the host's pause callback may take before the leadership transfer or the save is cancelled.",
+        kind: Kind::Time { min: 1, max: HOUR_MS, field: |settings| &mut settings.pause_timeout_ms },
+    },
+    Key {
+        name: "spill_dir",
+        default: "",
+        about: "Without `data_dir`, the directory for the unlinked files that hold snapshots, and the entries that arrive during a \
+                save or a load. It must be writable and not on tmpfs. The default is the first such directory among `$TMPDIR`, \
+                `/var/tmp` and `/tmp`.",
+        kind: Kind::Directory { field: |settings| &mut settings.spill_dir },
+    },
+    Key {
+        name: "spill_bytes",
+        default: "16 GiB",
+        about: "The limit for the entries in `spill_dir`. 0 turns spilling off: snapshots are then kept in memory, and the entries \
+                that arrive during a save or a load must fit in `log_memory_bytes`.",
+        kind: Kind::Size { min: 0, max: TIB, field: |settings| &mut settings.spill_bytes },
+    },
+    Key {
         name: "data_dir",
         default: "",
         about: "The directory for durable logs; without it the log lives in memory only. `-r` wins over it.",
-        kind: Kind::DataDir,
+        kind: Kind::Directory { field: |settings| &mut settings.data_dir },
     },
     Key {
         name: "durability",
@@ -233,7 +265,8 @@ pub const KEYS: &[Key] = &[
         name: "level_max",
         default: "",
         about: "The highest level that this process offers to speak; more than it knows means all that it knows. With a lower one \
-                the shard does nothing that needs a newer version, so the earlier version can come back. Versions without this \
+                the shard does nothing that needs a newer version, so the earlier version can come back. 2 is offered as 3, \
+                which changes nothing that is stored; both forbid adopting a database. Versions without this \
                 key refuse a file that has it, and ignore its variable, `MAKO_RAFT_LEVEL_MAX`.",
         kind: Kind::LevelMax,
     },
@@ -256,7 +289,8 @@ impl Key {
             Kind::PreferredLeader => "designated, none, or the name of a voting site".to_owned(),
             Kind::Grouping => "shard or partition".to_owned(),
             Kind::ElectionCodes => "a map of first, gained and lost to a number other than 2, 3, 4, or null".to_owned(),
-            Kind::DataDir => "the path of a directory".to_owned(),
+            Kind::OnStepDown => "unknown, undo, reload or saves_as_leader".to_owned(),
+            Kind::Directory { .. } => "the path of a directory".to_owned(),
             Kind::Durability => "fsync or os".to_owned(),
             Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port (several \
                              with commas or as a list)"

@@ -20,6 +20,7 @@ use super::topology::Topology;
 use super::yaml;
 use super::{Arguments, ConfigError, Place};
 use crate::ids::{Level, ProcessId, SiteId};
+use crate::types::snapshot::OnStepDown;
 use keys::Kind;
 
 /// The default of `log_memory_bytes`, and of `queue_bytes`, where the process may use enough memory.
@@ -72,6 +73,14 @@ pub struct Settings {
     pub state_bytes_per_s: u64,
     /// Once the log on disk has grown by so much the host's database is saved there, and the log is cut.
     pub log_disk_bytes: u64,
+    /// What the host does with executed transactions when it steps down.
+    pub on_step_down: OnStepDown,
+    /// How long the host's pause callback may take.
+    pub pause_timeout_ms: u64,
+    /// The directory for temporary files without a data directory; `None` chooses one.
+    pub spill_dir: Option<PathBuf>,
+    /// The limit for spilled entries; 0 turns spilling off.
+    pub spill_bytes: u64,
     /// Where durable logs live; `None` keeps the log in memory only.
     pub data_dir: Option<PathBuf>,
     /// What a durable log waits for before it is acknowledged.
@@ -191,6 +200,10 @@ impl Default for Settings {
             fragment_bytes: 0,
             state_bytes_per_s: 0,
             log_disk_bytes: 0,
+            on_step_down: OnStepDown::Unknown,
+            pause_timeout_ms: 0,
+            spill_dir: None,
+            spill_bytes: 0,
             data_dir: None,
             durability: Durability::Fsync,
             listen: Vec::new(),

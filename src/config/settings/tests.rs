@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use super::{markdown_table, ControlPlace, Durability, ElectionCodes, MovedFrom, PreferredLeader, RestoreOrder, Settings, KEYS};
 use crate::config::tests::{Files, SHARD};
 use crate::ids::{Level, Levels, ProcessId, SiteId};
+use crate::types::snapshot::OnStepDown;
 
 /// [`SHARD`] with a `raft` section that begins on line 7; its first key is on line 8.
 fn with(raft: &str) -> Files {
@@ -38,6 +39,10 @@ fn the_defaults_are_those_of_the_contract() {
         fragment_bytes: 512 * 1024,
         state_bytes_per_s: 256 << 20,
         log_disk_bytes: 4 << 30,
+        on_step_down: OnStepDown::Unknown,
+        pause_timeout_ms: 5_000,
+        spill_dir: None,
+        spill_bytes: 16 << 30,
         data_dir: None,
         durability: Durability::Fsync,
         listen: Vec::new(),
@@ -59,6 +64,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
+                on_step_down: reload\n  pause_timeout_ms: 70\n  spill_dir: /scratch\n  spill_bytes: 0\n  \
                 moved_from: 0000000000000123\n  level_max: 0\n";
     for key in KEYS {
         assert!(text.contains(&format!("  {}: ", key.name)), "{} is in the text", key.name);
@@ -82,6 +88,10 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         fragment_bytes: 64 << 10,
         state_bytes_per_s: 1 << 20,
         log_disk_bytes: 2 << 30,
+        on_step_down: OnStepDown::Reload,
+        pause_timeout_ms: 70,
+        spill_dir: Some(PathBuf::from("/scratch")),
+        spill_bytes: 0,
         data_dir: Some(PathBuf::from("/var/lib/a shard")),
         durability: Durability::Os,
         listen: vec![("10.0.0.7".into(), None), ("*".into(), Some(7))],
@@ -93,6 +103,21 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         level_max: Level(0),
     };
     assert_eq!(read(text), expected);
+}
+
+#[test]
+fn the_snapshot_settings_are_checked() {
+    assert_eq!(read("  on_step_down: Undo\n").on_step_down, OnStepDown::Undo);
+    assert_eq!(read("  on_step_down: saves_as_leader\n").on_step_down, OnStepDown::SavesAsLeader);
+    for (key, wrong, expected) in [
+        ("on_step_down", "pause", "unknown, undo, reload or saves_as_leader"),
+        ("pause_timeout_ms", "0", "from 1 to"),
+        ("spill_dir", "~/spill", "the path in full"),
+        ("spill_bytes", "-1", "from 0 to"),
+    ] {
+        let message = with(&format!("  {key}: {wrong}\n")).load(&[]).expect_err(key);
+        assert!(message.contains(&format!("raft.{key}")) && message.contains(expected), "{message}");
+    }
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::config::nearest::nearest;
 use crate::config::topology::{Role, Topology};
 use crate::config::yaml::{Node, Value};
 use crate::ids::{Level, Levels};
+use crate::types::snapshot::OnStepDown;
 
 /// Only a shell knows whose home it is.
 pub(in crate::config) const NO_TILDE: &str = "the path in full, or ./~ for a directory of that name";
@@ -63,8 +64,17 @@ pub(super) fn set(
             }
         }
         Kind::ElectionCodes => settings.election_codes = codes(node, key)?,
-        Kind::DataDir => {
-            settings.data_dir = match &node.value {
+        Kind::OnStepDown => {
+            settings.on_step_down = match word(node).as_deref() {
+                Some("unknown") => OnStepDown::Unknown,
+                Some("undo") => OnStepDown::Undo,
+                Some("reload") => OnStepDown::Reload,
+                Some("saves_as_leader") => OnStepDown::SavesAsLeader,
+                _ => return Err(refused()),
+            }
+        }
+        Kind::Directory { field } => {
+            *field(settings) = match &node.value {
                 Value::Null => None,
                 Value::Scalar(path) if path.starts_with('~') => {
                     return Err(Refusal { expected: NO_TILDE.to_owned(), ..refused() });

@@ -9,6 +9,7 @@ use crate::runtime::Port;
 
 use super::moment::Moment;
 use super::page::Page;
+use super::snapshot;
 
 pub(super) fn page(moment: &Moment<'_>) -> Page {
     let body = format!("{:#}\n", document(moment));
@@ -17,6 +18,7 @@ pub(super) fn page(moment: &Moment<'_>) -> Page {
 
 fn document(moment: &Moment<'_>) -> Value {
     let (lives, accepts) = (moment.lives(), moment.shard_accepts());
+    let report = moment.snapshot_report();
     json!({
         "process": moment.name(moment.topology.me),
         "version": env!("CARGO_PKG_VERSION"),
@@ -33,6 +35,9 @@ fn document(moment: &Moment<'_>) -> Value {
             "dropped_frames": traffic.frames_dropped + traffic.frames_lost,
             "refused_handshakes": traffic.handshakes_refused,
         })),
+        "database_state": report.as_ref().map(snapshot::json::database_state),
+        "snapshot": report.as_ref().map(snapshot::json::snapshot),
+        "stalls": report.as_ref().map(snapshot::json::stalls),
     })
 }
 

@@ -7,17 +7,18 @@ use crate::types::histogram::Durations;
 
 use super::moment::Moment;
 use super::page::Page;
+use super::snapshot;
 
 /// The format of what is written here.
 const KIND: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Metrics, one after the other.
 #[derive(Default)]
-struct Metrics(String);
+pub(super) struct Metrics(String);
 
 impl Metrics {
     /// A metric with one value; what isn't known now is left out. A name in `_total` is a counter.
-    fn one(&mut self, name: &str, help: &str, value: Option<impl Display>) {
+    pub fn one(&mut self, name: &str, help: &str, value: Option<impl Display>) {
         if let Some(value) = value {
             self.begin(name, help);
             let _ = writeln!(self.0, "mako_raft_{name} {value}");
@@ -26,11 +27,22 @@ impl Metrics {
 
     /// A metric with a value for each partition.
     fn each(&mut self, name: &str, help: &str, ports: &[Row], value: impl Fn(&Row) -> u64) {
-        self.begin(name, help);
-        for row in ports {
-            let partition = row.partition;
-            let _ =
-                writeln!(self.0, "mako_raft_{name}{{partition=\"{partition}\"}} {}", value(row));
+        let sample = |row: &Row| (format!("partition=\"{}\"", row.partition), value(row));
+        self.labelled(name, help, ports.iter().map(sample));
+    }
+
+    /// A metric with a value for each set of labels. It is omitted if there are no samples.
+    pub fn labelled(
+        &mut self,
+        name: &str,
+        help: &str,
+        samples: impl IntoIterator<Item = (String, impl Display)>,
+    ) {
+        for (position, (labels, value)) in samples.into_iter().enumerate() {
+            if position == 0 {
+                self.begin(name, help);
+            }
+            let _ = writeln!(self.0, "mako_raft_{name}{{{labels}}} {value}");
         }
     }
 
@@ -39,7 +51,7 @@ impl Metrics {
         if rows.is_empty() {
             return;
         }
-        self.begin(name, help);
+        self.header(name, help, "histogram");
         for (labels, durations) in rows {
             let (first, only) = match labels.as_str() {
                 "" => (String::new(), String::new()),
@@ -59,13 +71,16 @@ impl Metrics {
         }
     }
 
-    /// The name says what it is.
+    pub fn into_text(self) -> String {
+        self.0
+    }
+
+    /// Begins a counter if the name ends in `_total`, and otherwise a gauge.
     fn begin(&mut self, name: &str, help: &str) {
-        let kind = match name {
-            _ if name.ends_with("_total") => "counter",
-            _ if name.ends_with("_duration_seconds") => "histogram",
-            _ => "gauge",
-        };
+        self.header(name, help, if name.ends_with("_total") { "counter" } else { "gauge" });
+    }
+
+    fn header(&mut self, name: &str, help: &str, kind: &str) {
         let _ = writeln!(self.0, "# HELP mako_raft_{name} {help}\n# TYPE mako_raft_{name} {kind}");
     }
 }
@@ -119,7 +134,10 @@ pub(super) fn page(moment: &Moment<'_>) -> Page {
     );
     of_partitions(&mut metrics, moment);
     durations(&mut metrics, moment);
-    Page { status: 200, kind: KIND, body: metrics.0 }
+    if let Some(report) = moment.snapshot_report() {
+        snapshot::metrics::write(&mut metrics, &report);
+    }
+    Page { status: 200, kind: KIND, body: metrics.into_text() }
 }
 
 fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
@@ -202,7 +220,7 @@ fn durations(metrics: &mut Metrics, moment: &Moment<'_>) {
 }
 
 /// Text of the configuration, as the format wants it.
-fn label(text: &str) -> String {
+pub(super) fn label(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 

@@ -17,6 +17,9 @@ mod orders;
 mod overview;
 mod page;
 pub mod request;
+pub(super) mod snapshot;
+
+pub use snapshot::{human_age, human_size};
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -6,6 +6,8 @@ use crate::replica::output::{PeerView, Status, WaitsFor};
 use crate::runtime::{NoAnswer, Runtime};
 use crate::transport::TransportCounters;
 
+use super::snapshot::SnapshotReport;
+
 pub(super) struct Moment<'a> {
     pub runtime: &'a Runtime,
     pub configuration: &'a Configuration,
@@ -38,6 +40,11 @@ impl<'a> Moment<'a> {
     /// Its host's database has all logs; `None`: it has met no shard yet.
     pub fn has_complete_database(&self) -> Option<bool> {
         self.runtime.ports().first().and_then(|port| port.has_complete_database())
+    }
+
+    /// `None` while the event loop does not answer.
+    pub fn snapshot_report(&self) -> Option<SnapshotReport<'_>> {
+        self.replica.as_ref().ok().map(|status| SnapshotReport::new(status, self.topology))
     }
 
     /// Whether it can go on by itself, or else why not.

@@ -1,6 +1,6 @@
 //! Orders, which come over the control socket only.
 
-use crate::helper::{leadership, HelperError};
+use crate::helper::{leadership, request_snapshot, HelperError};
 
 use super::page::Page;
 
@@ -8,6 +8,10 @@ use super::page::Page;
 const PREFER: &str = "/preferred-leader/";
 /// The operator's act for a survivor.
 const FORCE: &str = "/force-new-cluster";
+/// Starts a snapshot. The result appears in the status.
+const SNAPSHOT: &str = "/snapshot";
+/// Starts the adoption of this replica's database. The result appears in the status.
+const ADOPT: &str = "/snapshot/adopt";
 /// The id of no site.
 const NOBODY: i32 = -1;
 
@@ -20,8 +24,10 @@ pub(super) fn obey(path: &str) -> Page {
             Err(_) => return Page::text(404, "no such site\n"),
         },
         None if path == FORCE => leadership::restore_alone(),
+        None if path == SNAPSHOT || path == ADOPT => request_snapshot(path == ADOPT),
         None => {
-            return Page::text(404, format!("no such order; known are {PREFER}SITE and {FORCE}\n"))
+            let known = format!("{PREFER}SITE, {FORCE}, {SNAPSHOT} and {ADOPT}");
+            return Page::text(404, format!("no such order; known are {known}\n"));
         }
     };
     match obeyed {

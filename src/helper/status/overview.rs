@@ -13,16 +13,23 @@ use super::curves::{picture, Point};
 use super::history::{History, Pace};
 use super::moment::Moment;
 use super::page::{Page, HTML};
+use super::snapshot;
 
 /// `{title}` and `{main}`, in this order, stand for what is written here.
 const TEMPLATE: &str = include_str!("overview.html");
 
 pub(super) fn page(moment: &Moment<'_>, history: &History) -> Page {
     let name = escaped(moment.name(moment.topology.me));
+    let report = moment.snapshot_report();
+    let warnings = report.as_ref().map(snapshot::html::warnings).unwrap_or_default();
+    let snapshots = report.as_ref().map(snapshot::html::details).unwrap_or_default();
+    // Empty sections are written too, because the page's script only replaces existing ones.
     let main = [
         format!("<h1 id=\"name\">{name}</h1>"),
         verdict(moment),
+        format!("<section id=\"warnings\">{warnings}</section>"),
         processes(moment),
+        format!("<section id=\"snapshots\">{snapshots}</section>"),
         curves(&history.paces()),
         partitions(moment),
     ];
@@ -32,7 +39,7 @@ pub(super) fn page(moment: &Moment<'_>, history: &History) -> Page {
 }
 
 /// Text of the configuration or of a host, where it can only be text.
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for letter in text.chars() {
         match letter {
@@ -229,7 +236,7 @@ fn short(took: Duration) -> String {
 }
 
 /// 12,345.
-fn grouped(number: impl Display) -> String {
+pub(super) fn grouped(number: impl Display) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (at, digit) in digits.chars().enumerate() {

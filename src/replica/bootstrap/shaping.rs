@@ -247,7 +247,7 @@ impl Replica {
 
     /// Goes on with its log as another member of its lineage.
     fn take_another_seat(&mut self, id: MemberId) {
-        let applied = self.streams.applied().0;
+        let applied = self.head().applied().0;
         match std::mem::replace(&mut self.phase, Phase::Stopped) {
             Phase::Member(node) => match node.reseated(id, applied, &self.config.timing, &self.config.limits) {
                 Ok(mut node) => {

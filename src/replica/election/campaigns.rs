@@ -52,15 +52,30 @@ pub struct Campaigns {
     gave_way_at: Option<LogIndex>,
 }
 
-/// What a member lacks that would serve well as a leader. It campaigns so many timeouts later.
+/// What a member lacks that would serve well as a leader. It campaigns later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lack {
     /// Nothing.
-    Nothing = 0,
+    Nothing,
+    /// Its host is saving a snapshot, or replaying the backlog after that.
+    Delivery,
     /// Its run lost logs that it had accepted.
-    Accepted = 1,
+    Accepted,
+    /// Its host has snapshots, and its database has diverged or awaits a reload.
+    CleanDatabase,
     /// Its host has no complete database.
-    Database = 2,
+    Database,
+}
+
+impl Lack {
+    /// The number of timeouts by which it delays a campaign.
+    fn delay(self) -> usize {
+        match self {
+            Self::Nothing => 0,
+            Self::Delivery | Self::Accepted => 1,
+            Self::CleanDatabase | Self::Database => 2,
+        }
+    }
 }
 
 impl Campaigns {
@@ -92,7 +107,7 @@ impl Campaigns {
 
     /// The leader has ended. Who follows at once is drawn, so that not all do.
     pub fn leader_ended(&mut self, lacks: Lack, exchange_ms: u64, now: Time, rng: &mut SmallRng) {
-        let wait_ms = rng.gen_range(SOON_MS).max(exchange_ms) + lacks as u64 * SOON_MS.end;
+        let wait_ms = rng.gen_range(SOON_MS).max(exchange_ms) + lacks.delay() as u64 * SOON_MS.end;
         self.due_at = Some(now.plus_millis(wait_ms));
     }
 
@@ -208,7 +223,7 @@ impl Campaigns {
             }
         }
         let overdue_ticks = node.election_elapsed_ticks().saturating_sub(self.timeout_ticks_in(node.term()));
-        let is_due = self.ticks_left(node) == 0 && overdue_ticks >= lacks as usize * self.election_ticks;
+        let is_due = self.ticks_left(node) == 0 && overdue_ticks >= lacks.delay() * self.election_ticks;
         is_due && self.anothers_turn_until(now).is_none()
     }
 }

@@ -27,6 +27,8 @@ pub(super) enum Abstention {
     Replays,
     /// Its disk has not taken all that it has, as raft-rs demands of a candidate.
     Writes,
+    /// It has just started and is loading its snapshot. Elected now, it would have to pass leadership on.
+    Loads,
 }
 
 impl Replica {
@@ -38,6 +40,9 @@ impl Replica {
             _ if !node.is_voter() => Some(Abstention::HasNoVote),
             _ if !node.knows_the_members() => Some(Abstention::Replays),
             _ if !node.is_written() => Some(Abstention::Writes),
+            _ if self.campaigns.leaves_the_first_move(self.clock.now) && self.is_loading() => {
+                Some(Abstention::Loads)
+            }
             _ => None,
         }
     }
@@ -73,9 +78,13 @@ impl Replica {
 
     /// What it serves less well for as a leader. It waits longer for that, and gives no way to others by it.
     pub(super) fn lacks(&self) -> Lack {
+        let database = self.snapshots.database();
+        let is_unfit = database.is_unfit_to_lead();
         match () {
             _ if !self.has_database() => Lack::Database,
-            _ if self.incarnation.lost_accepted => Lack::Accepted,
+            _ if is_unfit && database.has_snapshots() => Lack::CleanDatabase,
+            _ if is_unfit => Lack::Accepted,
+            _ if self.backlog.is_active() => Lack::Delivery,
             _ => Lack::Nothing,
         }
     }
@@ -135,7 +144,7 @@ impl Replica {
         }
     }
 
-    fn takes_part(&self) -> bool {
+    pub(super) fn takes_part(&self) -> bool {
         !self.incarnation.leaving && !self.incarnation.superseded
     }
 }

@@ -4,18 +4,30 @@
 use crate::ids::{Level, LogIndex};
 
 use super::retention::Rule;
-use crate::replica::group::Replica;
+use crate::replica::group::{Phase, Replica};
 use crate::replica::node::Node;
 use crate::replica::output::Severity;
+use crate::replica::snapshot::Retained;
+use crate::types::snapshot::SpillError;
 
 impl Replica {
     /// Appends are refused until callbacks have freed memory. Only callbacks that lag are a reason: what fills the log otherwise
     /// is a tail that was never committed, and only the leader's entries can replace it.
     pub(in crate::replica) fn refuses_payload(&self) -> bool {
         let is_over = self.memory_bytes() >= self.config.limits.log_memory_bytes;
-        let lags =
-            || self.node().is_some_and(|n| self.streams.delivered_index() < n.commit_index());
+        if self.backlog.is_outpaced() && !self.leads() {
+            return true;
+        }
+        let lags = || {
+            self.backlog.is_blocked()
+                || self.node().is_some_and(|n| self.held_index() < n.commit_index())
+        };
         is_over && !self.leads() && lags()
+    }
+
+    /// The entries up to here are delivered, or are in the backlog and need not stay in memory.
+    pub(in crate::replica) fn held_index(&self) -> LogIndex {
+        self.head().delivered_index()
     }
 
     /// What `raft.log_memory_bytes` bounds: the log in memory, and what the apply workers hold beside it.
@@ -32,12 +44,10 @@ impl Replica {
     /// The log in memory is not needed through here.
     fn droppable_through(&self) -> LogIndex {
         let Some(node) = self.node() else { return LogIndex(0) };
-        let own = self.streams.delivered_index();
+        let own = self.held_index();
         match node.log().has_older() {
             // They are read when their turn has come.
-            true if node.applies_from_disk() || self.applies_through().is_some() => {
-                node.persisted_and_committed()
-            }
+            true if node.applies_from_disk() => node.persisted_and_committed(),
             true => own,
             false => self.retention.droppable().min(own),
         }
@@ -52,21 +62,28 @@ impl Replica {
 
     /// Drops from the log in memory what came in since the last time, oldest first, once it is nearly full.
     pub(in crate::replica) fn make_room(&mut self) {
+        let mut retained = self.retained();
+        self.backlog.keep_after(retained.desired);
         if self.memory_bytes() < self.room_ends_at() {
             return;
         }
         let (through, target) =
             (self.droppable_through(), self.room_ends_at().saturating_sub(self.unshared_bytes()));
         let elapsed_s = self.clock.now.millis_since(self.config.now) / 1_000;
-        let others_load = self.host_state.is_saved();
-        let Some(node) = self.node_mut() else { return };
-        let was_whole = node.log().reaches_back_to_the_start();
-        let mut next = LogIndex(node.log().first_in_memory());
-        while node.log().bytes() >= target && next <= through {
-            node.drop_through(next);
-            next = LogIndex(next.0 + 1);
+        let others_load = self.snapshots.database().has_snapshots();
+        let is_whole = |node: &Node| node.log().reaches_back_to_the_start();
+        let was_whole = self.node().is_some_and(is_whole);
+        while let Err(SpillError::Full(limit)) =
+            self.drop_entries(through, target, retained.desired)
+        {
+            if retained.desired == retained.required {
+                self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
+                break;
+            }
+            retained.desired = retained.required;
+            self.backlog.keep_after(retained.desired);
         }
-        if was_whole && !node.log().reaches_back_to_the_start() {
+        if was_whole && !self.node().is_some_and(is_whole) {
             let (severity, then) = if others_load {
                 (Severity::Info, "has to load the database of another one")
             } else {
@@ -81,6 +98,36 @@ impl Replica {
             );
             self.say(severity, text);
         }
+    }
+
+    /// The entries that must be spilled when they leave memory.
+    fn retained(&self) -> Retained {
+        let is_at_stake = self.memory_bytes() >= self.room_ends_at() || self.backlog.has_spilled();
+        if !is_at_stake || self.config.durable || !self.snapshots.database().has_snapshots() {
+            return Retained::default();
+        }
+        self.snapshots.policy().retained(&self.snapshot_view())
+    }
+
+    /// Drops entries up to `through` until the log is smaller than `target` bytes.
+    fn drop_entries(
+        &mut self,
+        through: LogIndex,
+        target: usize,
+        spill_after: Option<LogIndex>,
+    ) -> Result<(), SpillError> {
+        let Phase::Member(node) = &mut self.phase else { return Ok(()) };
+        while let Some(entry) = node.log().oldest() {
+            let index = LogIndex(entry.index);
+            if node.log().bytes() < target || index > through {
+                break;
+            }
+            if spill_after.is_some_and(|after| index > after) {
+                self.backlog.spill(entry)?;
+            }
+            node.drop_through(index);
+        }
+        Ok(())
     }
 
     /// Of a leader: how far the log may be cut, by what the other databases have.
@@ -111,7 +158,7 @@ impl Replica {
             // Who can't be given a log start would be lost to the majority.
             Rule { companions: voters / 2, patience_ms: timing.absent_ms }
         };
-        let own = self.streams.delivered_index();
+        let own = self.held_index();
         let Some(member) = self.retention.decide(own, &others, gone, is_full, rule, self.clock.now)
         else {
             return;

@@ -66,7 +66,8 @@ pub struct Outbox {
     next: PartitionId,
     /// An emptied buffer, used again by each entry.
     spare: Vec<Decided>,
-    has_taken_logs: bool,
+    /// No fragmented log is started until all open ones are complete.
+    is_closing_logs: bool,
 }
 
 impl Outbox {
@@ -80,13 +81,13 @@ impl Outbox {
             in_flight_logs: 0,
             next: PartitionId(0),
             spare: Vec::new(),
-            has_taken_logs: false,
+            is_closing_logs: false,
         }
     }
 
-    /// A log was accepted here, ever: the host has executed it.
-    pub fn has_taken_logs(&self) -> bool {
-        self.has_taken_logs
+    /// Creates a point in the log at which no fragmented log is open, so that a replica can save there.
+    pub fn close_open_logs(&mut self) {
+        self.is_closing_logs = true;
     }
 
     /// A buffer for what is decided. Give it back by [`Outbox::keep_buffer`].
@@ -108,7 +109,6 @@ impl Outbox {
         let queue = self.queues.get_mut(&chunk.partition).expect("a partition of this group");
         queue.bytes += chunk.bytes.len();
         self.queued_logs += u64::from(chunk.logs);
-        self.has_taken_logs = true;
         queue.chunks.push_back(chunk);
     }
 
@@ -151,9 +151,11 @@ impl Outbox {
         self.in_flight.is_empty()
     }
 
-    /// Takes chunks to propose in `term`, one partition after the other, until about `bytes` are taken; at least one.
+    /// Takes chunks to propose in `term`, one partition after the other, until about `bytes` are taken; at least one, unless
+    /// an open log has to be closed first.
     pub fn take(&mut self, term: Term, bytes: usize) -> Vec<Chunk> {
         self.restart_broken_logs(term);
+        self.is_closing_logs = self.is_closing_logs && self.queues.values().any(|queue| !queue.begun.is_empty());
         let mut taken = Vec::new();
         let mut left = bytes.max(1);
         let order: Vec<PartitionId> = self
@@ -168,6 +170,10 @@ impl Outbox {
             progress = false;
             for &partition in &order {
                 let queue = self.queues.get_mut(&partition).expect("from the same map");
+                let opens_a_log = |chunk: &Chunk| matches!(chunk.part, ChunkPart::Fragment { first: true, .. });
+                if self.is_closing_logs && queue.chunks.front().is_some_and(opens_a_log) {
+                    continue;
+                }
                 let Some(chunk) = queue.chunks.pop_front() else { continue };
                 queue.bytes -= chunk.bytes.len();
                 left = left.saturating_sub(chunk.bytes.len());

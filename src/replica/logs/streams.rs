@@ -107,9 +107,28 @@ impl Streams {
         self.streams.values().all(|stream| stream.open.is_none())
     }
 
-    /// The host has loaded what it missed, and gets what comes next.
-    pub fn complete(&mut self) {
+    /// Returns a copy that counts slots and delivers nothing. The log may then drop what the apply workers hold.
+    pub fn fork(&mut self) -> Streams {
+        self.unshare();
+        let mut copy = Streams::new(&self.streams.keys().copied().collect::<Vec<_>>(), &[]);
+        copy.move_to(self.last_applied(), &self.starts());
+        copy
+    }
+
+    /// Stops delivering, and continues at the position of `head` if there is one.
+    pub fn skip_to(&mut self, head: Option<&Streams>) {
+        self.has_gap = true;
+        if let Some(head) = head {
+            self.move_to(head.last_applied(), &head.starts());
+        }
+    }
+
+    /// The host has loaded the snapshot with this log start, and gets the logs after it.
+    pub fn rewind(&mut self, start: &LogStart) {
+        debug_assert!(self.is_idle());
+        self.restart(start);
         self.has_gap = false;
+        self.streams.values_mut().for_each(|stream| (stream.delivered, stream.host_has) = (stream.last_slot, Slot(0)));
     }
 
     /// Files of the host's own have the logs of `partition` through `slot`.
@@ -128,8 +147,13 @@ impl Streams {
 
     /// Goes on behind a log start. Apply workers finish what they have.
     pub fn restart(&mut self, start: &LogStart) {
-        (self.applied, self.last_term) = (start.index, start.term);
-        for place in &start.streams {
+        self.move_to((start.index, start.term), &start.streams);
+        self.unshare();
+    }
+
+    fn move_to(&mut self, last_applied: (LogIndex, Term), places: &[StreamStart]) {
+        (self.applied, self.last_term) = last_applied;
+        for place in places {
             let Some(stream) = self.streams.get_mut(&place.partition) else { continue };
             let is_as_it_was = stream.last_slot == place.last_slot && stream.open.as_ref().map(OpenLog::start) == place.open;
             if !is_as_it_was {
@@ -140,7 +164,12 @@ impl Streams {
                     OpenLog { origin, total, length, fragments: Vec::new() }
                 });
             }
-            // The log in memory has let go of all that apply workers still hold.
+        }
+    }
+
+    /// The log in memory no longer accounts for what the apply workers hold.
+    fn unshare(&mut self) {
+        for stream in self.streams.values_mut() {
             for held in stream.held.iter_mut().filter(|held| held.shared) {
                 held.shared = false;
                 self.unshared_bytes += held.bytes;

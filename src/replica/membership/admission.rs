@@ -87,7 +87,7 @@ impl Replica {
     fn raise_the_level(&mut self) {
         let is_half_full = |node: &Node| node.log().bytes() >= self.config.limits.log_memory_bytes / 2;
         let is_needed = |node: &Node| {
-            let is_cut_soon = if node.log().has_older() { self.will_cut_its_log() } else { is_half_full(node) };
+            let is_cut_soon = if node.log().has_older() { self.will_compact() } else { is_half_full(node) };
             !node.log().reaches_back_to_the_start() || is_cut_soon
         };
         let is_due = self.node().is_some_and(|node| is_needed(node) && self.can_raise_the_level(node));
@@ -101,10 +101,12 @@ impl Replica {
 
     /// Nobody can be given a log start yet, and every member could go on from one.
     pub(in crate::replica) fn can_raise_the_level(&self, node: &Node) -> bool {
-        if node.level() >= Level::LOG_STARTS {
-            return false;
-        }
-        let speaks = |levels: Levels| levels.contains(Level::LOG_STARTS);
+        node.level() < Level::LOG_STARTS && self.all_speak(node, Level::LOG_STARTS)
+    }
+
+    /// Every member supports `level`.
+    pub(in crate::replica) fn all_speak(&self, node: &Node, level: Level) -> bool {
+        let speaks = |levels: Levels| levels.contains(level);
         // A process that is away counts as what it was: the run that takes its place is no older.
         let knows = |process: &ProcessId| match self.peers.get(*process) {
             Some(peer) => peer.levels.is_some_and(speaks),
@@ -161,14 +163,14 @@ impl Replica {
         let configuration = node.log().conf_state().clone();
         let ids = [&configuration.voters, &configuration.learners, &configuration.voters_outgoing];
         let ids: BTreeSet<u64> = ids.into_iter().flatten().copied().collect();
-        let (index, term) = self.streams.last_applied();
+        let (index, term) = self.head().last_applied();
         (index > LogIndex(0)).then(|| LogStart {
             index,
             term,
             level: node.level(),
             members: ids.iter().filter_map(|&id| node.members().get(id)).copied().collect(),
             highest_member: node.members().highest(),
-            streams: self.streams.starts(),
+            streams: self.head().starts(),
             preferred: self.wishes.preferred(),
             wishes: self.wishes.seen(),
             configuration,

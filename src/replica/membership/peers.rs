@@ -9,6 +9,7 @@ use crate::ids::{Files, Levels, LogIndex, MemberId, ProcessId, RunId, Term, Time
 use crate::replica::lineage::Member;
 use crate::replica::message::{PeerMessage, Report, Standing};
 use crate::replica::timing::round_trips::RoundTrips;
+use crate::types::snapshot::SnapshotMessage;
 
 /// Who acknowledges nothing for so long may have lost what it was sent.
 const STANDS_STILL_MS: u64 = 1_000;
@@ -82,6 +83,7 @@ impl Peer {
         match message {
             PeerMessage::Standing(standing) => self.standing.as_ref() == Some(standing),
             PeerMessage::Report(report) => self.report == Some(*report),
+            PeerMessage::Snapshot(_, message) => matches!(**message, SnapshotMessage::Advert(_)),
             PeerMessage::Raft(_, message) => {
                 matches!(message.get_msg_type(), MessageType::MsgHeartbeat | MessageType::MsgHeartbeatResponse)
             }

@@ -89,24 +89,62 @@ impl Replica {
     }
 
     fn start_hand_over(&mut self) {
-        let Some((to, member)) = self.hand_over_target() else { return };
-        if self
-            .peers
-            .get(to)
-            .and_then(|peer| peer.report)
-            .is_some_and(|report| report.lost_accepted)
-        {
-            let text = format!(
-                "{to} is the preferred leader, but its run lost logs that it had accepted: it is not given leadership \
-                 until it is restarted"
-            );
-            return self.remind("lost accepted", "", Severity::Warning, text);
-        }
-        self.transfer.note_returned(member, self.clock.now);
-        if self.transfer.start(to, member, self.clock.now) {
-            let text = format!("handing leadership to {to}, the preferred leader");
+        let target = self.substitute().or_else(|| self.preferred_successor());
+        let now = self.clock.now;
+        let target = target.filter(|&(_, member)| !self.transfer.must_wait(member, now));
+        let to = target.map(|(to, _)| to).filter(|_| !self.transfer.is_active());
+        let is_prepared =
+            self.with_snapshots(|snapshots, view| snapshots.prepare_transfer(to, view));
+        let Some((to, member)) = target.filter(|_| is_prepared) else { return };
+        if self.transfer.start(to, member, now) {
+            let text = if self.needs_substitute() {
+                format!("transferring leadership to {to}: this database is not clean, or is being saved")
+            } else {
+                format!("handing leadership to {to}, the preferred leader")
+            };
             self.say(Severity::Info, text);
         }
+    }
+
+    /// This replica was elected for its log, but its database awaits a reload or the end of a save.
+    fn needs_substitute(&self) -> bool {
+        let policy = self.snapshots.policy();
+        let saving_ms = policy.saver.in_callbacks_since().map(|at| self.clock.now.millis_since(at));
+        let is_held_up =
+            saving_ms >= Some(self.config.timing.election_ms) && !self.leadership.is_announced();
+        policy.database.needs_reload() || is_held_up
+    }
+
+    fn substitute(&self) -> Option<(ProcessId, MemberId)> {
+        let is_fit = |heir: &Heir| {
+            let advert = self.snapshots.policy().sources.get(heir.process);
+            heir.is_near
+                && !heir.is_witness
+                && !heir.lost_accepted
+                && !advert.is_some_and(|its| its.holds_backlog)
+                && !self.transfer.must_wait(heir.member, self.clock.now)
+        };
+        let heirs = self.needs_substitute().then(|| self.heirs().filter(is_fit))?;
+        let heir = heirs.min_by_key(|heir| self.preferred() != Some(heir.process))?;
+        Some((heir.process, heir.member))
+    }
+
+    fn preferred_successor(&mut self) -> Option<(ProcessId, MemberId)> {
+        let (to, member) = self.hand_over_target()?;
+        if !self.peers.get(to)?.report?.lost_accepted {
+            self.transfer.note_returned(member, self.clock.now);
+            return Some((to, member));
+        }
+        let text = if self.snapshots.database().has_snapshots() {
+            format!("{to} is the preferred leader, but its database is not clean: it leads once it has reloaded or restarted")
+        } else {
+            format!(
+                "{to} is the preferred leader, but its run lost logs that it had accepted: it is not given leadership \
+                 until it is restarted"
+        )
+        };
+        self.remind("lost accepted", "", Severity::Warning, text);
+        None
     }
 
     fn hand_over_target(&self) -> Option<(ProcessId, MemberId)> {
@@ -150,7 +188,8 @@ impl Replica {
         let Some(node) = self.node() else { return false };
         let is_there = self.peers.process_of(node.lineage().id, member) == Some(to);
         let stays = is_there && self.peers.get(to).is_some_and(|peer| !peer.is_leaving());
-        stays && (self.incarnation.leaving || !self.has_database() || self.preferred() == Some(to))
+        let must_go = self.incarnation.leaving || !self.has_database() || self.needs_substitute();
+        stays && (must_go || self.preferred() == Some(to))
     }
 
     /// A leader that said goodbye keeps nobody waiting until its process ends: once nothing is undecided it hands over. Not

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::{Delivery, DeliveryBody, WorkItem};
+use crate::types::snapshot::Job;
 
 use super::callbacks::{
     inside_callback, locked, CallbackRole, HeldCallbacks, LogCall, Outcome, OutcomeSlot, PartitionCallbacks,
@@ -19,7 +20,7 @@ use crate::runtime::threads::failure::{panic_text, Failure};
 use super::host_log::HostBuffer;
 use crate::runtime::submissions::ledger::Ledger;
 use crate::runtime::threads::wake_chain::WakeChain;
-use crate::runtime::host_state::Transfers;
+use crate::runtime::snapshot::ActiveJobs;
 use crate::runtime::threads::wakeup::Wakeup;
 
 /// A loop that sleeps is woken for so many delivered bytes even when it did not ask: a slow member's
@@ -35,8 +36,10 @@ pub(in crate::runtime) struct ApplyWorker {
     arrived: Condvar,
     stopping: AtomicBool,
     callbacks: Arc<PartitionCallbacks>,
-    /// Files of the host's own had all logs through here at the start.
-    host_had: Slot,
+    /// The host has the logs through this slot from its own files or from a snapshot. Written by the loop.
+    host_has: AtomicU64,
+    /// See [`ApplyWorker::highest_slot`]. Written by the loop, and by the apply worker before a load.
+    highest: AtomicU64,
     /// The last slot that was handed over. Written by the loop.
     committed: AtomicU64,
     /// The callbacks have returned for all slots through this one.
@@ -68,7 +71,8 @@ impl ApplyWorker {
             queue: Mutex::default(),
             arrived: Condvar::new(),
             stopping: AtomicBool::new(false),
-            host_had: callbacks.persisted(),
+            host_has: AtomicU64::new(callbacks.persisted().0),
+            highest: AtomicU64::new(callbacks.persisted().0),
             callbacks,
             committed: AtomicU64::new(0),
             delivered: AtomicU64::new(0),
@@ -136,13 +140,23 @@ impl ApplyWorker {
     }
 
     /// The partition's callbacks.
-    pub(in crate::runtime) fn callbacks(&self) -> &PartitionCallbacks {
+    pub(in crate::runtime) fn callbacks(&self) -> &Arc<PartitionCallbacks> {
         &self.callbacks
     }
 
-    /// Loop: the host has loaded a database with all logs through `slot`. The apply worker has delivered none.
-    pub(in crate::runtime) fn begin_behind(&self, slot: Slot) {
-        self.committed.store(slot.0, Ordering::Relaxed);
+    /// The highest slot that the host can have: from its own files, from a snapshot, or by delivery.
+    pub(in crate::runtime) fn highest_slot(&self) -> Slot {
+        // In this order, because a load raises `highest` before it lowers `committed`.
+        let committed = self.committed.load(Ordering::Acquire);
+        Slot(committed.max(self.highest.load(Ordering::Relaxed)))
+    }
+
+    /// Loop: the host has loaded a snapshot, so delivery continues after `slot`, which may be lower than before. The
+    /// apply worker has no log to deliver at this point.
+    pub(in crate::runtime) fn continue_after(&self, slot: Slot) {
+        self.highest.fetch_max(self.committed().0, Ordering::Relaxed);
+        self.host_has.store(slot.0, Ordering::Relaxed);
+        self.committed.store(slot.0, Ordering::Release);
         self.delivered.store(slot.0, Ordering::Release);
     }
 
@@ -187,7 +201,7 @@ pub(in crate::runtime) struct WorkerThread {
     pub(in crate::runtime) wakeup: Arc<Wakeup>,
     pub(in crate::runtime) failure: Arc<Failure>,
     pub(in crate::runtime) chain: Arc<WakeChain>,
-    pub(in crate::runtime) transfers: Arc<Transfers>,
+    pub(in crate::runtime) snapshot_jobs: Arc<ActiveJobs>,
 }
 
 impl WorkerThread {
@@ -241,10 +255,6 @@ struct Delivering<'a> {
     worker: &'a ApplyWorker,
     thread: &'a WorkerThread,
     held: HeldCallbacks,
-    /// The slot of the last delivered log.
-    last: Slot,
-    /// The host has all through here.
-    host_has: Slot,
     buffer: HostBuffer,
     unreported_bytes: usize,
 }
@@ -255,8 +265,6 @@ impl<'a> Delivering<'a> {
             worker: &thread.worker,
             thread,
             held: HeldCallbacks::default(),
-            last: Slot(0),
-            host_has: thread.worker.host_had,
             buffer: HostBuffer::default(),
             unreported_bytes: 0,
         }
@@ -286,16 +294,13 @@ impl<'a> Delivering<'a> {
                 self.thread.ledger.add_lost(u64::from(logs));
                 self.thread.outcome.call(partition.0, first_ticket, u64::from(logs), Outcome::Lost);
             }
-            // One that was called off meanwhile is not there any more.
             WorkItem::Save { number, partition, slot } => {
-                let saving = self.thread.transfers.saving(number);
-                saving.into_iter().for_each(|saving| saving.stop_here(partition, slot));
+                self.thread.snapshot_jobs.run_save(Job(number), partition, slot, &self.worker.callbacks);
             }
             WorkItem::Load { number, partition, slot } => {
-                // Also where the database that is loaded has fewer logs than were delivered.
-                (self.last, self.host_has) = (slot, slot);
-                let loading = self.thread.transfers.loading(number);
-                loading.into_iter().for_each(|loading| loading.load(partition, slot));
+                // The load callback may report this slot as persisted.
+                self.worker.highest.fetch_max(slot.0, Ordering::Relaxed);
+                self.thread.snapshot_jobs.run_load(Job(number), partition, slot, &self.worker.callbacks);
             }
         }
         Ok(())
@@ -303,12 +308,13 @@ impl<'a> Delivering<'a> {
 
     fn deliver(&mut self, delivery: &Delivery) -> Result<(), String> {
         let Slot(first_slot) = delivery.first_slot;
+        let last = self.worker.delivered();
         // The other half of the assertion pair of the replica, which numbers the slots.
         assert!(
-            self.last == Slot(0) || first_slot == self.last.0 + 1,
+            last == Slot(0) || first_slot == last.0 + 1,
             "partition {}: slot {first_slot} follows {}",
             self.worker.partition,
-            self.last
+            last
         );
         let role = if delivery.executed_here { CallbackRole::Leader } else { CallbackRole::Follower };
         match &delivery.body {
@@ -334,8 +340,7 @@ impl<'a> Delivering<'a> {
         length: usize,
         slot: u64,
     ) {
-        if slot <= self.host_has.0 {
-            self.last = Slot(slot);
+        if slot <= self.worker.host_has.load(Ordering::Relaxed) {
             return self.worker.delivered.store(slot, Ordering::Release);
         }
         self.held.refresh(&self.worker.callbacks);
@@ -352,7 +357,6 @@ impl<'a> Delivering<'a> {
         inside_callback(|| callback(LogCall { log, partition, slot }));
         self.worker.calling.store(0, Ordering::Relaxed);
         self.buffer.trim();
-        self.last = Slot(slot);
         self.worker.delivered.store(slot, Ordering::Release);
         // This thread alone writes it.
         let bytes = self.worker.delivered_bytes() + length as u64;
@@ -381,7 +385,7 @@ impl<'a> Delivering<'a> {
                 "partition {}: no callback is registered, so delivery waits at slot {}; register a leader \
                  or follower callback for it",
                 self.worker.partition,
-                self.last.0 + 1
+                self.worker.delivered().0 + 1
             );
             self.worker
                 .callbacks
@@ -389,7 +393,7 @@ impl<'a> Delivering<'a> {
             self.held.refresh(&self.worker.callbacks);
         }
         self.worker.missing.store(false, Ordering::Relaxed);
-        let (partition, slot) = (self.worker.partition, self.last.0 + 1);
+        let (partition, slot) = (self.worker.partition, self.worker.delivered().0 + 1);
         log::info!("partition {partition}: a callback is registered, delivery goes on at slot {slot}");
         true
     }
@@ -451,7 +455,7 @@ mod tests {
                 worker: worker.clone(),
                 ledger: ledger.clone(),
                 outcome,
-                transfers: Arc::new(Transfers::new(wakeup.clone())),
+                snapshot_jobs: Arc::default(),
                 wakeup,
                 failure: failure.clone(),
                 chain: chain.clone(),

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::host_log::HostLog;
 use crate::ids::Slot;
-use crate::runtime::host_state::HostDatabase;
+use crate::runtime::snapshot::HostDatabase;
 
 /// Whose callback: chosen by who executed the log (contract section 5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,12 +1,14 @@
-//! The thread that tells the host of leadership: in order, outside all locks.
+//! The thread that tells the host of leadership, and pauses and resumes it: in order, outside all locks.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Instant;
 
 use crate::replica::output::Leadership;
+use crate::types::snapshot::{Job, SnapshotEvent};
 
-use super::callbacks::{locked, ElectionSlot};
+use super::callbacks::{inside_callback, locked, ElectionSlot};
+use super::step_down::{PauseCallbacks, StepDownSlot};
 
 /// What the election callback is called with; `None` keeps it silent (contract section 6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,16 +25,36 @@ pub struct ElectionCodes {
 /// both left out: the host, still busy with the first of them, misses nothing that lasts.
 const QUEUE_MAX: usize = 64;
 
+/// One item of the election thread's work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::runtime) enum Announcement {
+    Gained { first: bool },
+    /// One call that stands for this many step-downs.
+    Lost(usize),
+    Pause(Job),
+    Resume,
+}
+
+impl From<Leadership> for Announcement {
+    fn from(change: Leadership) -> Self {
+        match change {
+            Leadership::Gained { first } => Self::Gained { first },
+            Leadership::Lost => Self::Lost(1),
+        }
+    }
+}
+
 /// Announcements on their way to the host. The loop pushes, the election thread calls.
 pub(in crate::runtime) struct Election {
     codes: ElectionCodes,
     slot: Arc<ElectionSlot>,
+    step_down: Arc<StepDownSlot>,
     state: Mutex<ElectionState>,
     changed: Condvar,
 }
 
 struct ElectionState {
-    queue: VecDeque<Leadership>,
+    queue: VecDeque<Announcement>,
     /// From `pre_shutdown_step` on nothing is announced.
     muted: bool,
     /// The callback is running, or is the next thing that the thread does.
@@ -52,27 +74,26 @@ impl Drop for Call<'_> {
 
 impl Election {
     /// Nothing to announce.
-    pub(in crate::runtime) fn new(codes: ElectionCodes, slot: Arc<ElectionSlot>) -> Self {
+    pub(in crate::runtime) fn new(codes: ElectionCodes, slot: Arc<ElectionSlot>, step_down: Arc<StepDownSlot>) -> Self {
         let state = ElectionState {
             queue: VecDeque::new(),
             muted: false,
             calling: false,
             stopping: false,
         };
-        Self { codes, slot, state: Mutex::new(state), changed: Condvar::new() }
+        Self { codes, slot, step_down, state: Mutex::new(state), changed: Condvar::new() }
     }
 
-    /// Loop: leadership of the shard changed.
-    pub(in crate::runtime) fn push(&self, change: Leadership) {
-        locked(&self.state).announce(change);
+    /// Loop: leadership of the shard changed, or the host is to pause or resume.
+    pub(in crate::runtime) fn push(&self, announcement: impl Into<Announcement>) {
+        locked(&self.state).announce(announcement.into());
         self.changed.notify_all();
     }
 
     /// Announces nothing from now on. A call that is running, or about to, ends undisturbed: see [`Election::wait_quiet`].
+    /// A paused host is not resumed early, because it may be saving a snapshot.
     pub(in crate::runtime) fn mute(&self) {
-        let mut state = locked(&self.state);
-        state.muted = true;
-        state.queue.clear();
+        locked(&self.state).muted = true;
     }
 
     /// Muted: waits until no call is running. False where one still runs at the deadline.
@@ -82,31 +103,59 @@ impl Election {
         !waited.unwrap_or_else(PoisonError::into_inner).0.calling
     }
 
-    /// Ends the thread, after the call that is running.
+    /// Ends the thread, after the call that is running and after resuming a paused host.
     pub(in crate::runtime) fn stop(&self) {
         locked(&self.state).stopping = true;
         self.changed.notify_all();
     }
 
-    /// The thread's body. `before_gained` runs before each announced gain.
-    pub(in crate::runtime) fn run(&self, before_gained: impl Fn()) {
-        while let Some(change) = self.wait_change() {
-            let (code, what) = match change {
-                Leadership::Gained { first: true } => (self.codes.first, "this process leads, as the first of this shard"),
-                Leadership::Gained { first: false } => (self.codes.gained, "this process leads"),
-                Leadership::Lost => (self.codes.lost, "this process no longer leads"),
-            };
-            if matches!(change, Leadership::Gained { .. }) {
-                before_gained();
-            }
-            let said = code.map_or("is not called".to_string(), |code| format!("gets {code}"));
-            log::info!("{what}; the election callback {said} (raft.election_codes)");
-            if let Some(code) = code {
-                // It may have been muted while this thread wrote to the log.
-                let Some(_call) = self.begin_call() else { continue };
-                self.slot.call(code);
+    /// The thread's body. `before_gained` runs before each announced gain, and `report` takes the results for the core.
+    pub(in crate::runtime) fn run(&self, before_gained: impl Fn(), report: impl Fn(SnapshotEvent)) {
+        let resume = |paused: Arc<dyn PauseCallbacks>| inside_callback(|| paused.resume());
+        let mut paused = None;
+        while let Some(announcement) = self.wait_change() {
+            match announcement {
+                Announcement::Gained { first: true } => {
+                    self.tell(self.codes.first, "this process leads, as the first of this shard", &before_gained);
+                }
+                Announcement::Gained { first: false } => self.tell(self.codes.gained, "this process leads", &before_gained),
+                Announcement::Lost(times) => {
+                    self.tell(self.codes.lost, "this process no longer leads", || ());
+                    (0..times).for_each(|_| report(SnapshotEvent::SteppedDown));
+                }
+                Announcement::Pause(job) => match paused.take().map_or_else(|| self.pause(), Ok) {
+                    Ok(callbacks) => {
+                        paused = Some(callbacks);
+                        report(SnapshotEvent::Paused(job));
+                    }
+                    Err(reason) => report(SnapshotEvent::Failed(job, reason.into())),
+                },
+                Announcement::Resume => paused.take().into_iter().for_each(resume),
             }
         }
+        paused.into_iter().for_each(resume);
+    }
+
+    fn tell(&self, code: Option<i32>, what: &str, before: impl Fn()) {
+        if locked(&self.state).muted {
+            return;
+        }
+        before();
+        let said = code.map_or("is not called".to_string(), |code| format!("gets {code}"));
+        log::info!("{what}; the election callback {said} (raft.election_codes)");
+        if let Some(code) = code {
+            // It may have been muted while this thread wrote to the log.
+            let Some(_call) = self.begin_call() else { return };
+            self.slot.call(code);
+        }
+    }
+
+    /// Returns the callbacks that are owed a resume.
+    fn pause(&self) -> Result<Arc<dyn PauseCallbacks>, &'static str> {
+        let callbacks = self.step_down.pause_callbacks().ok_or("the host has removed its pause callback")?;
+        let _call = self.begin_call().ok_or("this process is shutting down")?;
+        inside_callback(|| callbacks.pause());
+        Ok(callbacks)
     }
 
     /// `None` once muted. In one look: who mutes knows of the call, or there is none.
@@ -116,7 +165,7 @@ impl Election {
         state.calling.then(|| Call(self))
     }
 
-    fn wait_change(&self) -> Option<Leadership> {
+    fn wait_change(&self) -> Option<Announcement> {
         let mut state = locked(&self.state);
         loop {
             if state.stopping {
@@ -131,16 +180,16 @@ impl Election {
 }
 
 impl ElectionState {
-    fn announce(&mut self, change: Leadership) {
-        if self.muted {
-            return;
+    fn announce(&mut self, announcement: Announcement) {
+        use Announcement::{Gained, Lost, Pause, Resume};
+        let is_full = self.queue.len() >= QUEUE_MAX;
+        match (self.queue.make_contiguous(), announcement) {
+            ([.., Lost(earlier), Gained { .. }], Lost(times)) if is_full => *earlier += times,
+            // The core has given up on this pause.
+            ([.., Pause(_)], Resume) if is_full => {}
+            _ => return self.queue.push_back(announcement),
         }
-        if self.queue.len() < QUEUE_MAX {
-            self.queue.push_back(change);
-        } else {
-            // Gains and losses alternate, so the last one in the queue is the opposite of this one.
-            self.queue.pop_back();
-        }
+        self.queue.pop_back();
     }
 }
 
@@ -155,14 +204,14 @@ mod tests {
         let slot = Arc::new(ElectionSlot::default());
         let (sender, codes_seen) = mpsc::channel();
         slot.register(Some(Box::new(move |code| sender.send(code).expect("the test listens"))));
-        (Arc::new(Election::new(codes, slot)), codes_seen)
+        (Arc::new(Election::new(codes, slot, Arc::default())), codes_seen)
     }
 
     /// Runs the thread until it has announced everything that was pushed.
     fn announced(election: &Arc<Election>, codes: &mpsc::Receiver<i32>, count: usize) -> Vec<i32> {
         let thread = std::thread::spawn({
             let election = election.clone();
-            move || election.run(|| ())
+            move || election.run(|| (), drop)
         });
         let wait = std::time::Duration::from_secs(10);
         let seen: Vec<i32> = (0..count).map(|_| codes.recv_timeout(wait).expect("an announcement")).collect();
@@ -196,10 +245,11 @@ mod tests {
         election.push(Leadership::Gained { first: true });
         let (muting, stopping) = (election.clone(), election.clone());
         // `before_gained` runs between the queue and the callback.
-        election.run(|| {
+        let before_gained = || {
             muting.mute();
             stopping.stop();
-        });
+        };
+        election.run(before_gained, drop);
         assert!(codes.try_recv().is_err(), "the callback was called after mute() had returned");
     }
 
@@ -213,11 +263,11 @@ mod tests {
             // The test lets go of it.
             let _ = released.recv();
         })));
-        let election = Arc::new(Election::new(CODES, slot));
+        let election = Arc::new(Election::new(CODES, slot, Arc::default()));
         election.push(Leadership::Gained { first: true });
         let thread = std::thread::spawn({
             let election = election.clone();
-            move || election.run(|| ())
+            move || election.run(|| (), drop)
         });
         let wait = std::time::Duration::from_secs(10);
         assert_eq!(begun.recv_timeout(wait), Ok(1));

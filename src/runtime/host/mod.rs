@@ -4,3 +4,4 @@ pub(super) mod apply_worker;
 pub(super) mod callbacks;
 pub(super) mod election;
 pub(super) mod host_log;
+pub(super) mod step_down;

@@ -17,6 +17,7 @@ use bytes::BytesMut;
 use crate::ids::{PartitionId, ProcessId};
 use crate::replica::output::Gate;
 use crate::replica::payload::{fragments_within, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
+use crate::types::snapshot::RefusalKind;
 
 use crate::runtime::host::callbacks::{in_callback, locked};
 use super::buffers::{Buffers, Slabs};
@@ -56,6 +57,15 @@ pub enum Refusal {
     },
     /// Shutting down, or stopped.
     Stopped,
+}
+
+impl Refusal {
+    pub(in crate::runtime) fn kind(self) -> RefusalKind {
+        match self {
+            Self::NotLeader(_) => RefusalKind::NotLeader,
+            Self::QueueFull { .. } | Self::TooLong { .. } | Self::Stopped => RefusalKind::Error,
+        }
+    }
 }
 
 /// The bounds of an intake.

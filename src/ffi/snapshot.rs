@@ -1,4 +1,4 @@
-//! The host's database, saved on one process and loaded on another.
+//! Snapshots: the host's save and load callbacks, and the functions that they call.
 
 use std::ffi::{c_char, c_void};
 use std::ptr::null;
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::helper::{self, HelperError, HostDatabase, StateReader, StateWriter};
 use crate::ids::{PartitionId, Slot};
 
-use super::boundary::{checked, not_null};
+use super::boundary::{checked, not_null, reading};
 use super::c_text;
 use super::callbacks::{mako_raft_destructor, Context};
 use super::mako_raft_status;
@@ -41,13 +41,14 @@ pub type mako_raft_save_callback = Option<
     ),
 >;
 
-/// Loads what another process's save callback of this partition has written. The database is then what it
-/// was there behind the log with this slot: whatever the host had before is replaced.
+/// Loads what this partition's save callback wrote, in this process or another. It replaces the whole
+/// database with its state after the log with this slot, and delivery continues with the next slot.
+/// The snapshot is already in the local store, and with raft.data_dir it is durable.
 ///
-/// Called on the partition's own thread, while no log callback of any partition runs: at the start, and
-/// later where the others have gone on without this process. Returns true when everything was read, to
-/// the end, and loaded. On false, and where the transfer breaks, it is called again with another
-/// transfer. Leadership is never announced, and no log delivered, before all partitions are loaded.
+/// Called on the partition's own thread, while no log callback of any partition runs: at the start, if
+/// this process has missed logs, and to reload a former leader (MAKO_RAFT_STEP_DOWN_RELOAD). Returns true
+/// if everything was read and loaded. After false, or a failed read, it is called again later.
+/// Leadership is never announced, and no log delivered, before all partitions are loaded.
 pub type mako_raft_load_callback = Option<
     unsafe extern "C" fn(
         context: *mut c_void,
@@ -98,7 +99,8 @@ impl HostDatabase for CallbacksOfDatabase {
 /// own, and all are saved at the same moment. All processes of the shard register the same partitions.
 ///
 /// `saves_as_leader`: what `save` writes is committed, also on a process that leads. False where the host
-/// executes before it submits, as Mako does: then only processes that follow are asked to save.
+/// executes before it submits, as Mako does: then a leader saves only while it is paused
+/// (mako_raft_register_pause). True in every registration means MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
 ///
 /// Allowed at any time; the last registration of a partition wins. Forgotten by a clean shutdown.
 /// Errors: MAKO_RAFT_INVALID for a null callback or an unknown partition; the destructor has then been
@@ -133,21 +135,25 @@ pub unsafe extern "C" fn mako_raft_register_database(
 /// the log on disk (raft.log_disk_bytes); a slot is safe once the files would survive what the log survives
 /// (raft.durability). Only with raft.data_dir, and only with the data directory that the logs came from:
 /// mako_raft_setup2 fails where that is empty and a slot above 0 was given. Forgotten by a clean shutdown.
-/// Errors: MAKO_RAFT_INVALID for an unknown partition.
+///
+/// The files must hold committed logs only. If a slot given before mako_raft_setup2 turns out to be past
+/// the end of the shard's log, an error is logged and the database counts as missing.
+/// Errors: MAKO_RAFT_INVALID for an unknown partition, and after mako_raft_setup2 for a slot above all
+/// that were committed here, loaded, or given before mako_raft_setup2.
 #[no_mangle]
 pub extern "C" fn mako_raft_set_persisted(partition: u32, slot: u64) -> mako_raft_status {
     checked(|| helper::set_persisted(partition, slot))
 }
 
-/// The transfer has ended: the reader or writer says why.
+/// The save or load has ended: the reader or writer says why.
 fn over(why: String) -> HelperError {
     HelperError::Unfinished(why)
 }
 
-/// Writes `length` bytes of a partition's state, and copies them. Waits while the network, or the process
-/// that loads, is slower. Any thread, one at a time for each writer.
+/// Writes `length` bytes of a partition's state, and copies them. Waits if the snapshot store is
+/// slower than the host. Any thread, one at a time for each writer.
 ///
-/// Errors: MAKO_RAFT_UNFINISHED when the transfer has ended: the state is not needed any more. The writer
+/// Errors: MAKO_RAFT_UNFINISHED when the save has ended: the state is not needed any more. The writer
 /// still has to be given to mako_raft_state_finish.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_state_write(
@@ -234,11 +240,19 @@ pub unsafe extern "C" fn mako_raft_state_finish(
     })
 }
 
+/// The total number of bytes in a partition's state, including those already read, so that the load
+/// callback can allocate once. 0 for a null reader.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_state_size(reader: *const mako_raft_state_reader) -> u64 {
+    // SAFETY: null, or the reader of the running callback, whose target lives during that call.
+    reading(0, || unsafe { reader.as_ref().map_or(0, |reader| (*reader.0).size()) })
+}
+
 /// Reads what comes next of a partition's state, at most `capacity` bytes, and stores how many in `*length`:
-/// 0 when all was read, and is whole. Waits until there is something.
+/// 0 once everything was read and verified.
 ///
-/// Errors: MAKO_RAFT_UNFINISHED when the transfer has broken. What was read is worth nothing then: the
-/// callback returns false, and is called again for another transfer.
+/// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load was cancelled. The bytes read so
+/// far must not be used: the callback returns false, and is called again later.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_state_read(
     reader: *mut mako_raft_state_reader,

@@ -1,0 +1,64 @@
+//! The snapshot parts of the status page.
+
+use crate::helper::status::overview::{escaped, grouped};
+use crate::types::snapshot::DatabaseState;
+
+use super::{human_age, human_size, Operation, SnapshotReport};
+
+/// The conditions that need the operator's attention. Empty if there are none.
+pub fn warnings(report: &SnapshotReport<'_>) -> String {
+    let mut warnings = Vec::new();
+    for stall in &report.stalls {
+        warnings.push(format!("Commits have stalled: {} {}.", stall.process, stall.reason));
+    }
+    if report.status.database == DatabaseState::Diverged {
+        warnings.push("This replica's database has diverged from the log.".to_owned());
+    }
+    warnings.extend(report.status.advice.map(|advice| format!("Action needed: {advice}.")));
+    let paragraph = |text: &String| format!("<p class=\"verdict bad\">{}</p>", escaped(text));
+    warnings.iter().map(paragraph).collect()
+}
+
+/// The database state, the stored snapshot and the operations in progress.
+pub fn details(report: &SnapshotReport<'_>) -> String {
+    let (status, counters) = (report.status, report.status.counters);
+    let stored = status.stored.map_or("none".to_owned(), |stored| {
+        let (size, age) = (human_size(stored.bytes), human_age(stored.age_ms / 1_000));
+        format!("through entry {}, {size}, {age} old", grouped(stored.index.0))
+    });
+    let (backlog, spilled) = (grouped(status.backlog_entries), human_size(status.spilled_bytes));
+    let totals = |completed: u64, failed: u64| format!("{completed} completed, {failed} failed");
+    let rows = [
+        ("state", format!("{}: {}", status.database, explanation(status.database))),
+        ("snapshot", stored),
+        ("sources", status.sources.to_string()),
+        ("backlog", format!("{backlog} entries, {spilled} spilled")),
+        ("saves", totals(counters.saves, counters.failed_saves)),
+        ("fetches", totals(counters.fetches, counters.failed_fetches)),
+        ("loads", totals(counters.loads, counters.failed_loads)),
+        ("found damaged", counters.damaged.to_string()),
+    ];
+    let rows = rows.map(|(name, value)| format!("<dt>{name}</dt><dd>{value}</dd>")).concat();
+    let operations: String = report.operations.iter().map(progress_bar).collect();
+    format!("<h2>Database and snapshots</h2>{operations}<dl>{rows}</dl>")
+}
+
+fn explanation(state: DatabaseState) -> &'static str {
+    match state {
+        DatabaseState::Clean => "it holds exactly the delivered logs",
+        DatabaseState::Speculative => "the host has led or submitted, and may be ahead of the log",
+        DatabaseState::Diverged => "one of its logs was lost or refused",
+        DatabaseState::Missing => "it lacks logs",
+        DatabaseState::Loading => "a snapshot and the entries after it are being applied",
+    }
+}
+
+fn progress_bar(operation: &Operation<'_>) -> String {
+    let progress = operation.progress;
+    // Without a value, the browser draws an indeterminate bar.
+    let range = progress
+        .total_bytes
+        .map_or_else(String::new, |total| format!(" value=\"{}\" max=\"{total}\"", progress.bytes));
+    let description = escaped(&operation.description());
+    format!("<p><label>{description}<progress{range}></progress></label></p>")
+}

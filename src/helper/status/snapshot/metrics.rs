@@ -1,0 +1,110 @@
+//! The metrics for the database state, snapshots and stalls.
+
+use crate::helper::status::metrics::{label, Metrics};
+use crate::types::snapshot::DatabaseState;
+
+use super::{seconds, Operation, SnapshotReport};
+
+pub(in crate::helper::status) fn write(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+    database(metrics, report);
+    stored(metrics, report);
+    totals(metrics, report);
+    progress(metrics, report);
+    stalls(metrics, report);
+}
+
+fn database(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+    let status = report.status;
+    metrics.labelled(
+        "database_state",
+        "1 for the present state of the host's database, 0 for the others.",
+        DatabaseState::ALL
+            .map(|state| (format!("state=\"{state}\""), u8::from(state == status.database))),
+    );
+    metrics.one(
+        "snapshot_needs_operator",
+        "1 if the replica cannot recover or compact by itself; the status says what to do.",
+        Some(u8::from(status.advice.is_some())),
+    );
+    metrics.one(
+        "snapshot_sources",
+        "Connected replicas, including this one, that can save or serve a snapshot.",
+        Some(status.sources),
+    );
+    metrics.one(
+        "snapshot_backlog_entries",
+        "Committed entries that wait for a save or a load, or for the replay after it.",
+        Some(status.backlog_entries),
+    );
+    metrics.one(
+        "snapshot_spilled_bytes",
+        "The size of the entries in the spill file.",
+        Some(status.spilled_bytes),
+    );
+}
+
+fn stored(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+    let Some(stored) = report.status.stored else { return };
+    metrics.one("snapshot_index", "The last entry in the stored snapshot.", Some(stored.index.0));
+    metrics.one("snapshot_size_bytes", "The size of the stored snapshot.", Some(stored.bytes));
+    metrics.one(
+        "snapshot_age_seconds",
+        "The time since this process stored its snapshot, or found it at its start.",
+        Some(seconds(stored.age_ms)),
+    );
+}
+
+fn totals(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+    let counters = report.status.counters;
+    let labels = || ["save", "fetch", "load"].map(|it| format!("operation=\"{it}\"")).into_iter();
+    let completed = [counters.saves, counters.fetches, counters.loads];
+    metrics.labelled(
+        "snapshot_operations_total",
+        "Completed snapshot operations.",
+        labels().zip(completed),
+    );
+    metrics.labelled(
+        "snapshot_failures_total",
+        "Snapshot operations that failed or were abandoned.",
+        labels().zip([counters.failed_saves, counters.failed_fetches, counters.failed_loads]),
+    );
+    let durations = [counters.last_save_ms, counters.last_fetch_ms, counters.last_load_ms];
+    let durations = labels().zip(durations.map(seconds)).zip(completed);
+    metrics.labelled(
+        "snapshot_last_duration_seconds",
+        "The duration of the last completed operation of each kind.",
+        durations.filter_map(|(sample, completed)| (completed > 0).then_some(sample)),
+    );
+    metrics.one(
+        "snapshot_damaged_total",
+        "Stored snapshots that were found to be damaged.",
+        Some(counters.damaged),
+    );
+}
+
+fn progress(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+    let sample = |Operation { progress, process }: &Operation<'_>| {
+        let labels = format!("activity=\"{}\",process=\"{}\"", progress.activity, label(process));
+        (labels, progress.bytes)
+    };
+    metrics.labelled(
+        "snapshot_progress_bytes",
+        "The bytes done by each operation in progress; process is its source or receiver.",
+        report.operations.iter().map(sample),
+    );
+}
+
+fn stalls(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+    metrics.one(
+        "commits_stalled",
+        "1 on a leader whose commits have stalled.",
+        Some(u8::from(!report.stalls.is_empty())),
+    );
+    metrics.labelled(
+        "commit_stall_cause",
+        "1 for each replica that keeps this leader from committing.",
+        report.stalls.iter().map(|stall| {
+            (format!("process=\"{}\",reason=\"{}\"", label(stall.process), label(stall.reason)), 1)
+        }),
+    );
+}

@@ -1,0 +1,123 @@
+//! Declares the local database the truth when no snapshot source remains.
+//!
+//! The database is saved while its host does not lead and nothing is outstanding. Only then is the
+//! adoption logged, so a crash in between cannot invalidate every database without a replacement.
+
+use crate::ids::{LogIndex, Time};
+
+use super::catalog::Catalog;
+use super::context::View;
+use super::database::Database;
+
+/// Submissions that raced with the step-down callback have ended after this much silence.
+const QUIET_MS: u64 = 200;
+const TIMEOUT_MS: u64 = 10_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// After force-new-cluster: an intact snapshot would make the adoption unnecessary.
+    Verifying,
+    /// Submitters wait while the accepted logs are committed.
+    Draining,
+    SteppingDown,
+    Saving,
+    /// The snapshot at this index is stored, and the leader is asked to log that.
+    Logging(LogIndex),
+}
+
+/// What the adoption needs next.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step {
+    Wait,
+    Save,
+    Unnecessary,
+    TimedOut,
+}
+
+/// An adoption in progress.
+#[derive(Debug)]
+pub struct Adoption {
+    stage: Stage,
+    since: Time,
+    last_submission: Option<Time>,
+    /// Other databases exist in this lineage, and must learn that they are superseded.
+    is_logged: bool,
+}
+
+impl Adoption {
+    pub fn by_operator(view: &View) -> Self {
+        Self { stage: Stage::Draining, since: view.now, last_submission: None, is_logged: true }
+    }
+
+    pub fn after_force_new_cluster(view: &View) -> Self {
+        Self { stage: Stage::Verifying, is_logged: false, ..Self::by_operator(view) }
+    }
+
+    pub fn holds_submitters(&self) -> bool {
+        self.stage == Stage::Draining
+    }
+
+    /// The host must not lead, even if Raft does.
+    pub fn suspends_leadership(&self, is_leading: bool) -> bool {
+        match self.stage {
+            Stage::Verifying | Stage::Draining => !is_leading,
+            Stage::SteppingDown | Stage::Saving => true,
+            Stage::Logging(_) => false,
+        }
+    }
+
+    pub fn is_saving(&self) -> bool {
+        self.stage == Stage::Saving
+    }
+
+    pub fn to_log(&self) -> Option<LogIndex> {
+        match self.stage {
+            Stage::Logging(index) => Some(index),
+            _ => None,
+        }
+    }
+
+    pub fn log_submitted(&mut self, view: &View) {
+        self.last_submission = Some(view.now);
+    }
+
+    /// The host has not submitted since the save began, so its database equals the snapshot.
+    pub fn is_undisturbed(&self) -> bool {
+        self.last_submission.is_none()
+    }
+
+    /// `can_save`: no other snapshot operation occupies the host or the store.
+    pub fn poll(
+        &mut self,
+        database: &Database,
+        catalog: &Catalog,
+        can_save: bool,
+        view: &View,
+    ) -> Step {
+        let is_quiet = self.last_submission.is_none_or(|at| view.ms_since(at) >= QUIET_MS);
+        let is_at_rest = database.is_at_rest(view.has_undecided_logs) && view.workers_are_idle;
+        match self.stage {
+            Stage::Verifying if catalog.is_verifying() => {}
+            Stage::Verifying if catalog.is_usable(view) => return Step::Unnecessary,
+            Stage::Verifying => (self.stage, self.since) = (Stage::Draining, view.now),
+            Stage::Draining if !view.has_undecided_logs && view.leader.is_some() => {
+                self.stage = Stage::SteppingDown;
+                self.last_submission = database.is_leading().then_some(view.now);
+            }
+            Stage::SteppingDown if is_quiet && is_at_rest && can_save => {
+                (self.stage, self.last_submission) = (Stage::Saving, None);
+                return Step::Save;
+            }
+            Stage::Draining | Stage::SteppingDown if view.ms_since(self.since) >= TIMEOUT_MS => {
+                return Step::TimedOut;
+            }
+            _ => {}
+        }
+        Step::Wait
+    }
+
+    /// The snapshot is stored. Returns `None` if that completes the adoption.
+    pub fn saved(self, index: LogIndex) -> Option<Self> {
+        self.is_logged.then_some(Self { stage: Stage::Logging(index), ..self })
+    }
+}

@@ -1,0 +1,159 @@
+//! The snapshot in the local store, and its verification.
+
+use crate::ids::{LogIndex, ProcessId, Time};
+use crate::replica::lineage::Lineage;
+use crate::replica::output::{KeptState, Severity};
+use crate::types::snapshot::{
+    Job, Manifest, SnapshotCounters, SnapshotId, StoreTask, StoredSnapshot,
+};
+
+use super::context::{Action, Actions, View};
+
+/// Damage should be found before the snapshot is needed.
+const SCRUB_INTERVAL_MS: u64 = 600_000;
+const VERIFY_RETRY_MS: u64 = 1_000;
+
+/// A snapshot that was intact when it was last read or written.
+#[derive(Clone, Debug)]
+pub struct Stored {
+    pub id: SnapshotId,
+    pub manifest: Manifest,
+    /// The process that it came from, which may be this one.
+    pub source: ProcessId,
+    pub since: Time,
+}
+
+#[derive(Debug, Default, PartialEq)]
+enum Verification {
+    #[default]
+    None,
+    DueAt(Time),
+    Running(Job),
+}
+
+/// The core's knowledge of the store.
+#[derive(Debug, Default)]
+pub struct Catalog {
+    stored: Option<Stored>,
+    verification: Verification,
+    verified_at: Time,
+    /// The last time that the snapshot was stored, sent or loaded.
+    used_at: Time,
+    damaged: u64,
+}
+
+/// Whether a snapshot that was saved in lineage `saved_in` is part of the history of `lineage`.
+fn belongs_to(lineage: &Lineage, saved_in: u64, index: LogIndex) -> bool {
+    saved_in == lineage.id || lineage.ancestors.contains(&saved_in) && index.0 <= lineage.inherited
+}
+
+impl Catalog {
+    /// The data directory names a snapshot. It is not used before it has been verified.
+    pub fn found(&mut self, state: &KeptState, lineage: &Lineage) {
+        if !state.partitions.is_empty() && belongs_to(lineage, state.lineage, state.index) {
+            self.verification = Verification::DueAt(Time(0));
+        }
+    }
+
+    pub fn current(&self) -> Option<&Stored> {
+        self.stored.as_ref()
+    }
+
+    pub fn id(&self) -> Option<SnapshotId> {
+        self.stored.as_ref().map(|stored| stored.id)
+    }
+
+    pub fn index(&self) -> Option<LogIndex> {
+        self.id().map(|id| id.index)
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.stored.as_ref().map_or(0, |stored| stored.manifest.bytes())
+    }
+
+    /// The snapshot and all later entries are available here.
+    pub fn is_usable(&self, view: &View) -> bool {
+        self.index().is_some_and(|index| index >= view.entries_after)
+    }
+
+    pub fn is_verifying(&self) -> bool {
+        matches!(self.verification, Verification::Running(_) | Verification::DueAt(Time(0)))
+    }
+
+    pub fn ms_since_verified(&self, view: &View) -> u64 {
+        view.ms_since(self.verified_at)
+    }
+
+    pub fn ms_since_used(&self, view: &View) -> u64 {
+        view.ms_since(self.used_at)
+    }
+
+    pub fn mark_used(&mut self, view: &View) {
+        self.used_at = view.now;
+    }
+
+    /// Requests a verification of the stored snapshot, if there is one.
+    pub fn verify(&mut self) {
+        if self.stored.is_some() && self.verification == Verification::None {
+            self.verification = Verification::DueAt(Time(0));
+        }
+    }
+
+    pub fn poll(&mut self, view: &View, out: &mut Actions) {
+        if self.ms_since_verified(view) >= SCRUB_INTERVAL_MS {
+            self.verify();
+        }
+        if matches!(self.verification, Verification::DueAt(at) if view.now >= at) {
+            let job = out.new_job();
+            self.verification = Verification::Running(job);
+            out.store(StoreTask::Verify(job));
+        }
+    }
+
+    pub fn owns(&self, job: Job) -> bool {
+        self.verification == Verification::Running(job)
+    }
+
+    pub fn verified(&mut self, manifest: Manifest, view: &View) {
+        if self.id() != Some(manifest.id()) {
+            self.replace(manifest, view.me, view);
+        }
+        (self.verification, self.verified_at) = (Verification::None, view.now);
+    }
+
+    pub fn verification_failed(&mut self, reason: &str, view: &View, out: &mut Actions) {
+        self.verification = Verification::DueAt(view.now.plus_millis(VERIFY_RETRY_MS));
+        out.warn("verify", format!("cannot verify the stored snapshot: {reason}; retrying"));
+    }
+
+    pub fn replace(&mut self, manifest: Manifest, source: ProcessId, view: &View) {
+        self.stored = Some(Stored { id: manifest.id(), manifest, source, since: view.now });
+        self.verification = Verification::None;
+        (self.verified_at, self.used_at) = (view.now, view.now);
+    }
+
+    /// Stops using the snapshot. Its files stay for the operator until another replaces them.
+    pub fn damaged(&mut self, reason: &str, out: &mut Actions) {
+        (self.stored, self.verification) = (None, Verification::None);
+        self.damaged += 1;
+        let text = format!("the stored snapshot is damaged and will be replaced: {reason}");
+        out.push(Action::Log(Severity::Warning, text));
+    }
+
+    pub fn discard(&mut self, out: &mut Actions) {
+        (self.stored, self.verification) = (None, Verification::None);
+        out.store(StoreTask::Discard);
+    }
+
+    pub fn count(&self, counters: &mut SnapshotCounters) {
+        counters.damaged = self.damaged;
+    }
+
+    pub fn summary(&self, view: &View) -> Option<StoredSnapshot> {
+        self.stored.as_ref().map(|stored| StoredSnapshot {
+            index: stored.id.index,
+            bytes: stored.manifest.bytes(),
+            age_ms: view.ms_since(stored.since),
+        })
+    }
+}

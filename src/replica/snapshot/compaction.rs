@@ -1,0 +1,83 @@
+//! Decides when the log on disk gets a checkpoint, and up to which one it is compacted.
+//!
+//! A checkpoint starts a segment and rewrites the entries after its index. Each replica writes its
+//! own at the end of its log, where that is cheap, whatever the snapshots are doing. Any snapshot
+//! at or after a checkpoint then makes the segments before it unnecessary. The newest checkpoint is
+//! not used, so that a follower that was briefly away can still catch up from the log.
+
+use crate::ids::LogIndex;
+
+/// The most that a checkpoint rewrites. It is postponed until the end of the log is closer.
+const REWRITE_BYTES_MAX: u64 = 64 << 20;
+
+/// The checkpoints of the log on disk.
+#[derive(Debug, Default)]
+pub struct Compaction {
+    /// In ascending order.
+    checkpoints: Vec<LogIndex>,
+    /// The bytes on disk since the newest checkpoint, including those that it rewrote.
+    log_bytes: u64,
+    rewritten_bytes: u64,
+    /// `log_bytes` is out of date until the write with this id is on disk.
+    last_write: u64,
+}
+
+impl Compaction {
+    pub fn new(checkpoints: Vec<LogIndex>) -> Self {
+        Self { checkpoints, ..Self::default() }
+    }
+
+    pub fn set_log_bytes(&mut self, bytes: u64) {
+        self.log_bytes = bytes;
+    }
+
+    pub fn last_write(&self) -> u64 {
+        self.last_write
+    }
+
+    /// The bytes appended since the newest checkpoint.
+    pub fn growth(&self) -> u64 {
+        self.log_bytes.saturating_sub(self.rewritten_bytes)
+    }
+
+    /// If a checkpoint at `index` is due, returns how many bytes it may rewrite.
+    pub fn checkpoint_allowance(&self, index: LogIndex, distance_bytes: u64) -> Option<usize> {
+        let is_due = self.growth() >= distance_bytes && self.checkpoints.last() < Some(&index);
+        is_due.then(|| (self.growth() / 2).min(REWRITE_BYTES_MAX) as usize)
+    }
+
+    pub fn add_checkpoint(&mut self, index: LogIndex, write: u64, rewritten_bytes: u64) {
+        self.checkpoints.push(index);
+        (self.last_write, self.rewritten_bytes, self.log_bytes) = (write, rewritten_bytes, 0);
+    }
+
+    /// A log start in the write with this id has replaced the whole log.
+    pub fn restart(&mut self, write: u64) {
+        *self = Self { last_write: write, ..Self::default() };
+    }
+
+    fn candidates(&self) -> impl DoubleEndedIterator<Item = LogIndex> + '_ {
+        self.checkpoints.iter().copied().take(self.checkpoints.len().saturating_sub(1))
+    }
+
+    /// The lowest index of a snapshot that would be more useful than the `stored` one: it lets a
+    /// restart load the database, or lets more of the log go.
+    pub fn need(&self, stored: Option<LogIndex>, log_start: LogIndex) -> Option<LogIndex> {
+        let first = log_start.max(LogIndex((!self.checkpoints.is_empty()).into()));
+        let mut useful = std::iter::once(first).chain(self.candidates());
+        useful.find(|&index| index > stored.unwrap_or_default())
+    }
+
+    /// The latest checkpoint after `log_start` up to which `is_unneeded` allows compaction.
+    pub fn target(
+        &self,
+        log_start: LogIndex,
+        is_unneeded: impl Fn(LogIndex) -> bool,
+    ) -> Option<LogIndex> {
+        self.candidates().rfind(|&index| index > log_start && is_unneeded(index))
+    }
+
+    pub fn compacted(&mut self, index: LogIndex) {
+        self.checkpoints.retain(|&checkpoint| checkpoint >= index);
+    }
+}

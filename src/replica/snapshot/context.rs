@@ -1,0 +1,131 @@
+//! The input and the output of the snapshot components.
+
+use std::collections::VecDeque;
+
+use crate::ids::{LogIndex, ProcessId, Time};
+use crate::replica::log_start::LogStart;
+use crate::replica::message::{PeerMessage, StateMessage};
+use crate::replica::output::{Severity, WorkItem};
+use crate::types::snapshot::{Job, SnapshotMessage, SnapshotTask, StoreTask};
+
+/// Peers refuse a message with a reason of more than 4,096 bytes.
+const REASON_CHARS_MAX: usize = 1_000;
+
+/// A read-only view of the replica.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct View {
+    pub now: Time,
+    pub me: ProcessId,
+    pub lineage: u64,
+    pub round_trip_ms: u64,
+    /// The Raft leader, whose host may not have been told yet.
+    pub leader: Option<ProcessId>,
+    /// A leadership transfer is in progress.
+    pub is_transferring: bool,
+    /// The replica is shutting down, or is not a member of the current shard.
+    pub is_retired: bool,
+    pub is_durable: bool,
+    /// False for a learner that replicates only some partitions.
+    pub has_all_partitions: bool,
+    /// The last entry that Raft has applied.
+    pub applied: LogIndex,
+    /// The entries after this index can be read locally.
+    pub entries_after: LogIndex,
+    /// The last entry handed to the apply workers, if later ones wait in the backlog.
+    pub cursor: Option<LogIndex>,
+    /// Delivery has stopped because the database lacks logs.
+    pub has_gap: bool,
+    /// Some accepted logs have no outcome yet.
+    pub has_undecided_logs: bool,
+    /// The apply workers have delivered everything that they were given.
+    pub workers_are_idle: bool,
+    /// The log on disk is compacted up to snapshots, so the stored one must be kept.
+    pub compacts_by_snapshot: bool,
+    /// Compaction needs a snapshot with at least this index.
+    pub compaction_need: Option<LogIndex>,
+}
+
+impl View {
+    pub fn is_leader(&self) -> bool {
+        self.leader == Some(self.me)
+    }
+
+    pub fn ms_since(&self, earlier: Time) -> u64 {
+        self.now.millis_since(earlier)
+    }
+}
+
+/// Something that the replica does for a component.
+#[derive(Debug)]
+pub enum Action {
+    Send(ProcessId, PeerMessage),
+    Task(SnapshotTask),
+    Work(WorkItem),
+    Log(Severity, String),
+    /// A warning that is rate-limited by its subject.
+    Warn(&'static str, String),
+    /// Stop delivering and discard the backlog: the database will be replaced.
+    DropDatabase,
+    /// The host has loaded the snapshot with this log start. Deliver the entries after it.
+    DeliverFrom(Box<LogStart>),
+    /// Send this peer the committed entries after the index.
+    SendEntries(ProcessId, LogIndex),
+    /// As leader, finish the open fragmented logs before starting another.
+    CloseOpenLogs,
+    /// As leader, log that the snapshot at this index was adopted.
+    ProposeAdoption(LogIndex),
+}
+
+/// Collects actions and numbers jobs.
+#[derive(Debug, Default)]
+pub struct Actions {
+    list: VecDeque<Action>,
+    last_job: u64,
+}
+
+impl Actions {
+    pub fn pop(&mut self) -> Option<Action> {
+        self.list.pop_front()
+    }
+
+    pub fn new_job(&mut self) -> Job {
+        self.last_job += 1;
+        Job(self.last_job)
+    }
+
+    pub fn push(&mut self, action: Action) {
+        self.list.push_back(action);
+    }
+
+    pub fn task(&mut self, task: SnapshotTask) {
+        self.push(Action::Task(task));
+    }
+
+    pub fn store(&mut self, task: StoreTask) {
+        self.task(SnapshotTask::Store(task));
+    }
+
+    pub fn end_job(&mut self, job: Job, reason: &str) {
+        self.store(StoreTask::End(job, reason.to_owned()));
+    }
+
+    pub fn send(&mut self, view: &View, to: ProcessId, message: SnapshotMessage) {
+        self.push(Action::Send(to, PeerMessage::Snapshot(view.lineage, Box::new(message))));
+    }
+
+    /// Sends a step of the transfer with this number.
+    pub fn send_step(&mut self, to: ProcessId, number: u64, mut step: StateMessage) {
+        if let StateMessage::Refused(reason) | StateMessage::Over(Some(reason)) = &mut step {
+            *reason = reason.chars().take(REASON_CHARS_MAX).collect();
+        }
+        self.push(Action::Send(to, PeerMessage::State(number, step)));
+    }
+
+    pub fn info(&mut self, text: String) {
+        self.push(Action::Log(Severity::Info, text));
+    }
+
+    pub fn warn(&mut self, subject: &'static str, text: String) {
+        self.push(Action::Warn(subject, text));
+    }
+}

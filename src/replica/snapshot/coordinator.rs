@@ -1,0 +1,570 @@
+//! Routes events to the snapshot components, and starts their operations.
+
+use raft::eraftpb::Entry;
+
+use crate::ids::{LogIndex, ProcessId, Time};
+use crate::replica::config::{Limits, Timing};
+use crate::replica::lineage::Lineage;
+use crate::replica::log_start::LogStart;
+use crate::replica::message::StateMessage;
+use crate::replica::output::{KeptState, Severity};
+use crate::types::snapshot::{
+    DatabaseState, Draft, HostProfile, Job, Manifest, RefusalKind, RequestState, SaveAbility,
+    SnapshotEvent, SnapshotMessage,
+};
+
+use super::adoption::{Adoption, Step};
+use super::catalog::Catalog;
+use super::context::{Action, Actions, View};
+use super::database::Database;
+use super::entry_fetcher::EntryFetcher;
+use super::level2::Level2Peers;
+use super::loader::Loader;
+use super::pause::Pause;
+use super::policy::Policy;
+use super::receiver::Receiver;
+use super::recovery::Recovery;
+use super::request::Request;
+use super::saver::{Basis, Saver};
+use super::scheduler::{Scheduler, Shard};
+use super::sender::Sender;
+use super::sources::Sources;
+use super::status;
+
+/// A database is given up for a snapshot only if that was verified this recently.
+const RELOAD_VERIFIED_MS: u64 = 1_000;
+/// A snapshot that compaction does not depend on is kept this long after its last use.
+const UNUSED_MS: u64 = 30_000;
+const ADVICE_MS: u64 = 5_000;
+
+/// All snapshot state of one replica.
+#[derive(Debug)]
+pub struct Snapshots {
+    timing: Timing,
+    database: Database,
+    catalog: Catalog,
+    sources: Sources,
+    level2: Level2Peers,
+    scheduler: Scheduler,
+    pause: Pause,
+    saver: Saver,
+    sender: Sender,
+    receiver: Receiver,
+    recovery: Recovery,
+    loader: Loader,
+    entry_fetcher: Option<EntryFetcher>,
+    adoption: Option<Adoption>,
+    request: Request,
+    /// The target of a leadership transfer that is being prepared.
+    successor: Option<ProcessId>,
+    advice_since: Option<Time>,
+    out: Actions,
+}
+
+impl Snapshots {
+    /// `is_alone`: the shard has no other process.
+    pub fn new(timing: &Timing, limits: &Limits, is_alone: bool) -> Self {
+        Self {
+            timing: timing.clone(),
+            database: Database::default(),
+            catalog: Catalog::default(),
+            sources: Sources::default(),
+            level2: Level2Peers::default(),
+            scheduler: Scheduler::new(timing, is_alone),
+            pause: Pause::new(timing.pause_timeout_ms),
+            saver: Saver::new(timing.pause_timeout_ms),
+            sender: Sender::new(limits.state_bytes_per_s),
+            receiver: Receiver::default(),
+            recovery: Recovery::default(),
+            loader: Loader::default(),
+            entry_fetcher: None,
+            adoption: None,
+            request: Request::default(),
+            successor: None,
+            advice_since: None,
+            out: Actions::default(),
+        }
+    }
+
+    /// Read-only access to the components, and to the decisions that depend on several of them.
+    #[inline]
+    pub fn policy(&self) -> Policy<'_> {
+        Policy {
+            database: &self.database,
+            catalog: &self.catalog,
+            sources: &self.sources,
+            level2: &self.level2,
+            pause: &self.pause,
+            saver: &self.saver,
+            sender: &self.sender,
+            receiver: &self.receiver,
+            recovery: &self.recovery,
+            loader: &self.loader,
+            adoption: self.adoption.as_ref(),
+            request: &self.request,
+        }
+    }
+
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
+    pub fn next_action(&mut self) -> Option<Action> {
+        self.out.pop()
+    }
+
+    // The host.
+
+    pub fn set_host(&mut self, host: HostProfile) {
+        self.database.set_host(host);
+    }
+
+    pub fn became_leader(&mut self) {
+        self.database.became_leader();
+    }
+
+    pub fn lost_leadership(&mut self) {
+        self.database.lost_leadership(self.pause.is_paused());
+        self.successor = None;
+        if !self.saver.wants_pause() {
+            self.pause.resume(&mut self.out);
+        }
+    }
+
+    /// Returns whether [`Snapshots::invalidate`] must follow. This is on the path of every log.
+    pub fn log_accepted(&mut self) -> bool {
+        self.database.log_accepted() && self.policy().expects_no_submissions()
+    }
+
+    pub fn log_refused(&mut self, kind: RefusalKind, view: &View) {
+        let was_diverged = self.database.state(false) == DatabaseState::Diverged;
+        if self.database.log_refused(kind) {
+            self.invalidate(view);
+        }
+        let is_news = !was_diverged && self.database.state(false) == DatabaseState::Diverged;
+        if is_news && self.database.has_snapshots() && !view.is_retired {
+            let remedy = self.database.remedy();
+            let text = format!("the database has diverged because a log was refused; {remedy}");
+            self.out.push(Action::Log(Severity::Warning, text));
+        }
+    }
+
+    pub fn log_lost(&mut self) {
+        self.database.log_lost();
+    }
+
+    /// The host has executed a transaction, which spoils whatever relies on it standing idle.
+    pub fn invalidate(&mut self, view: &View) {
+        let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");
+        self.pause.log_submitted(out);
+        self.adoption.iter_mut().for_each(|adoption| adoption.log_submitted(view));
+        if self.saver.in_callbacks_since().is_some() {
+            self.saver.fail(reason, view, out);
+        }
+        if self.loader.installing().is_some() {
+            self.loader.fail(reason, 0, view, out);
+        }
+    }
+
+    // The store and the host's callbacks.
+
+    pub fn found_on_disk(&mut self, state: &KeptState, lineage: &Lineage) {
+        self.catalog.found(state, lineage);
+    }
+
+    pub fn handle_event(&mut self, event: SnapshotEvent, view: &View) {
+        use SnapshotEvent::*;
+        let out = &mut self.out;
+        match event {
+            Verified(job, manifest) if self.catalog.owns(job) => {
+                self.catalog.verified(*manifest, view);
+            }
+            Stored(job, manifest) => self.stored(job, *manifest, view),
+            Written(job, part, bytes) if self.receiver.owns(job) => {
+                self.receiver.written(part, bytes, view, out);
+            }
+            Data(job, part, offset, bytes) => self.sender.data(job, part, offset, bytes, out),
+            Progress(job, bytes) if self.saver.owns(job) => self.saver.set_progress(bytes),
+            Progress(job, bytes) if self.loader.owns(job) => self.loader.set_progress(bytes),
+            Returned(job) => {
+                self.saver.returned(job, out);
+                self.loader.returned(job, view, out);
+            }
+            Damaged(job, reason) if self.catalog.owns(job) => self.catalog.damaged(&reason, out),
+            Damaged(job, reason) => {
+                // The job may have read a snapshot that has been replaced since.
+                self.catalog.verify();
+                self.job_failed(job, &reason, view);
+            }
+            Failed(job, reason) => self.job_failed(job, &reason, view),
+            Paused(job) => self.pause.returned(job),
+            SteppedDown => self.database.step_down_returned(),
+            Verified(..) | Written(..) | Progress(..) => {}
+        }
+    }
+
+    /// A commit can overtake the cancellation of its job, so the catalog follows it in any case.
+    fn stored(&mut self, job: Job, manifest: Manifest, view: &View) {
+        let (index, is_saved) = (manifest.start.index, self.saver.owns(job));
+        let source = self.receiver.owns(job).then(|| self.receiver.stored(view, &mut self.out));
+        self.catalog.replace(manifest, source.flatten().unwrap_or(view.me), view);
+        if is_saved {
+            self.saver.stored(index, self.catalog.bytes(), view, &mut self.out);
+        }
+        if let Some(adoption) = self.adoption.take_if(|it| is_saved && it.is_saving()) {
+            if adoption.is_undisturbed() {
+                self.database.adopted();
+            }
+            self.recovery.set_base(index);
+            self.adoption = adoption.saved(index);
+            let text = format!("adopted this database as the shard's state at entry {index}");
+            self.out.push(Action::Log(Severity::Warning, text));
+        }
+    }
+
+    fn job_failed(&mut self, job: Job, reason: &str, view: &View) {
+        let out = &mut self.out;
+        if self.catalog.owns(job) {
+            self.catalog.verification_failed(reason, view, out);
+        } else if self.saver.owns(job) {
+            self.saver.fail(reason, view, out);
+            self.request.fail(reason);
+        } else if self.receiver.owns(job) {
+            self.receiver.fail(reason, view, out);
+            self.request.fail(reason);
+        } else if self.loader.owns(job) {
+            self.loader.fail(reason, 0, view, out);
+        } else if let Some(to) = self.sender.receiver_of(job) {
+            self.sender.fail(to, reason, out);
+        } else {
+            self.pause.failed(job, view, out);
+        }
+    }
+
+    // Peers.
+
+    /// Sets the connected peers that know adverts, and the others that have a database.
+    pub fn set_peers(&mut self, current: &[ProcessId], level2: Vec<ProcessId>, view: &View) {
+        self.sources.set_peers(current, view);
+        self.level2.set_sources(level2);
+    }
+
+    pub fn peer_disconnected(&mut self, peer: ProcessId, view: &View) {
+        self.sources.forget(peer);
+        self.level2.forget(peer);
+        self.sender.stop(peer, &mut self.out);
+        self.messages_lost(peer, "the connection was lost", view);
+    }
+
+    pub fn messages_lost(&mut self, peer: ProcessId, reason: &str, view: &View) {
+        self.sender.fail(peer, reason, &mut self.out);
+        if self.receiver.source() == Some(peer) {
+            self.receiver.interrupt(reason, view, &mut self.out);
+        }
+    }
+
+    pub fn handle_message(&mut self, from: ProcessId, message: SnapshotMessage, view: &View) {
+        let out = &mut self.out;
+        match message {
+            SnapshotMessage::Advert(advert) => self.sources.record(from, advert, view),
+            // Otherwise the request has crossed the advert of a snapshot that satisfies it.
+            SnapshotMessage::Save(index, ability) if self.catalog.index() < Some(index) => {
+                self.request_save(index, ability, view);
+            }
+            SnapshotMessage::Save(..) => {}
+            SnapshotMessage::Fetch(number, id, offsets) => {
+                let Some(stored) = self.catalog.current().filter(|stored| stored.id == id) else {
+                    let reason = "it no longer has that snapshot".to_owned();
+                    return out.send_step(from, number, StateMessage::Refused(reason));
+                };
+                out.send(view, from, SnapshotMessage::Manifest(number, stored.manifest.clone()));
+                let offsets = offsets.into_iter().collect();
+                self.sender.start((from, number), stored, &offsets, view, out);
+            }
+            SnapshotMessage::Manifest(number, manifest) => {
+                self.receiver.manifest((from, number), manifest, view, out);
+            }
+            SnapshotMessage::FetchEntries(after) => out.push(Action::SendEntries(from, after)),
+        }
+    }
+
+    pub fn handle_step(&mut self, from: ProcessId, number: u64, step: StateMessage, view: &View) {
+        let is_sending = self.sender.is_sending(from, number);
+        match step {
+            StateMessage::Ask(index) => {
+                self.sender.stop(from, &mut self.out);
+                let asked_ms = self.level2.asked(from, number, index, view);
+                let is_overdue = asked_ms >= self.timing.absent_ms;
+                let ability = self.policy().level2_threshold(from, index, is_overdue, view);
+                if self.catalog.index() < Some(index.max(view.applied)) {
+                    self.request_save(index, ability, view);
+                }
+            }
+            StateMessage::Taken(part, bytes) if is_sending => {
+                self.sender.acknowledged(from, part, bytes, view);
+            }
+            StateMessage::Taken(..) => {}
+            StateMessage::Over(_) if is_sending => self.sender.stop(from, &mut self.out),
+            StateMessage::Over(_) => self.level2.withdraw(from, number),
+            step => self.receiver.step((from, number), step, view, &mut self.out),
+        }
+    }
+
+    pub fn handle_entries(&mut self, from: ProcessId, entries: Vec<Entry>, view: &View) {
+        if let Some(fetcher) = &mut self.entry_fetcher {
+            fetcher.receive(from, entries, view);
+        }
+    }
+
+    // The log.
+
+    pub fn has_fetched_entries(&self) -> bool {
+        self.entry_fetcher.as_ref().is_some_and(EntryFetcher::has_entries)
+    }
+
+    pub fn take_fetched_entries(&mut self) -> Option<Vec<Entry>> {
+        self.entry_fetcher.as_mut()?.take()
+    }
+
+    /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
+    pub fn start_save(&mut self, start: LogStart, view: &View) {
+        let partitions = self.database.partitions().to_vec();
+        let (lineage, expected_bytes) = (view.lineage, self.catalog.bytes());
+        let draft = Draft { lineage, start, partitions, expected_bytes, expected_id: None };
+        self.receiver.cancel("this replica saves its own snapshot", &mut self.out);
+        self.saver.start(draft, view, &mut self.out);
+    }
+
+    /// Delivery has stopped for good after the entry `seen_through`.
+    pub fn database_dropped(&mut self, seen_through: LogIndex, reason: &str, view: &View) {
+        self.recovery.database_dropped(seen_through);
+        self.entry_fetcher = None;
+        self.saver.cancel(reason, &mut self.out);
+        if self.loader.is_replaying() {
+            self.loader.fail(reason, 0, view, &mut self.out);
+        }
+    }
+
+    /// The entries that a save or a recovery needs fit neither in memory nor in the spill file.
+    pub fn backlog_overflowed(&mut self, limit: &str, view: &View) {
+        let reason = format!("the backlog of entries does not fit: {limit}");
+        // Another attempt may stall the shard for this long, so attempts become rare.
+        let cost_ms = self.timing.slow_member_ms;
+        if self.policy().recovery_target(view).is_some() {
+            self.receiver.cancel(&reason, &mut self.out);
+            self.loader.fail(&reason, cost_ms, view, &mut self.out);
+        } else if self.saver.in_callbacks_since().is_some() {
+            self.saver.fail_with_cost(&reason, cost_ms, view, &mut self.out);
+        }
+    }
+
+    /// An entry says that the snapshot at `index` was adopted.
+    pub fn adoption_logged(&mut self, index: LogIndex, view: &View) {
+        self.recovery.adoption_logged(index);
+        if self.adoption.take_if(|it| it.to_log().is_some_and(|own| own <= index)).is_some() {
+            self.request.complete(&self.catalog);
+        }
+        if self.recovery.is_superseded() && !view.has_gap {
+            let text = format!("the database adopted at entry {index} supersedes this one");
+            self.out.push(Action::Log(Severity::Warning, text));
+            self.out.push(Action::DropDatabase);
+        }
+    }
+
+    // Commands.
+
+    /// Prepares a leadership transfer, or stops preparing one. Returns whether it may start.
+    pub fn prepare_transfer(&mut self, to: Option<ProcessId>, view: &View) -> bool {
+        self.successor = to;
+        let needs_pause = self.database.can_pause() && self.database.is_leading();
+        to.is_some_and(|to| self.policy().is_successor_ready(to, view))
+            && (!needs_pause || self.pause.has_returned())
+    }
+
+    /// Starts a command that [`Policy::check_request`] has allowed.
+    pub fn request_snapshot(&mut self, adopt: bool, view: &View) {
+        if adopt {
+            self.adoption = Some(Adoption::by_operator(view));
+        } else if *self.request.state() == RequestState::Running {
+            return;
+        } else if self.catalog.index() >= Some(view.applied) {
+            self.catalog.verify();
+        }
+        self.request.start((!adopt).then_some(view.applied), view);
+    }
+
+    /// This replica is the only member of a new lineage, whose log ends at `inherited`.
+    pub fn forced_new_cluster(&mut self, inherited: LogIndex, view: &View) {
+        self.receiver.cancel("the shard continues from this replica", &mut self.out);
+        if self.catalog.index() > Some(inherited) {
+            self.catalog.discard(&mut self.out);
+        }
+        let others_need_a_snapshot =
+            view.entries_after > LogIndex(0) || self.recovery.adopted() > LogIndex(0);
+        let database = &self.database;
+        if others_need_a_snapshot && database.has_snapshots() && !database.can_save_as_leader() {
+            self.catalog.verify();
+            self.adoption = Some(Adoption::after_force_new_cluster(view));
+        }
+    }
+
+    /// Starts and times out operations. Called after every input and on every tick.
+    pub fn poll(&mut self, view: &View) {
+        if view.is_retired {
+            self.retire();
+        } else if self.database.has_snapshots() {
+            self.poll_adoption(view);
+            self.poll_load(view);
+            self.poll_fetch(view);
+            self.poll_catalog(view);
+            self.poll_scheduler(view);
+            self.poll_saver(view);
+            self.request.poll(&self.catalog, self.policy().has_saver(view), view);
+            self.poll_advice(view);
+        }
+        self.successor.take_if(|_| !view.is_leader() || view.is_retired);
+        let wants_pause = self.policy().wants_pause(self.successor, view);
+        self.pause.poll(wants_pause, view, &mut self.out);
+        self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
+        self.sender.poll(view, &mut self.out);
+    }
+
+    /// Tells the peers what has changed. The view must reflect the actions of the last poll.
+    pub fn advertise(&mut self, view: &View) {
+        if self.database.has_snapshots() {
+            self.sources.advertise(self.policy().advert(view), view, &mut self.out);
+        }
+    }
+
+    /// Logs advice that outlasts the transient states around elections and restarts.
+    fn poll_advice(&mut self, view: &View) {
+        let since = self.advice_since.take().unwrap_or(view.now);
+        if let Some(advice) = status::advice(self.policy(), view) {
+            self.advice_since = Some(since);
+            if view.ms_since(since) >= ADVICE_MS {
+                self.out.warn("advice", advice.to_owned());
+            }
+        }
+    }
+
+    fn retire(&mut self) {
+        let reason = "this process is leaving the shard";
+        self.saver.cancel(reason, &mut self.out);
+        self.receiver.cancel(reason, &mut self.out);
+        self.loader.cancel(reason, &mut self.out);
+        self.request.fail(reason);
+        self.adoption = None;
+    }
+
+    fn poll_adoption(&mut self, view: &View) {
+        let save_failure = self.saver.take_failure();
+        let is_free = self.policy().is_free(view);
+        let Some(adoption) = &mut self.adoption else { return };
+        let failure = match adoption.poll(&self.database, &self.catalog, is_free, view) {
+            Step::Wait => save_failure.filter(|_| adoption.is_saving()),
+            Step::Save => return self.saver.request(view.applied, Basis::Adoption, view),
+            Step::Unnecessary => return self.adoption = None,
+            Step::TimedOut => Some("the host did not stop submitting or delivering".to_owned()),
+        };
+        if let Some(reason) = failure {
+            self.adoption = None;
+            self.request.fail(&reason);
+            let text = format!(
+                "cannot adopt this database: {reason}; fix the cause and run \
+                 `mako-raft snapshot --adopt`"
+            );
+            self.out.push(Action::Log(Severity::Warning, text));
+        }
+    }
+
+    fn poll_load(&mut self, view: &View) {
+        if self.policy().may_start_load(view) {
+            if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
+                self.catalog.verify();
+            } else if let Some(stored) = self.catalog.current() {
+                self.loader.start(stored, self.database.partitions(), view, &mut self.out);
+            }
+        }
+        if self.loader.installing().is_some_and(|index| index < self.recovery.adopted()) {
+            self.loader.cancel("an adopted snapshot supersedes it", &mut self.out);
+        }
+        if let Some(index) = self.loader.poll(view, &mut self.out) {
+            self.database.loaded();
+            self.recovery.set_base(index);
+        }
+        self.recovery.set_waiting(self.policy().awaits_save(view), view);
+
+        let Some(cursor) = view.cursor.filter(|&cursor| cursor < view.entries_after) else {
+            return self.entry_fetcher = None;
+        };
+        let fetcher = self.entry_fetcher.get_or_insert_with(|| EntryFetcher::new(cursor, view));
+        if !fetcher.poll(&self.sources, view, &mut self.out) && self.loader.is_active() {
+            let reason = "no replica provides the entries after the snapshot";
+            self.loader.fail(reason, 0, view, &mut self.out);
+        }
+    }
+
+    fn poll_fetch(&mut self, view: &View) {
+        self.receiver.poll(view, &mut self.out);
+        if let Some((from, wanted)) = self.policy().next_fetch(view) {
+            self.receiver.fetch(from, wanted, view, &mut self.out);
+        }
+    }
+
+    fn poll_catalog(&mut self, view: &View) {
+        if !self.sender.is_idle() || self.loader.is_active() {
+            self.catalog.mark_used(view);
+        }
+        let is_obsolete = !view.compacts_by_snapshot
+            && !self.catalog.is_usable(view)
+            && self.catalog.ms_since_used(view) >= UNUSED_MS;
+        let is_useless = |index: LogIndex| is_obsolete || index < self.recovery.adopted();
+        // With a commit under way, the store would discard the new snapshot instead.
+        let is_writing = !self.saver.is_idle() || self.receiver.is_active();
+        if self.catalog.index().is_some_and(is_useless) && !is_writing {
+            self.catalog.discard(&mut self.out);
+        }
+        self.catalog.poll(view, &mut self.out);
+    }
+
+    fn poll_scheduler(&mut self, view: &View) {
+        let (adverts, needs) = self.policy().schedule_input(self.successor, view);
+        let has_level2_source = self.level2.followers(view).next().is_some();
+        let shard = Shard { adverts: &adverts, has_level2_source };
+        let view =
+            &View { is_transferring: view.is_transferring || self.pause.is_active(), ..*view };
+        match self.scheduler.poll(needs.into_iter(), &shard, view) {
+            Some((to, ability)) if to == view.me => self.request_save(view.applied, ability, view),
+            Some((to, ability)) => {
+                self.out.send(view, to, SnapshotMessage::Save(view.applied, ability));
+            }
+            None => {}
+        }
+        for (_, advert) in adverts.iter().filter(|_| view.is_leader()) {
+            if advert.saving.is_some_and(|save| save.index.is_none()) {
+                self.out.push(Action::CloseOpenLogs);
+            }
+            if let Some(index) = advert.adopted.filter(|&index| index > self.recovery.adopted()) {
+                self.out.push(Action::ProposeAdoption(index));
+            }
+        }
+    }
+
+    fn request_save(&mut self, index: LogIndex, at_least: SaveAbility, view: &View) {
+        let basis = match self.policy().ability(view) {
+            ability if ability < at_least => return,
+            SaveAbility::Now => Basis::Clean,
+            SaveAbility::WithPause => Basis::Paused,
+            SaveAbility::LastResort => Basis::LastResort,
+            SaveAbility::Later | SaveAbility::Unable => return,
+        };
+        self.saver.request(index, basis, view);
+    }
+
+    fn poll_saver(&mut self, view: &View) {
+        if self.saver.pending().is_some() && !self.policy().is_save_justified(view) {
+            self.saver.cancel("the state of the database has changed", &mut self.out);
+        }
+        self.saver.poll(view, &mut self.out);
+    }
+}

@@ -1,0 +1,208 @@
+//! Tracks whether the host's database may contain transactions that are not in the log.
+//!
+//! Events are recorded as facts and interpreted by the host's declaration only when the state is
+//! read, because the host may register its callbacks at any time.
+
+use crate::ids::PartitionId;
+use crate::types::snapshot::{DatabaseState, HostProfile, OnStepDown, RefusalKind, SaveAbility};
+
+/// The worst thing that has happened since the database was last known to be clean.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Taint {
+    #[default]
+    None,
+    /// A process that never led was told "not leader".
+    Probed,
+    /// The host stepped down without a pause, so it may have held a batch.
+    SteppedDown,
+    /// A log was refused with an error code.
+    Refused,
+    /// A log was refused and the host was not told.
+    Dropped,
+    /// An accepted log was lost.
+    Lost,
+}
+
+/// What is known about the contents of a database that has all delivered logs.
+#[derive(Debug, Default)]
+pub struct Database {
+    host: HostProfile,
+    taint: Taint,
+    is_leading: bool,
+    /// Step-down callbacks that have not returned yet.
+    pending_step_downs: u32,
+    has_led: bool,
+    has_accepted: bool,
+}
+
+impl Database {
+    pub fn set_host(&mut self, host: HostProfile) {
+        self.host = host;
+    }
+
+    /// The partitions with snapshot callbacks.
+    pub fn partitions(&self) -> &[PartitionId] {
+        &self.host.partitions
+    }
+
+    pub fn has_snapshots(&self) -> bool {
+        !self.host.partitions.is_empty()
+    }
+
+    pub fn can_pause(&self) -> bool {
+        self.host.can_pause
+    }
+
+    pub fn policy(&self) -> OnStepDown {
+        match self.host.on_step_down {
+            OnStepDown::Unknown if self.host.can_pause => OnStepDown::Reload,
+            declared => declared,
+        }
+    }
+
+    pub fn became_leader(&mut self) {
+        (self.is_leading, self.has_led) = (true, true);
+    }
+
+    pub fn lost_leadership(&mut self, was_paused: bool) {
+        self.is_leading = false;
+        self.pending_step_downs += 1;
+        if !was_paused {
+            self.taint = self.taint.max(Taint::SteppedDown);
+        }
+    }
+
+    pub fn step_down_returned(&mut self) {
+        self.pending_step_downs = self.pending_step_downs.saturating_sub(1);
+    }
+
+    /// Returns whether the submission invalidates a save or a load in progress.
+    pub fn log_accepted(&mut self) -> bool {
+        self.has_accepted = true;
+        self.policy() != OnStepDown::SavesAsLeader
+    }
+
+    /// Returns whether the submission invalidates a save or a load in progress. A further probe
+    /// does not, because the database is speculative before and after it.
+    pub fn log_refused(&mut self, kind: RefusalKind) -> bool {
+        let taint = match kind {
+            RefusalKind::NotLeader if !self.has_led => Taint::Probed,
+            RefusalKind::NotLeader | RefusalKind::Error => Taint::Refused,
+            RefusalKind::Dropped => Taint::Dropped,
+        };
+        let is_further_probe = taint == Taint::Probed
+            && self.taint >= Taint::Probed
+            && self.policy() == OnStepDown::Unknown;
+        self.taint = self.taint.max(taint);
+        self.keeps_refused_logs() && !is_further_probe
+    }
+
+    pub fn log_lost(&mut self) {
+        self.taint = Taint::Lost;
+    }
+
+    /// A snapshot has replaced the database. The workers of an undeclared host may still run.
+    pub fn loaded(&mut self) {
+        let is_undeclared = self.policy() == OnStepDown::Unknown;
+        self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
+    }
+
+    /// The database has been declared the truth.
+    pub fn adopted(&mut self) {
+        self.taint = Taint::None;
+    }
+
+    fn keeps_refused_logs(&self) -> bool {
+        matches!(self.policy(), OnStepDown::Unknown | OnStepDown::Reload)
+    }
+
+    /// The state once the host has stopped executing and every log has its outcome.
+    fn state_at_rest(&self) -> DatabaseState {
+        use {DatabaseState::*, OnStepDown::*};
+        match (self.policy(), self.taint) {
+            (SavesAsLeader, _) | (_, Taint::None) => Clean,
+            (_, Taint::Lost) => Diverged,
+            (Undo, _) => Clean,
+            (_, Taint::Dropped) => Diverged,
+            (_, Taint::SteppedDown) | (Unknown, Taint::Probed) => Speculative,
+            (_, Taint::Probed | Taint::Refused) if self.has_snapshots() => Diverged,
+            (_, Taint::Probed | Taint::Refused) => Speculative,
+        }
+    }
+
+    /// `Clean`, `Speculative` or `Diverged`.
+    pub fn state(&self, has_undecided_logs: bool) -> DatabaseState {
+        let is_ahead =
+            !self.is_at_rest(has_undecided_logs) && self.policy() != OnStepDown::SavesAsLeader;
+        match self.state_at_rest() {
+            DatabaseState::Clean if is_ahead => DatabaseState::Speculative,
+            state => state,
+        }
+    }
+
+    /// The host has been told that it leads.
+    pub fn is_leading(&self) -> bool {
+        self.is_leading
+    }
+
+    /// The host knows that it does not lead, and every log has its outcome.
+    pub fn is_at_rest(&self, has_undecided_logs: bool) -> bool {
+        !self.is_leading && self.pending_step_downs == 0 && !has_undecided_logs
+    }
+
+    pub fn has_lost_logs(&self) -> bool {
+        self.taint == Taint::Lost
+    }
+
+    pub fn needs_reload(&self) -> bool {
+        self.has_snapshots() && self.policy() == OnStepDown::Reload && self.taint != Taint::None
+    }
+
+    /// How a diverged database becomes clean again.
+    pub fn remedy(&self) -> &'static str {
+        if self.needs_reload() {
+            "it will be reloaded from a snapshot"
+        } else {
+            "restart this process"
+        }
+    }
+
+    /// This replica should lead only if no other can.
+    pub fn is_unfit_to_lead(&self) -> bool {
+        let is_diverged = self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
+        self.has_lost_logs() || is_diverged || self.needs_reload()
+    }
+
+    /// The host allows its database to be replaced while it is at rest.
+    pub fn may_load(&self) -> bool {
+        self.has_snapshots()
+            && match self.policy() {
+                OnStepDown::Unknown => !self.has_accepted,
+                OnStepDown::Undo => !self.has_lost_logs(),
+                OnStepDown::Reload | OnStepDown::SavesAsLeader => true,
+            }
+    }
+
+    /// The database could be saved even while this replica leads.
+    pub fn can_save_as_leader(&self) -> bool {
+        self.policy() == OnStepDown::SavesAsLeader
+            || self.host.can_pause && self.state_at_rest() == DatabaseState::Clean
+    }
+
+    /// The database will be clean after a planned leadership transfer.
+    pub fn stays_clean_after_transfer(&self) -> bool {
+        self.can_save_as_leader() || self.policy() == OnStepDown::Undo && !self.has_lost_logs()
+    }
+
+    /// Whether the contents of the database allow a save.
+    pub fn save_ability(&self, has_undecided_logs: bool) -> SaveAbility {
+        let is_idle_and_undeclared =
+            self.policy() == OnStepDown::Unknown && self.is_at_rest(has_undecided_logs);
+        match self.state(has_undecided_logs) {
+            DatabaseState::Clean => SaveAbility::Now,
+            _ if self.is_leading && self.can_save_as_leader() => SaveAbility::WithPause,
+            DatabaseState::Speculative if is_idle_and_undeclared => SaveAbility::LastResort,
+            _ => SaveAbility::Unable,
+        }
+    }
+}

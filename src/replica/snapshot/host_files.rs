@@ -1,0 +1,85 @@
+//! Tracks a host that keeps its database in its own files (`mako_raft_set_persisted`).
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::ids::{LogIndex, PartitionId, Slot, Term};
+use crate::replica::log_start::{LogStart, StreamStart};
+
+/// How far the host's files reach.
+#[derive(Debug, Default)]
+pub struct HostFiles {
+    slots: BTreeMap<PartitionId, Slot>,
+    /// The checkpoints that the files have not reached yet.
+    ahead: VecDeque<LogStart>,
+    covered: LogIndex,
+    /// The slots that the host claimed at its start, until they have been checked.
+    claimed: Vec<(PartitionId, Slot)>,
+    /// Everything that was committed before this start is at or before this position.
+    shard_log_end: Option<(Term, LogIndex)>,
+}
+
+impl HostFiles {
+    pub fn new(claimed: Vec<(PartitionId, Slot)>) -> Self {
+        Self { slots: claimed.iter().copied().collect(), claimed, ..Self::default() }
+    }
+
+    pub fn exist(&self) -> bool {
+        !self.slots.is_empty()
+    }
+
+    pub fn set_persisted(&mut self, partition: PartitionId, slot: Slot) {
+        self.slots.insert(partition, slot);
+    }
+
+    pub fn add_checkpoint(&mut self, start: LogStart) {
+        if self.exist() {
+            self.ahead.push_back(start);
+        }
+    }
+
+    /// The latest checkpoint up to which the files contain the logs of all `own` partitions.
+    pub fn covered(&mut self, own: &[PartitionId]) -> LogIndex {
+        let is_reached = |stream: &StreamStart| {
+            let slot = self.slots.get(&stream.partition).copied().unwrap_or_default();
+            slot >= stream.last_slot || !own.contains(&stream.partition)
+        };
+        while let Some(start) = self.ahead.front().filter(|s| s.streams.iter().all(is_reached)) {
+            self.covered = start.index;
+            self.ahead.pop_front();
+        }
+        self.covered
+    }
+
+    pub fn has_unchecked_claim(&self) -> bool {
+        !self.claimed.is_empty()
+    }
+
+    /// The first value counts, because later logs were not committed when the files were written.
+    pub fn set_shard_log_end(&mut self, log_end: (Term, LogIndex)) {
+        self.shard_log_end.get_or_insert(log_end);
+    }
+
+    /// Checks the claimed slots, once the log is applied up to the shard's log end.
+    pub fn check_claim(
+        &mut self,
+        applied: (Term, LogIndex),
+        streams: impl FnOnce() -> Vec<StreamStart>,
+    ) -> Result<(), String> {
+        if self.shard_log_end.is_none_or(|log_end| applied < log_end) {
+            return Ok(());
+        }
+        let claimed: BTreeMap<PartitionId, Slot> = self.claimed.drain(..).collect();
+        for StreamStart { partition, last_slot, .. } in streams() {
+            if let Some(slot) = claimed.get(&partition).filter(|&&slot| slot > last_slot) {
+                *self = Self::default();
+                return Err(format!(
+                    "mako_raft_set_persisted gave slot {slot} for partition {partition}, but the \
+                     shard's log ends at slot {last_slot}: the host's files do not match this \
+                     shard and its database is not used. Restart with the right files, or with \
+                     empty files and slot 0"
+                ));
+            }
+        }
+        Ok(())
+    }
+}

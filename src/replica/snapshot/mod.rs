@@ -1,0 +1,49 @@
+//! Snapshots of the host's database: when they are saved, fetched and loaded, and by which replica.
+//!
+//! Every snapshot goes through the local store. A save or a fetch writes it, and a load or a
+//! transfer reads it, so each step can fail and be repeated on its own. Each component below owns
+//! its state, reads a [`View`] and emits [`Action`]s. None of them knows `Replica`.
+//!
+//! - `coordinator.rs`: routes events between the components. Read this first
+//! - `policy.rs`: the decisions that depend on several components
+//! - `database.rs`: whether the database is clean, speculative or diverged
+//! - `catalog.rs`: the stored snapshot and its verification
+//! - `sources.rs`: what the peers have advertised
+//! - `scheduler.rs`, `saver.rs`, `pause.rs`: which replica saves, and the save itself
+//! - `sender.rs`, `receiver.rs`: resumable transfers
+//! - `recovery.rs`: which snapshots may replace the database
+//! - `loader.rs`, `entry_fetcher.rs`: the load, and the later entries that the local log lacks
+//! - `compaction.rs`, `host_files.rs`: checkpoints, and how far the log on disk can be compacted
+//! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
+//! - `status.rs`: what the operator sees
+//! - `level2.rs`: compatibility with peers that do not know adverts
+
+mod adoption;
+mod backoff;
+mod catalog;
+mod compaction;
+mod context;
+mod coordinator;
+mod database;
+mod entry_fetcher;
+mod host_files;
+mod level2;
+mod loader;
+mod pause;
+mod policy;
+mod receiver;
+mod recovery;
+mod request;
+mod saver;
+mod scheduler;
+mod sender;
+mod sources;
+mod status;
+
+pub(super) use compaction::Compaction;
+pub(super) use context::{Action, View};
+pub(super) use coordinator::Snapshots;
+pub(super) use host_files::HostFiles;
+pub(super) use policy::Retained;
+pub(super) use status::report;
+pub use status::StateTransfer;

@@ -1,0 +1,384 @@
+//! The decisions that depend on several snapshot components. Nothing here changes any state.
+
+use crate::ids::{LogIndex, ProcessId};
+use crate::types::snapshot::{Advert, DatabaseState, Need, OnStepDown, SaveAbility};
+
+use super::adoption::Adoption;
+use super::catalog::Catalog;
+use super::context::View;
+use super::database::Database;
+use super::level2::Level2Peers;
+use super::loader::Loader;
+use super::pause::Pause;
+use super::receiver::{Receiver, Wanted};
+use super::recovery::{self, Recovery};
+use super::request::Request;
+use super::saver::{Basis, Saver};
+use super::sender::Sender;
+use super::sources::{can_save, serves_snapshot, Sources};
+
+/// After this many failures in a row, a save or a load is not expected to succeed by repetition.
+const PERSISTENT_FAILURES: u32 = 2;
+/// The entries after a snapshot are kept this long after its last use, until peers have pinned them.
+const PIN_DELAY_MS: u64 = 1_000;
+
+/// Shared references to the components.
+#[derive(Clone, Copy)]
+pub struct Policy<'a> {
+    pub database: &'a Database,
+    pub catalog: &'a Catalog,
+    pub sources: &'a Sources,
+    pub level2: &'a Level2Peers,
+    pub pause: &'a Pause,
+    pub saver: &'a Saver,
+    pub sender: &'a Sender,
+    pub receiver: &'a Receiver,
+    pub recovery: &'a Recovery,
+    pub loader: &'a Loader,
+    pub adoption: Option<&'a Adoption>,
+    pub request: &'a Request,
+}
+
+/// The indexes after which entries are kept, even if Raft no longer needs them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retained {
+    /// This replica's own save, load or replay fails without them.
+    pub required: Option<LogIndex>,
+    /// At or before `required`. The additional entries are given up if they do not fit.
+    pub desired: Option<LogIndex>,
+}
+
+fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {
+    indexes.into_iter().flatten().min()
+}
+
+impl Policy<'_> {
+    pub fn database_state(&self, view: &View) -> DatabaseState {
+        let is_installing = || self.receiver.is_active() || self.catalog.is_verifying();
+        match view.has_gap {
+            _ if self.loader.is_active() => DatabaseState::Loading,
+            true if self.is_recovering(view) && is_installing() => DatabaseState::Loading,
+            true => DatabaseState::Missing,
+            false => self.database.state(view.has_undecided_logs),
+        }
+    }
+
+    pub fn advert(&self, view: &View) -> Advert {
+        let needed_after = lowest([view.cursor, self.recovery_target(view)]);
+        Advert {
+            database: self.database_state(view),
+            ability: self.ability(view),
+            saving: self.saver.advert(),
+            last_save_ms: self.saver.last_duration_ms(),
+            snapshot: self.catalog.id(),
+            entries_after: view.entries_after,
+            need: self.need(view),
+            pin: needed_after.filter(|&index| index < view.entries_after),
+            holds_backlog: view.cursor.is_some(),
+            adopted: self.adoption.and_then(Adoption::to_log),
+        }
+    }
+
+    /// Something is in progress that needs every tick.
+    pub fn is_busy(&self) -> bool {
+        self.expects_no_submissions() || !self.sender.is_idle() || self.receiver.is_active()
+    }
+
+    pub fn expects_no_submissions(&self) -> bool {
+        self.pause.is_active()
+            || !self.saver.is_idle()
+            || self.loader.is_active()
+            || self.adoption.is_some()
+    }
+
+    // Saving.
+
+    /// Neither the host nor the store is occupied, and delivery has caught up.
+    pub fn is_free(&self, view: &View) -> bool {
+        self.saver.is_idle() && !self.receiver.is_active() && view.cursor.is_none()
+    }
+
+    pub fn ability(&self, view: &View) -> SaveAbility {
+        use SaveAbility::*;
+        if view.is_retired || !view.has_all_partitions || !self.database.has_snapshots() {
+            return Unable;
+        }
+        let ability = match self.database_state(view) {
+            DatabaseState::Missing => return Unable,
+            DatabaseState::Loading => return Later,
+            _ => self.database.save_ability(view.has_undecided_logs),
+        };
+        let backoff = self.saver.backoff();
+        let is_backing_off = !backoff.is_ready(view.now);
+        let is_about_to_lead = view.is_leader() && !self.database.is_leading();
+        let is_occupied = !self.is_free(view) || self.adoption.is_some() || is_about_to_lead;
+        match ability {
+            Unable => Unable,
+            WithPause if self.pause.is_backing_off(view) => Unable,
+            _ if is_backing_off && backoff.failures() >= PERSISTENT_FAILURES => Unable,
+            _ if is_backing_off || is_occupied => Later,
+            ability => ability,
+        }
+    }
+
+    /// Some connected replica, possibly this one, is saving or may be able to.
+    pub fn has_saver(&self, view: &View) -> bool {
+        self.ability(view) != SaveAbility::Unable
+            || self.sources.any(|advert| advert.ability != SaveAbility::Unable)
+            || self.level2.followers(view).next().is_some()
+            || self.receiver.index().is_some()
+    }
+
+    /// The basis on which the pending save was requested still holds.
+    pub fn is_save_justified(&self, view: &View) -> bool {
+        let ability = self.database.save_ability(view.has_undecided_logs);
+        let is_broken = self.pause.has_returned() && !self.pause.is_paused();
+        self.saver.basis().filter(|_| !view.has_gap).is_some_and(|basis| match basis {
+            Basis::Clean => ability == SaveAbility::Now,
+            Basis::Paused => {
+                ability == SaveAbility::WithPause && !is_broken && !self.pause.is_backing_off(view)
+            }
+            Basis::LastResort => matches!(ability, SaveAbility::LastResort | SaveAbility::Now),
+            Basis::Adoption => self.database.is_at_rest(view.has_undecided_logs),
+        })
+    }
+
+    /// The pending save can start after the entry that was just applied, if no log is open there.
+    pub fn may_start_save(&self, view: &View) -> bool {
+        let is_drained = self.pause.is_paused() && !view.has_undecided_logs;
+        self.saver.pending().is_some_and(|index| view.applied >= index)
+            && view.cursor.is_none()
+            && self.is_save_justified(view)
+            && (is_drained || self.saver.basis() != Some(Basis::Paused))
+    }
+
+    /// The adverts of all replicas, and the needs for which this one schedules saves. If the
+    /// leader does not schedule, each replica does so for itself.
+    pub fn schedule_input(
+        &self,
+        successor: Option<ProcessId>,
+        view: &View,
+    ) -> (Vec<(ProcessId, Advert)>, Vec<Need>) {
+        let own = self.advert(view);
+        let peers = self.sources.all().map(|(process, advert)| (process, *advert));
+        let adverts: Vec<_> = peers.chain([(view.me, own)]).collect();
+        let needs = match view.leader {
+            Some(leader) if leader == view.me => {
+                let is_last = successor.is_some_and(|to| self.is_last_source(to, view));
+                let for_transfer = is_last.then_some(Need { index: view.applied, is_urgent: true });
+                adverts.iter().filter_map(|(_, advert)| advert.need).chain(for_transfer).collect()
+            }
+            Some(leader) if self.sources.get(leader).is_none() => own.need.into_iter().collect(),
+            _ => Vec::new(),
+        };
+        (adverts, needs)
+    }
+
+    /// The ability that a save for a peer of level 2 requires. Such a peer asks every replica in
+    /// turn, so this one falls back only if no better source is in sight.
+    pub fn level2_threshold(
+        &self,
+        asker: ProcessId,
+        index: LogIndex,
+        is_overdue: bool,
+        view: &View,
+    ) -> SaveAbility {
+        let has_alternative =
+            self.catalog.index() >= Some(index) || self.level2.followers(view).any(|p| p != asker);
+        let own = self.ability(view);
+        if self.sources.any(|advert| advert.ability > own) || has_alternative && !is_overdue {
+            SaveAbility::Now
+        } else {
+            SaveAbility::LastResort
+        }
+    }
+
+    // Leadership.
+
+    /// The host must not be told that it leads, because it would execute during the save.
+    pub fn delays_announcement(&self) -> bool {
+        self.saver.in_callbacks_since().is_some()
+            && self.database.policy() != OnStepDown::SavesAsLeader
+    }
+
+    pub fn suspends_leadership(&self) -> bool {
+        self.adoption.is_some_and(|it| it.suspends_leadership(self.database.is_leading()))
+    }
+
+    pub fn holds_submitters(&self) -> bool {
+        self.adoption.is_some_and(Adoption::holds_submitters)
+    }
+
+    pub fn wants_pause(&self, successor: Option<ProcessId>, view: &View) -> bool {
+        let can_pause = self.database.can_pause() && self.database.is_leading();
+        self.saver.wants_pause()
+            || can_pause && view.is_transferring && self.pause.has_returned()
+            || can_pause && successor.is_some_and(|to| self.is_successor_ready(to, view))
+    }
+
+    pub fn is_successor_ready(&self, to: ProcessId, view: &View) -> bool {
+        let is_behind = |advert: &Advert| advert.holds_backlog || advert.saving.is_some();
+        !self.sources.get(to).is_some_and(is_behind)
+            && !self.is_last_source(to, view)
+            && self.adoption.is_none()
+    }
+
+    /// After a leadership transfer to `to`, nothing could rebuild a database.
+    fn is_last_source(&self, to: ProcessId, view: &View) -> bool {
+        let database = self.database;
+        // The replicas of a shard run the same host, so the successor could pause as well.
+        let source_remains = !database.is_leading()
+            || database.can_pause()
+            || database.stays_clean_after_transfer()
+            || database.policy() != OnStepDown::Reload && view.entries_after == LogIndex(0)
+            || self.catalog.is_usable(view)
+            || self.sources.all().any(|(p, its)| serves_snapshot(its) || p != to && can_save(its));
+        !source_remains && self.sources.get(to).is_some_and(can_save)
+    }
+
+    // Fetching and loading.
+
+    /// The database should be replaced, and an attempt may start now.
+    fn is_recovering(&self, view: &View) -> bool {
+        !view.is_retired
+            && self.adoption.is_none()
+            && self.loader.is_ready(view)
+            && recovery::is_wanted(self.database, self.sources, view)
+    }
+
+    fn oldest_usable(&self, view: &View) -> LogIndex {
+        self.recovery.oldest_usable(self.database, self.sources, view)
+    }
+
+    fn usable_stored(&self, view: &View) -> Option<LogIndex> {
+        self.catalog.index().filter(|&index| index >= self.oldest_usable(view))
+    }
+
+    fn lacks_usable_snapshot(&self, view: &View) -> bool {
+        self.is_recovering(view) && self.usable_stored(view).is_none()
+    }
+
+    pub fn may_start_load(&self, view: &View) -> bool {
+        self.is_recovering(view)
+            && self.usable_stored(view).is_some()
+            && self.saver.is_idle()
+            && !self.receiver.is_active()
+            && !self.catalog.is_verifying()
+    }
+
+    pub fn awaits_save(&self, view: &View) -> bool {
+        let is_expected = || self.has_saver(view) || self.receiver.is_active();
+        self.lacks_usable_snapshot(view) && is_expected() && self.recovery_target(view).is_none()
+    }
+
+    /// The index of the snapshot from which the database is expected to be restored.
+    pub fn recovery_target(&self, view: &View) -> Option<LogIndex> {
+        if !self.is_recovering(view) {
+            return self.loader.installing();
+        }
+        let oldest = self.oldest_usable(view);
+        let is_usable = |index: &LogIndex| *index >= oldest;
+        self.usable_stored(view)
+            .or(self.receiver.index().filter(is_usable))
+            .or(self.sources.snapshots().map(|id| id.index).filter(is_usable).max())
+            .or(self.sources.saves().filter(is_usable).min())
+    }
+
+    /// The snapshot that the store lacks. For a recovery the index is chosen so that any such
+    /// snapshot can be used without entries from a peer.
+    fn shortage(&self, view: &View) -> Option<Need> {
+        let is_unknown = self.catalog.is_verifying() && self.catalog.current().is_none();
+        if view.is_retired || is_unknown || self.loader.installing().is_some() {
+            return None;
+        }
+        let for_recovery = if self.lacks_usable_snapshot(view) {
+            Some(self.recovery.oldest_allowed(self.database).max(view.entries_after))
+        } else {
+            // The host keeps rejecting the stored snapshot.
+            let is_rejected = view.has_gap && self.loader.failures() >= PERSISTENT_FAILURES;
+            self.usable_stored(view).filter(|_| is_rejected).map(|index| LogIndex(index.0 + 1))
+        };
+        let requested = self.request.need().filter(|&index| self.catalog.index() < Some(index));
+        let urgent = for_recovery.or(requested);
+        let index = urgent.or(view.compaction_need)?.max(self.recovery.adopted());
+        Some(Need { index, is_urgent: urgent.is_some() })
+    }
+
+    fn need(&self, view: &View) -> Option<Need> {
+        let is_offered = || self.sources.snapshots().any(|id| id.index >= self.oldest_usable(view));
+        let is_met = self.receiver.is_active() || self.lacks_usable_snapshot(view) && is_offered();
+        self.shortage(view).filter(|_| !is_met)
+    }
+
+    /// The transfer to start now.
+    pub fn next_fetch(&self, view: &View) -> Option<(ProcessId, Wanted)> {
+        if !self.receiver.is_ready(view) || self.saver.basis().is_some() {
+            return None;
+        }
+        let need = self.shortage(view)?;
+        // A snapshot beyond the local log must not replace one that a restart could use.
+        let useful = if self.lacks_usable_snapshot(view) {
+            self.oldest_usable(view)..=LogIndex(u64::MAX)
+        } else {
+            need.index..=view.applied
+        };
+        let offered = self.sources.snapshots().filter(|id| useful.contains(&id.index));
+        let attempt = self.receiver.attempts();
+        if let Some(id) = offered.max_by_key(|&id| (Some(id) == self.receiver.resumable(), id)) {
+            let from = self.sources.pick(attempt, view, |advert| advert.snapshot == Some(id))?;
+            return Some((from, Wanted::Stored(id)));
+        }
+        // A peer of level 2 does not know whether it has diverged, so it is asked last.
+        let is_clean_source =
+            |advert: &Advert| advert.database == DatabaseState::Clean && can_save(advert);
+        if self.sources.any(is_clean_source) || is_clean_source(&self.advert(view)) {
+            return None;
+        }
+        Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
+    }
+
+    pub fn retained(&self, view: &View) -> Retained {
+        let required = lowest([view.cursor, self.recovery_target(view)]);
+        let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(can_save);
+        let is_serving = self.catalog.is_usable(view)
+            && (is_last_source() || self.catalog.ms_since_used(view) < PIN_DELAY_MS);
+        let desired = lowest([
+            required,
+            self.recovery.waiting_from(),
+            self.sources.lowest_pin(view),
+            self.saver.draft().map(|draft| draft.start.index).filter(|&i| i >= view.entries_after),
+            // A host with its own files compacts by those alone.
+            self.catalog.index().filter(|_| is_serving && !view.is_durable),
+        ]);
+        Retained { required, desired }
+    }
+
+    // The operator.
+
+    /// The connected replicas, including this one, that can save or serve a trustworthy snapshot.
+    pub fn source_count(&self, view: &View) -> usize {
+        let own = self.advert(view);
+        let adverts = self.sources.all().map(|(_, advert)| advert).chain([&own]);
+        let is_source = |advert: &&Advert| {
+            can_save(advert) || serves_snapshot(advert) || advert.saving.is_some()
+        };
+        adverts.filter(is_source).count() + self.level2.followers(view).count()
+    }
+
+    pub fn check_request(&self, adopt: bool, view: &View) -> Result<(), &'static str> {
+        Err(match () {
+            _ if !self.database.has_snapshots() => "the host has no snapshot callbacks",
+            _ if view.is_retired => "this process is not an active member of the shard",
+            _ if view.leader.is_none() || view.applied == LogIndex(0) => "the shard has no leader",
+            _ if self.adoption.is_some() => "an adoption is already in progress",
+            _ if !adopt => return Ok(()),
+            _ if view.has_gap || self.loader.is_active() || !view.has_all_partitions => {
+                "this replica has no complete database; adopt the database of another replica"
+            }
+            _ if self.source_count(view) > 0 => {
+                "a clean database or a usable snapshot exists, so nothing needs to be adopted"
+            }
+            _ => return Ok(()),
+        })
+    }
+}

@@ -1,0 +1,328 @@
+//! Fetches a snapshot from a peer into the local store.
+//!
+//! The draft outlives the transfer that fills it, so any peer with the same snapshot can continue
+//! where the last one stopped.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{LogIndex, PartitionId, ProcessId, Time};
+use crate::replica::message::StateMessage;
+use crate::types::snapshot::{
+    Activity, Draft, Job, Manifest, Progress, SnapshotCounters, SnapshotId, SnapshotMessage,
+    StoreTask,
+};
+
+use super::backoff::Backoff;
+use super::context::{Actions, View};
+use super::scheduler::STALLED_SAVE_MS;
+use super::sender::WINDOW_BYTES;
+
+/// A source that sends nothing for this long is replaced.
+const SILENCE_MS: u64 = 10_000;
+/// An interrupted draft waits this long for a source.
+const RESUME_MS: u64 = 60_000;
+
+/// What a source is asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    Stored(SnapshotId),
+    /// A peer of level 2 saves at this index or later, and streams the result without a manifest.
+    Level2(LogIndex),
+}
+
+#[derive(Debug)]
+struct Transfer {
+    from: ProcessId,
+    number: u64,
+    wanted: Wanted,
+}
+
+#[derive(Debug, Default)]
+struct Flow {
+    received: u64,
+    written: u64,
+    is_complete: bool,
+}
+
+#[derive(Debug)]
+struct Download {
+    job: Job,
+    draft: Draft,
+    flows: BTreeMap<PartitionId, Flow>,
+    source: ProcessId,
+    since: Time,
+}
+
+impl Download {
+    fn is_complete(&self) -> bool {
+        self.flows.values().all(|flow| flow.is_complete)
+    }
+
+    fn received(&self) -> u64 {
+        self.flows.values().map(|flow| flow.received).sum()
+    }
+}
+
+/// Fetches one snapshot at a time.
+#[derive(Debug, Default)]
+pub struct Receiver {
+    transfer: Option<Transfer>,
+    download: Option<Download>,
+    last_progress: Time,
+    /// Selects the source: each failure moves on to the next one.
+    attempts: u32,
+    backoff: Backoff,
+    completed: u64,
+    failed: u64,
+    last_duration_ms: u64,
+}
+
+impl Receiver {
+    /// A transfer is running, or its result is being committed.
+    pub fn is_active(&self) -> bool {
+        self.transfer.is_some() || self.download.as_ref().is_some_and(Download::is_complete)
+    }
+
+    pub fn is_ready(&self, view: &View) -> bool {
+        !self.is_active() && self.backoff.is_ready(view.now)
+    }
+
+    pub fn attempts(&self) -> u32 {
+        self.attempts
+    }
+
+    /// The index of the snapshot that is being fetched, once it is known.
+    pub fn index(&self) -> Option<LogIndex> {
+        match (&self.download, &self.transfer) {
+            (Some(download), _) => Some(download.draft.start.index),
+            (None, Some(Transfer { wanted: Wanted::Stored(id), .. })) => Some(id.index),
+            (None, _) => None,
+        }
+    }
+
+    /// The snapshot of which a part has already arrived.
+    pub fn resumable(&self) -> Option<SnapshotId> {
+        self.download.as_ref()?.draft.expected_id
+    }
+
+    pub fn owns(&self, job: Job) -> bool {
+        self.download.as_ref().is_some_and(|download| download.job == job)
+    }
+
+    pub fn source(&self) -> Option<ProcessId> {
+        self.transfer.as_ref().map(|transfer| transfer.from)
+    }
+
+    fn wanted(&self, from: ProcessId, number: u64) -> Option<Wanted> {
+        let transfer = self.transfer.as_ref()?;
+        ((transfer.from, transfer.number) == (from, number)).then_some(transfer.wanted)
+    }
+
+    pub fn fetch(&mut self, from: ProcessId, wanted: Wanted, view: &View, out: &mut Actions) {
+        if self.resumable().map(Wanted::Stored) != Some(wanted) {
+            self.cancel("another snapshot is fetched instead", out);
+        }
+        let number = out.new_job().0;
+        let mut offsets = Vec::new();
+        if let Some(download) = &mut self.download {
+            download.source = from;
+            offsets.extend(download.flows.iter().map(|(&part, flow)| (part, flow.received)));
+            let bytes = download.received();
+            out.info(format!("resuming the snapshot transfer from {from} after {bytes} bytes"));
+        }
+        match wanted {
+            Wanted::Stored(id) => out.send(view, from, SnapshotMessage::Fetch(number, id, offsets)),
+            Wanted::Level2(index) => out.send_step(from, number, StateMessage::Ask(index)),
+        }
+        (self.transfer, self.last_progress) = (Some(Transfer { from, number, wanted }), view.now);
+    }
+
+    pub fn manifest(
+        &mut self,
+        (from, number): (ProcessId, u64),
+        manifest: Manifest,
+        view: &View,
+        out: &mut Actions,
+    ) {
+        let id = manifest.id();
+        if self.wanted(from, number) == Some(Wanted::Stored(id)) {
+            let draft = Draft {
+                lineage: manifest.lineage,
+                partitions: manifest.partitions(),
+                expected_bytes: manifest.bytes(),
+                expected_id: Some(id),
+                start: manifest.start,
+            };
+            self.begin(from, draft, view, out);
+        }
+    }
+
+    fn begin(&mut self, source: ProcessId, draft: Draft, view: &View, out: &mut Actions) {
+        if self.download.is_some() {
+            return;
+        }
+        if draft.partitions.is_empty() || draft.start.streams.iter().any(|s| s.open.is_some()) {
+            return self.fail("the snapshot has no parts, or was saved inside a log", view, out);
+        }
+        let job = out.new_job();
+        out.info(format!("fetching the snapshot at entry {} from {source}", draft.start.index));
+        out.store(StoreTask::Create(job, Box::new(draft.clone())));
+        let flows = draft.partitions.iter().map(|&part| (part, Flow::default())).collect();
+        self.download = Some(Download { job, draft, flows, source, since: view.now });
+    }
+
+    /// Handles a message from the source.
+    pub fn step(
+        &mut self,
+        (from, number): (ProcessId, u64),
+        step: StateMessage,
+        view: &View,
+        out: &mut Actions,
+    ) {
+        let Some(wanted) = self.wanted(from, number) else { return };
+        self.last_progress = view.now;
+        match (step, wanted) {
+            (StateMessage::Begins(start, mut partitions), Wanted::Level2(index))
+                if start.index >= index =>
+            {
+                partitions.sort_unstable();
+                partitions.dedup();
+                let (lineage, start) = (view.lineage, *start);
+                let draft =
+                    Draft { lineage, start, partitions, expected_bytes: 0, expected_id: None };
+                self.begin(from, draft, view, out);
+            }
+            (StateMessage::Refused(reason), _) => {
+                // An early refusal has cost nothing, so the next source is asked soon.
+                if self.download.is_none() && self.backoff.failures() >= 2 {
+                    self.backoff.reset();
+                }
+                self.interrupt(&reason, view, out);
+            }
+            (step, _) => {
+                if self.receive(step, out).is_none() {
+                    self.interrupt("a piece is missing or out of order", view, out);
+                }
+            }
+        }
+    }
+
+    fn receive(&mut self, step: StateMessage, out: &mut Actions) -> Option<()> {
+        let download = self.download.as_mut()?;
+        let (StateMessage::Piece(part, at, _) | StateMessage::Ends(part, at)) = step else {
+            return None;
+        };
+        let flow = download.flows.get_mut(&part).filter(|flow| flow.received == at)?;
+        if let StateMessage::Piece(_, _, bytes) = step {
+            // After a resume, the windows of two sources may be waiting for the disk.
+            if flow.is_complete || flow.received - flow.written > 2 * WINDOW_BYTES {
+                return None;
+            }
+            flow.received += bytes.len() as u64;
+            out.store(StoreTask::Write(download.job, part, bytes));
+        } else {
+            flow.is_complete = true;
+            if download.is_complete() {
+                out.store(StoreTask::Commit(download.job));
+                self.end_transfer(None, out);
+            }
+        }
+        Some(())
+    }
+
+    pub fn written(&mut self, part: PartitionId, bytes: u64, view: &View, out: &mut Actions) {
+        let flow = self.download.as_mut().and_then(|download| download.flows.get_mut(&part));
+        flow.into_iter().for_each(|flow| flow.written = bytes);
+        self.last_progress = view.now;
+        if let Some(transfer) = &self.transfer {
+            out.send_step(transfer.from, transfer.number, StateMessage::Taken(part, bytes));
+        }
+    }
+
+    /// The draft has been committed. Returns its source.
+    pub fn stored(&mut self, view: &View, out: &mut Actions) -> Option<ProcessId> {
+        let download = self.download.take()?;
+        let (source, took_ms) = (download.source, view.ms_since(download.since));
+        (self.completed, self.last_duration_ms, self.attempts) = (self.completed + 1, took_ms, 0);
+        self.backoff.reset();
+        out.info(format!(
+            "fetched the snapshot at entry {} from {source}: {} bytes in {took_ms} ms",
+            download.draft.start.index,
+            download.received()
+        ));
+        Some(source)
+    }
+
+    pub fn poll(&mut self, view: &View, out: &mut Actions) {
+        let idle_ms = view.ms_since(self.last_progress);
+        let patience_ms = match self.transfer.as_ref().map(|transfer| transfer.wanted) {
+            // The source's host is saving, and may need longer than it was given last time.
+            Some(Wanted::Level2(_)) if self.download.is_some() => {
+                STALLED_SAVE_MS << self.attempts.min(6)
+            }
+            Some(_) => SILENCE_MS,
+            None if idle_ms >= RESUME_MS && !self.is_active() => {
+                return self.cancel("no source has resumed the transfer", out);
+            }
+            None => return,
+        };
+        if idle_ms >= patience_ms {
+            self.interrupt(&format!("no progress for {idle_ms} ms"), view, out);
+        }
+    }
+
+    /// Ends the transfer, and keeps the draft if another transfer can continue it.
+    pub fn interrupt(&mut self, reason: &str, view: &View, out: &mut Actions) {
+        let Some(from) = self.source() else { return };
+        if self.download.is_some() && self.resumable().is_none() {
+            return self.fail(reason, view, out);
+        }
+        self.end_transfer(Some(reason), out);
+        self.retry_later(
+            &format!("the snapshot transfer from {from} stopped: {reason}"),
+            view,
+            out,
+        );
+    }
+
+    pub fn fail(&mut self, reason: &str, view: &View, out: &mut Actions) {
+        self.cancel(reason, out);
+        self.failed += 1;
+        self.retry_later(&format!("snapshot fetch failed: {reason}"), view, out);
+    }
+
+    fn retry_later(&mut self, event: &str, view: &View, out: &mut Actions) {
+        self.attempts = self.attempts.wrapping_add(1);
+        let delay_ms = self.backoff.fail(view.now, 0);
+        out.warn("fetch", format!("{event}; retrying in {delay_ms} ms"));
+    }
+
+    /// Ends the transfer and removes the draft.
+    pub fn cancel(&mut self, reason: &str, out: &mut Actions) {
+        self.end_transfer(Some(reason), out);
+        if let Some(download) = self.download.take() {
+            out.end_job(download.job, reason);
+        }
+    }
+
+    fn end_transfer(&mut self, failure: Option<&str>, out: &mut Actions) {
+        if let Some(Transfer { from, number, .. }) = self.transfer.take() {
+            out.send_step(from, number, StateMessage::Over(failure.map(str::to_owned)));
+        }
+    }
+
+    pub fn progress(&self, view: &View) -> Option<Progress> {
+        self.download.as_ref().filter(|_| self.is_active()).map(|download| Progress {
+            activity: Activity::Fetching,
+            process: download.source,
+            bytes: download.received(),
+            total_bytes: download.draft.expected_id.map(|_| download.draft.expected_bytes),
+            elapsed_ms: view.ms_since(download.since),
+        })
+    }
+
+    pub fn count(&self, counters: &mut SnapshotCounters) {
+        (counters.fetches, counters.failed_fetches) = (self.completed, self.failed);
+        counters.last_fetch_ms = self.last_duration_ms;
+    }
+}

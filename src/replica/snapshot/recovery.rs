@@ -1,0 +1,79 @@
+//! Decides which snapshot can replace the local database, and which entries must be kept for it.
+
+use crate::ids::LogIndex;
+use crate::types::snapshot::{DatabaseState, OnStepDown};
+
+use super::context::View;
+use super::database::Database;
+use super::sources::Sources;
+
+/// The history that limits the choice of a snapshot.
+#[derive(Debug, Default)]
+pub struct Recovery {
+    /// The host has been given the logs up to this entry.
+    seen_through: LogIndex,
+    /// The index of the last adopted snapshot. Everything older is superseded.
+    adopted: LogIndex,
+    /// The index of the snapshot from which the database descends, or 0.
+    base: LogIndex,
+    /// A save that has not been advertised yet will be at or after this index.
+    waiting_from: Option<LogIndex>,
+}
+
+/// Whether the database should be replaced now. A former leader keeps its own until another
+/// replica leads with a database.
+pub fn is_wanted(database: &Database, sources: &Sources, view: &View) -> bool {
+    let lacks_database = |state| matches!(state, DatabaseState::Missing | DatabaseState::Loading);
+    let follows_a_database = view.leader.is_some_and(|leader| {
+        leader != view.me && sources.get(leader).is_none_or(|its| !lacks_database(its.database))
+    });
+    (view.has_gap || database.needs_reload() && follows_a_database)
+        && database.may_load()
+        && database.is_at_rest(view.has_undecided_logs)
+}
+
+impl Recovery {
+    pub fn database_dropped(&mut self, seen_through: LogIndex) {
+        self.seen_through = seen_through;
+    }
+
+    pub fn set_base(&mut self, index: LogIndex) {
+        self.base = index;
+    }
+
+    pub fn adoption_logged(&mut self, index: LogIndex) {
+        self.adopted = self.adopted.max(index);
+    }
+
+    pub fn adopted(&self) -> LogIndex {
+        self.adopted
+    }
+
+    /// The database does not descend from the last adopted snapshot.
+    pub fn is_superseded(&self) -> bool {
+        self.base < self.adopted
+    }
+
+    /// The oldest snapshot that the host may load. Only a host that declared `reload` sees a slot
+    /// twice, unless an adoption has replaced the history that it saw.
+    pub fn oldest_allowed(&self, database: &Database) -> LogIndex {
+        let may_rewind = database.policy() == OnStepDown::Reload || self.is_superseded();
+        let seen = if may_rewind { LogIndex(0) } else { self.seen_through };
+        seen.max(self.adopted).max(LogIndex(1))
+    }
+
+    /// The oldest allowed snapshot whose later entries are available, here or from a peer.
+    pub fn oldest_usable(&self, database: &Database, sources: &Sources, view: &View) -> LogIndex {
+        self.oldest_allowed(database).max(sources.entries_after(view))
+    }
+
+    /// `is_waiting`: the replica expects a peer to start a save.
+    pub fn set_waiting(&mut self, is_waiting: bool, view: &View) {
+        let kept = self.waiting_from.filter(|&index| index >= view.entries_after);
+        self.waiting_from = is_waiting.then(|| kept.unwrap_or(view.applied));
+    }
+
+    pub fn waiting_from(&self) -> Option<LogIndex> {
+        self.waiting_from
+    }
+}

@@ -1,0 +1,60 @@
+//! The operator's request for a snapshot.
+
+use crate::ids::{LogIndex, Time};
+use crate::types::snapshot::RequestState;
+
+use super::catalog::Catalog;
+use super::context::View;
+
+/// The request fails if no replica is able to save for this long.
+const NO_SOURCE_MS: u64 = 2_000;
+
+/// The last request and its result.
+#[derive(Debug, Default)]
+pub struct Request {
+    state: RequestState,
+    /// The lowest acceptable index. `None` for an adoption, which does its own saving.
+    need: Option<LogIndex>,
+    source_seen: Time,
+}
+
+impl Request {
+    pub fn start(&mut self, need: Option<LogIndex>, view: &View) {
+        *self = Self { state: RequestState::Running, need, source_seen: view.now };
+    }
+
+    pub fn state(&self) -> &RequestState {
+        &self.state
+    }
+
+    pub fn need(&self) -> Option<LogIndex> {
+        self.need
+    }
+
+    pub fn poll(&mut self, catalog: &Catalog, has_source: bool, view: &View) {
+        if self.need.is_none() || catalog.is_verifying() {
+            return;
+        }
+        if catalog.index() >= self.need {
+            self.complete(catalog);
+        } else if has_source {
+            self.source_seen = view.now;
+        } else if view.ms_since(self.source_seen) >= NO_SOURCE_MS {
+            self.fail("no connected replica can save a snapshot; check their status and logs");
+        }
+    }
+
+    pub fn complete(&mut self, catalog: &Catalog) {
+        self.end(RequestState::Done(catalog.index().unwrap_or_default(), catalog.bytes()));
+    }
+
+    pub fn fail(&mut self, reason: &str) {
+        self.end(RequestState::Failed(reason.to_owned()));
+    }
+
+    fn end(&mut self, state: RequestState) {
+        if self.state == RequestState::Running {
+            (self.state, self.need) = (state, None);
+        }
+    }
+}

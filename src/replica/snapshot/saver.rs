@@ -1,0 +1,230 @@
+//! One save of the local host's database.
+
+use crate::ids::{LogIndex, Time};
+use crate::replica::output::{Severity, WorkItem};
+use crate::types::snapshot::{
+    Activity, Draft, Job, Progress, SaveProgress, SnapshotCounters, SnapshotTask, StoreTask,
+};
+
+use super::backoff::Backoff;
+use super::context::{Action, Actions, View};
+
+/// The time to reach the requested entry and the end of the open logs, besides the pause.
+const PENDING_MS: u64 = 5_000;
+
+/// Why the database may be saved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Basis {
+    Clean,
+    /// The leader's host is paused first.
+    Paused,
+    /// The database is speculative, and no other source exists.
+    LastResort,
+    /// The database is being declared the truth.
+    Adoption,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// Waits for an entry at or after this index at which no fragmented log is open.
+    Pending(LogIndex),
+    Running {
+        job: Job,
+        draft: Box<Draft>,
+        bytes: u64,
+    },
+}
+
+#[derive(Debug)]
+struct Save {
+    basis: Basis,
+    since: Time,
+    stage: Stage,
+}
+
+/// Runs one save at a time.
+#[derive(Debug, Default)]
+pub struct Saver {
+    pause_timeout_ms: u64,
+    save: Option<Save>,
+    /// The job whose callbacks may be running, and its start. They can outlast a cancelled save.
+    callbacks: Option<(Job, Time)>,
+    backoff: Backoff,
+    /// The reason of the last failure, until it is taken.
+    failure: Option<String>,
+    completed: u64,
+    failed: u64,
+    last_duration_ms: u64,
+}
+
+impl Saver {
+    pub fn new(pause_timeout_ms: u64) -> Self {
+        Self { pause_timeout_ms, ..Self::default() }
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.save.is_none() && self.callbacks.is_none()
+    }
+
+    pub fn backoff(&self) -> &Backoff {
+        &self.backoff
+    }
+
+    /// Since when the save callbacks have been holding up delivery.
+    pub fn in_callbacks_since(&self) -> Option<Time> {
+        self.callbacks.map(|(_, since)| since)
+    }
+
+    pub fn basis(&self) -> Option<Basis> {
+        self.save.as_ref().map(|save| save.basis)
+    }
+
+    /// The lowest index at which the pending save may start.
+    pub fn pending(&self) -> Option<LogIndex> {
+        match self.save.as_ref()?.stage {
+            Stage::Pending(index) => Some(index),
+            Stage::Running { .. } => None,
+        }
+    }
+
+    fn running(&self) -> Option<(Job, &Draft, u64)> {
+        match &self.save.as_ref()?.stage {
+            Stage::Pending(_) => None,
+            Stage::Running { job, draft, bytes } => Some((*job, draft, *bytes)),
+        }
+    }
+
+    pub fn draft(&self) -> Option<&Draft> {
+        self.running().map(|(_, draft, _)| draft)
+    }
+
+    pub fn owns(&self, job: Job) -> bool {
+        self.running().is_some_and(|(own, ..)| own == job)
+    }
+
+    /// The host must not execute until the callbacks have returned.
+    pub fn wants_pause(&self) -> bool {
+        self.basis() == Some(Basis::Paused)
+            && (self.pending().is_some() || self.callbacks.is_some())
+    }
+
+    pub fn request(&mut self, index: LogIndex, basis: Basis, view: &View) {
+        debug_assert!(self.is_idle());
+        self.save = Some(Save { basis, since: view.now, stage: Stage::Pending(index) });
+    }
+
+    pub fn poll(&mut self, view: &View, out: &mut Actions) {
+        let Some(Save { basis, since, stage: Stage::Pending(index) }) = self.save else { return };
+        let pause_ms = if basis == Basis::Paused { self.pause_timeout_ms } else { 0 };
+        if view.ms_since(since) >= PENDING_MS + pause_ms {
+            let reason = match () {
+                _ if view.applied < index => "this replica is too far behind the leader",
+                _ if view.has_undecided_logs => "the accepted logs were not committed in time",
+                _ => "logs longer than raft.fragment_bytes overlapped the whole time",
+            };
+            self.fail(reason, view, out);
+        }
+    }
+
+    /// Starts the pending save at the entry that was just applied.
+    pub fn start(&mut self, draft: Draft, view: &View, out: &mut Actions) {
+        let Some(save) = &mut self.save else { return };
+        let (job, draft) = (out.new_job(), Box::new(draft));
+        let index = draft.start.index;
+        if save.basis == Basis::LastResort {
+            let text = format!(
+                "saving a speculative database at entry {index} because no other snapshot source \
+                 exists; it may contain transactions that are not in the log. Set \
+                 raft.on_step_down or register a pause callback"
+            );
+            out.push(Action::Log(Severity::Warning, text));
+        } else {
+            out.info(format!("saving a snapshot at entry {index}"));
+        }
+        out.task(SnapshotTask::Save(job, draft.clone()));
+        for stream in &draft.start.streams {
+            let (partition, slot) = (stream.partition, stream.last_slot);
+            out.push(Action::Work(WorkItem::Save { number: job.0, partition, slot }));
+        }
+        (save.since, save.stage) = (view.now, Stage::Running { job, draft, bytes: 0 });
+        self.callbacks = Some((job, view.now));
+    }
+
+    pub fn set_progress(&mut self, written: u64) {
+        if let Some(Save { stage: Stage::Running { bytes, .. }, .. }) = &mut self.save {
+            *bytes = written;
+        }
+    }
+
+    /// The draft is committed only now, so that an invalidated save never replaces a good snapshot.
+    pub fn returned(&mut self, job: Job, out: &mut Actions) {
+        if self.callbacks.take_if(|(own, _)| *own == job).is_some() && self.owns(job) {
+            out.store(StoreTask::Commit(job));
+        }
+    }
+
+    pub fn stored(&mut self, index: LogIndex, bytes: u64, view: &View, out: &mut Actions) {
+        let Some(save) = self.save.take() else { return };
+        let took_ms = view.ms_since(save.since);
+        (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms);
+        self.backoff.reset();
+        out.info(format!("saved a snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
+    }
+
+    /// Ends the save, if there is one, without counting a failure.
+    pub fn cancel(&mut self, reason: &str, out: &mut Actions) {
+        let Some(save) = self.save.take() else { return };
+        if let Stage::Running { job, .. } = save.stage {
+            out.end_job(job, reason);
+        }
+        self.failure = Some(reason.to_owned());
+    }
+
+    pub fn fail(&mut self, reason: &str, view: &View, out: &mut Actions) {
+        // The shard was stalled for as long as its leader was paused.
+        let paused = self.save.as_ref().filter(|save| save.basis == Basis::Paused);
+        let cost_ms = paused.map_or(0, |save| view.ms_since(save.since));
+        self.fail_with_cost(reason, cost_ms, view, out);
+    }
+
+    /// See [`Backoff::fail`] for `cost_ms`.
+    pub fn fail_with_cost(&mut self, reason: &str, cost_ms: u64, view: &View, out: &mut Actions) {
+        if self.save.is_none() {
+            return;
+        }
+        self.cancel(reason, out);
+        self.failed += 1;
+        let delay_ms = self.backoff.fail(view.now, cost_ms);
+        out.warn("save", format!("snapshot save failed: {reason}; retrying in {delay_ms} ms"));
+    }
+
+    pub fn take_failure(&mut self) -> Option<String> {
+        self.failure.take()
+    }
+
+    pub fn advert(&self) -> Option<SaveProgress> {
+        self.save.as_ref().map(|_| SaveProgress {
+            index: self.draft().map(|draft| draft.start.index),
+            bytes: self.running().map_or(0, |(.., bytes)| bytes),
+        })
+    }
+
+    pub fn last_duration_ms(&self) -> u64 {
+        self.last_duration_ms
+    }
+
+    pub fn progress(&self, view: &View) -> Option<Progress> {
+        Some(Progress {
+            activity: Activity::Saving,
+            process: view.me,
+            bytes: self.running()?.2,
+            total_bytes: None,
+            elapsed_ms: view.ms_since(self.save.as_ref()?.since),
+        })
+    }
+
+    pub fn count(&self, counters: &mut SnapshotCounters) {
+        (counters.saves, counters.failed_saves) = (self.completed, self.failed);
+        counters.last_save_ms = self.last_duration_ms;
+    }
+}

@@ -1,0 +1,131 @@
+//! Chooses the replica that saves the next snapshot.
+//!
+//! The choice follows from the adverts, so a new leader continues where the last one stopped, and
+//! a lost request is simply repeated.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{ProcessId, Time};
+use crate::replica::config::Timing;
+use crate::types::snapshot::{Advert, Need, SaveAbility, SaveProgress};
+
+use super::context::View;
+
+/// A save without progress for this long, or twice as long as the last one took, gets a substitute.
+/// It is not cancelled: a C++ host shows no progress until its callback returns.
+pub const STALLED_SAVE_MS: u64 = 25_000;
+/// A stalled follower is given this many times longer before the leader is paused instead.
+const STALLS_BEFORE_FALLBACK: u64 = 10;
+/// The time for a request to show in the chosen replica's advert, besides two round trips.
+const ANSWER_MS: u64 = 200;
+/// The time for the adverts of all connected replicas to arrive.
+const SETTLE_MS: u64 = 1_000;
+
+/// What the scheduler knows about the shard.
+pub struct Shard<'a> {
+    /// The adverts of the connected replicas, including this one.
+    pub adverts: &'a [(ProcessId, Advert)],
+    /// A follower of an earlier release may be able to save.
+    pub has_level2_source: bool,
+}
+
+/// Starts one save at a time.
+#[derive(Debug)]
+pub struct Scheduler {
+    /// How long an urgent need, and a need for compaction, wait for a better source to return.
+    urgent_wait_ms: u64,
+    relaxed_wait_ms: u64,
+    is_alone: bool,
+    requested: BTreeMap<ProcessId, Time>,
+    /// The last progress of each busy replica, and when it was first seen.
+    busy: BTreeMap<ProcessId, (Option<SaveProgress>, Time)>,
+    /// Since when a snapshot has been needed and no clean replica could save it.
+    starved_since: Option<Time>,
+}
+
+impl Scheduler {
+    /// `is_alone`: the shard has no other process.
+    pub fn new(timing: &Timing, is_alone: bool) -> Self {
+        Self {
+            urgent_wait_ms: timing.slow_member_ms.max(SETTLE_MS),
+            relaxed_wait_ms: timing.absent_ms.max(SETTLE_MS),
+            is_alone,
+            requested: BTreeMap::new(),
+            busy: BTreeMap::new(),
+            starved_since: None,
+        }
+    }
+
+    /// Returns the replica that should save now, and the ability that it must still have.
+    pub fn poll(
+        &mut self,
+        needs: impl Iterator<Item = Need>,
+        shard: &Shard<'_>,
+        view: &View,
+    ) -> Option<(ProcessId, SaveAbility)> {
+        self.watch_busy_replicas(shard, view);
+        let adverts = || shard.adverts.iter().map(|(_, advert)| advert);
+        let newest = adverts().filter_map(|advert| advert.snapshot).map(|id| id.index).max();
+        let unmet = needs.filter(|need| Some(need.index) > newest && need.index <= view.applied);
+        let starved_since = self.starved_since.take().unwrap_or(view.now);
+        let is_urgent = unmet.map(|need| need.is_urgent).max()?;
+
+        let longest_save_ms = adverts().map(|advert| advert.last_save_ms).max().unwrap_or(0);
+        let patience_ms = STALLED_SAVE_MS.max(longest_save_ms.saturating_mul(2));
+        let is_recent = |since: Time, limit_ms: u64| view.ms_since(since) < limit_ms;
+        let answer_ms = ANSWER_MS + 2 * view.round_trip_ms;
+        let is_saving = |&(save, since): &(Option<SaveProgress>, Time)| {
+            save.is_some() && is_recent(since, patience_ms)
+        };
+        if self.busy.values().any(is_saving)
+            || self.requested.values().any(|&at| is_recent(at, answer_ms))
+            || view.is_transferring
+        {
+            return None;
+        }
+        if let Some(choice) = self.choose(SaveAbility::Now, shard, view) {
+            return Some(choice);
+        }
+        let fallback_ms = patience_ms.saturating_mul(STALLS_BEFORE_FALLBACK);
+        if self.busy.values().any(|&(_, since)| is_recent(since, fallback_ms)) {
+            return None;
+        }
+
+        self.starved_since = Some(starved_since);
+        let (pause_after_ms, last_resort_after_ms) = match () {
+            _ if self.is_alone => (0, 0),
+            _ if shard.has_level2_source => (self.relaxed_wait_ms, self.relaxed_wait_ms),
+            _ if is_urgent => (SETTLE_MS, self.urgent_wait_ms),
+            _ => (self.urgent_wait_ms, self.relaxed_wait_ms),
+        };
+        [(SaveAbility::WithPause, pause_after_ms), (SaveAbility::LastResort, last_resort_after_ms)]
+            .into_iter()
+            .filter(|&(_, after_ms)| !is_recent(starved_since, after_ms))
+            .find_map(|(ability, _)| self.choose(ability, shard, view))
+    }
+
+    fn watch_busy_replicas(&mut self, shard: &Shard<'_>, view: &View) {
+        let before = std::mem::take(&mut self.busy);
+        for (process, advert) in shard.adverts {
+            if advert.saving.is_some() || advert.ability == SaveAbility::Later {
+                let unchanged = before.get(process).filter(|(save, _)| *save == advert.saving);
+                self.busy.insert(*process, unchanged.copied().unwrap_or((advert.saving, view.now)));
+            }
+        }
+    }
+
+    /// Followers take turns, and the leader comes last.
+    fn choose(
+        &mut self,
+        ability: SaveAbility,
+        shard: &Shard<'_>,
+        view: &View,
+    ) -> Option<(ProcessId, SaveAbility)> {
+        let able = shard.adverts.iter().filter(|(_, advert)| advert.ability == ability);
+        let process = able
+            .map(|&(process, _)| process)
+            .min_by_key(|process| (Some(*process) == view.leader, self.requested.get(process)))?;
+        self.requested.insert(process, view.now);
+        Some((process, ability))
+    }
+}

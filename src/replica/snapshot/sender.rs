@@ -1,0 +1,197 @@
+//! Sends the stored snapshot to peers, without involving the host.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::ids::{PartitionId, ProcessId, Time};
+use crate::replica::message::StateMessage;
+use crate::types::snapshot::{Activity, Job, Progress, StoreTask};
+
+use super::catalog::Stored;
+use super::context::{Actions, View};
+
+/// The unacknowledged bytes of one transfer. Each unfinished part has its own share, because a
+/// receiver of level 2 passes the parts to host callbacks that may wait for each other.
+pub const WINDOW_BYTES: u64 = 4 << 20;
+const PART_WINDOW_BYTES_MIN: u64 = 16 << 10;
+const PIECE_BYTES: u64 = 256 << 10;
+/// After an idle period, the rate limit allows a burst of this duration.
+const BURST_US: u64 = 100_000;
+/// A receiver that acknowledges nothing for this long no longer keeps the snapshot open.
+const IDLE_MS_MAX: u64 = 120_000;
+
+/// Offsets in one part: `acknowledged <= sent <= requested <= length`.
+#[derive(Debug)]
+struct Flow {
+    acknowledged: u64,
+    sent: u64,
+    /// From the store.
+    requested: u64,
+    length: u64,
+}
+
+#[derive(Debug)]
+struct Upload {
+    number: u64,
+    job: Job,
+    /// The parts that have not been sent completely.
+    flows: BTreeMap<PartitionId, Flow>,
+    total_bytes: u64,
+    since: Time,
+    heard: Time,
+}
+
+/// At most one transfer to each peer, under a common rate limit.
+#[derive(Debug)]
+pub struct Sender {
+    bytes_per_s: u64,
+    budget: u64,
+    refilled: Time,
+    uploads: BTreeMap<ProcessId, Upload>,
+}
+
+impl Sender {
+    pub fn new(bytes_per_s: u64) -> Self {
+        Self { bytes_per_s, budget: 0, refilled: Time(0), uploads: BTreeMap::new() }
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.uploads.is_empty()
+    }
+
+    /// Starts the receiver's transfer with this number. Parts without an offset start at 0.
+    pub fn start(
+        &mut self,
+        (to, number): (ProcessId, u64),
+        stored: &Stored,
+        offsets: &BTreeMap<PartitionId, u64>,
+        view: &View,
+        out: &mut Actions,
+    ) {
+        self.stop(to, out);
+        let flows = stored.manifest.parts.iter().map(|part| {
+            let at = offsets.get(&part.partition).map_or(0, |&at| at.min(part.length));
+            (
+                part.partition,
+                Flow { acknowledged: at, sent: at, requested: at, length: part.length },
+            )
+        });
+        let (job, flows, total_bytes) = (out.new_job(), flows.collect(), stored.manifest.bytes());
+        out.store(StoreTask::Open(job, stored.id));
+        out.info(format!("sending the snapshot at entry {} to {to}", stored.id.index));
+        let upload = Upload { number, job, flows, total_bytes, since: view.now, heard: view.now };
+        self.uploads.insert(to, upload);
+    }
+
+    /// Ends complete parts, and reads as much as the windows and the rate limit allow.
+    pub fn poll(&mut self, view: &View, out: &mut Actions) {
+        self.refill(view.now);
+        let mut others = self.uploads.len() as u64;
+        self.uploads.retain(|&to, upload| {
+            upload.end_complete_parts(to, out);
+            let is_over = upload.flows.is_empty() || view.ms_since(upload.heard) >= IDLE_MS_MAX;
+            if !is_over {
+                self.budget -= upload.read(self.budget / others, out);
+            } else if upload.flows.is_empty() {
+                out.end_job(upload.job, "the transfer is complete");
+            } else {
+                upload.refuse(to, "the receiver stopped acknowledging", out);
+            }
+            others -= 1;
+            !is_over
+        });
+    }
+
+    fn refill(&mut self, now: Time) {
+        let earned_in = |us: u64| self.bytes_per_s.saturating_mul(us) / 1_000_000;
+        let earned = earned_in(now.0.saturating_sub(self.refilled.0).min(BURST_US));
+        if earned > 0 {
+            (self.budget, self.refilled) = ((self.budget + earned).min(earned_in(BURST_US)), now);
+        }
+    }
+
+    pub fn receiver_of(&self, job: Job) -> Option<ProcessId> {
+        self.uploads.iter().find(|(_, upload)| upload.job == job).map(|(&to, _)| to)
+    }
+
+    pub fn data(&mut self, job: Job, part: PartitionId, at: u64, bytes: Bytes, out: &mut Actions) {
+        for (&to, upload) in self.uploads.iter_mut().filter(|(_, upload)| upload.job == job) {
+            let Some(flow) = upload.flows.get_mut(&part) else { continue };
+            flow.sent = at + bytes.len() as u64;
+            out.send_step(to, upload.number, StateMessage::Piece(part, at, bytes.clone()));
+        }
+    }
+
+    pub fn is_sending(&self, to: ProcessId, number: u64) -> bool {
+        self.uploads.get(&to).is_some_and(|upload| upload.number == number)
+    }
+
+    pub fn acknowledged(&mut self, from: ProcessId, part: PartitionId, bytes: u64, view: &View) {
+        let Some(upload) = self.uploads.get_mut(&from) else { return };
+        upload.heard = view.now;
+        if let Some(flow) = upload.flows.get_mut(&part) {
+            flow.acknowledged = bytes.min(flow.sent).max(flow.acknowledged);
+        }
+    }
+
+    /// Ends the transfer to a receiver that is gone or has ended it.
+    pub fn stop(&mut self, to: ProcessId, out: &mut Actions) {
+        if let Some(upload) = self.uploads.remove(&to) {
+            out.end_job(upload.job, "the receiver has ended the transfer");
+        }
+    }
+
+    pub fn fail(&mut self, to: ProcessId, reason: &str, out: &mut Actions) {
+        if let Some(upload) = self.uploads.remove(&to) {
+            upload.refuse(to, reason, out);
+        }
+    }
+
+    pub fn progress<'a>(&'a self, view: &'a View) -> impl Iterator<Item = Progress> + 'a {
+        self.uploads.iter().map(|(&process, upload)| {
+            let unsent: u64 = upload.flows.values().map(|flow| flow.length - flow.sent).sum();
+            Progress {
+                activity: Activity::Sending,
+                process,
+                bytes: upload.total_bytes - unsent,
+                total_bytes: Some(upload.total_bytes),
+                elapsed_ms: view.ms_since(upload.since),
+            }
+        })
+    }
+}
+
+impl Upload {
+    fn end_complete_parts(&mut self, to: ProcessId, out: &mut Actions) {
+        self.flows.retain(|&partition, flow| {
+            if flow.sent == flow.length {
+                out.send_step(to, self.number, StateMessage::Ends(partition, flow.length));
+            }
+            flow.sent < flow.length
+        });
+    }
+
+    /// Requests at most `budget` bytes from the store, and returns how many.
+    fn read(&mut self, budget: u64, out: &mut Actions) -> u64 {
+        let window = (WINDOW_BYTES / self.flows.len() as u64).max(PART_WINDOW_BYTES_MIN);
+        let mut left = budget;
+        for (&partition, flow) in &mut self.flows {
+            let end = flow.length.min(flow.acknowledged + window);
+            while flow.requested < end && left > 0 {
+                let (job, offset) = (self.job, flow.requested);
+                let length = (end - offset).min(PIECE_BYTES).min(left);
+                out.store(StoreTask::Read { job, partition, offset, length: length as usize });
+                flow.requested += length;
+                left -= length;
+            }
+        }
+        budget - left
+    }
+
+    fn refuse(&self, to: ProcessId, reason: &str, out: &mut Actions) {
+        out.end_job(self.job, reason);
+        out.send_step(to, self.number, StateMessage::Refused(reason.to_owned()));
+        out.warn("send", format!("sending the snapshot to {to} failed: {reason}"));
+    }
+}

@@ -1,0 +1,144 @@
+//! The exchange of adverts, from which a replica knows where to get snapshots and entries.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{LogIndex, ProcessId, Time};
+use crate::types::snapshot::{
+    Advert, DatabaseState, SaveAbility, SaveProgress, SnapshotId, SnapshotMessage,
+};
+
+use super::context::{Actions, View};
+
+/// An unchanged advert is repeated at this interval, in case it was lost.
+const REPEAT_MS: u64 = 500;
+/// Figures that change continuously are advertised at this interval.
+const PROGRESS_MS: u64 = 50;
+/// A peer that is silent for this long is not counted on, even if its connection is up.
+const EXPIRY_MS: u64 = 5_000;
+/// A peer whose load hangs must not fill the disks of the others.
+const PIN_MS_MAX: u64 = 600_000;
+
+#[derive(Debug)]
+struct Received {
+    advert: Advert,
+    at: Time,
+    pinned_since: Time,
+}
+
+/// The latest advert from and to each connected peer.
+#[derive(Debug, Default)]
+pub struct Sources {
+    received: BTreeMap<ProcessId, Received>,
+    sent: BTreeMap<ProcessId, Option<(Advert, Time)>>,
+}
+
+/// Whether the replica has a snapshot together with the entries after it.
+pub fn serves_snapshot(advert: &Advert) -> bool {
+    advert.snapshot.is_some_and(|id| id.index >= advert.entries_after)
+}
+
+/// Whether the replica has a database from which it can save a trustworthy snapshot.
+pub fn can_save(advert: &Advert) -> bool {
+    advert.ability == SaveAbility::WithPause
+        || advert.database == DatabaseState::Clean && advert.ability != SaveAbility::Unable
+}
+
+fn without_progress(advert: &Advert) -> Advert {
+    Advert {
+        saving: advert.saving.map(|saving| SaveProgress { bytes: 0, ..saving }),
+        entries_after: LogIndex(0),
+        need: advert.need.map(|mut need| {
+            need.index = LogIndex(0);
+            need
+        }),
+        pin: advert.pin.map(|_| LogIndex(0)),
+        ..*advert
+    }
+}
+
+impl Sources {
+    /// Sets the connected peers that understand adverts.
+    pub fn set_peers(&mut self, peers: &[ProcessId], view: &View) {
+        self.sent.retain(|process, _| peers.contains(process));
+        for &process in peers {
+            self.sent.entry(process).or_default();
+        }
+        self.received.retain(|process, received| {
+            peers.contains(process) && view.ms_since(received.at) < EXPIRY_MS
+        });
+    }
+
+    pub fn forget(&mut self, process: ProcessId) {
+        self.received.remove(&process);
+        self.sent.remove(&process);
+    }
+
+    pub fn record(&mut self, from: ProcessId, advert: Advert, view: &View) {
+        let same_pin = self.received.get(&from).filter(|old| old.advert.pin == advert.pin);
+        let pinned_since = same_pin.map_or(view.now, |old| old.pinned_since);
+        self.received.insert(from, Received { advert, at: view.now, pinned_since });
+    }
+
+    pub fn advertise(&mut self, advert: Advert, view: &View, out: &mut Actions) {
+        for (&process, sent) in &mut self.sent {
+            let is_due = sent.is_none_or(|(old, at)| {
+                let interval_ms = if old == advert { REPEAT_MS } else { PROGRESS_MS };
+                view.ms_since(at) >= interval_ms
+                    || without_progress(&old) != without_progress(&advert)
+            });
+            if is_due {
+                *sent = Some((advert, view.now));
+                out.send(view, process, SnapshotMessage::Advert(advert));
+            }
+        }
+    }
+
+    pub fn get(&self, process: ProcessId) -> Option<&Advert> {
+        self.received.get(&process).map(|received| &received.advert)
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = (ProcessId, &Advert)> {
+        self.received.iter().map(|(&process, received)| (process, &received.advert))
+    }
+
+    pub fn any(&self, holds: impl Fn(&Advert) -> bool) -> bool {
+        self.all().any(|(_, advert)| holds(advert))
+    }
+
+    /// Picks a peer that qualifies: a follower first, and another peer for each further attempt.
+    pub fn pick(
+        &self,
+        attempt: u32,
+        view: &View,
+        qualifies: impl Fn(&Advert) -> bool,
+    ) -> Option<ProcessId> {
+        let peers = self.all().filter(|(_, advert)| qualifies(advert));
+        take_turns(peers.map(|(process, _)| process).collect(), attempt, view)
+    }
+
+    pub fn snapshots(&self) -> impl Iterator<Item = SnapshotId> + '_ {
+        self.all().filter_map(|(_, advert)| advert.snapshot)
+    }
+
+    /// The indexes of the saves that peers are running.
+    pub fn saves(&self) -> impl Iterator<Item = LogIndex> + '_ {
+        self.all().filter_map(|(_, advert)| advert.saving?.index)
+    }
+
+    /// The entries after this index are available, here or from a peer.
+    pub fn entries_after(&self, view: &View) -> LogIndex {
+        self.all().map(|(_, advert)| advert.entries_after).fold(view.entries_after, Ord::min)
+    }
+
+    /// The lowest index after which a peer needs entries that this replica still has.
+    pub fn lowest_pin(&self, view: &View) -> Option<LogIndex> {
+        let recent = self.received.values().filter(|r| view.ms_since(r.pinned_since) < PIN_MS_MAX);
+        recent.filter_map(|r| r.advert.pin).filter(|&pin| pin >= view.entries_after).min()
+    }
+}
+
+/// Rotates through `peers` by attempt, with the leader last because its link is the busiest.
+pub fn take_turns(mut peers: Vec<ProcessId>, attempt: u32, view: &View) -> Option<ProcessId> {
+    peers.sort_by_key(|&process| Some(process) == view.leader);
+    peers.get(attempt as usize % peers.len().max(1)).copied()
+}

@@ -1,0 +1,114 @@
+//! Reports the database state and the snapshot activity to the operator.
+
+use std::fmt;
+
+use crate::ids::ProcessId;
+use crate::types::snapshot::{Activity, DatabaseState, Progress, SnapshotCounters, SnapshotStatus};
+
+use super::context::View;
+use super::policy::Policy;
+
+/// The status, and its one-line summary.
+pub fn report(
+    policy: Policy<'_>,
+    spilled_bytes: u64,
+    view: &View,
+) -> (SnapshotStatus, StateTransfer) {
+    let mut counters = SnapshotCounters::default();
+    policy.catalog.count(&mut counters);
+    policy.saver.count(&mut counters);
+    policy.receiver.count(&mut counters);
+    policy.loader.count(&mut counters);
+    let own =
+        [policy.loader.progress(view), policy.receiver.progress(view), policy.saver.progress(view)];
+    let status = SnapshotStatus {
+        database: policy.database_state(view),
+        advice: advice(policy, view),
+        stored: policy.catalog.summary(view),
+        progress: own.into_iter().flatten().chain(policy.sender.progress(view)).collect(),
+        backlog_entries: view
+            .cursor
+            .or(policy.loader.installing())
+            .map_or(0, |cursor| view.applied.0.saturating_sub(cursor.0)),
+        spilled_bytes,
+        sources: policy.source_count(view),
+        request: policy.request.state().clone(),
+        counters,
+    };
+    let waiting = policy.sources.all().find(|(_, its)| its.need.is_some_and(|need| need.is_urgent));
+    let summary = StateTransfer::of(&status, waiting.map(|(process, _)| process));
+    (status, summary)
+}
+
+/// What the operator has to do.
+pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
+    let (database, own) = (policy.database, policy.advert(view));
+    let is_needed = own.need.is_some() || policy.sources.any(|advert| advert.need.is_some());
+    let is_stuck = is_needed && view.leader.is_some() && !policy.has_saver(view);
+    Some(match own.database {
+        _ if view.is_retired => return None,
+        _ if is_stuck && policy.source_count(view) == 0 => {
+            "no snapshot source remains: start a replica with a clean database, or declare one \
+             database the truth with `mako-raft snapshot --adopt`"
+        }
+        DatabaseState::Diverged if !database.needs_reload() => {
+            "the database has diverged from the log: restart this process"
+        }
+        DatabaseState::Missing if database.has_snapshots() && !database.may_load() => {
+            "a former leader cannot load a snapshot without `raft.on_step_down: reload`: restart \
+             this process"
+        }
+        _ if is_stuck => {
+            "no replica can save a new snapshot: check their logs, and restart a follower that \
+             is not clean or register a pause callback"
+        }
+        _ => return None,
+    })
+}
+
+/// The most important snapshot operation, with the bytes done so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StateTransfer {
+    /// There is none.
+    #[default]
+    Idle,
+    /// A snapshot is being saved for this process, or sent to it.
+    Saving(ProcessId, u64),
+    /// A snapshot from this process is being fetched or loaded for the host.
+    Loading(ProcessId, u64),
+    /// A snapshot from this process is being stored, so that the log can be compacted.
+    Keeping(ProcessId, u64),
+}
+
+impl StateTransfer {
+    /// `waiting` is a peer that urgently needs a snapshot.
+    fn of(status: &SnapshotStatus, waiting: Option<ProcessId>) -> Self {
+        let Some(&Progress { activity, process, bytes, .. }) = status.progress.first() else {
+            return Self::Idle;
+        };
+        match (activity, waiting) {
+            (Activity::Loading, _) => Self::Loading(process, bytes),
+            (Activity::Fetching, _) if status.database == DatabaseState::Loading => {
+                Self::Loading(process, bytes)
+            }
+            (Activity::Sending, _) => Self::Saving(process, bytes),
+            (Activity::Saving, Some(waiting)) => Self::Saving(waiting, bytes),
+            (Activity::Saving | Activity::Fetching, _) => Self::Keeping(process, bytes),
+        }
+    }
+}
+
+impl fmt::Display for StateTransfer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Idle => f.write_str("idle"),
+            Self::Saving(process, bytes) => write!(f, "saving for {}, {bytes} B", process.name()),
+            Self::Loading(process, bytes) => {
+                write!(f, "loading from {}, {bytes} B", process.name())
+            }
+            Self::Keeping(process, bytes) => {
+                write!(f, "keeping that of {}, {bytes} B", process.name())
+            }
+        }
+    }
+}

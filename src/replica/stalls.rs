@@ -1,0 +1,86 @@
+//! Names the replicas that keep a leader from committing.
+
+use crate::ids::{LogIndex, ProcessId, Time};
+use crate::types::snapshot::{Advert, DatabaseState, Stall};
+
+use super::group::Replica;
+use super::lineage::Member;
+use super::node::Node;
+use super::output::WaitsFor;
+
+/// Commits count as stalled after this time, or four round trips if that is longer.
+const STALL_MS: u64 = 250;
+
+/// Measures how long logs have been waiting without any commit.
+#[derive(Debug, Default)]
+pub(super) struct CommitWatch {
+    /// The commit index, and since when logs have been waiting at it.
+    waiting: Option<(LogIndex, Time)>,
+}
+
+impl CommitWatch {
+    pub(super) fn observe(&mut self, commit: LogIndex, logs_wait: bool, now: Time) {
+        let unchanged = self.waiting.filter(|&(index, _)| index == commit);
+        self.waiting = logs_wait.then(|| unchanged.unwrap_or((commit, now)));
+    }
+
+    fn stalled_ms(&self, now: Time) -> u64 {
+        self.waiting.map_or(0, |(_, since)| now.millis_since(since))
+    }
+}
+
+/// The causes of a stall, or nothing if commits proceed or this replica does not lead.
+pub(super) fn diagnose(replica: &Replica) -> Vec<Stall> {
+    let (Some(node), Some(leading)) = (replica.node(), &replica.leading) else { return Vec::new() };
+    let own = |reason| vec![Stall { process: replica.config.me, reason }];
+    let policy = replica.snapshots.policy();
+    let stalled_ms = leading.commits.stalled_ms(replica.clock.now);
+    match replica.waits_for() {
+        _ if policy.suspends_leadership() => own("is preparing the snapshot that the others need"),
+        _ if policy.saver.wants_pause() => own("is paused to save, because no follower can"),
+        _ if policy.pause.is_active() => own("has paused its host"),
+        _ if policy.delays_announcement() => own("was elected while it is saving a snapshot"),
+        WaitsFor::Database => own("leads without a complete database"),
+        WaitsFor::HandOver => own("is transferring leadership"),
+        _ if stalled_ms < replica.at_least_exchanges(4, STALL_MS) => Vec::new(),
+        _ if replica.backlog.is_blocked() => own("cannot spill its backlog (raft.spill_bytes)"),
+        WaitsFor::SlowMember | WaitsFor::NeededMember => {
+            let holding = replica.retention.holding();
+            let member = holding.and_then(|holding| node.members().get(holding.member.get()));
+            let usual = "has not delivered the log that fills raft.log_memory_bytes";
+            member.map(|member| follower(replica, member.process, usual)).into_iter().collect()
+        }
+        _ if node.commit_index() == node.last_index() => own("is waiting for its log callbacks"),
+        _ => {
+            let usual = "does not acknowledge entries; check its disk, callbacks and network";
+            let mut stalls: Vec<Stall> =
+                lagging_voters(node).map(|it| follower(replica, it.process, usual)).collect();
+            if !node.is_written() {
+                stalls.extend(own("is waiting for its disk"));
+            }
+            stalls
+        }
+    }
+}
+
+fn lagging_voters(node: &Node) -> impl Iterator<Item = &Member> {
+    let voters = node.log().conf_state().voters.iter().filter_map(|&id| node.members().get(id));
+    voters.filter(|member| {
+        let matched = node.progress(member.id).map_or(0, |progress| progress.matched);
+        member.id != node.id() && matched <= node.commit_index().0
+    })
+}
+
+fn follower(replica: &Replica, process: ProcessId, usual: &'static str) -> Stall {
+    let reason = match replica.snapshots.policy().sources.get(process) {
+        _ if replica.peers.get(process).is_none_or(|peer| peer.run.is_none()) => "is not connected",
+        Some(Advert { database: DatabaseState::Loading, .. }) => {
+            "is loading a snapshot and does not keep up with the log"
+        }
+        Some(Advert { holds_backlog: true, .. }) => {
+            "is saving a snapshot or replaying after it, and cannot store more entries"
+        }
+        _ => usual,
+    };
+    Stall { process, reason }
+}

@@ -1,0 +1,91 @@
+//! The current save and load of a group, which the apply workers look up by number.
+
+use std::sync::{Arc, Mutex};
+
+use crate::ids::{PartitionId, Slot};
+use crate::runtime::host::callbacks::{locked, PartitionCallbacks};
+use crate::types::snapshot::Job;
+
+use super::load::Load;
+use super::save::Save;
+
+pub(super) const SHUTTING_DOWN: &str = "this process is shutting down";
+
+/// Written by the event loop, and by a shutdown.
+#[derive(Default)]
+pub(in crate::runtime) struct ActiveJobs(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    save: Option<Arc<Save>>,
+    load: Option<Arc<Load>>,
+    is_stopped: bool,
+}
+
+impl ActiveJobs {
+    pub(super) fn set_save(&self, save: Arc<Save>) {
+        let mut state = locked(&self.0);
+        if state.is_stopped {
+            save.fail(SHUTTING_DOWN);
+        } else if let Some(earlier) = state.save.replace(save) {
+            earlier.fail("another save has started");
+        }
+    }
+
+    pub(super) fn set_load(&self, load: Arc<Load>) {
+        let mut state = locked(&self.0);
+        if state.is_stopped {
+            load.job().fail(SHUTTING_DOWN);
+        } else if let Some(earlier) = state.load.replace(load) {
+            earlier.job().fail_unless_returned("another load has started");
+        }
+    }
+
+    pub(super) fn save(&self, job: Job) -> Option<Arc<Save>> {
+        locked(&self.0).save.clone().filter(|save| save.job().id() == job)
+    }
+
+    pub(super) fn load(&self, job: Job) -> Option<Arc<Load>> {
+        locked(&self.0).load.clone().filter(|load| load.job().id() == job)
+    }
+
+    /// An apply worker has reached the work item of a save, which may have ended since.
+    pub(in crate::runtime) fn run_save(
+        &self,
+        job: Job,
+        partition: PartitionId,
+        slot: Slot,
+        callbacks: &PartitionCallbacks,
+    ) {
+        if let Some(save) = self.save(job) {
+            save.run(partition, slot, callbacks);
+        }
+    }
+
+    /// The same for a load.
+    pub(in crate::runtime) fn run_load(
+        &self,
+        job: Job,
+        partition: PartitionId,
+        slot: Slot,
+        callbacks: &PartitionCallbacks,
+    ) {
+        if let Some(load) = self.load(job) {
+            load.run(partition, slot, callbacks);
+        }
+    }
+
+    /// Fails the current jobs and all later ones.
+    pub(in crate::runtime) fn stop(&self) {
+        let mut state = locked(&self.0);
+        state.is_stopped = true;
+        if let Some(save) = state.save.take() {
+            save.fail(SHUTTING_DOWN);
+            save.job().release_workers();
+        }
+        if let Some(load) = state.load.take() {
+            load.job().fail_unless_returned(SHUTTING_DOWN);
+            load.job().release_workers();
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! What saves and loads have in common: the barrier of the apply workers, progress and failure.
+//!
+//! The callbacks start once the store is ready and every worker has arrived. From then on all of
+//! them are called, even if the job fails, because a host's callbacks may wait for one another.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use crate::runtime::host::callbacks::{inside_callback, locked};
+use crate::types::snapshot::{Job, SnapshotEvent};
+
+use super::Inbox;
+
+/// Mako's log callbacks may wait for another partition, which is a deadlock once that partition
+/// has stopped at the barrier.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// One save or load. Reports `Returned` exactly once, and at most one failure.
+pub(super) struct HostJob {
+    id: Job,
+    workers: usize,
+    state: Mutex<State>,
+    changed: Condvar,
+    /// Why the host's writes or reads fail. Set under the lock, and read without it.
+    ended: OnceLock<String>,
+    bytes: AtomicU64,
+    inbox: Arc<Inbox>,
+}
+
+#[derive(Default)]
+struct State {
+    phase: Phase,
+    arrived: usize,
+    is_stopping: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    WaitingForStore,
+    WaitingForWorkers,
+    /// This many workers have not returned from the host.
+    Running(usize),
+    Returned,
+}
+
+impl State {
+    fn is_waiting(&self) -> bool {
+        matches!(self.phase, Phase::WaitingForStore | Phase::WaitingForWorkers)
+    }
+}
+
+impl HostJob {
+    pub(super) fn new(id: Job, workers: usize, inbox: Arc<Inbox>) -> Self {
+        let (state, changed, ended, bytes) = Default::default();
+        Self { id, workers, state, changed, ended, bytes, inbox }
+    }
+
+    pub(super) fn id(&self) -> Job {
+        self.id
+    }
+
+    pub(super) fn add_bytes(&self, bytes: usize) {
+        self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Fails with the reason once the job has ended.
+    pub(super) fn check(&self) -> Result<(), String> {
+        self.ended.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// The draft has been created, or the parts have been opened.
+    pub(super) fn set_store_ready(&self) {
+        let mut state = locked(&self.state);
+        if state.phase == Phase::WaitingForStore {
+            state.phase = Phase::WaitingForWorkers;
+            self.start_if_ready(&mut state);
+        }
+    }
+
+    fn start_if_ready(&self, state: &mut State) {
+        if state.phase == Phase::WaitingForWorkers && state.arrived == self.workers {
+            state.phase = Phase::Running(self.workers);
+            self.changed.notify_all();
+        }
+    }
+
+    /// Runs one apply worker's `callback` at the barrier, and waits for those of the others.
+    pub(super) fn run(&self, callback: impl FnOnce()) {
+        if !self.arrive() {
+            return;
+        }
+        inside_callback(callback);
+        let mut state = locked(&self.state);
+        match state.phase {
+            Phase::Running(left @ 2..) => state.phase = Phase::Running(left - 1),
+            _ => self.set_returned(&mut state),
+        }
+        let others_run = |state: &mut State| state.phase != Phase::Returned && !state.is_stopping;
+        drop(self.changed.wait_while(state, others_run));
+    }
+
+    /// Returns whether the callbacks start.
+    fn arrive(&self) -> bool {
+        let mut state = locked(&self.state);
+        state.arrived += 1;
+        self.start_if_ready(&mut state);
+        let waited = self.changed.wait_timeout_while(state, ARRIVAL_TIMEOUT, |s| s.is_waiting());
+        let mut state = waited.unwrap_or_else(PoisonError::into_inner).0;
+        if state.is_waiting() && state.arrived < self.workers {
+            let reason = format!(
+                "the callbacks of {} partitions have not come to a stop within {ARRIVAL_TIMEOUT:?}",
+                self.workers - state.arrived
+            );
+            let event = SnapshotEvent::Failed(self.id, reason.clone());
+            self.end_locked(&mut state, &reason, Some(event));
+        }
+        // A busy store is no reason to give up.
+        let waited = self.changed.wait_while(state, |state| state.is_waiting());
+        waited.unwrap_or_else(PoisonError::into_inner).phase != Phase::Returned
+    }
+
+    pub(super) fn has_returned(&self) -> bool {
+        locked(&self.state).phase == Phase::Returned
+    }
+
+    fn set_returned(&self, state: &mut State) {
+        state.phase = Phase::Returned;
+        self.inbox.push(SnapshotEvent::Returned(self.id));
+        self.changed.notify_all();
+    }
+
+    /// Ends the job and reports `event`, unless it has already ended.
+    pub(super) fn end(&self, reason: &str, event: Option<SnapshotEvent>) {
+        self.end_locked(&mut locked(&self.state), reason, event);
+    }
+
+    fn end_locked(&self, state: &mut State, reason: &str, event: Option<SnapshotEvent>) {
+        if self.ended.set(reason.to_owned()).is_err() {
+            return;
+        }
+        if let Some(event) = event {
+            self.inbox.push(event);
+        }
+        if state.is_waiting() {
+            self.set_returned(state);
+        }
+    }
+
+    pub(super) fn fail(&self, reason: &str) {
+        self.end(reason, Some(SnapshotEvent::Failed(self.id, reason.to_owned())));
+    }
+
+    /// For a load, whose result is final once its callbacks have returned.
+    pub(super) fn fail_unless_returned(&self, reason: &str) {
+        let mut state = locked(&self.state);
+        if state.phase != Phase::Returned {
+            let event = SnapshotEvent::Failed(self.id, reason.to_owned());
+            self.end_locked(&mut state, reason, Some(event));
+        }
+    }
+
+    /// At shutdown, a callback that hangs must not hold up the other workers.
+    pub(super) fn release_workers(&self) {
+        locked(&self.state).is_stopping = true;
+        self.changed.notify_all();
+    }
+}

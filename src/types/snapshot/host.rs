@@ -1,0 +1,75 @@
+//! What the host declares about its database, and what the library concludes.
+
+use std::fmt;
+
+use crate::types::ids::PartitionId;
+
+/// What the host does with executed transactions when it steps down (`raft.on_step_down`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnStepDown {
+    /// The host promises nothing.
+    #[default]
+    Unknown,
+    /// It takes back every transaction whose log was not accepted.
+    Undo,
+    /// When the step-down callback returns, its workers have stopped and dropped their batches.
+    Reload,
+    /// Its save callbacks write committed state only.
+    SavesAsLeader,
+}
+
+/// The host's snapshot callbacks and declarations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostProfile {
+    /// The partitions with save and load callbacks, ascending. Empty for a host without snapshots.
+    pub partitions: Vec<PartitionId>,
+    /// The declaration. With a pause callback, `Unknown` counts as `Reload`.
+    pub on_step_down: OnStepDown,
+    /// The host has a pause/resume callback.
+    pub can_pause: bool,
+}
+
+/// How the host learned that a log was not accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusalKind {
+    /// The submit function returned "not leader".
+    NotLeader,
+    /// It returned another error.
+    Error,
+    /// The host did not learn of it, because the function has no result.
+    Dropped,
+}
+
+/// The state of the host's database. `Display` gives the word used in the status.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DatabaseState {
+    /// It holds exactly the delivered logs.
+    #[default]
+    Clean,
+    /// The host has led or submitted, so it may hold transactions that are not in the log.
+    Speculative,
+    /// One of its logs was lost or refused.
+    Diverged,
+    /// It lacks logs: the replica is a witness.
+    Missing,
+    /// A snapshot is being installed, or the entries after it are being replayed.
+    Loading,
+}
+
+impl DatabaseState {
+    /// Every state, in the order of declaration.
+    pub const ALL: [Self; 5] =
+        [Self::Clean, Self::Speculative, Self::Diverged, Self::Missing, Self::Loading];
+}
+
+impl fmt::Display for DatabaseState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Clean => "clean",
+            Self::Speculative => "speculative",
+            Self::Diverged => "diverged",
+            Self::Missing => "missing",
+            Self::Loading => "loading",
+        })
+    }
+}

@@ -1,0 +1,218 @@
+//! The snapshot messages of level 3, and their encoding.
+//!
+//! The bytes of a snapshot travel as [`StateMessage`](crate::types::message::StateMessage), which
+//! replicas of level 2 also understand.
+
+use bytes::{BufMut as _, BytesMut};
+
+use crate::types::ids::{LogIndex, PartitionId};
+use crate::types::reader::{Malformed, Reader};
+
+use super::{DatabaseState, Manifest, SnapshotId};
+
+/// Whether a replica can save a snapshot, from worst to best.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SaveAbility {
+    /// It cannot, or its last save failed a moment ago.
+    #[default]
+    Unable,
+    /// Its database is speculative and its host has declared nothing.
+    LastResort,
+    /// It leads, and would have to pause its host.
+    WithPause,
+    /// It can when its present save, fetch, load or replay is complete.
+    Later,
+    /// It can.
+    Now,
+}
+
+/// A save in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SaveProgress {
+    /// `None` while the replica waits for an entry at which no fragmented log is open.
+    pub index: Option<LogIndex>,
+    /// The bytes written so far.
+    pub bytes: u64,
+}
+
+/// A snapshot that a replica lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Need {
+    /// Any snapshot with at least this index will do.
+    pub index: LogIndex,
+    /// A database or an operator waits for it. Otherwise it is only needed for compaction.
+    pub is_urgent: bool,
+}
+
+/// What a replica has, does and needs. Each one replaces the last, so a lost one does no harm.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Advert {
+    /// The state of its database.
+    pub database: DatabaseState,
+    /// Whether it can save.
+    pub ability: SaveAbility,
+    /// Its save in progress.
+    pub saving: Option<SaveProgress>,
+    /// The duration of its last completed save.
+    pub last_save_ms: u64,
+    /// The snapshot that it can serve.
+    pub snapshot: Option<SnapshotId>,
+    /// It can serve the committed entries after this index.
+    pub entries_after: LogIndex,
+    /// The snapshot that it lacks.
+    pub need: Option<Need>,
+    /// It asks its peers to retain the entries after this index, which its own log lacks.
+    pub pin: Option<LogIndex>,
+    /// It stores the entries that it has acknowledged until its host can take them.
+    pub holds_backlog: bool,
+    /// It asks the leader to log that the snapshot at this index was adopted.
+    pub adopted: Option<LogIndex>,
+}
+
+/// A message between replicas of the same lineage.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SnapshotMessage {
+    /// The sender's present state.
+    Advert(Advert),
+    /// Save at this index or later, provided that your ability is still at least this one.
+    Save(LogIndex, SaveAbility),
+    /// Starts the transfer with this number. The listed parts resume at an offset.
+    Fetch(u64, SnapshotId, Vec<(PartitionId, u64)>),
+    /// The first answer to `Fetch`.
+    Manifest(u64, Manifest),
+    /// Requests the committed entries after this index.
+    FetchEntries(LogIndex),
+}
+
+const ADVERT: u8 = 1;
+const SAVE: u8 = 2;
+const FETCH: u8 = 3;
+const MANIFEST: u8 = 4;
+const FETCH_ENTRIES: u8 = 5;
+
+/// No log is this long, so arithmetic on a peer's index cannot overflow.
+const INDEX_MAX: u64 = u64::MAX / 2;
+
+impl SnapshotMessage {
+    pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
+        match self {
+            Self::Advert(advert) => {
+                out.put_u8(ADVERT);
+                put_advert(out, advert);
+            }
+            Self::Save(index, ability) => {
+                out.put_u8(SAVE);
+                put_index(out, *index);
+                out.put_u8(*ability as u8);
+            }
+            Self::Fetch(number, id, offsets) => {
+                out.put_u8(FETCH);
+                out.put_u64_le(*number);
+                put_id(out, *id);
+                out.put_u32_le(offsets.len() as u32);
+                for &(partition, offset) in offsets {
+                    out.put_u32_le(partition.0);
+                    out.put_u64_le(offset);
+                }
+            }
+            Self::Manifest(number, manifest) => {
+                out.put_u8(MANIFEST);
+                out.put_u64_le(*number);
+                out.put_slice(&manifest.encode());
+            }
+            Self::FetchEntries(after) => {
+                out.put_u8(FETCH_ENTRIES);
+                put_index(out, *after);
+            }
+        }
+    }
+
+    pub(in crate::types) fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
+        let offset = |rest: &mut Reader| Ok((PartitionId(rest.u32()?), rest.u64()?));
+        Ok(match rest.u8()? {
+            ADVERT => Self::Advert(advert(rest)?),
+            SAVE => Self::Save(index(rest)?, ability(rest)?),
+            FETCH => Self::Fetch(rest.u64()?, id(rest)?, rest.list(12, offset)?),
+            MANIFEST => {
+                Self::Manifest(rest.u64()?, Manifest::decode(rest.bytes(rest.rest().len())?)?)
+            }
+            FETCH_ENTRIES => Self::FetchEntries(index(rest)?),
+            _ => return Err("an unknown snapshot message"),
+        })
+    }
+}
+
+fn put_advert(out: &mut BytesMut, advert: &Advert) {
+    out.put_u8(advert.database as u8);
+    out.put_u8(advert.ability as u8);
+    put_option(out, advert.saving, |out, saving| {
+        put_option(out, saving.index, put_index);
+        out.put_u64_le(saving.bytes);
+    });
+    out.put_u64_le(advert.last_save_ms);
+    put_option(out, advert.snapshot, put_id);
+    put_index(out, advert.entries_after);
+    put_option(out, advert.need, |out, need| {
+        put_index(out, need.index);
+        out.put_u8(need.is_urgent.into());
+    });
+    put_option(out, advert.pin, put_index);
+    out.put_u8(advert.holds_backlog.into());
+    put_option(out, advert.adopted, put_index);
+}
+
+fn advert(rest: &mut Reader) -> Result<Advert, Malformed> {
+    let database = DatabaseState::ALL.get(usize::from(rest.u8()?));
+    Ok(Advert {
+        database: *database.ok_or("an unknown database state")?,
+        ability: ability(rest)?,
+        saving: option(rest, |rest| {
+            Ok(SaveProgress { index: option(rest, index)?, bytes: rest.u64()? })
+        })?,
+        last_save_ms: rest.u64()?,
+        snapshot: option(rest, id)?,
+        entries_after: index(rest)?,
+        need: option(rest, |rest| Ok(Need { index: index(rest)?, is_urgent: rest.flag()? }))?,
+        pin: option(rest, index)?,
+        holds_backlog: rest.flag()?,
+        adopted: option(rest, index)?,
+    })
+}
+
+fn ability(rest: &mut Reader) -> Result<SaveAbility, Malformed> {
+    use SaveAbility::*;
+    let all = [Unable, LastResort, WithPause, Later, Now];
+    all.get(usize::from(rest.u8()?)).copied().ok_or("an unknown ability to save")
+}
+
+fn put_index(out: &mut BytesMut, index: LogIndex) {
+    out.put_u64_le(index.0);
+}
+
+fn index(rest: &mut Reader) -> Result<LogIndex, Malformed> {
+    let index = rest.u64()?;
+    (index <= INDEX_MAX).then_some(LogIndex(index)).ok_or("an index that is out of range")
+}
+
+fn put_id(out: &mut BytesMut, id: SnapshotId) {
+    put_index(out, id.index);
+    out.put_u64_le(id.digest);
+}
+
+fn id(rest: &mut Reader) -> Result<SnapshotId, Malformed> {
+    Ok(SnapshotId { index: index(rest)?, digest: rest.u64()? })
+}
+
+fn put_option<T>(out: &mut BytesMut, value: Option<T>, put: impl FnOnce(&mut BytesMut, T)) {
+    out.put_u8(value.is_some().into());
+    if let Some(value) = value {
+        put(out, value);
+    }
+}
+
+fn option<T>(
+    rest: &mut Reader,
+    read: impl FnOnce(&mut Reader) -> Result<T, Malformed>,
+) -> Result<Option<T>, Malformed> {
+    rest.flag()?.then(|| read(rest)).transpose()
+}

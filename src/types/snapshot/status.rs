@@ -1,0 +1,135 @@
+//! The snapshot figures of the status and the metrics.
+
+use std::fmt;
+
+use crate::types::ids::{LogIndex, ProcessId};
+
+use super::DatabaseState;
+
+/// One replica's database and snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotStatus {
+    /// For a host without snapshots, `Diverged` only if a log was lost or silently dropped.
+    pub database: DatabaseState,
+    /// What the operator has to do, if the replica cannot recover or compact by itself.
+    pub advice: Option<&'static str>,
+    /// The verified snapshot that this replica holds.
+    pub stored: Option<StoredSnapshot>,
+    /// The operations in progress.
+    pub progress: Vec<Progress>,
+    /// Committed entries that wait for a save or a load, or for the replay after it.
+    pub backlog_entries: u64,
+    /// The size of the entries in the spill file.
+    pub spilled_bytes: u64,
+    /// The connected replicas, including this one, that can save a snapshot or serve a usable one.
+    pub sources: usize,
+    /// The state of the operator's last snapshot command.
+    pub request: RequestState,
+    /// Totals since the start of the process.
+    pub counters: SnapshotCounters,
+}
+
+/// A summary of the current snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredSnapshot {
+    /// The last entry that it includes.
+    pub index: LogIndex,
+    /// Its size.
+    pub bytes: u64,
+    /// The time since this process stored it, or found it at its start.
+    pub age_ms: u64,
+}
+
+/// A kind of snapshot operation. `Display` gives the word used in the status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// The host writes a snapshot.
+    Saving,
+    /// A snapshot arrives from a peer.
+    Fetching,
+    /// A snapshot is sent to a peer.
+    Sending,
+    /// The host reads a snapshot.
+    Loading,
+}
+
+impl fmt::Display for Activity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Saving => "saving",
+            Self::Fetching => "fetching",
+            Self::Sending => "sending",
+            Self::Loading => "loading",
+        })
+    }
+}
+
+/// An operation in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The kind of operation.
+    pub activity: Activity,
+    /// The receiver when sending, and otherwise the source, which may be this process.
+    pub process: ProcessId,
+    /// The bytes done so far.
+    pub bytes: u64,
+    /// The size of the snapshot, if known.
+    pub total_bytes: Option<u64>,
+    /// The time since the operation began.
+    pub elapsed_ms: u64,
+}
+
+impl Progress {
+    /// The average rate so far.
+    pub fn bytes_per_s(&self) -> u64 {
+        self.bytes.saturating_mul(1_000) / self.elapsed_ms.max(1)
+    }
+}
+
+/// The state of an operator's snapshot command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum RequestState {
+    /// No command was given.
+    #[default]
+    None,
+    /// It is in progress.
+    Running,
+    /// This replica has stored a snapshot with this index and size.
+    Done(LogIndex, u64),
+    /// It has failed for this reason.
+    Failed(String),
+}
+
+/// Totals since the start of the process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotCounters {
+    /// Completed saves.
+    pub saves: u64,
+    /// Completed fetches.
+    pub fetches: u64,
+    /// Completed loads.
+    pub loads: u64,
+    /// Saves that failed or were invalidated.
+    pub failed_saves: u64,
+    /// Fetches that were abandoned.
+    pub failed_fetches: u64,
+    /// Loads that failed or were abandoned.
+    pub failed_loads: u64,
+    /// Stored snapshots that were found to be damaged.
+    pub damaged: u64,
+    /// The duration of the last completed save.
+    pub last_save_ms: u64,
+    /// The duration of the last completed fetch.
+    pub last_fetch_ms: u64,
+    /// The duration of the last completed load.
+    pub last_load_ms: u64,
+}
+
+/// A replica that keeps the leader from committing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// The replica, which may be the leader itself.
+    pub process: ProcessId,
+    /// A phrase that follows its name, such as "is not connected".
+    pub reason: &'static str,
+}
