@@ -10,7 +10,7 @@ use mako_raft::ids::{GroupId, Levels, PartitionId, ProcessId, RunId};
 use mako_raft::replica::{Limits, Timing};
 use mako_raft::runtime::{
     Bound, CallbackRole, Callbacks, ElectionCodes, GroupConfig, LogCall, Outcome,
-    PartitionCallbacks, Port, Runtime, RuntimeConfig, Storage,
+    PartitionCallbacks, Port, Runtime, RuntimeConfig, SnapshotConfig, Storage,
 };
 use mako_raft::storage::disk::{Durability, FileSystem};
 use mako_raft::transport::PeerAddress;
@@ -211,6 +211,7 @@ impl Shard {
             disk: self.disk.as_ref().map(data),
             busy_poll: Duration::from_micros(60),
             election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
+            snapshots: SnapshotConfig::default(),
         };
         (self.adjust)(&mut config);
         config

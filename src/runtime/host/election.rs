@@ -23,6 +23,7 @@ pub struct ElectionCodes {
 
 /// Announcements that wait while a callback runs. Beyond it a gain and the loss that takes it back are
 /// both left out: the host, still busy with the first of them, misses nothing that lasts.
+/// Pauses need no bound here, because the core waits for the answer to each.
 const QUEUE_MAX: usize = 64;
 
 /// One item of the election thread's work.
@@ -181,12 +182,10 @@ impl Election {
 
 impl ElectionState {
     fn announce(&mut self, announcement: Announcement) {
-        use Announcement::{Gained, Lost, Pause, Resume};
+        use Announcement::{Gained, Lost};
         let is_full = self.queue.len() >= QUEUE_MAX;
         match (self.queue.make_contiguous(), announcement) {
             ([.., Lost(earlier), Gained { .. }], Lost(times)) if is_full => *earlier += times,
-            // The core has given up on this pause.
-            ([.., Pause(_)], Resume) if is_full => {}
             _ => return self.queue.push_back(announcement),
         }
         self.queue.pop_back();

@@ -52,6 +52,7 @@ impl Disk {
             tail,
             older,
             state: None,
+            checkpoints: Vec::new(),
             host_has: Vec::new(),
         })
     }

@@ -9,6 +9,7 @@ use mako_raft::replica::output::{
 };
 use mako_raft::replica::payload::{fragments, Chunk, ChunkWriter, Origin};
 use mako_raft::replica::{Recovered, Replica, ReplicaConfig};
+use mako_raft::types::snapshot::SnapshotEvent;
 
 use super::P0;
 
@@ -76,7 +77,12 @@ impl Host {
         for event in out.events {
             match event {
                 Event::Gate(gate) => self.pass(gate),
-                Event::Leadership(change) => self.told.push(change),
+                Event::Leadership(change) => {
+                    self.told.push(change);
+                    if change == Leadership::Lost {
+                        self.replica.snapshot_event(SnapshotEvent::SteppedDown);
+                    }
+                }
                 Event::Notice(severity, text) => self.notices.push((severity, text)),
                 Event::Fatal(reason) => panic!("{}: {reason}", self.origin.process),
                 _ => {}

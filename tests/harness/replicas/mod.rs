@@ -40,6 +40,7 @@ pub fn config(process: u16, run: RunId) -> ReplicaConfig {
         restore: None,
         durable: false,
         older: None,
+        spill: None,
         timing: Timing::default(),
         limits: Limits::default(),
         seed: run.0,

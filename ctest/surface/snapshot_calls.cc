@@ -1,0 +1,187 @@
+// The snapshot, pause and step-down calls of C and C++, in a shard of one process that is set up
+// several times on the same data directory.
+
+#include <ftw.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <fstream>
+#include <mutex>
+#include <new>
+#include <string>
+
+#include "check.h"
+#include "mako_raft.h"
+#include "mako_raft/raft_main_helper.h"
+
+namespace {
+
+const size_t kImageBytes = 3 << 20;
+const size_t kLogBytes = 256 << 10;
+const int kUnreplayed = 123 * 10 + 3;
+
+typedef std::queue<std::tuple<int, int, int, int, const char*>> Queue;
+
+std::atomic<int> large_allocations{0}, destroyed{0}, pauses{0}, resumes{0}, commits{0};
+std::atomic<uint64_t> loaded_bytes{0};
+std::mutex workers;
+
+// The test's timeout bounds this.
+template <class Condition>
+void wait_until(const Condition& holds) {
+  while (!holds()) usleep(1000);
+}
+
+void set_up(std::string file) {
+  char program[] = "", option[] = "-f";
+  char* argv[] = {program, option, &file[0]};
+  CHECK(setup(3, argv).size() == 1);
+}
+
+void start_and_lead() {
+  CHECK(setup2() == 0);
+  wait_until([] { return mako_raft_is_leader(0); });
+}
+
+void count_destruction(void*) { ++destroyed; }
+void do_nothing(void*) {}
+
+void arguments_are_checked_and_contexts_destroyed(const std::string& file) {
+  CHECK(mako_raft_set_on_step_down(-1) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_set_on_step_down(4) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_state_size(nullptr) == 0);
+  const auto register_pause = [](mako_raft_pause_callback pause, mako_raft_pause_callback resume) {
+    return mako_raft_register_pause(pause, resume, nullptr, count_destruction);
+  };
+  CHECK(register_pause(do_nothing, nullptr) == MAKO_RAFT_INVALID && destroyed == 1);
+  CHECK(register_pause(do_nothing, do_nothing) == MAKO_RAFT_OK && destroyed == 1);
+  CHECK(register_pause(nullptr, nullptr) == MAKO_RAFT_OK && destroyed == 3);
+  CHECK(register_pause(do_nothing, do_nothing) == MAKO_RAFT_OK);
+  // If the shutdown did not forget this, the next save would come without a pause.
+  CHECK(mako_raft_set_on_step_down(MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER) == MAKO_RAFT_OK);
+  set_up(file);
+  CHECK(shutdown_paxos() == 0 && destroyed == 4);
+}
+
+class Install : public janus::PreparedStateMachineSnapshotInstall {
+ public:
+  explicit Install(const std::string& image) : image_(image) {}
+  bool Commit() override {
+    CHECK(image_.size() == kImageBytes && image_.find_first_not_of('s') == std::string::npos);
+    // The first load fails after it has filled the un-replayed queue.
+    return ++commits > 1;
+  }
+
+ private:
+  const std::string& image_;
+};
+
+// The first log stays un-replayed for ever.
+void register_host() {
+  register_for_follower_par_id_return(
+      [](const char*&, int, int, int slot, Queue& queue) {
+        CHECK(queue.size() == (slot == 1 ? 0 : 1));
+        return slot == 1 ? kUnreplayed : 0;
+      },
+      0);
+  register_snapshot_callbacks_for_partition(
+      0,
+      [](uint64_t) {
+        if (pauses != resumes + 1) return std::string();
+        return std::string(kImageBytes, 's');
+      },
+      [](const std::string& image, uint64_t slot) {
+        CHECK(mako_raft_set_persisted(0, slot + 1000) == MAKO_RAFT_INVALID);
+        return std::unique_ptr<Install>(new Install(image));
+      });
+}
+
+void a_paused_leader_saves(const std::string& file, const std::string& first_segment) {
+  set_up(file);
+  register_host();
+  register_pause_callbacks(
+      [] {
+        const std::lock_guard<std::mutex> lock(workers);
+        ++pauses;
+      },
+      [] { ++resumes; });
+  start_and_lead();
+  const std::string log(kLogBytes, 'x');
+  wait_until([&] {
+    const std::lock_guard<std::mutex> lock(workers);
+    if (pauses == resumes && get_outstanding_logs(0) == 0) submit(log.data(), kLogBytes, 0);
+    return access(first_segment.c_str(), F_OK) != 0;
+  });
+  CHECK(shutdown_paxos() == 0);
+  CHECK(pauses > 0 && pauses == resumes);
+}
+
+void each_load_allocates_one_string_and_replaces_the_queue(const std::string& file) {
+  set_up(file);
+  register_host();
+  set_on_step_down(MAKO_RAFT_STEP_DOWN_RELOAD);
+  large_allocations = 0;
+  start_and_lead();
+  CHECK(commits == 2 && large_allocations == 2);
+  submit("x", 1, 0);
+  wait_for_submit(0);
+  CHECK(shutdown_paxos() == 0);
+}
+
+void refuse_to_save(void*, uint32_t, uint64_t, mako_raft_state_writer* writer) {
+  mako_raft_state_finish(writer, "this host only loads");
+}
+
+bool load_and_count(void*, uint32_t, uint64_t slot, mako_raft_state_reader* reader) {
+  char buffer[4096];
+  size_t length = 0;
+  do {
+    CHECK(mako_raft_state_read(reader, buffer, sizeof buffer, &length) == MAKO_RAFT_OK);
+    loaded_bytes += length;
+  } while (length > 0);
+  CHECK(mako_raft_state_size(reader) == loaded_bytes);
+  CHECK(mako_raft_set_persisted(0, slot) == MAKO_RAFT_OK);
+  return true;
+}
+
+void a_c_host_learns_the_size(const std::string& file) {
+  set_up(file);
+  register_for_follower([](const char*, int) {}, 0);
+  CHECK(mako_raft_register_database(0, refuse_to_save, load_and_count, false, nullptr, nullptr) ==
+        MAKO_RAFT_OK);
+  start_and_lead();
+  CHECK(loaded_bytes > kImageBytes + kLogBytes);
+  CHECK(shutdown_paxos() == 0);
+}
+
+int remove_entry(const char* path, const struct stat*, int, FTW*) { return remove(path); }
+
+}  // namespace
+
+// Not inlined, or the compiler would warn that memory from new is passed to free.
+__attribute__((noinline)) void* operator new(size_t bytes) {
+  if (bytes > 2 * kLogBytes) ++large_allocations;
+  void* memory = malloc(bytes == 0 ? 1 : bytes);
+  if (memory == nullptr) throw std::bad_alloc();
+  return memory;
+}
+__attribute__((noinline)) void operator delete(void* memory) noexcept { free(memory); }
+__attribute__((noinline)) void operator delete(void* memory, size_t) noexcept { free(memory); }
+
+int main() {
+  char directory[] = "/tmp/mako-raft-snapshot-XXXXXX";
+  CHECK(mkdtemp(directory) != nullptr);
+  const std::string file = std::string(directory) + "/one.yml";
+  const std::string data = std::string(directory) + "/data";
+  std::ofstream(file) << "site: {server: [[\"s0:21600\"]]}\nprocess: {s0: localhost}\n"
+                      << "host: {localhost: 127." << 16 + (getpid() >> 8) % 200 << "."
+                      << (getpid() & 255) << ".6}\n"
+                      << "raft: {log_disk_bytes: 1MiB, durability: os, data_dir: " << data << "}\n";
+  arguments_are_checked_and_contexts_destroyed(file);
+  a_paused_leader_saves(file, data + "/group-0/segment-0000000001.log");
+  each_load_allocates_one_string_and_replaces_the_queue(file);
+  a_c_host_learns_the_size(file);
+  CHECK(nftw(directory, remove_entry, 8, FTW_DEPTH) == 0);
+  puts("passed");
+  return 0;
+}

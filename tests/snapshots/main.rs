@@ -1,0 +1,14 @@
+//! Snapshots with real threads and sockets, and a host that behaves like Mako (`host.rs`).
+
+#[path = "../harness/mod.rs"]
+mod harness;
+
+mod api;
+mod cluster;
+mod failed_saves;
+mod host;
+mod on_disk;
+mod own_files;
+mod pause;
+mod reload;
+mod transfers;
