@@ -58,6 +58,10 @@ fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
 
     let (status, page) = get(&shard, "/");
     assert!(status == 200 && page.contains("The shard accepts logs. localhost leads."), "{page}");
+    assert_eq!(json["database_state"], "speculative");
+    assert!(page.contains("<dd>speculative: "), "{page}");
+    let (_, text) = get(&shard, "/text");
+    assert!(text.contains("\nsnapshot: state speculative, index none, "), "{text}");
     let (_, metrics) = get(&shard, "/metrics");
     for line in [
         "# TYPE mako_raft_has_leader gauge\nmako_raft_has_leader 1\n",
@@ -75,10 +79,15 @@ fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
     let asked: String =
         asked.map(|target| target["expr"].as_str().unwrap()).collect::<Vec<_>>().join(" ");
     let names = asked.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    // This shard has no peers, and no logs on disk.
+    // This shard has no peers, no logs on disk, no snapshots and no stall.
     let elsewhere = [
         "mako_raft_peer_round_trip_duration_seconds_bucket",
         "mako_raft_disk_fsync_duration_seconds_bucket",
+        "mako_raft_snapshot_age_seconds",
+        "mako_raft_snapshot_size_bytes",
+        "mako_raft_snapshot_progress_bytes",
+        "mako_raft_snapshot_last_duration_seconds",
+        "mako_raft_commit_stall_cause",
     ];
     for name in names.filter(|name| name.starts_with("mako_raft_") && !elsewhere.contains(name)) {
         assert!(metrics.contains(&format!("\n{name}")), "the dashboard asks for {name}");

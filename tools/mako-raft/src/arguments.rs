@@ -10,7 +10,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 #[command(name = "mako-raft", version, disable_help_subcommand = true, max_term_width = 100)]
 #[command(
     after_help = "Exit status: 0 done, or all is well; 1 it failed; 2 the arguments are wrong; 3 something has to be \
-                        done first, or a replica is missing."
+                        done first, or a replica is missing; 4 a replica's database has diverged."
 )]
 pub struct Arguments {
     #[command(subcommand)]
@@ -23,6 +23,8 @@ pub enum Command {
     Status(Status),
     /// Makes another process the leader, and keeps it so: it is preferred from then on
     Transfer(Transfer),
+    /// Takes a snapshot of the database now, and waits until it is stored
+    Snapshot(Snapshot),
     /// Lets one survivor go on alone, after more processes were lost for good than the shard tolerates
     ForceNewCluster(ForceNewCluster),
     /// Looks at the log in a data directory, and changes nothing there
@@ -55,7 +57,7 @@ pub struct Shard {
 #[command(after_help = "Example:  mako-raft status -f shard.yml --watch\n\n\
     The processes need a status port: they are started with -b, as Mako does, or the files have raft.control_port.\n\n\
     Exit status: 0 the shard accepts logs and every replica is there with a complete database; 3 it accepts logs, and \
-    something is missing; 1 it accepts none.")]
+    something is missing; 4 it accepts logs, and a replica's database has diverged; 1 it accepts none.")]
 pub struct Status {
     #[command(flatten)]
     pub shard: Shard,
@@ -80,6 +82,31 @@ pub struct Transfer {
     pub to: String,
     /// How long to wait until it does, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft snapshot -f shard.yml -P p1\n\n\
+    Run it on the replica's machine, as the user that the replica runs as. The leader chooses which replica saves, and \
+    the named one fetches the result if necessary. The host must have snapshot callbacks.\n\n\
+    Use --adopt only if mako-raft status reports that no snapshot source is left. Without --yes it changes nothing and \
+    says what would happen.\n\n\
+    Exit status: 0 the snapshot is stored; 1 it failed or was refused; 3 it is still running at the timeout, or --adopt \
+    needs --yes.")]
+pub struct Snapshot {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// The replica that is to store the snapshot; by default, the first that runs on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
+    /// Declares this replica's database correct, and replaces all others with it; needs -P
+    #[arg(long, requires = "process")]
+    pub adopt: bool,
+    /// Confirms --adopt: uncommitted transactions in that database become permanent
+    #[arg(long, requires = "adopt")]
+    pub yes: bool,
+    /// How long to wait, in seconds; the snapshot continues after that
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub timeout: Duration,
 }
 
@@ -116,7 +143,7 @@ pub enum Log {
         #[arg(long, default_value_t = 20)]
         count: u64,
     },
-    /// Reads everything, and says what is damaged and where
+    /// Reads the whole log and the snapshot, and says what is damaged and where
     Verify {
         /// A data directory (raft.data_dir), or a group's folder in it
         directory: PathBuf,

@@ -3,9 +3,12 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
 use mako_raft::replica::payload::Payload;
 use mako_raft::storage::disk::survey::Survey;
+use mako_raft::storage::disk::DiskError;
+use mako_raft::storage::snapshot::SnapshotSurvey;
 use raft::eraftpb::{Entry, EntryType};
 
 use crate::arguments::Log;
@@ -16,7 +19,7 @@ const READ_BYTES: u64 = 16 << 20;
 
 pub fn run(wish: &Log) -> Result<String, Unfinished> {
     match wish {
-        Log::List { directory } => each_log(directory, &|survey, text| {
+        Log::List { directory } => each_log(directory, Survey::of_log, &|survey, text| {
             *text += &described(survey);
             survey.segments.iter().for_each(|segment| {
                 let _ = writeln!(
@@ -28,10 +31,11 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             Ok(())
         }),
         Log::Show { directory, from, count } => {
-            each_log(directory, &|survey, text| show(survey, *from, *count, text))
+            each_log(directory, Survey::of_log, &|survey, text| show(survey, *from, *count, text))
         }
-        Log::Verify { directory } => each_log(directory, &|survey, text| {
+        Log::Verify { directory } => each_log(directory, Survey::of, &|survey, text| {
             *text += &described(survey);
+            *text += &snapshot_line(survey.snapshot.as_ref());
             Ok(())
         }),
     }
@@ -40,11 +44,12 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
 /// Looks at each log in turn. Damage makes the command fail once all is told.
 fn each_log(
     directory: &Path,
+    read: fn(&Path) -> Result<Survey, DiskError>,
     tell: &dyn Fn(&Survey, &mut String) -> Result<(), Unfinished>,
 ) -> Result<String, Unfinished> {
     let (mut text, mut damage) = (String::new(), Vec::new());
     for log in logs_in(directory)? {
-        let survey = Survey::of(&log).map_err(|error| error.to_string())?;
+        let survey = read(&log).map_err(|error| error.to_string())?;
         let _ = writeln!(text, "{}:", log.display());
         tell(&survey, &mut text)?;
         damage.extend(survey.damage.as_ref().map(|damage| {
@@ -53,11 +58,13 @@ fn each_log(
                 survey.first_index, survey.last_index
             )
         }));
+        let snapshot_damage = survey.snapshot.and_then(|snapshot| snapshot.damage);
+        damage.extend(snapshot_damage.map(|damage| format!("Damaged snapshot: {damage}.")));
     }
     if damage.is_empty() {
         return Ok(text);
     }
-    print!("{text}");
+    crate::print(&text);
     Err(Unfinished::Failed(damage.join("\n")))
 }
 
@@ -103,6 +110,22 @@ fn described(survey: &Survey) -> String {
     format!(
         "  entries {} to {}{begins}; committed through {}, term {}; {end}{lineage}\n",
         survey.first_index, survey.last_index, state.commit, state.term
+    )
+}
+
+fn snapshot_line(snapshot: Option<&SnapshotSurvey>) -> String {
+    let Some(snapshot) = snapshot else { return "  no snapshot\n".to_owned() };
+    let Some(summary) = &snapshot.summary else { return "  snapshot damaged\n".to_owned() };
+    let verdict = match snapshot.damage {
+        Some(_) => "damaged",
+        None if summary.has_manifest => "intact",
+        None => "no damage found, but it is from an earlier version and has no manifest",
+    };
+    format!(
+        "  snapshot through entry {}: {} in {} part(s); {verdict}\n",
+        summary.index.0,
+        human_size(summary.bytes),
+        summary.parts
     )
 }
 
@@ -162,6 +185,7 @@ fn content(entry: &Entry) -> String {
             Ok(Control::Prefer(_)) => "a wish for a preferred leader".to_owned(),
             Ok(Control::Void) => "nothing".to_owned(),
             Ok(Control::Level(level)) => format!("the shard goes over to {level}"),
+            Ok(Control::Adopt(index)) => format!("the snapshot through entry {index} is adopted"),
             Err(error) => format!("unknown: {error}"),
         },
         Err(error) => format!("unknown: {error}"),

@@ -10,6 +10,7 @@ mod force_new_cluster;
 mod generate;
 mod log_files;
 mod replicas;
+mod snapshot;
 mod status;
 mod transfer;
 
@@ -29,6 +30,8 @@ enum Unfinished {
     Failed(String),
     /// Something else has to be done first, or elsewhere.
     NotYet(String),
+    /// The database of a replica has diverged from the log.
+    Diverged(String),
 }
 
 impl From<String> for Unfinished {
@@ -43,6 +46,7 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Status(wish) => status::run(&wish),
         Command::Transfer(wish) => transfer::run(&wish),
+        Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
         Command::Log(wish) => log_files::run(&wish),
         Command::Config(Config::Check { files }) => config_check::run(&files),
@@ -54,6 +58,7 @@ fn main() -> ExitCode {
         Err(Unfinished::Failed(text)) => (text, 1),
         Err(Unfinished::Arguments(text)) => (format!("{text}; see mako-raft --help"), 2),
         Err(Unfinished::NotYet(text)) => (text, 3),
+        Err(Unfinished::Diverged(text)) => (text, 4),
     };
     eprintln!("{text}");
     ExitCode::from(status)

@@ -27,6 +27,16 @@ impl Replicas {
         &self.configuration.topology.processes
     }
 
+    /// The voter or learner with this name.
+    pub fn process(&self, name: &str) -> Result<&Process, Unfinished> {
+        let processes = || self.processes().iter();
+        processes().find(|process| process.name == name).ok_or_else(|| {
+            let names: Vec<&str> = processes().map(|process| process.name.as_str()).collect();
+            let known = names.join(", ");
+            Unfinished::Arguments(format!("no process is called {name:?}; there are {known}"))
+        })
+    }
+
     /// The voting process of this name.
     pub fn voter(&self, name: &str) -> Result<&Process, Unfinished> {
         let voters = || self.processes().iter().filter(|process| process.role == Role::Voter);

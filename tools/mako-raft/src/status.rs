@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use mako_raft::config::topology::Process;
+use mako_raft::helper::status::{human_age, human_size};
 use serde_json::{json, Value};
 
 use crate::arguments::Status;
@@ -11,16 +11,24 @@ use crate::replicas::Replicas;
 use crate::Unfinished;
 
 const AGAIN: Duration = Duration::from_secs(2);
+const UNHEALTHY: &str = "Not every replica is there with a complete database, or nobody accepts \
+                         logs. The manual's page on operations says what to do.";
 
-type Answers<'a> = [(&'a Process, Result<Value, String>)];
+/// The name of each process, with its status or the reason why it was not reached.
+type Answers<'a> = [(&'a str, Result<Value, String>)];
 
 pub fn run(wish: &Status) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
     loop {
-        let answers = replicas.statuses();
+        let answers = replicas.statuses().into_iter();
+        let answers: Vec<_> =
+            answers.map(|(process, answer)| (process.name.as_str(), answer)).collect();
         let text = if wish.json { document(&answers) } else { described(&answers) };
         if !wish.watch {
-            return judged(&answers, text);
+            let Err(problem) = health(&answers) else { return Ok(text) };
+            // The table goes to standard output whatever it says.
+            crate::print(&text);
+            return Err(problem);
         }
         // Home, and clear what was there.
         let clear = if wish.json { "" } else { "\x1b[H\x1b[J" };
@@ -33,8 +41,8 @@ pub fn run(wish: &Status) -> Result<String, Unfinished> {
     }
 }
 
-/// The text, with the exit status that goes with it.
-fn judged(answers: &Answers<'_>, text: String) -> Result<String, Unfinished> {
+/// The most serious problem, which decides the exit status.
+fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
     let is_complete = |answer: &Value| answer["database"] == "complete" && answer["live"] == true;
     let has_seat = |answer: &Value| {
         let role = answer["replica"]["role"].as_str().unwrap_or_default();
@@ -43,23 +51,29 @@ fn judged(answers: &Answers<'_>, text: String) -> Result<String, Unfinished> {
     let is_well = |answer: &Result<Value, String>| {
         answer.as_ref().is_ok_and(|answer| is_complete(answer) && has_seat(answer))
     };
+    let diverged = reached(answers).filter(|(_, answer)| answer["database_state"] == "diverged");
+    let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
     match leader(answers) {
-        _ if !accepts(answers) => fail(text, Unfinished::Failed),
-        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => Ok(text),
-        _ => fail(text, Unfinished::NotYet),
+        _ if !accepts(answers) => Err(Unfinished::Failed(UNHEALTHY.to_owned())),
+        _ if !diverged.is_empty() => Err(Unfinished::Diverged(format!(
+            "The database has diverged from the log on {}. Restart the process unless it reloads by \
+             itself; see the manual's page on snapshots.",
+            diverged.join(", ")
+        ))),
+        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => Ok(()),
+        _ => Err(Unfinished::NotYet(UNHEALTHY.to_owned())),
     }
 }
 
-/// The table belongs to standard output, whatever it says.
-fn fail(text: String, how: fn(String) -> Unfinished) -> Result<String, Unfinished> {
-    print!("{text}");
-    Err(how("Not every replica is there with a complete database, or nobody accepts logs. The manual's page on operations says what to do.".to_owned()))
+/// The replicas that answered, with their printable names.
+fn reached<'a>(answers: &'a Answers<'_>) -> impl Iterator<Item = (String, &'a Value)> {
+    answers.iter().filter_map(|(process, answer)| Some((printable(process), answer.as_ref().ok()?)))
 }
 
 fn document(answers: &Answers<'_>) -> String {
     let each = answers.iter().map(|(process, answer)| match answer {
         Ok(answer) => answer.clone(),
-        Err(why) => json!({ "process": process.name, "error": why }),
+        Err(why) => json!({ "process": process, "error": why }),
     });
     format!("{}\n", Value::Array(each.collect()))
 }
@@ -81,7 +95,8 @@ fn accepts(answers: &Answers<'_>) -> bool {
 }
 
 fn described(answers: &Answers<'_>) -> String {
-    let heads = ["PROCESS", "ROLE", "BEHIND", "DATABASE", "WAITS FOR"].map(str::to_owned);
+    let heads = ["PROCESS", "ROLE", "BEHIND", "DATABASE", "STATE", "SNAPSHOT", "WAITS FOR"]
+        .map(str::to_owned);
     let commit = leader(answers).and_then(|leader| leader["replica"]["commit_index"].as_u64());
     let mut rows = vec![heads];
     rows.extend(answers.iter().map(|(process, answer)| row(process, answer, commit)));
@@ -98,25 +113,63 @@ fn described(answers: &Answers<'_>) -> String {
         text += cells.collect::<Vec<_>>().join("  ").trim_end();
         text.push('\n');
     }
-    text + "\n" + &verdict(answers) + "\n"
+    text + "\n" + &verdict(answers) + "\n" + &notes(answers)
 }
 
-fn row(process: &Process, answer: &Result<Value, String>, commit: Option<u64>) -> [String; 5] {
-    let name = printable(&process.name);
+/// A line for each stall, snapshot operation and piece of advice.
+fn notes(answers: &Answers<'_>) -> String {
+    let mut text = String::new();
+    for (name, answer) in reached(answers) {
+        for stall in answer["stalls"].as_array().into_iter().flatten() {
+            let (process, reason) = (word(&stall["process"]), word(&stall["reason"]));
+            text += &format!("Commits have stalled: {process} {reason}.\n");
+        }
+        text.extend(snapshot_notes(answer).iter().map(|note| format!("{name}: {note}\n")));
+    }
+    text
+}
+
+/// One replica's snapshot operations, backlog and advice.
+pub fn snapshot_notes(answer: &Value) -> Vec<String> {
+    let snapshot = &answer["snapshot"];
+    let operations = snapshot["progress"].as_array().into_iter().flatten();
+    let mut notes: Vec<String> = operations.map(|it| word(&it["description"])).collect();
+    if let Some(entries @ 1..) = snapshot["backlog_entries"].as_u64() {
+        notes.push(format!("{entries} entries in the backlog"));
+    }
+    notes.extend(snapshot["advice"].as_str().map(printable));
+    notes
+}
+
+/// Earlier versions do not report their snapshot, which differs from having none.
+fn stored_snapshot(answer: &Value) -> String {
+    let Some(stored) = answer["snapshot"].get("stored") else { return "unknown".to_owned() };
+    match stored["bytes"].as_u64().zip(stored["age_seconds"].as_f64()) {
+        Some((bytes, age)) => format!("{}, {} old", human_size(bytes), human_age(age as u64)),
+        None => "none".to_owned(),
+    }
+}
+
+fn word(value: &Value) -> String {
+    printable(value.as_str().unwrap_or("unknown"))
+}
+
+fn row(process: &str, answer: &Result<Value, String>, commit: Option<u64>) -> [String; 7] {
+    let name = printable(process);
     let answer = match answer {
         Ok(answer) => answer,
         Err(why) => {
-            return [name, "not reached".into(), String::new(), String::new(), printable(why)];
+            return [process, "not reached", "", "", "", "", why].map(printable);
         }
     };
-    let word = |value: &Value| printable(value.as_str().unwrap_or("unknown"));
     let replica = &answer["replica"];
     let delivered = replica["delivered_index"].as_u64();
     let behind = commit.zip(delivered).map(|(commit, delivered)| commit.saturating_sub(delivered));
     let behind = behind.map_or_else(String::new, |behind| behind.to_string());
     // Of one that has stopped there is nothing but the reason.
     let waits = if replica.is_null() { &answer["reason"] } else { &replica["waits_for"] };
-    [name, word(&replica["role"]), behind, word(&answer["database"]), word(waits)]
+    let (database, state) = (word(&answer["database"]), word(&answer["database_state"]));
+    [name, word(&replica["role"]), behind, database, state, stored_snapshot(answer), word(waits)]
 }
 
 fn verdict(answers: &Answers<'_>) -> String {
@@ -129,22 +182,74 @@ fn verdict(answers: &Answers<'_>) -> String {
         );
     }
     let survives = leader(answers).map(|leader| &leader["replica"]["survives"]);
-    match survives.and_then(|it| it["log"].as_u64().zip(it["databases"].as_u64())) {
+    let text = match survives.and_then(|it| it["log"].as_u64().zip(it["databases"].as_u64())) {
         Some((log, databases)) => format!(
             "The shard accepts logs. More failures that its log survives: {log}; its databases: {databases}."
         ),
         None => "The shard accepts logs.".to_owned(),
+    };
+    match leader(answers).and_then(|leader| leader["snapshot"]["sources"].as_u64()) {
+        // A host without snapshots never has a source. For other hosts the advice reports that.
+        Some(sources @ 1..) => format!("{text} Snapshot sources: {sources}."),
+        _ => text,
     }
 }
 
 /// Names come from files: a terminal must not obey them.
-fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { '\u{fffd}' } else { letter }).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A healthy replica of a version that reports neither a database state nor snapshots.
+    fn earlier_version(role: &str) -> Value {
+        json!({
+            "live": true,
+            "shard_accepts_logs": true,
+            "database": "complete",
+            "replica": { "role": role, "waits_for": "nothing" },
+        })
+    }
+
+    fn in_state(role: &str, state: &str) -> Value {
+        let mut answer = earlier_version(role);
+        answer["database_state"] = state.into();
+        answer
+    }
+
+    #[test]
+    fn a_speculative_leader_and_an_earlier_version_are_healthy() {
+        let answers = [
+            ("p1", Ok(in_state("leader", "speculative"))),
+            ("p2", Ok(earlier_version("follower"))),
+        ];
+        health(&answers).unwrap();
+        let text = described(&answers);
+        let row: Vec<&str> = text.lines().nth(2).unwrap().split_whitespace().collect();
+        assert_eq!(row, ["p2", "follower", "complete", "unknown", "unknown", "nothing"]);
+    }
+
+    #[test]
+    fn divergence_outranks_a_missing_replica_but_not_an_outage() {
+        let mut answers = [
+            ("p1", Ok(in_state("leader", "speculative"))),
+            ("p2", Ok(in_state("follower", "diverged"))),
+            ("p3", Err("connection refused".to_owned())),
+        ];
+        assert!(matches!(health(&answers), Err(Unfinished::Diverged(text)) if text.contains("p2")));
+        answers[0].1.as_mut().unwrap()["shard_accepts_logs"] = false.into();
+        assert!(matches!(health(&answers), Err(Unfinished::Failed(_))));
+    }
+
+    #[test]
+    fn a_stall_names_the_replica_that_causes_it() {
+        let mut leader = in_state("leader", "clean");
+        leader["stalls"] = json!([{ "process": "p2", "reason": "is not connected" }]);
+        assert!(described(&[("p1", Ok(leader))]).ends_with("stalled: p2 is not connected.\n"));
+    }
 
     #[test]
     fn a_terminal_gets_no_orders_from_a_name() {

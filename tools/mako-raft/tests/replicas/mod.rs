@@ -2,9 +2,11 @@
 
 #[path = "../../../../tests/harness/address.rs"]
 mod address;
+pub mod database;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mako_raft::helper::{self, CallbackRole};
@@ -12,6 +14,8 @@ use mako_raft::helper::{self, CallbackRole};
 pub const SOON: Duration = Duration::from_secs(30);
 /// The arguments of a replica: this program becomes one with them.
 const REPLICA: &str = "MAKO_RAFT_TEST_REPLICA";
+/// The shard's directory, if the replica is to register snapshot callbacks.
+const DATABASE: &str = "MAKO_RAFT_TEST_DATABASE";
 /// In the order of the files.
 pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
 
@@ -19,6 +23,7 @@ pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
 pub struct Shard {
     pub place: tempfile::TempDir,
     host: String,
+    has_snapshots: bool,
 }
 
 impl Shard {
@@ -41,7 +46,12 @@ impl Shard {
             [0, 1, 2].map(process).concat()
         );
         std::fs::write(place.path().join("shard.yml"), text).unwrap();
-        Self { place, host }
+        Self { place, host, has_snapshots: false }
+    }
+
+    /// Its hosts register snapshot callbacks and declare nothing about stepping down.
+    pub fn with_snapshots() -> Self {
+        Self { has_snapshots: true, ..Self::new() }
     }
 
     pub fn file(&self) -> String {
@@ -66,6 +76,7 @@ impl Shard {
         let child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", &test])
             .env(REPLICA, arguments)
+            .envs(self.has_snapshots.then_some((DATABASE, self.place.path())))
             .env("XDG_RUNTIME_DIR", self.place.path())
             .stdout(Stdio::null())
             .spawn();
@@ -120,9 +131,16 @@ pub fn be_one_if_told() {
             helper::register_log(role, partition, Box::new(|_| 0)).unwrap();
         }
     }
+    let directory = std::env::var_os(DATABASE);
+    if let Some(directory) = &directory {
+        helper::register_database(0, Arc::new(database::Database::new(directory.into()))).unwrap();
+    }
     helper::setup2(0, 0).unwrap();
+    let mut was_leader = false;
     loop {
-        for partition in 0..2 {
+        // A host with a database submits only while it leads, plus one late batch.
+        let has_batch = std::mem::replace(&mut was_leader, helper::is_leader(0));
+        for partition in (0..2).filter(|_| has_batch || directory.is_none()) {
             // Refused where another process leads.
             let _ = helper::submit(b"a log", partition);
         }

@@ -1,0 +1,204 @@
+//! `mako-raft snapshot`: takes a snapshot now, or adopts one replica's database.
+
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::sync::mpsc::{self, Receiver};
+use std::time::{Duration, Instant};
+
+use mako_raft::config::topology::Process;
+use mako_raft::helper::status::human_size;
+use serde_json::Value;
+
+use crate::arguments::Snapshot;
+use crate::replicas::Replicas;
+use crate::status::{printable, snapshot_notes};
+use crate::{ask, transfer, Unfinished};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let target = Target::find(&replicas, arguments.process.as_deref())?;
+    let name = &target.name;
+    if target.status.get("snapshot").is_none() {
+        return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
+    }
+    if arguments.adopt && !arguments.yes {
+        return Err(Unfinished::NotYet(adoption_warning(name, &target.status)));
+    }
+    let command = if arguments.adopt { "/snapshot/adopt" } else { "/snapshot" };
+    ask::order(&target.socket, command).map_err(|why| format!("{name}: {}", printable(&why)))?;
+    let mut text = target.wait(arguments.timeout, &watch_savers(replicas))?;
+    if arguments.adopt {
+        text += "Its database is adopted. The other replicas now load it: see mako-raft status.\n";
+    }
+    Ok(text)
+}
+
+/// The replica that receives the command.
+struct Target {
+    name: String,
+    socket: PathBuf,
+    /// Its status before the command.
+    status: Value,
+}
+
+impl Target {
+    /// The named process, or else the first one that answers on this machine.
+    fn find(replicas: &Replicas, name: Option<&str>) -> Result<Self, Unfinished> {
+        let candidates: Vec<&Process> = match name {
+            Some(name) => vec![replicas.process(name)?],
+            None => replicas.processes().iter().collect(),
+        };
+        let sockets = candidates.iter().filter_map(|process| replicas.control_socket(process));
+        let sockets: Vec<PathBuf> = sockets.collect();
+        let (socket, status) = sockets
+            .iter()
+            .find_map(|socket| Some((socket.clone(), ask::status_over(socket).ok()?)))
+            .ok_or_else(|| transfer::nobody_here(sockets.first()))?;
+        let owner = status["process"].as_str().unwrap_or("an unknown process");
+        // Replicas on one machine may have been given the same path, and adopting the wrong
+        // database cannot be undone.
+        if let Some(name) = name.filter(|&name| name != owner) {
+            return Err(Unfinished::Failed(format!(
+                "{} belongs to {}, not to {name}. Give each process its own raft.control_socket.",
+                socket.display(),
+                printable(owner)
+            )));
+        }
+        Ok(Self { name: printable(owner), socket, status })
+    }
+
+    /// Polls until the request has ended, and reports progress on standard error.
+    fn wait(
+        &self,
+        timeout: Duration,
+        savers: &Receiver<Option<String>>,
+    ) -> Result<String, Unfinished> {
+        let name = &self.name;
+        let start = Instant::now();
+        let mut last_report = start;
+        loop {
+            let status = ask::status_over(&self.socket).map_err(|why| {
+                format!("{name} stopped answering before the snapshot was complete: {why}")
+            })?;
+            if let Some(outcome) = outcome(name, &status) {
+                return Ok(outcome?);
+            }
+            if start.elapsed() >= timeout {
+                return Err(Unfinished::NotYet(format!(
+                    "The snapshot is not complete after {} s ({name}: {}). The request is still \
+                     running; follow it with mako-raft status --watch.",
+                    timeout.as_secs(),
+                    progress(&status)
+                )));
+            }
+            if last_report.elapsed() >= PROGRESS_INTERVAL {
+                last_report = Instant::now();
+                let saver = savers.try_iter().last().flatten();
+                let line = saver
+                    .filter(|_| snapshot_notes(&status).is_empty())
+                    .unwrap_or_else(|| format!("{name}: {}", progress(&status)));
+                // A closed standard error is no reason to stop waiting.
+                let _ = writeln!(std::io::stderr(), "{line}");
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+/// Reports the progress of whichever replica is saving. This has its own thread, so that an
+/// unreachable replica cannot delay the command.
+fn watch_savers(replicas: Replicas) -> Receiver<Option<String>> {
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || loop {
+        std::thread::sleep(PROGRESS_INTERVAL / 2);
+        let saver = replicas.statuses().into_iter().find_map(|(process, status)| {
+            let status = status.ok()?;
+            let operations = status["snapshot"]["progress"].as_array()?;
+            let is_saving = operations.iter().any(|operation| operation["activity"] == "saving");
+            is_saving.then(|| format!("{}: {}", printable(&process.name), progress(&status)))
+        });
+        if sender.send(saver).is_err() {
+            return;
+        }
+    });
+    receiver
+}
+
+/// `None` while the request is running, or while the replica's event loop does not answer.
+fn outcome(name: &str, status: &Value) -> Option<Result<String, String>> {
+    let request = &status["snapshot"]["request"];
+    match request["state"].as_str()? {
+        "done" => Some(Ok(format!(
+            "{name} has stored a snapshot through entry {} ({}).\n",
+            request["index"],
+            human_size(request["bytes"].as_u64().unwrap_or(0))
+        ))),
+        "failed" => {
+            let reason = printable(request["reason"].as_str().unwrap_or("see its log"));
+            Some(Err(format!("The snapshot failed on {name}: {reason}")))
+        }
+        "none" => Some(Err(format!("{name} restarted before the snapshot was complete."))),
+        _ => None,
+    }
+}
+
+fn progress(status: &Value) -> String {
+    let notes = snapshot_notes(status);
+    if notes.is_empty() {
+        return printable(status["reason"].as_str().unwrap_or("waiting for a replica to save"));
+    }
+    notes.join("; ")
+}
+
+fn adoption_warning(name: &str, status: &Value) -> String {
+    let state = printable(status["database_state"].as_str().unwrap_or("in an unknown state"));
+    let mut text = format!(
+        "Nothing is changed yet. The database of {name}, which is {state}, would replace every \
+         other database and snapshot of the shard, including any transactions in it that were \
+         never committed. This cannot be undone, and versions without this command can no longer \
+         join the shard.\n"
+    );
+    let peers = status["processes"].as_array().into_iter().flatten();
+    let absent = peers.filter(|peer| peer["connected"] == false);
+    let absent: Vec<&str> = absent.filter_map(|peer| peer["process"].as_str()).collect();
+    if !absent.is_empty() {
+        text += &format!(
+            "Not connected: {}. If one of them has a clean database or a snapshot, bring it back \
+             instead.\n",
+            printable(&absent.join(", "))
+        );
+    }
+    text + match status["snapshot"]["sources"].as_u64() {
+        Some(1..) => "The shard still has a snapshot source, so --yes would be refused.",
+        _ => "To go ahead, repeat the command with --yes.",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn waiting_ends_with_a_failure_or_a_restart_but_not_with_a_busy_event_loop() {
+        let of = |request| outcome("p1", &json!({ "snapshot": { "request": request } }));
+        assert_eq!(of(json!({ "state": "running" })), None);
+        assert_eq!(outcome("p1", &json!({ "snapshot": null })), None);
+        let failed = of(json!({ "state": "failed", "reason": "no free space" }));
+        assert!(failed.unwrap().unwrap_err().ends_with("no free space"));
+        assert!(of(json!({ "state": "none" })).unwrap().unwrap_err().contains("restarted"));
+    }
+
+    #[test]
+    fn the_adoption_warning_names_the_replicas_that_might_be_better_sources() {
+        let status = json!({ "processes": [
+            { "process": "localhost", "connected": true },
+            { "process": "p2", "connected": false },
+        ] });
+        assert!(adoption_warning("p1", &status).contains("Not connected: p2."));
+    }
+}

@@ -1,0 +1,153 @@
+//! `mako-raft snapshot`, and what `status` and `log verify` say about databases and snapshots.
+
+#[allow(dead_code, reason = "each test program uses a part of it")]
+mod replicas;
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use serde_json::Value;
+
+use replicas::database::{SAVE_FAILURE, SAVE_LOCK};
+use replicas::{said, Replica, Shard, PROCESSES, SOON};
+
+fn running_shard() -> (Shard, [Replica; 3]) {
+    replicas::be_one_if_told();
+    let shard = Shard::with_snapshots();
+    let running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &["localhost  leader", "Snapshot sources: 2."]);
+    wait_for_submission(&shard, "localhost");
+    (shard, running)
+}
+
+/// Runs the command once, and checks its exit status and output.
+#[track_caller]
+fn expect(shard: &Shard, status: i32, words: &[&str], part: &str) {
+    let output = shard.command(words);
+    assert!(output.status.code() == Some(status) && said(&output).contains(part), "{output:?}");
+}
+
+#[track_caller]
+fn snapshot(shard: &Shard, status: i32, options: &[&str], part: &str) {
+    expect(shard, status, &[&["snapshot", "-f", &shard.file()], options].concat(), part);
+}
+
+/// Waits until the host of `process` has noticed that it leads.
+fn wait_for_submission(shard: &Shard, process: &str) {
+    let deadline = Instant::now() + SOON;
+    loop {
+        let output = shard.command(&["status", "--json", "-f", &shard.file()]);
+        let answers: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+        let answer = answers.iter().find(|answer| answer["process"] == process).unwrap();
+        if answer["partitions"][0]["submitted"].as_u64() > Some(0) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{answer}");
+    }
+}
+
+fn snapshot_part(shard: &Shard, process: &str) -> PathBuf {
+    let files = std::fs::read_dir(shard.data(process).join("group-0")).unwrap();
+    let parts = files.flatten().filter(|it| it.file_name().to_string_lossy().starts_with("state-"));
+    parts.max_by_key(|part| part.metadata().unwrap().len()).expect("a snapshot file").path()
+}
+
+#[test]
+fn a_requested_snapshot_is_stored_and_log_verify_names_its_damaged_file() {
+    let (shard, running) = running_shard();
+    snapshot(&shard, 0, &["--timeout", "30"], "localhost has stored a snapshot through entry ");
+    shard.until(0, &["status"], &["speculative  100.0 kB, "]);
+    let data = shard.data("localhost").display().to_string();
+    let verify = ["log", "verify", &data];
+    expect(&shard, 0, &verify, "snapshot through entry ");
+    drop(running);
+
+    let part = snapshot_part(&shard, "localhost");
+    let name = part.file_name().unwrap().to_str().unwrap();
+    let intact = std::fs::read(&part).unwrap();
+    let (mut flipped, mut zeroed) = (intact.clone(), intact.clone());
+    flipped[50_000] ^= 1;
+    zeroed[..512].fill(0);
+    for damaged in [&flipped[..], &zeroed[..], &intact[..50_000]] {
+        std::fs::write(&part, damaged).unwrap();
+        expect(&shard, 1, &verify, name);
+    }
+    std::fs::remove_file(&part).unwrap();
+    expect(&shard, 1, &verify, name);
+}
+
+#[test]
+fn a_slow_save_outlasts_the_timeout_and_shows_its_progress() {
+    let (shard, _running) = running_shard();
+    let lock = File::create(shard.place.path().join(SAVE_LOCK)).unwrap();
+    lock.lock().unwrap();
+    snapshot(&shard, 3, &["-P", "p1", "--timeout", "0"], "The request is still running");
+    shard.until(0, &["status"], &["saving a snapshot: ", "entries in the backlog"]);
+    lock.unlock().unwrap();
+    shard.until(0, &["status", "--json"], &[r#""request":{"state":"done""#]);
+}
+
+#[test]
+fn a_failed_save_is_reported_with_the_reason_of_the_host() {
+    let (shard, _running) = running_shard();
+    std::fs::write(shard.place.path().join(SAVE_FAILURE), "the table is locked").unwrap();
+    snapshot(&shard, 1, &["-P", "p1", "--timeout", "30"], "the table is locked");
+}
+
+#[test]
+fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_left() {
+    let (shard, [first, second, _third]) = running_shard();
+    let adopt = ["--adopt", "-P", "p2", "--yes", "--timeout", "30"];
+    snapshot(&shard, 1, &adopt, "nothing needs to be adopted");
+
+    // These hosts submit their last batch after they have stepped down.
+    shard.until(0, &["transfer", "--to", "p1"], &[]);
+    shard.until(4, &["status"], &["diverged from the log on localhost."]);
+    wait_for_submission(&shard, "p1");
+    shard.until(0, &["transfer", "--to", "p2"], &[]);
+    shard.until(4, &["status"], &["diverged from the log on localhost, p1."]);
+    wait_for_submission(&shard, "p2");
+    shard.until(3, &["snapshot", "--adopt", "-P", "p2"], &["repeat the command with --yes"]);
+
+    snapshot(&shard, 0, &adopt, "Its database is adopted.");
+    drop((first, second));
+    let _restarted = ["localhost", "p1"].map(|process| shard.start(process));
+    shard.until(0, &["status", "--json"], &[r#""loads":1"#]);
+    let data = shard.data("p2").display().to_string();
+    expect(&shard, 0, &["log", "show", &data, "--count", "100000"], "is adopted");
+}
+
+#[test]
+fn a_host_without_snapshot_callbacks_refuses() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &[]);
+    snapshot(&shard, 1, &[], "callbacks");
+}
+
+#[test]
+fn a_command_is_not_sent_to_another_replica_that_owns_the_socket() {
+    replicas::be_one_if_told();
+    let shard = Shard::with_snapshots();
+    let socket = shard.place.path().join("shared.sock");
+    let settings = format!("raft: {{control_socket: {}}}\n", socket.display());
+    std::fs::write(shard.file(), std::fs::read_to_string(shard.file()).unwrap() + &settings)
+        .unwrap();
+    let _running = shard.start("p1");
+    shard.until(1, &["snapshot", "--adopt", "-P", "p2", "--yes"], &["belongs to p1, not to p2"]);
+}
+
+#[test]
+fn arguments_are_checked_and_documented() {
+    let shard = Shard::new();
+    snapshot(&shard, 2, &["--adopt", "--yes"], "--process");
+    snapshot(&shard, 2, &["-P", "p1", "--yes"], "--adopt");
+    snapshot(&shard, 2, &["-P", "p4"], "there are localhost, p1, p2");
+    snapshot(&shard, 1, &[], "Run this on a replica's machine");
+    expect(&shard, 0, &["generate", "man"], "RAFT SNAPSHOT");
+    for shell in ["bash", "fish", "zsh"] {
+        expect(&shard, 0, &["generate", "completions", shell], "adopt");
+    }
+}
