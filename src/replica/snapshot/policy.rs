@@ -211,8 +211,10 @@ impl Policy<'_> {
 
     pub fn wants_pause(&self, successor: Option<ProcessId>, view: &View) -> bool {
         let can_pause = self.database.can_pause() && self.database.is_leading();
+        // A transfer ends before the host is told that it has stepped down.
+        let may_step_down = view.is_transferring || !view.is_leader() && !view.is_retired;
         self.saver.wants_pause()
-            || can_pause && view.is_transferring && self.pause.has_returned()
+            || can_pause && may_step_down && self.pause.has_returned()
             || can_pause && successor.is_some_and(|to| self.is_successor_ready(to, view))
     }
 
