@@ -3,6 +3,7 @@
 #   driver/    cluster_test: starts replicas, breaks them, and compares what they saw; campaign: the same for long
 #   bench/     a replica for mako-raft-bench on the C++ surface
 #   node/      the replica that it starts, which knows Mako's declarations only
+#   snapshots/ a host that behaves like Mako, and the snapshot tests, soaks and demo that use it
 #   examples/  what the README does by hand with the programs of examples/
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
@@ -23,7 +24,7 @@ target_link_libraries(node PRIVATE MakoRaft::helper)
 mako_raft_strict(node)
 
 add_executable(cluster_test driver/main.cc driver/cluster.cc driver/replica.cc driver/history.cc
-  driver/life.cc driver/failover.cc driver/delivery.cc driver/hostile.cc driver/demo.cc
+  driver/life.cc driver/failover.cc driver/delivery.cc driver/hostile.cc
   driver/campaign/shard.cc driver/campaign/proxy.cc driver/campaign/firewall.cc driver/campaign/sandbox.cc
   driver/campaign/status.cc)
 target_compile_definitions(cluster_test PRIVATE NODE_PROGRAM="$<TARGET_FILE:node>"
@@ -81,9 +82,7 @@ mako_raft_cluster_tests(big 240 big_logs_beside_small_ones huge_log)
 # These fill memory bandwidth, and would make others' time limits meaningless.
 set_tests_properties(cluster.big_logs_beside_small_ones cluster.huge_log PROPERTIES RUN_SERIAL ON)
 
-# What scripts/demo.sh shows. Like some of the surface, in the release build too: scripts/test.sh.
-add_test(NAME cluster.demo COMMAND cluster_test demo)
-set_tests_properties(cluster.demo PROPERTIES TIMEOUT 120 LABELS "cluster;long")
+add_subdirectory(snapshots)
 
 # Driven by mako-raft-bench run --node.
 add_executable(bench_node bench/bench_node.cc)
@@ -168,6 +167,10 @@ set_tests_properties(surface.a_forked_child_is_refused_and_the_parent_goes_on PR
 
 mako_raft_surface_program(unreplayed_freed surface/unreplayed_freed.cc MakoRaft::helper)
 add_test(NAME surface.unreplayed_logs_are_freed_at_shutdown COMMAND unreplayed_freed)
+
+mako_raft_surface_program(snapshot_calls surface/snapshot_calls.cc MakoRaft::helper)
+add_test(NAME surface.snapshot_and_pause_calls COMMAND snapshot_calls)
+set_tests_properties(surface.snapshot_and_pause_calls PROPERTIES TIMEOUT 60)
 
 mako_raft_surface_program(thread_local_destructors surface/thread_local_destructors.cc MakoRaft::helper)
 add_test(NAME surface.a_thread_local_destructor_that_waits_is_named_by_shutdown_after_ten_seconds

@@ -1,14 +1,17 @@
 #!/usr/bin/env bash
-# Three replicas of a shard on this machine, driven through Mako's C++ functions; the leader is killed on the way
-# and comes back; in the end the replicas are compared. Installs cmake and a C++ compiler where they are
-# missing. The first run builds the library (a few minutes).
+# Runs three replicas of a Mako-like host on this machine, under load. The leader is killed, returns
+# after the others have compacted their logs, and loads a snapshot. Then the databases are compared.
+# Installs cmake and a C++ compiler if they are missing. The first build takes a few minutes.
 set -euo pipefail
+# shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 no_arguments "$@"
+# shellcheck disable=SC2119
 need_tools
 echo "Building (release; the first time takes a few minutes) ..."
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-(build_tests Release cluster_test) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
+(build_tests Release snapshot_test) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
 echo
-timeout 120 "$root_dir/build/release/ctest/cluster_test" demo
+cd "$root_dir/build/release"
+timeout 180 ctest/snapshots/snapshot-test ctest/snapshots/snapshot_host bin/mako-raft demo

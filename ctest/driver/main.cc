@@ -59,7 +59,6 @@ const std::vector<std::pair<const char *, Scenario>> kScenarios = {
     {"bad_files", hostile::bad_files},
     {"garbage_on_the_peer_port", hostile::garbage_on_the_peer_port},
     {"occupied_port", hostile::occupied_port},
-    {"demo", demo::run},
 };
 
 bool run(const char *name, Scenario scenario) {
@@ -103,7 +102,7 @@ int main(int argc, char **argv) {
     if (strcmp(wanted, "--list") == 0) {
       puts(scenario.first);
       ++ran;
-    } else if (strcmp(wanted, "--all") == 0 ? strcmp(scenario.first, "demo") != 0 && strcmp(scenario.first, "longest_log") != 0
+    } else if (strcmp(wanted, "--all") == 0 ? strcmp(scenario.first, "longest_log") != 0
                                             : strcmp(wanted, scenario.first) == 0) {
       ++ran;
       if (!run(scenario.first, scenario.second)) ++failed;

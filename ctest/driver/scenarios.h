@@ -72,8 +72,4 @@ void garbage_on_the_peer_port(Stage &stage);
 void occupied_port(Stage &stage);
 }  // namespace hostile
 
-namespace demo {
-void run(Stage &stage);
-}
-
 #endif

@@ -1,0 +1,38 @@
+# Snapshots with real processes.
+#
+#   host/    a C++ host that behaves like Mako, and checks its database against the log
+#   driver/  snapshot-test, which runs shards of that host: tests, soaks and the demo
+
+add_executable(snapshot_host host/main.cc)
+target_link_libraries(snapshot_host PRIVATE MakoRaft::raft_impl ${CMAKE_DL_LIBS})
+mako_raft_strict(snapshot_host)
+
+set(driver "${CMAKE_CURRENT_BINARY_DIR}/snapshot-test")
+mako_raft_run_cargo(build_driver --bin=snapshot-test "snapshot-test=${driver}")
+add_custom_target(snapshot_test ALL
+  COMMAND ${build_driver}
+  WORKING_DIRECTORY "${MAKO_RAFT_ROOT}"
+  USES_TERMINAL
+  VERBATIM
+  COMMENT "mako-raft: snapshot-test")
+add_dependencies(snapshot_test mako_raft_cargo snapshot_host)
+
+# The tests are the entries of the `cases!` lists.
+file(GLOB case_files CONFIGURE_DEPENDS driver/src/cases/*.rs)
+list(FILTER case_files EXCLUDE REGEX "/mod\\.rs$")
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${case_files})
+foreach(case_file IN LISTS case_files)
+  file(READ "${case_file}" source)
+  if(NOT source MATCHES "\ncases! {([^}]+)}")
+    message(FATAL_ERROR "${case_file} has no `cases!` list")
+  endif()
+  string(REGEX MATCHALL "[a-z0-9_]+" cases "${CMAKE_MATCH_1}")
+  foreach(case IN LISTS cases)
+    add_test(NAME snapshots.${case}
+      COMMAND "${driver}" $<TARGET_FILE:snapshot_host> "${MAKO_RAFT_COMMAND}" test ${case})
+    set_tests_properties(snapshots.${case} PROPERTIES TIMEOUT 180 LABELS snapshots)
+  endforeach()
+endforeach()
+
+# This test idles for 25 s, so it starts first and overlaps with the others.
+set_tests_properties(snapshots.a_source_whose_save_hangs_is_replaced PROPERTIES COST 1000)

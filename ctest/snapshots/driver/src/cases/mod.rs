@@ -1,0 +1,26 @@
+//! The tests that ctest runs, each in a process of its own.
+//!
+//! The host checks every delivery, save and load by itself, and ends if it finds a violation.
+
+use crate::shard::Plan;
+
+type Case = (&'static str, fn(Plan));
+
+/// Defines the module's list of tests. The compiler reports an unlisted test as unused.
+macro_rules! cases {
+    ($($name:ident,)*) => {
+        pub const CASES: &[super::Case] = &[$((stringify!($name), $name)),*];
+    };
+}
+
+mod compaction;
+mod damage;
+mod leadership;
+mod operator;
+mod stalls;
+
+pub fn all() -> impl Iterator<Item = &'static Case> {
+    [stalls::CASES, leadership::CASES, damage::CASES, compaction::CASES, operator::CASES]
+        .into_iter()
+        .flatten()
+}

@@ -1,0 +1,68 @@
+//! Runs shards of the Mako-like host in `ctest/snapshots/host`. A failed check is a panic.
+//!
+//! - `replica.rs`: one host process and its files
+//! - `shard.rs`: the processes of a shard, and the waits and checks that tests share. Start here
+//! - `cases/`: the tests that ctest runs
+//! - `soak/`: the long runs of `scripts/soak.sh`
+//! - `demo.rs`: the run that `scripts/demo.sh` shows
+
+mod cases;
+mod demo;
+mod replica;
+mod shard;
+mod soak;
+
+use std::process::ExitCode;
+
+use shard::{Plan, Storage};
+
+const USAGE: &str = "\
+Usage: snapshot-test list
+       snapshot-test HOST MAKO_RAFT test NAME
+       snapshot-test HOST MAKO_RAFT demo
+       snapshot-test HOST MAKO_RAFT recovery disk|memory
+       snapshot-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
+       snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST";
+
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    if run(&arguments).is_none() {
+        eprintln!("{USAGE}");
+        return ExitCode::from(2);
+    }
+    ExitCode::SUCCESS
+}
+
+/// `None` if the arguments are wrong.
+fn run(arguments: &[&str]) -> Option<()> {
+    if arguments == ["list"] {
+        cases::all().for_each(|(name, _)| println!("{name}"));
+        return Some(());
+    }
+    let [host, tool, command @ ..] = arguments else { return None };
+    let plan = Plan::new(host.into(), tool.into());
+    match *command {
+        ["test", wanted] => cases::all().find(|(name, _)| *name == wanted)?.1(plan),
+        ["demo"] => demo::run(plan),
+        ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
+        ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {
+            let plan = if kind == "pause" { plan.knobs("pause=1") } else { plan };
+            let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
+            soak::faults::run(plan.storage(storage(place)?), minutes, seed);
+        }
+        ["upgrade", place, old] => {
+            soak::upgrade::run(plan.storage(storage(place)?), old.as_ref(), host.as_ref());
+        }
+        _ => return None,
+    }
+    Some(())
+}
+
+fn storage(word: &str) -> Option<Storage> {
+    match word {
+        "disk" => Some(Storage::Disk),
+        "memory" => Some(Storage::Memory),
+        _ => None,
+    }
+}

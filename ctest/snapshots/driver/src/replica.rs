@@ -1,0 +1,201 @@
+//! One host process, its status port and its files.
+
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use rustix::process::{kill_process, Pid, Signal};
+use serde_json::Value;
+
+const ANSWER_TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
+
+pub struct Replica {
+    name: String,
+    /// Its files are this path with different extensions.
+    stem: PathBuf,
+    status_address: SocketAddr,
+    process: Option<Process>,
+}
+
+struct Process {
+    child: Child,
+    /// Its standard input and output.
+    channel: UnixStream,
+    is_frozen: bool,
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Replica {
+    pub fn new(name: String, directory: &Path, status_address: SocketAddr) -> Self {
+        Self { stem: directory.join(&name), name, status_address, process: None }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn start(&mut self, mut command: Command, knobs: &str) {
+        assert!(self.process.is_none(), "{} is already running", self.name);
+        let (channel, theirs) = UnixStream::pair().unwrap();
+        channel.set_read_timeout(ANSWER_TIMEOUT).unwrap();
+        let log = File::options().create(true).append(true).open(self.stem.with_extension("log"));
+        command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
+        let child = command.stderr(log.unwrap()).spawn().expect("the host starts");
+        // The command holds the child's end of the channel, which would hide the child's death.
+        drop(command);
+        self.process = Some(Process { child, channel, is_frozen: false });
+        self.tell(knobs);
+    }
+
+    pub fn kill(&mut self) {
+        // A host that has ended with a violation must not pass for one that was killed.
+        self.tell("");
+        self.process = None;
+    }
+
+    pub fn shut_down(&mut self) {
+        let mut process = self.process.take().expect("it runs");
+        process.channel.shutdown(Shutdown::Write).unwrap();
+        process.channel.read_to_end(&mut Vec::new()).expect("the shutdown ends in time");
+        let status = process.child.wait().unwrap();
+        assert!(status.success(), "{} shut down with {status}", self.name);
+    }
+
+    /// Kills the process and removes its data directory.
+    pub fn wipe(&mut self) {
+        self.kill();
+        if self.data_dir().exists() {
+            fs::remove_dir_all(self.data_dir()).unwrap();
+        }
+    }
+
+    pub fn set_frozen(&mut self, is_frozen: bool) {
+        let process = self.process.as_mut().expect("it runs");
+        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
+        kill_process(Pid::from_child(&process.child), signal).unwrap();
+        process.is_frozen = is_frozen;
+    }
+
+    pub fn is_up(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| !process.is_frozen)
+    }
+
+    /// Sends knobs and commands to the host, and returns its state.
+    #[track_caller]
+    pub fn tell(&self, words: &str) -> Value {
+        let Some(state) = self.try_tell(words) else { panic!("{} has ended or hangs", self.name) };
+        state
+    }
+
+    fn try_tell(&self, words: &str) -> Option<Value> {
+        let mut channel = &self.process.as_ref()?.channel;
+        channel.write_all(format!("{words}\n").as_bytes()).ok()?;
+        let mut line = String::new();
+        BufReader::new(channel).read_line(&mut line).ok()?;
+        serde_json::from_str(&line).ok()
+    }
+
+    /// A number from the host's state.
+    #[track_caller]
+    pub fn get(&self, field: &str) -> u64 {
+        self.tell("")[field].as_u64().expect(field)
+    }
+
+    /// The value at a JSON pointer into `/status`, or null if there is no answer.
+    pub fn status(&self, pointer: &str) -> Value {
+        let fetch = || {
+            let mut stream = TcpStream::connect(self.status_address).ok()?;
+            stream.set_read_timeout(ANSWER_TIMEOUT).ok()?;
+            stream.write_all(b"GET /status HTTP/1.0\r\n\r\n").ok()?;
+            let response = std::io::read_to_string(stream).ok()?;
+            let status: Value = serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()?;
+            status.pointer(pointer).cloned()
+        };
+        fetch().unwrap_or_default()
+    }
+
+    /// A number from `/status`. Asks again if the event loop was too busy to answer.
+    #[track_caller]
+    pub fn number(&self, pointer: &str) -> u64 {
+        (0..20).find_map(|_| self.status(pointer).as_u64()).expect(pointer)
+    }
+
+    /// The standard error of all its incarnations.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.stem.with_extension("log")).unwrap_or_default()
+    }
+
+    pub fn control_socket(&self) -> PathBuf {
+        self.stem.with_extension("socket")
+    }
+
+    pub fn data_dir(&self) -> PathBuf {
+        self.stem.with_extension("data")
+    }
+
+    /// The files in its data directory whose names begin with `prefix`, sorted.
+    pub fn files(&self, prefix: &str) -> Vec<PathBuf> {
+        let mut files = list(&self.data_dir().join("group-0"));
+        files.retain(|file| file.file_name().unwrap().to_string_lossy().starts_with(prefix));
+        files.sort();
+        files
+    }
+
+    /// The removed files that it holds open, as a link in `/proc` and the former path.
+    pub fn unlinked_files(&self) -> Vec<(PathBuf, String)> {
+        let unlinked = |link: PathBuf| {
+            let path = fs::read_link(&link).ok()?.to_str()?.strip_suffix(" (deleted)")?.to_owned();
+            Some((link, path))
+        };
+        list(&self.proc("fd")).into_iter().filter_map(unlinked).collect()
+    }
+
+    /// The disk space of its data directory and of the removed files that it holds open.
+    pub fn disk_bytes(&self) -> u64 {
+        let unlinked = self.unlinked_files().into_iter().map(|(link, _)| link);
+        let files = self.files("").into_iter().chain(unlinked);
+        files.filter_map(|file| file.metadata().ok()).map(|file| file.blocks() * 512).sum()
+    }
+
+    /// The peak of its resident memory.
+    pub fn peak_memory_bytes(&self) -> u64 {
+        let status = fs::read_to_string(self.proc("status")).unwrap();
+        let mut words = status.split_whitespace().skip_while(|word| *word != "VmHWM:");
+        words.nth(1).expect("the host is alive").parse::<u64>().unwrap() * 1024
+    }
+
+    fn proc(&self, name: &str) -> PathBuf {
+        format!("/proc/{}/{name}", self.process.as_ref().expect("it runs").child.id()).into()
+    }
+
+    /// Prints what is needed to understand a failure.
+    pub fn print_diagnosis(&self) {
+        eprintln!("\n== {}", self.name);
+        let log = self.log();
+        let skipped = log.lines().count().saturating_sub(25);
+        log.lines().skip(skipped).for_each(|line| eprintln!("{line}"));
+        if self.is_up() {
+            eprintln!("host: {}", self.try_tell("").unwrap_or_default());
+            let status = self.status("");
+            for field in ["database_state", "replica", "snapshot", "stalls"] {
+                eprintln!("{field}: {}", status[field]);
+            }
+        }
+    }
+}
+
+fn list(directory: &Path) -> Vec<PathBuf> {
+    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+}

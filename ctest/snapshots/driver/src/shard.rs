@@ -1,0 +1,400 @@
+//! The processes of one shard, and the waits and checks that the tests share.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::ops::{Index, IndexMut};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::replica::Replica;
+
+pub const MIB: u64 = 1 << 20;
+
+const FIRST_PORT: u16 = 19_000;
+const STATUS_PORT_OFFSET: u16 = 10_000;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Storage {
+    Disk,
+    Memory,
+}
+
+/// Describes a shard. The default has three replicas on disk with small logs, a host that declares
+/// `reload`, and a load of 10 MB/s on three partitions.
+pub struct Plan {
+    host: PathBuf,
+    tool: PathBuf,
+    replicas: u16,
+    partitions: u16,
+    storage: Storage,
+    settings: BTreeMap<&'static str, &'static str>,
+    knobs: String,
+    rate: u64,
+    patience: Duration,
+}
+
+impl Plan {
+    pub fn new(host: PathBuf, tool: PathBuf) -> Self {
+        let settings = BTreeMap::from([
+            ("on_step_down", "reload"),
+            ("log_memory_bytes", "4MiB"),
+            ("log_disk_bytes", "2MiB"),
+            ("queue_bytes", "2MiB"),
+            ("preferred_leader", "none"),
+            // A busy machine must not cause elections.
+            ("election_ms", "2000"),
+            ("form_wait_ms", "1000"),
+            ("busy_poll_us", "0"),
+        ]);
+        Self {
+            host,
+            tool,
+            replicas: 3,
+            partitions: 3,
+            storage: Storage::Disk,
+            settings,
+            knobs: String::new(),
+            rate: 200,
+            patience: Duration::from_secs(60),
+        }
+    }
+
+    pub fn host(self, host: &Path) -> Self {
+        Self { host: host.into(), ..self }
+    }
+
+    pub fn replicas(self, replicas: u16) -> Self {
+        Self { replicas, ..self }
+    }
+
+    pub fn partitions(self, partitions: u16) -> Self {
+        Self { partitions, ..self }
+    }
+
+    pub fn storage(self, storage: Storage) -> Self {
+        Self { storage, ..self }
+    }
+
+    /// Logs per second and partition.
+    pub fn rate(self, rate: u64) -> Self {
+        Self { rate, ..self }
+    }
+
+    /// The time after which a wait fails.
+    pub fn patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Sets a key of the `raft` section.
+    pub fn set(mut self, key: &'static str, value: &'static str) -> Self {
+        self.settings.insert(key, value);
+        self
+    }
+
+    /// Leaves these keys at the library's defaults.
+    pub fn unset(mut self, keys: &[&str]) -> Self {
+        self.settings.retain(|key, _| !keys.contains(key));
+        self
+    }
+
+    /// Adds knobs of `host/knobs.h` for every start.
+    pub fn knobs(self, knobs: &str) -> Self {
+        Self { knobs: format!("{} {knobs}", self.knobs), ..self }
+    }
+
+    /// Starts every replica, and starts the load when all are voters.
+    pub fn start(self) -> Shard {
+        let mut shard = Shard::create(self);
+        shard.all().for_each(|i| shard.start(i));
+        shard.await_voters();
+        shard.start_load();
+        shard
+    }
+
+    /// Like `start`, and waits until every replica has compacted its Raft log.
+    pub fn start_compacted(self) -> Shard {
+        let shard = self.start();
+        shard.await_compaction();
+        shard
+    }
+}
+
+pub struct Shard {
+    plan: Plan,
+    directory: PathBuf,
+    replicas: Vec<Replica>,
+    rate: u64,
+    began: Instant,
+}
+
+impl Shard {
+    fn create(plan: Plan) -> Self {
+        let pid = std::process::id();
+        let directory = std::env::temp_dir().join(format!("mako-raft-snapshots-{pid}"));
+        let _ = fs::remove_dir_all(&directory);
+        fs::create_dir(&directory).unwrap();
+
+        // Each driver has its own loopback address, so concurrent tests can use the same ports.
+        let address = Ipv4Addr::from(0x7f40_0000 | pid);
+        let name = |i| if i == 0 { "localhost".to_owned() } else { format!("p{i}") };
+        let port = |i| FIRST_PORT + 100 * i;
+        let (mut rows, mut processes, mut hosts) = (String::new(), String::new(), String::new());
+        for partition in 0..plan.partitions {
+            let mut row = Vec::new();
+            for i in 0..plan.replicas {
+                let site = format!("s{}{partition:02}", i + 1);
+                row.push(format!("{site}:{}", port(i) + partition));
+                processes += &format!("  {site}: {}\n", name(i));
+            }
+            rows += &format!("    - {row:?}\n");
+        }
+        let mut replicas = Vec::new();
+        for i in 0..plan.replicas {
+            hosts += &format!("  {}: {address}\n", name(i));
+            let status_address = (address, port(i) + STATUS_PORT_OFFSET).into();
+            replicas.push(Replica::new(name(i), &directory, status_address));
+        }
+        let mode = "mode: {cc: none, ab: raft}";
+        let file = format!("{mode}\nsite:\n  server:\n{rows}process:\n{processes}host:\n{hosts}");
+        fs::write(directory.join("shard.yml"), file).unwrap();
+        Self { plan, directory, replicas, rate: 0, began: Instant::now() }
+    }
+
+    pub fn storage(&self) -> Storage {
+        self.plan.storage
+    }
+
+    pub fn all(&self) -> std::ops::Range<usize> {
+        0..self.replicas.len()
+    }
+
+    /// The replicas that run and are not frozen.
+    pub fn up(&self) -> impl Iterator<Item = &Replica> {
+        self.replicas.iter().filter(|replica| replica.is_up())
+    }
+
+    /// Prints a line with the time since the start.
+    pub fn say(&self, text: &str) {
+        println!("{:8.2} s  {text}", self.began.elapsed().as_secs_f64());
+    }
+
+    /// Chooses the program and `raft.level_max` for later starts.
+    pub fn use_version(&mut self, host: &Path, level_max: Option<&'static str>) {
+        self.plan.host = host.into();
+        self.plan.settings.remove("level_max");
+        self.plan.settings.extend(level_max.map(|level| ("level_max", level)));
+    }
+
+    pub fn start(&mut self, i: usize) {
+        self.start_with(i, "");
+    }
+
+    pub fn start_with(&mut self, i: usize, knobs: &str) {
+        let mut command = self.command(&self.plan.host, i);
+        command.args(["-f", "shard.yml", "-b", "-P", self[i].name()]);
+        if self.plan.storage == Storage::Disk {
+            command.arg("-r").arg(self[i].data_dir());
+        }
+        // Variables, because earlier versions refuse a file with keys that they do not know.
+        for (key, value) in &self.plan.settings {
+            command.env(format!("MAKO_RAFT_{}", key.to_uppercase()), value);
+        }
+        let knobs = format!("{} rate={} {knobs}", self.plan.knobs, self.rate);
+        self[i].start(command, &knobs);
+    }
+
+    fn command(&self, program: &Path, i: usize) -> Command {
+        let mut command = Command::new(std::path::absolute(program).unwrap());
+        command.current_dir(&self.directory);
+        command.env("MAKO_RAFT_CONTROL_SOCKET", self[i].control_socket());
+        command
+    }
+
+    pub fn restart(&mut self, i: usize) {
+        self[i].kill();
+        self.start(i);
+    }
+
+    pub fn restart_all(&mut self) {
+        self.all().for_each(|i| self[i].kill());
+        self.all().for_each(|i| self.start(i));
+    }
+
+    /// Runs `mako-raft` as on the machine of replica `i`.
+    pub fn try_tool(&self, i: usize, arguments: &str) -> Output {
+        self.command(&self.plan.tool, i).args(arguments.split(' ')).output().unwrap()
+    }
+
+    /// Like `try_tool`, but checks the exit status and returns the text.
+    #[track_caller]
+    pub fn tool(&self, i: usize, arguments: &str, expected: i32) -> String {
+        let output = self.try_tool(i, arguments);
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(expected), "mako-raft {arguments}: {text}");
+        text
+    }
+
+    #[track_caller]
+    pub fn transfer(&self, to: usize) {
+        let (name, seconds) = (self[to].name(), self.plan.patience.as_secs());
+        let arguments = format!("transfer -f shard.yml --to {name} --timeout {seconds}");
+        self.tool(self.leader(), &arguments, 0);
+        self.wait("the transfer", || self[to].get("leads") == 1);
+    }
+
+    pub fn tell_all(&self, words: &str) {
+        self.up().for_each(|replica| drop(replica.tell(words)));
+    }
+
+    /// The sum of a number from the hosts' states.
+    pub fn total(&self, field: &str) -> u64 {
+        self.up().map(|replica| replica.get(field)).sum()
+    }
+
+    pub fn start_load(&mut self) {
+        self.rate = self.plan.rate;
+        self.tell_all(&format!("rate={}", self.rate));
+    }
+
+    pub fn stop_load(&mut self) {
+        self.rate = 0;
+        self.tell_all("rate=0");
+    }
+
+    /// Polls until `probe` has a result. Fails at once if a host ends.
+    #[track_caller]
+    pub fn wait_for<T>(&self, what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
+        let began = Instant::now();
+        loop {
+            self.tell_all("");
+            if let Some(result) = probe() {
+                return result;
+            }
+            assert!(began.elapsed() < self.plan.patience, "timed out waiting for {what}");
+            let (shortest, longest) = (Duration::from_millis(10), Duration::from_millis(200));
+            std::thread::sleep((began.elapsed() / 20).clamp(shortest, longest));
+        }
+    }
+
+    #[track_caller]
+    pub fn wait(&self, what: &str, mut holds: impl FnMut() -> bool) {
+        self.wait_for(what, || holds().then_some(()));
+    }
+
+    /// Waits for a host whose state has a number above zero in `field`.
+    #[track_caller]
+    pub fn await_any(&self, field: &str) -> usize {
+        let find = || self.all().find(|&i| self[i].is_up() && self[i].get(field) > 0);
+        self.wait_for(&format!("a host with {field:?} above 0"), find)
+    }
+
+    #[track_caller]
+    pub fn leader(&self) -> usize {
+        self.await_any("leads")
+    }
+
+    /// The leader and two followers.
+    #[track_caller]
+    pub fn roles(&self) -> [usize; 3] {
+        let leader = self.leader();
+        [0, 1, 2].map(|offset| (leader + offset) % self.replicas.len())
+    }
+
+    #[track_caller]
+    pub fn await_state(&self, i: usize, state: &str) {
+        let what = format!("the database of {} to be {state}", self[i].name());
+        self.wait(&what, || self[i].status("/database_state") == state);
+    }
+
+    #[track_caller]
+    pub fn await_log(&self, i: usize, text: &str) {
+        self.wait(&format!("{} to log {text:?}", self[i].name()), || self[i].log().contains(text));
+    }
+
+    /// Waits until every replica votes, so that the shard tolerates failures again.
+    #[track_caller]
+    pub fn await_voters(&self) {
+        let tolerated = (self.replicas.len() - 1) / 2;
+        let votes = |replica: &Replica| {
+            let status = replica.status("/replica");
+            let count = |field: &str| status[field].as_array().map(Vec::len);
+            (count("voters"), count("learners")) == (Some(self.replicas.len()), Some(0))
+                && (status["role"] != "leader" || status["survives"]["log"] == tolerated)
+        };
+        self.wait("all replicas to vote", || self.total("leads") == 1 && self.up().all(votes));
+    }
+
+    /// Waits until this many more bytes of logs are committed.
+    #[track_caller]
+    pub fn await_commits(&self, bytes: u64) {
+        let committed = || self.up().map(|replica| replica.get("log_bytes")).max().unwrap();
+        let target = committed() + bytes;
+        self.wait(&format!("{bytes} bytes to commit"), || committed() >= target);
+    }
+
+    /// Waits until every replica that is up has dropped all entries that it has now.
+    #[track_caller]
+    pub fn await_compaction(&self) {
+        let end = |it: &Replica| (it.number("/replica/last_index"), it.files("segment-").pop());
+        let ends: Vec<_> = self.up().map(end).collect();
+        for (replica, (index, segment)) in self.up().zip(ends) {
+            self.wait(&format!("{} to compact", replica.name()), || {
+                replica.number("/replica/first_in_memory") > index + 1
+                    && (self.plan.storage == Storage::Memory
+                        || replica.files("segment-").first() > segment.as_ref())
+            });
+        }
+    }
+
+    /// Stops the load, and waits until every database that is up is complete, equals the others,
+    /// and equals a replay of the committed log. Returns the number of logs.
+    #[track_caller]
+    pub fn converge(&mut self) -> u64 {
+        self.stop_load();
+        let state = self.wait_for("equal databases that match the log", || {
+            let states: Vec<Value> = self.up().map(|replica| replica.tell("")).collect();
+            let leader = states.iter().find(|state| state["leads"] == 1)?;
+            let agrees = |state: &Value| {
+                state["complete"] == 1
+                    && state["tables"] == leader["tables"]
+                    && ["running", "differing", "loading"].iter().all(|field| state[field] == 0)
+            };
+            states.iter().all(agrees).then(|| leader.clone())
+        });
+        assert_eq!(state["stale_logs"], 0, "a leader executed logs on a diverged database");
+        for replica in &self.replicas {
+            assert!(!replica.log().contains("panicked"), "{} has panicked", replica.name());
+        }
+        state["logs"].as_u64().unwrap()
+    }
+}
+
+impl Index<usize> for Shard {
+    type Output = Replica;
+
+    fn index(&self, i: usize) -> &Replica {
+        &self.replicas[i]
+    }
+}
+
+impl IndexMut<usize> for Shard {
+    fn index_mut(&mut self, i: usize) -> &mut Replica {
+        &mut self.replicas[i]
+    }
+}
+
+impl Drop for Shard {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.replicas.iter().for_each(Replica::print_diagnosis);
+            eprintln!("\nThe files are kept in {}", self.directory.display());
+        } else {
+            self.replicas.clear();
+            fs::remove_dir_all(&self.directory).unwrap();
+        }
+    }
+}

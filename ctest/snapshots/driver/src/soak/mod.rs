@@ -1,0 +1,5 @@
+//! The long runs of `scripts/soak.sh`. Each prints its figures, and fails if one is out of bounds.
+
+pub mod faults;
+pub mod recovery;
+pub mod upgrade;

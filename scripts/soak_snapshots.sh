@@ -1,0 +1,94 @@
+#!/usr/bin/env bash
+# Long snapshot runs with the Mako-like host of ctest/snapshots. scripts/soak.sh calls this script.
+#
+#   scripts/soak.sh --recovery [disk|memory]
+#       A wiped follower recovers a 1 GB database under 50 MB/s. Needs 4 GB of memory, 25 GB in
+#       $TMPDIR and an otherwise idle machine.
+#   scripts/soak.sh --faults [disk|memory] [pause|reload] [MINUTES] [--seed N]
+#       Random kills, wipes, freezes and transfers (default 30 minutes). The variants run side by side.
+#   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
+#       A rolling upgrade and a rollback. The earlier version (default d8e1c2c) is built from the git
+#       history, or in the given source directory.
+#
+# Without a choice of variant, all variants run.
+set -euo pipefail
+# shellcheck source=scripts/tools.sh
+. "$(dirname "$0")/tools.sh"
+
+mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) from=d8e1c2c
+case $mode in
+  --recovery | --faults | --upgrade) shift ;;
+  *) wrong_line "no such option: \"$mode\"" ;;
+esac
+while [ $# -gt 0 ]; do
+  case $mode:$1 in
+    *:disk | *:memory) storages=("$1") ;;
+    --faults:pause | --faults:reload) hosts=("$1") ;;
+    --faults:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
+    --faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
+    --upgrade:--from)
+      [ $# -gt 1 ] || wrong_line "--from needs a value"
+      from=$2
+      shift
+      ;;
+    *) wrong_line "no such option: \"$1\"" ;;
+  esac
+  shift
+done
+if [ "$mode" = --upgrade ] && [ ! -d "$from" ]; then
+  commit=$(git -C "$root_dir" rev-parse --verify --quiet "$from^{commit}") ||
+    wrong_line "there is no commit or directory \"$from\""
+fi
+
+# shellcheck disable=SC2119
+need_tools
+build_tests Release snapshot_test
+programs=$build/ctest/snapshots
+
+drive() { # ARGUMENT...
+  "$programs/snapshot-test" "$programs/snapshot_host" "$build/bin/mako-raft" "$@"
+}
+
+# Builds today's host against the earlier library, as $old/snapshot_host.
+build_old_host() {
+  old=$programs/old
+  mkdir -p "$old"
+  if [ -n "${commit:-}" ]; then
+    from=$old/$commit
+    mkdir -p "$from"
+    git -C "$root_dir" archive "$commit" | tar -xf - -C "$from"
+  fi
+  cargo build --quiet --locked --release --workspace --lib \
+    --manifest-path "$from/Cargo.toml" --target-dir "$from/target"
+  cp "$from/target/release/libmako_raft.so" "$old/libmako_raft.so.0"
+  "${CXX:-g++}" -std=c++14 -O1 -pthread -DEARLIER_LIBRARY -I"$from/include" -o "$old/snapshot_host" \
+    "$root_dir/ctest/snapshots/host/main.cc" "$from/include/mako_raft/raft_main_helper.cc" \
+    "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
+}
+
+# xargs keeps the runs in the foreground, so that Ctrl-C ends them all.
+faults() {
+  export programs build
+  export -f drive
+  # shellcheck disable=SC2016
+  for storage in "${storages[@]}"; do
+    for host in "${hosts[@]}"; do echo "$storage $host $minutes $seed"; done
+  done | xargs -P 4 -L 1 bash -o pipefail -c 'drive faults "$@" 2>&1 | sed -u "s/^/$1, $2: /"' faults
+}
+
+case $mode in
+  --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;
+  --recovery)
+    for storage in "${storages[@]}"; do
+      echo "== $storage"
+      drive recovery "$storage"
+    done
+    ;;
+  --upgrade)
+    build_old_host
+    for storage in "${storages[@]}"; do
+      echo "== $storage"
+      drive upgrade "$storage" "$old/snapshot_host"
+    done
+    ;;
+esac
