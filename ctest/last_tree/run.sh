@@ -81,7 +81,7 @@ echo "$leader leads, and the others refuse logs and name it"
 
 kill_one "${others[0]}"
 comes_back "${others[0]}" "$leader"
-logged "${others[1]}" "is not saved for process ${others[0]}: the host's snapshot callback returned an empty string"
+logged "${others[1]}" "snapshot save failed: the host's snapshot callback returned an empty string"
 echo "${others[0]} is back with the database of ${others[1]}, which refused once"
 
 refusal="partition 0: the host does not take over another process's database"
