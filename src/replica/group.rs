@@ -688,7 +688,7 @@ impl Replica {
                         self.retention.begin_leadership();
                         // Nothing is proposed between becoming leader and this look: the last entry is the
                         // empty one that starts the term.
-                        Leading::new(term, last)
+                        Leading::new(term, last, self.clock.now)
                     }
                 };
                 let since = self.leading.insert(leading).since;

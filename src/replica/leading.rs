@@ -17,6 +17,8 @@ pub(super) struct Leading {
     pub(super) term: Term,
     /// The index of the term's first entry.
     pub(super) since: LogIndex,
+    /// The time of the election.
+    pub(super) elected_at: Time,
     /// Members that were not heard for `absent_ms`.
     pub(super) absent: BTreeSet<MemberId>,
     /// Since when nothing is undecided here, of a leader that is about to hand over.
@@ -35,8 +37,9 @@ pub(super) struct Leading {
 
 impl Leading {
     /// The first moment of a leadership.
-    pub(super) fn new(term: Term, since: LogIndex) -> Self {
+    pub(super) fn new(term: Term, since: LogIndex, elected_at: Time) -> Self {
         Self {
+            elected_at,
             term,
             since,
             absent: BTreeSet::new(),
@@ -121,7 +124,7 @@ impl Replica {
             None if is_here => self.retention.droppable(),
             // Who is away goes on from what it has acknowledged.
             None => matched,
-            Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog) => matched,
+            Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
             Some(report) => report.delivered.min(matched),
         };
         Some(Standpoint {

@@ -86,7 +86,8 @@ impl Replica {
             Phase::Stopped => return,
         };
         let policy = self.snapshots.policy();
-        let delivered = if policy.delays_announcement() { LogIndex(0) } else { self.streams.delivered_index() };
+        let is_delayed = policy.delays_announcement() || self.waits_for_substitute();
+        let delivered = if is_delayed { LogIndex(0) } else { self.streams.delivered_index() };
         let holding = self.transfer.is_active() || policy.holds_submitters();
         let first_event = self.out.events.len();
         let loses = self.leadership.update(self.clock.now, own_term, self.config.me, delivered, holding, &mut self.out.events);

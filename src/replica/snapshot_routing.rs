@@ -95,9 +95,11 @@ impl Replica {
             has_all_partitions: self.has_all_partitions(),
             applied: self.head().applied(),
             entries_after,
+            entry_bytes: node.map_or(0, |node| node.log().average_entry_bytes()),
             cursor: self.backlog.is_active().then(|| self.streams.applied()),
             has_gap: !self.streams.is_complete(),
-            has_undecided_logs: self.undecided_logs() > 0,
+            // A fragmented log is counted only when its last fragment has left the intake.
+            has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
             workers_are_idle: self.streams.is_idle(),
             compacts_by_snapshot,
             compaction_need: need.filter(|_| compacts_by_snapshot),
@@ -135,6 +137,7 @@ impl Replica {
                     let cause = text.replace(|c: char| c.is_ascii_digit(), "");
                     self.remind(subject, cause, Severity::Warning, text);
                 }
+                Action::BeginBacklog => self.backlog.begin(&mut self.streams),
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
                 Action::DeliverFrom(start) => {
                     self.backlog.begin_after_load(&mut self.streams);

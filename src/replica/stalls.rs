@@ -40,6 +40,7 @@ pub(super) fn diagnose(replica: &Replica) -> Vec<Stall> {
         _ if policy.saver.wants_pause() => own("is paused to save, because no follower can"),
         _ if policy.pause.is_active() => own("has paused its host"),
         _ if policy.delays_announcement() => own("was elected while it is saving a snapshot"),
+        _ if replica.waits_for_substitute() => own("is not clean and waits for a replica that is"),
         WaitsFor::Database => own("leads without a complete database"),
         WaitsFor::HandOver => own("is transferring leadership"),
         _ if stalled_ms < replica.at_least_exchanges(4, STALL_MS) => Vec::new(),
@@ -77,7 +78,7 @@ fn follower(replica: &Replica, process: ProcessId, usual: &'static str) -> Stall
         Some(Advert { database: DatabaseState::Loading, .. }) => {
             "is loading a snapshot and does not keep up with the log"
         }
-        Some(Advert { holds_backlog: true, .. }) => {
+        Some(Advert { backlog_after: Some(_), .. }) => {
             "is saving a snapshot or replaying after it, and cannot store more entries"
         }
         _ => usual,

@@ -233,6 +233,11 @@ impl MemoryLog {
         if self.older.is_some() { self.start.0 + 1 } else { self.first }
     }
 
+    /// The average size of the entries in memory; 0 if there are none.
+    pub fn average_entry_bytes(&self) -> u64 {
+        (self.bytes / self.entries.len().max(1)) as u64
+    }
+
     /// The first entry in memory.
     pub fn oldest(&self) -> Option<&Entry> {
         self.entries.front()

@@ -80,6 +80,8 @@ impl Replica {
                 self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
                 break;
             }
+            let text = format!("dropping entries that were kept for use with a snapshot: {limit}");
+            self.remind("spill", "", Severity::Warning, text);
             retained.desired = retained.required;
             self.backlog.keep_after(retained.desired);
         }

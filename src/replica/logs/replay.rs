@@ -31,7 +31,7 @@ impl Replica {
     /// Only the speed of the log callbacks limits the replay.
     pub(in crate::replica) fn replays_locally(&self) -> bool {
         self.backlog.is_active()
-            && self.snapshots.policy().saver.in_callbacks_since().is_none()
+            && !self.snapshots.policy().holds_delivery()
             && self.streams.applied() >= self.entries_after()
     }
 

@@ -31,6 +31,8 @@ pub struct View {
     pub applied: LogIndex,
     /// The entries after this index can be read locally.
     pub entries_after: LogIndex,
+    /// The average size of the entries in memory.
+    pub entry_bytes: u64,
     /// The last entry handed to the apply workers, if later ones wait in the backlog.
     pub cursor: Option<LogIndex>,
     /// Delivery has stopped because the database lacks logs.
@@ -64,6 +66,8 @@ pub enum Action {
     Log(Severity, String),
     /// A warning that is rate-limited by its subject.
     Warn(&'static str, String),
+    /// Collect further entries in the backlog instead of delivering them.
+    BeginBacklog,
     /// Stop delivering and discard the backlog: the database will be replaced.
     DropDatabase,
     /// The host has loaded the snapshot with this log start. Deliver the entries after it.

@@ -28,7 +28,7 @@ use super::request::Request;
 use super::saver::{Basis, Saver};
 use super::scheduler::{Scheduler, Shard};
 use super::sender::Sender;
-use super::sources::Sources;
+use super::sources::{can_save, Sources};
 use super::status;
 
 /// A database is given up for a snapshot only if that was verified this recently.
@@ -158,7 +158,7 @@ impl Snapshots {
         let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");
         self.pause.log_submitted(out);
         self.adoption.iter_mut().for_each(|adoption| adoption.log_submitted(view));
-        if self.saver.in_callbacks_since().is_some() {
+        if self.saver.is_in_callbacks() {
             self.saver.fail(reason, view, out);
         }
         if self.loader.installing().is_some() {
@@ -184,7 +184,7 @@ impl Snapshots {
                 self.receiver.written(part, bytes, view, out);
             }
             Data(job, part, offset, bytes) => self.sender.data(job, part, offset, bytes, out),
-            Progress(job, bytes) if self.saver.owns(job) => self.saver.set_progress(bytes),
+            Progress(job, bytes) if self.saver.owns(job) => self.saver.set_progress(bytes, view),
             Progress(job, bytes) if self.loader.owns(job) => self.loader.set_progress(bytes),
             Returned(job) => {
                 self.saver.returned(job, out);
@@ -246,7 +246,7 @@ impl Snapshots {
     /// Sets the connected peers that know adverts, and the others that have a database.
     pub fn set_peers(&mut self, current: &[ProcessId], level2: Vec<ProcessId>, view: &View) {
         self.sources.set_peers(current, view);
-        self.level2.set_sources(level2);
+        self.level2.set_sources(level2, view);
     }
 
     pub fn peer_disconnected(&mut self, peer: ProcessId, view: &View) {
@@ -350,11 +350,14 @@ impl Snapshots {
         let reason = format!("the backlog of entries does not fit: {limit}");
         // Another attempt may stall the shard for this long, so attempts become rare.
         let cost_ms = self.timing.slow_member_ms;
-        if self.policy().recovery_target(view).is_some() {
+        let is_replay_stuck = view.cursor.is_some_and(|at| at < view.entries_after);
+        if self.policy().recovery_target(view).is_some() || is_replay_stuck {
             self.receiver.cancel(&reason, &mut self.out);
             self.loader.fail(&reason, cost_ms, view, &mut self.out);
-        } else if self.saver.in_callbacks_since().is_some() {
+        } else if self.saver.is_in_callbacks() {
             self.saver.fail_with_cost(&reason, cost_ms, view, &mut self.out);
+        } else {
+            self.out.warn("backlog", reason);
         }
     }
 
@@ -376,6 +379,9 @@ impl Snapshots {
     /// Prepares a leadership transfer, or stops preparing one. Returns whether it may start.
     pub fn prepare_transfer(&mut self, to: Option<ProcessId>, view: &View) -> bool {
         self.successor = to;
+        if to.is_some_and(|to| self.policy().is_last_source(to, view)) {
+            self.recovery.reserve(view);
+        }
         let needs_pause = self.database.can_pause() && self.database.is_leading();
         to.is_some_and(|to| self.policy().is_successor_ready(to, view))
             && (!needs_pause || self.pause.has_returned())
@@ -492,6 +498,10 @@ impl Snapshots {
             self.database.loaded();
             self.recovery.set_base(index);
         }
+        let savers = self.sources.all().filter(|(_, advert)| can_save(advert)).count();
+        if savers > 1 || !(self.database.is_leading() || self.database.needs_reload()) {
+            self.recovery.cancel_reservation();
+        }
         self.recovery.set_waiting(self.policy().awaits_save(view), view);
 
         let Some(cursor) = view.cursor.filter(|&cursor| cursor < view.entries_after) else {
@@ -565,6 +575,6 @@ impl Snapshots {
         if self.saver.pending().is_some() && !self.policy().is_save_justified(view) {
             self.saver.cancel("the state of the database has changed", &mut self.out);
         }
-        self.saver.poll(view, &mut self.out);
+        self.saver.poll(self.sources.snapshots().map(|id| id.index).max(), view, &mut self.out);
     }
 }

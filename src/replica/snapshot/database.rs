@@ -94,7 +94,11 @@ impl Database {
             && self.taint >= Taint::Probed
             && self.policy() == OnStepDown::Unknown;
         self.taint = self.taint.max(taint);
-        self.keeps_refused_logs() && !is_further_probe
+        match self.policy() {
+            OnStepDown::SavesAsLeader => false,
+            OnStepDown::Undo => kind == RefusalKind::Dropped,
+            OnStepDown::Unknown | OnStepDown::Reload => !is_further_probe,
+        }
     }
 
     pub fn log_lost(&mut self) {
@@ -112,18 +116,14 @@ impl Database {
         self.taint = Taint::None;
     }
 
-    fn keeps_refused_logs(&self) -> bool {
-        matches!(self.policy(), OnStepDown::Unknown | OnStepDown::Reload)
-    }
-
     /// The state once the host has stopped executing and every log has its outcome.
     fn state_at_rest(&self) -> DatabaseState {
         use {DatabaseState::*, OnStepDown::*};
         match (self.policy(), self.taint) {
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
-            (_, Taint::Lost) => Diverged,
+            // A host cannot undo a refusal that it was not told about.
+            (_, Taint::Lost | Taint::Dropped) => Diverged,
             (Undo, _) => Clean,
-            (_, Taint::Dropped) => Diverged,
             (_, Taint::SteppedDown) | (Unknown, Taint::Probed) => Speculative,
             (_, Taint::Probed | Taint::Refused) if self.has_snapshots() => Diverged,
             (_, Taint::Probed | Taint::Refused) => Speculative,
@@ -178,7 +178,7 @@ impl Database {
         self.has_snapshots()
             && match self.policy() {
                 OnStepDown::Unknown => !self.has_accepted,
-                OnStepDown::Undo => !self.has_lost_logs(),
+                OnStepDown::Undo => self.taint < Taint::Dropped,
                 OnStepDown::Reload | OnStepDown::SavesAsLeader => true,
             }
     }
@@ -191,7 +191,8 @@ impl Database {
 
     /// The database will be clean after a planned leadership transfer.
     pub fn stays_clean_after_transfer(&self) -> bool {
-        self.can_save_as_leader() || self.policy() == OnStepDown::Undo && !self.has_lost_logs()
+        self.can_save_as_leader()
+            || self.policy() == OnStepDown::Undo && self.taint < Taint::Dropped
     }
 
     /// Whether the contents of the database allow a save.

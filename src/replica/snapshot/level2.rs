@@ -13,6 +13,7 @@ use crate::replica::message::StateMessage;
 use super::catalog::Catalog;
 use super::context::{Actions, View};
 use super::saver::Saver;
+use super::scheduler::SETTLE_MS;
 use super::sender::Sender;
 use super::sources::take_turns;
 
@@ -32,13 +33,17 @@ struct Ask {
 pub struct Level2Peers {
     /// Those that report a complete database.
     sources: Vec<ProcessId>,
+    sources_since: Time,
     asks: BTreeMap<ProcessId, Ask>,
     /// The first and the last request of an uninterrupted series.
     series: Option<(Time, Time)>,
 }
 
 impl Level2Peers {
-    pub fn set_sources(&mut self, sources: Vec<ProcessId>) {
+    pub fn set_sources(&mut self, sources: Vec<ProcessId>, view: &View) {
+        if self.sources.is_empty() {
+            self.sources_since = view.now;
+        }
         self.sources = sources;
     }
 
@@ -46,8 +51,10 @@ impl Level2Peers {
         self.sources.iter().copied().filter(|&process| Some(process) != view.leader)
     }
 
+    /// Picks none until the peers of this release have had time to connect and advertise.
     pub fn pick(&self, attempt: u32, view: &View) -> Option<ProcessId> {
-        take_turns(self.sources.clone(), attempt, view)
+        let has_settled = view.ms_since(self.sources_since) >= SETTLE_MS;
+        take_turns(self.sources.clone(), attempt, view).filter(|_| has_settled)
     }
 
     /// Records a request. Returns for how many milliseconds peers have kept asking.

@@ -8,6 +8,10 @@ use super::backoff::Backoff;
 use super::catalog::Stored;
 use super::context::{Action, Actions, View};
 
+/// A log callback may wait for a later log of another partition. A reload therefore keeps the
+/// database until all callbacks have returned, and continues delivery after this time.
+const DRAIN_MS: u64 = 5_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The apply workers finish the logs that they were given.
@@ -78,8 +82,8 @@ impl Loader {
             let reason = format!("the host has no snapshot callbacks for partition {unknown}");
             return self.fail(&reason, 0, view, out);
         }
-        if !view.has_gap {
-            out.push(Action::DropDatabase);
+        if !view.has_gap && view.cursor.is_none() {
+            out.push(Action::BeginBacklog);
         }
         let snapshot = snapshot.clone();
         self.load = Some(Load { snapshot, stage: Stage::Draining, bytes: 0, since: view.now });
@@ -90,7 +94,8 @@ impl Loader {
         let load = self.load.as_mut()?;
         let start = &load.snapshot.manifest.start;
         match load.stage {
-            Stage::Draining if view.has_gap && view.workers_are_idle => {
+            Stage::Draining if view.workers_are_idle => {
+                out.push(Action::DropDatabase);
                 let job = out.new_job();
                 out.info(format!("loading the snapshot at entry {}", start.index));
                 out.task(SnapshotTask::Load(job, load.snapshot.id));
@@ -99,6 +104,9 @@ impl Loader {
                     out.push(Action::Work(WorkItem::Load { number: job.0, partition, slot }));
                 }
                 (load.stage, self.callbacks) = (Stage::InCallbacks(job), Some(job));
+            }
+            Stage::Draining if !view.has_gap && view.ms_since(load.since) >= DRAIN_MS => {
+                self.fail("the log callbacks did not return in time", 0, view, out);
             }
             Stage::AwaitingLog if view.applied >= start.index => {
                 let slots = start.streams.iter().map(|stream| (stream.partition, stream.last_slot));

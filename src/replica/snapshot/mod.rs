@@ -39,6 +39,8 @@ mod scheduler;
 mod sender;
 mod sources;
 mod status;
+#[cfg(test)]
+mod tests;
 
 pub(super) use compaction::Compaction;
 pub(super) use context::{Action, View};

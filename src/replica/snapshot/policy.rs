@@ -74,7 +74,7 @@ impl Policy<'_> {
             entries_after: view.entries_after,
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after),
-            holds_backlog: view.cursor.is_some(),
+            backlog_after: view.cursor,
             adopted: self.adoption.and_then(Adoption::to_log),
         }
     }
@@ -82,6 +82,10 @@ impl Policy<'_> {
     /// Something is in progress that needs every tick.
     pub fn is_busy(&self) -> bool {
         self.expects_no_submissions() || !self.sender.is_idle() || self.receiver.is_active()
+    }
+
+    pub fn holds_delivery(&self) -> bool {
+        self.saver.is_in_callbacks() || self.loader.installing().is_some()
     }
 
     pub fn expects_no_submissions(&self) -> bool {
@@ -197,8 +201,7 @@ impl Policy<'_> {
 
     /// The host must not be told that it leads, because it would execute during the save.
     pub fn delays_announcement(&self) -> bool {
-        self.saver.in_callbacks_since().is_some()
-            && self.database.policy() != OnStepDown::SavesAsLeader
+        self.saver.is_in_callbacks() && self.database.policy() != OnStepDown::SavesAsLeader
     }
 
     pub fn suspends_leadership(&self) -> bool {
@@ -219,14 +222,14 @@ impl Policy<'_> {
     }
 
     pub fn is_successor_ready(&self, to: ProcessId, view: &View) -> bool {
-        let is_behind = |advert: &Advert| advert.holds_backlog || advert.saving.is_some();
+        let is_behind = |advert: &Advert| advert.holds_backlog() || advert.saving.is_some();
         !self.sources.get(to).is_some_and(is_behind)
             && !self.is_last_source(to, view)
             && self.adoption.is_none()
     }
 
     /// After a leadership transfer to `to`, nothing could rebuild a database.
-    fn is_last_source(&self, to: ProcessId, view: &View) -> bool {
+    pub fn is_last_source(&self, to: ProcessId, view: &View) -> bool {
         let database = self.database;
         // The replicas of a shard run the same host, so the successor could pause as well.
         let source_remains = !database.is_leading()
@@ -234,6 +237,8 @@ impl Policy<'_> {
             || database.stays_clean_after_transfer()
             || database.policy() != OnStepDown::Reload && view.entries_after == LogIndex(0)
             || self.catalog.is_usable(view)
+// If the entries after it did not fit, they would not fit after another save either.
+|| self.sources.snapshots().any(|id| self.recovery.is_reserved(id.index))
             || self.sources.all().any(|(p, its)| serves_snapshot(its) || p != to && can_save(its));
         !source_remains && self.sources.get(to).is_some_and(can_save)
     }
@@ -331,9 +336,8 @@ impl Policy<'_> {
             return Some((from, Wanted::Stored(id)));
         }
         // A peer of level 2 does not know whether it has diverged, so it is asked last.
-        let is_clean_source =
-            |advert: &Advert| advert.database == DatabaseState::Clean && can_save(advert);
-        if self.sources.any(is_clean_source) || is_clean_source(&self.advert(view)) {
+        let is_source = |ability| ability >= SaveAbility::WithPause;
+        if self.sources.any(|advert| is_source(advert.ability)) || is_source(self.ability(view)) {
             return None;
         }
         Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
@@ -344,8 +348,15 @@ impl Policy<'_> {
         let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(can_save);
         let is_serving = self.catalog.is_usable(view)
             && (is_last_source() || self.catalog.ms_since_used(view) < PIN_DELAY_MS);
+        // A leader that is about to reload keeps the entries after its successor's snapshot.
+        let will_reload = self.database.policy() == OnStepDown::Reload;
+        let offered = self.sources.saves().chain(self.sources.snapshots().map(|id| id.index));
+        let reserved = offered.filter(|&index| {
+            will_reload && self.recovery.is_reserved(index) && index >= view.entries_after
+        });
         let desired = lowest([
             required,
+            reserved.max(),
             self.recovery.waiting_from(),
             self.sources.lowest_pin(view),
             self.saver.draft().map(|draft| draft.start.index).filter(|&i| i >= view.entries_after),

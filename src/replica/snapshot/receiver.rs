@@ -185,6 +185,9 @@ impl Receiver {
             (StateMessage::Begins(start, mut partitions), Wanted::Level2(index))
                 if start.index >= index =>
             {
+                let text =
+                    "runs an earlier release, which cannot tell whether its database has diverged";
+                out.warn("level 2", format!("the only snapshot source, {from}, {text}"));
                 partitions.sort_unstable();
                 partitions.dedup();
                 let (lineage, start) = (view.lineage, *start);

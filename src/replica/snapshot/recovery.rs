@@ -5,7 +5,12 @@ use crate::types::snapshot::{DatabaseState, OnStepDown};
 
 use super::context::View;
 use super::database::Database;
-use super::sources::Sources;
+use super::sources::{can_save, Sources};
+
+/// The rate at which entries arrive from a peer in another region.
+const FETCHED_BYTES_PER_MS: u64 = 64_000;
+/// A save disturbs a replica, so it is assumed to cost at least this much.
+const SAVE_MS_MIN: u64 = 5_000;
 
 /// The history that limits the choice of a snapshot.
 #[derive(Debug, Default)]
@@ -18,6 +23,7 @@ pub struct Recovery {
     base: LogIndex,
     /// A save that has not been advertised yet will be at or after this index.
     waiting_from: Option<LogIndex>,
+    reserved_from: Option<LogIndex>,
 }
 
 /// Whether the database should be replaced now. A former leader keeps its own until another
@@ -62,9 +68,30 @@ impl Recovery {
         seen.max(self.adopted).max(LogIndex(1))
     }
 
-    /// The oldest allowed snapshot whose later entries are available, here or from a peer.
+    /// The oldest allowed snapshot whose later entries are available, here or from a peer. If a new
+    /// save would be quicker than fetching those entries, the snapshot does not count.
     pub fn oldest_usable(&self, database: &Database, sources: &Sources, view: &View) -> LogIndex {
-        self.oldest_allowed(database).max(sources.entries_after(view))
+        let available = self.oldest_allowed(database).max(sources.entries_after(view));
+        let savers =
+            sources.all().filter(|(_, its)| its.database == DatabaseState::Clean && can_save(its));
+        let Some(save_ms) = savers.map(|(_, its)| its.last_save_ms).max() else { return available };
+        let bytes = save_ms.max(SAVE_MS_MIN).saturating_mul(FETCHED_BYTES_PER_MS);
+        available
+            .max(LogIndex(view.entries_after.0.saturating_sub(bytes / view.entry_bytes.max(1))))
+    }
+
+    /// A leadership transfer waits for a snapshot from its target, the last clean replica.
+    pub fn reserve(&mut self, view: &View) {
+        self.reserved_from.get_or_insert(view.applied);
+    }
+
+    pub fn cancel_reservation(&mut self) {
+        self.reserved_from = None;
+    }
+
+    /// Whether a snapshot at this index is the one that the transfer has asked for.
+    pub fn is_reserved(&self, index: LogIndex) -> bool {
+        self.reserved_from.is_some_and(|from| index >= from)
     }
 
     /// `is_waiting`: the replica expects a peer to start a save.

@@ -8,6 +8,7 @@ use crate::types::snapshot::{
 
 use super::backoff::Backoff;
 use super::context::{Action, Actions, View};
+use super::scheduler::STALLED_SAVE_MS;
 
 /// The time to reach the requested entry and the end of the open logs, besides the pause.
 const PENDING_MS: u64 = 5_000;
@@ -47,8 +48,9 @@ struct Save {
 pub struct Saver {
     pause_timeout_ms: u64,
     save: Option<Save>,
-    /// The job whose callbacks may be running, and its start. They can outlast a cancelled save.
-    callbacks: Option<(Job, Time)>,
+    /// The job whose callbacks may be running, and its basis. They can outlast a cancelled save.
+    callbacks: Option<(Job, Basis)>,
+    last_progress: Time,
     backoff: Backoff,
     /// The reason of the last failure, until it is taken.
     failure: Option<String>,
@@ -70,9 +72,9 @@ impl Saver {
         &self.backoff
     }
 
-    /// Since when the save callbacks have been holding up delivery.
-    pub fn in_callbacks_since(&self) -> Option<Time> {
-        self.callbacks.map(|(_, since)| since)
+    /// The save callbacks hold up delivery.
+    pub fn is_in_callbacks(&self) -> bool {
+        self.callbacks.is_some()
     }
 
     pub fn basis(&self) -> Option<Basis> {
@@ -104,8 +106,8 @@ impl Saver {
 
     /// The host must not execute until the callbacks have returned.
     pub fn wants_pause(&self) -> bool {
-        self.basis() == Some(Basis::Paused)
-            && (self.pending().is_some() || self.callbacks.is_some())
+        let basis = self.pending().and(self.basis()).or(self.callbacks.map(|(_, basis)| basis));
+        basis == Some(Basis::Paused)
     }
 
     pub fn request(&mut self, index: LogIndex, basis: Basis, view: &View) {
@@ -113,7 +115,14 @@ impl Saver {
         self.save = Some(Save { basis, since: view.now, stage: Stage::Pending(index) });
     }
 
-    pub fn poll(&mut self, view: &View, out: &mut Actions) {
+    /// `newest_elsewhere` is the index of the newest snapshot that a peer has.
+    pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
+        let idle_ms = view.ms_since(self.last_progress);
+        let is_overtaken = |draft: &Draft| Some(draft.start.index) <= newest_elsewhere;
+        if idle_ms >= STALLED_SAVE_MS && self.draft().is_some_and(is_overtaken) {
+            // Otherwise a host that never finishes its writer would occupy the store forever.
+            return self.fail(&format!("the host wrote nothing for {idle_ms} ms"), view, out);
+        }
         let Some(Save { basis, since, stage: Stage::Pending(index) }) = self.save else { return };
         let pause_ms = if basis == Basis::Paused { self.pause_timeout_ms } else { 0 };
         if view.ms_since(since) >= PENDING_MS + pause_ms {
@@ -138,6 +147,9 @@ impl Saver {
                  raft.on_step_down or register a pause callback"
             );
             out.push(Action::Log(Severity::Warning, text));
+        } else if save.basis == Basis::Adoption {
+            let text = format!("adopting this database: saving a snapshot at entry {index}");
+            out.push(Action::Log(Severity::Warning, text));
         } else {
             out.info(format!("saving a snapshot at entry {index}"));
         }
@@ -147,10 +159,11 @@ impl Saver {
             out.push(Action::Work(WorkItem::Save { number: job.0, partition, slot }));
         }
         (save.since, save.stage) = (view.now, Stage::Running { job, draft, bytes: 0 });
-        self.callbacks = Some((job, view.now));
+        (self.callbacks, self.last_progress) = (Some((job, save.basis)), view.now);
     }
 
-    pub fn set_progress(&mut self, written: u64) {
+    pub fn set_progress(&mut self, written: u64, view: &View) {
+        self.last_progress = view.now;
         if let Some(Save { stage: Stage::Running { bytes, .. }, .. }) = &mut self.save {
             *bytes = written;
         }

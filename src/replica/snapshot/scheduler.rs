@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{ProcessId, Time};
+use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::config::Timing;
 use crate::types::snapshot::{Advert, Need, SaveAbility, SaveProgress};
 
@@ -19,7 +19,9 @@ const STALLS_BEFORE_FALLBACK: u64 = 10;
 /// The time for a request to show in the chosen replica's advert, besides two round trips.
 const ANSWER_MS: u64 = 200;
 /// The time for the adverts of all connected replicas to arrive.
-const SETTLE_MS: u64 = 1_000;
+pub const SETTLE_MS: u64 = 1_000;
+/// The longest rest between two saves for compaction, in which a leadership transfer can start.
+const REST_MS_MAX: u64 = 2_000;
 
 /// What the scheduler knows about the shard.
 pub struct Shard<'a> {
@@ -27,6 +29,13 @@ pub struct Shard<'a> {
     pub adverts: &'a [(ProcessId, Advert)],
     /// A follower of an earlier release may be able to save.
     pub has_level2_source: bool,
+}
+
+/// How far a replica has got with a save, and with the replay after a save or a load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Work {
+    save: Option<SaveProgress>,
+    backlog_after: Option<LogIndex>,
 }
 
 /// Starts one save at a time.
@@ -38,7 +47,9 @@ pub struct Scheduler {
     is_alone: bool,
     requested: BTreeMap<ProcessId, Time>,
     /// The last progress of each busy replica, and when it was first seen.
-    busy: BTreeMap<ProcessId, (Option<SaveProgress>, Time)>,
+    busy: BTreeMap<ProcessId, (Work, Time)>,
+    /// The last time that a replica was saving or replaying.
+    last_work: Time,
     /// Since when a snapshot has been needed and no clean replica could save it.
     starved_since: Option<Time>,
 }
@@ -52,6 +63,7 @@ impl Scheduler {
             is_alone,
             requested: BTreeMap::new(),
             busy: BTreeMap::new(),
+            last_work: Time(0),
             starved_since: None,
         }
     }
@@ -74,10 +86,16 @@ impl Scheduler {
         let patience_ms = STALLED_SAVE_MS.max(longest_save_ms.saturating_mul(2));
         let is_recent = |since: Time, limit_ms: u64| view.ms_since(since) < limit_ms;
         let answer_ms = ANSWER_MS + 2 * view.round_trip_ms;
-        let is_saving = |&(save, since): &(Option<SaveProgress>, Time)| {
-            save.is_some() && is_recent(since, patience_ms)
+        // Compaction also waits for the replay, so that one follower is always ready to lead.
+        let blocks = |&(work, since): &(Work, Time)| {
+            (work.save.is_some() || work.backlog_after.is_some() && !is_urgent)
+                && is_recent(since, patience_ms)
         };
-        if self.busy.values().any(is_saving)
+        if self.busy.values().any(blocks) {
+            self.last_work = view.now;
+            return None;
+        }
+        if !is_urgent && is_recent(self.last_work, longest_save_ms.min(REST_MS_MAX))
             || self.requested.values().any(|&at| is_recent(at, answer_ms))
             || view.is_transferring
         {
@@ -92,12 +110,14 @@ impl Scheduler {
         }
 
         self.starved_since = Some(starved_since);
-        let (pause_after_ms, last_resort_after_ms) = match () {
-            _ if self.is_alone => (0, 0),
-            _ if shard.has_level2_source => (self.relaxed_wait_ms, self.relaxed_wait_ms),
-            _ if is_urgent => (SETTLE_MS, self.urgent_wait_ms),
-            _ => (self.urgent_wait_ms, self.relaxed_wait_ms),
+        let pause_after_ms = match () {
+            _ if self.is_alone => 0,
+            _ if is_urgent => SETTLE_MS,
+            _ => self.urgent_wait_ms,
         };
+        let is_pressing = is_urgent && !shard.has_level2_source;
+        let last_resort_after_ms =
+            if is_pressing { self.urgent_wait_ms } else { self.relaxed_wait_ms };
         [(SaveAbility::WithPause, pause_after_ms), (SaveAbility::LastResort, last_resort_after_ms)]
             .into_iter()
             .filter(|&(_, after_ms)| !is_recent(starved_since, after_ms))
@@ -108,8 +128,9 @@ impl Scheduler {
         let before = std::mem::take(&mut self.busy);
         for (process, advert) in shard.adverts {
             if advert.saving.is_some() || advert.ability == SaveAbility::Later {
-                let unchanged = before.get(process).filter(|(save, _)| *save == advert.saving);
-                self.busy.insert(*process, unchanged.copied().unwrap_or((advert.saving, view.now)));
+                let work = Work { save: advert.saving, backlog_after: advert.backlog_after };
+                let unchanged = before.get(process).filter(|(old, _)| *old == work);
+                self.busy.insert(*process, unchanged.copied().unwrap_or((work, view.now)));
             }
         }
     }

@@ -52,6 +52,7 @@ fn without_progress(advert: &Advert) -> Advert {
             need
         }),
         pin: advert.pin.map(|_| LogIndex(0)),
+        backlog_after: advert.backlog_after.map(|_| LogIndex(0)),
         ..*advert
     }
 }

@@ -10,6 +10,7 @@ use crate::replica::group::{Phase, Replica};
 use crate::replica::membership::peers::Peer;
 use crate::replica::message::Report;
 use crate::replica::output::Severity;
+use crate::types::snapshot::DatabaseState;
 
 /// A preferred process gets leadership once it has delivered within so many entries of the leader, or what
 /// was committed a moment ago: its reports are up to a heartbeat interval old.
@@ -106,13 +107,28 @@ impl Replica {
         }
     }
 
-    /// This replica was elected for its log, but its database awaits a reload or the end of a save.
+    /// This replica was elected for its log, but its database awaits a reload or is far behind.
     fn needs_substitute(&self) -> bool {
+        let is_held_up = self.backlog.is_active()
+            && self.unannounced_ms() >= Some(self.config.timing.election_ms);
+        self.snapshots.database().needs_reload() || is_held_up
+    }
+
+    /// The host is not told that it leads while a replica with a clean database may take over.
+    pub(in crate::replica) fn waits_for_substitute(&self) -> bool {
         let policy = self.snapshots.policy();
-        let saving_ms = policy.saver.in_callbacks_since().map(|at| self.clock.now.millis_since(at));
-        let is_held_up =
-            saving_ms >= Some(self.config.timing.election_ms) && !self.leadership.is_announced();
-        policy.database.needs_reload() || is_held_up
+        let is_clean = |voter: &ProcessId| {
+            policy.sources.get(*voter).is_some_and(|its| its.database == DatabaseState::Clean)
+        };
+        self.unannounced_ms().is_some_and(|ms| ms < self.config.timing.slow_member_ms)
+            && policy.database.needs_reload()
+            && self.config.voters.iter().any(is_clean)
+    }
+
+    /// How long this replica has been the Raft leader without its host being told.
+    fn unannounced_ms(&self) -> Option<u64> {
+        let leading = self.leading.as_ref().filter(|_| !self.leadership.is_announced())?;
+        Some(self.clock.now.millis_since(leading.elected_at))
     }
 
     fn substitute(&self) -> Option<(ProcessId, MemberId)> {
@@ -121,7 +137,7 @@ impl Replica {
             heir.is_near
                 && !heir.is_witness
                 && !heir.lost_accepted
-                && !advert.is_some_and(|its| its.holds_backlog)
+                && !advert.is_some_and(|its| its.holds_backlog())
                 && !self.transfer.must_wait(heir.member, self.clock.now)
         };
         let heirs = self.needs_substitute().then(|| self.heirs().filter(is_fit))?;

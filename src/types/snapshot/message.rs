@@ -63,10 +63,17 @@ pub struct Advert {
     pub need: Option<Need>,
     /// It asks its peers to retain the entries after this index, which its own log lacks.
     pub pin: Option<LogIndex>,
-    /// It stores the entries that it has acknowledged until its host can take them.
-    pub holds_backlog: bool,
+    /// It stores the acknowledged entries after this index until its host can take them.
+    pub backlog_after: Option<LogIndex>,
     /// It asks the leader to log that the snapshot at this index was adopted.
     pub adopted: Option<LogIndex>,
+}
+
+impl Advert {
+    /// Delivery is behind, because of a save, a load or the replay after them.
+    pub fn holds_backlog(&self) -> bool {
+        self.backlog_after.is_some()
+    }
 }
 
 /// A message between replicas of the same lineage.
@@ -157,7 +164,7 @@ fn put_advert(out: &mut BytesMut, advert: &Advert) {
         out.put_u8(need.is_urgent.into());
     });
     put_option(out, advert.pin, put_index);
-    out.put_u8(advert.holds_backlog.into());
+    put_option(out, advert.backlog_after, put_index);
     put_option(out, advert.adopted, put_index);
 }
 
@@ -174,7 +181,7 @@ fn advert(rest: &mut Reader) -> Result<Advert, Malformed> {
         entries_after: index(rest)?,
         need: option(rest, |rest| Ok(Need { index: index(rest)?, is_urgent: rest.flag()? }))?,
         pin: option(rest, index)?,
-        holds_backlog: rest.flag()?,
+        backlog_after: option(rest, index)?,
         adopted: option(rest, index)?,
     })
 }

@@ -45,7 +45,7 @@ fn advert(random: &mut SmallRng) -> Advert {
         entries_after: index(random),
         need: maybe(random, |r| Need { index: index(r), is_urgent: r.gen() }),
         pin: maybe(random, index),
-        holds_backlog: random.gen(),
+        backlog_after: random.gen::<Option<u32>>().map(|index| LogIndex(index.into())),
         adopted: maybe(random, index),
     }
 }

@@ -1,0 +1,51 @@
+use crate::ids::{LogIndex, PartitionId, Slot, Term};
+use crate::replica::snapshot::{Compaction, HostFiles};
+
+use super::log_start;
+
+fn with_checkpoints(indexes: &[u64]) -> Compaction {
+    Compaction::new(indexes.iter().copied().map(LogIndex).collect())
+}
+
+#[test]
+fn a_snapshot_is_needed_only_if_it_enables_a_restart_or_a_compaction() {
+    let need = |checkpoints: &[u64], stored: Option<u64>, log_start| {
+        let need = with_checkpoints(checkpoints).need(stored.map(LogIndex), LogIndex(log_start));
+        need.map(|index| index.0)
+    };
+    assert_eq!(need(&[], None, 0), None);
+    assert_eq!(need(&[], Some(5), 7), Some(7));
+    assert_eq!(need(&[10], None, 0), Some(1));
+    assert_eq!(need(&[10, 20], Some(12), 10), None);
+    assert_eq!(need(&[10, 20, 30], Some(12), 10), Some(20));
+}
+
+#[test]
+fn the_newest_checkpoint_is_never_the_target() {
+    let compaction = with_checkpoints(&[10, 20, 30]);
+    assert_eq!(compaction.target(LogIndex(0), |_| true), Some(LogIndex(20)));
+    assert_eq!(compaction.target(LogIndex(0), |index| index.0 < 20), Some(LogIndex(10)));
+    assert_eq!(compaction.target(LogIndex(20), |_| true), None);
+}
+
+#[test]
+fn the_entries_that_a_checkpoint_rewrites_do_not_trigger_the_next_one() {
+    let mut compaction = Compaction::default();
+    compaction.add_checkpoint(LogIndex(10), 1, 5_000);
+    compaction.set_log_bytes(5_999);
+    assert_eq!(compaction.checkpoint_allowance(LogIndex(11), 1_000), None);
+    compaction.set_log_bytes(6_000);
+    assert_eq!(compaction.checkpoint_allowance(LogIndex(11), 1_000), Some(500));
+}
+
+#[test]
+fn claimed_slots_are_judged_at_the_end_of_the_shards_log() {
+    for (slots_in_shard, is_valid) in [(50, true), (49, false)] {
+        let mut files = HostFiles::new(vec![(PartitionId(1), Slot(50))]);
+        files.set_shard_log_end((Term(1), LogIndex(90)));
+        assert!(files.check_claim((Term(1), LogIndex(89)), || log_start(89, 1).streams).is_ok());
+        let streams = || log_start(90, slots_in_shard).streams;
+        assert_eq!(files.check_claim((Term(1), LogIndex(90)), streams).is_ok(), is_valid);
+        assert_eq!(files.exist(), is_valid);
+    }
+}

@@ -1,0 +1,35 @@
+use crate::ids::{LogIndex, PartitionId};
+use crate::replica::snapshot::database::Database;
+use crate::replica::snapshot::loader::Loader;
+use crate::replica::snapshot::recovery::Recovery;
+use crate::replica::snapshot::sources::Sources;
+use crate::types::snapshot::{Advert, SaveAbility};
+
+use super::transfer::snapshot;
+use super::{at, drain, Action, Actions, View, FIRST};
+
+#[test]
+fn a_reload_gives_up_the_database_only_after_the_log_callbacks_have_returned() {
+    for workers_are_idle in [true, false] {
+        let (mut loader, mut out) = (Loader::default(), Actions::default());
+        loader.start(&snapshot(1), &[PartitionId(0)], &at(0), &mut out);
+        loader.poll(&at(1), &mut out);
+        assert!(matches!(drain(&mut out)[..], [Action::BeginBacklog]));
+
+        loader.poll(&View { workers_are_idle, ..at(5_000) }, &mut out);
+        let is_dropped = matches!(out.pop(), Some(Action::DropDatabase));
+        assert_eq!((is_dropped, loader.is_active()), (workers_are_idle, workers_are_idle));
+    }
+}
+
+#[test]
+fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
+    let view = View { entries_after: LogIndex(10_000), entry_bytes: 1_000_000, ..at(0) };
+    let oldest = [SaveAbility::Unable, SaveAbility::Now].map(|ability| {
+        let mut sources = Sources::default();
+        let advert = Advert { ability, entries_after: LogIndex(7), ..Advert::default() };
+        sources.record(FIRST, advert, &view);
+        Recovery::default().oldest_usable(&Database::default(), &sources, &view).0
+    });
+    assert_eq!(oldest, [7, 9_680]);
+}

@@ -1,0 +1,46 @@
+//! Tests of the components without a `Replica`. The simulator tests them together.
+
+mod compaction;
+mod database;
+mod loading;
+mod saving;
+mod transfer;
+
+use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term, Time};
+use crate::replica::log_start::{LogStart, StreamStart};
+
+use super::context::{Action, Actions, View};
+
+const LEADER: ProcessId = ProcessId(0);
+const FIRST: ProcessId = ProcessId(1);
+const SECOND: ProcessId = ProcessId(2);
+
+/// The leader's view at this time.
+fn at(ms: u64) -> View {
+    View {
+        now: Time(ms * 1_000),
+        leader: Some(LEADER),
+        applied: LogIndex(100),
+        has_all_partitions: true,
+        ..View::default()
+    }
+}
+
+fn log_start(index: u64, slot: u64) -> LogStart {
+    let stream = |p| StreamStart { partition: PartitionId(p), last_slot: Slot(slot), open: None };
+    LogStart {
+        index: LogIndex(index),
+        term: Term(1),
+        level: Level(1),
+        configuration: Default::default(),
+        members: Vec::new(),
+        highest_member: MemberId::new(1).unwrap(),
+        streams: vec![stream(0), stream(1)],
+        preferred: None,
+        wishes: Vec::new(),
+    }
+}
+
+fn drain(out: &mut Actions) -> Vec<Action> {
+    std::iter::from_fn(|| out.pop()).collect()
+}

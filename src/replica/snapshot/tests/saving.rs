@@ -1,0 +1,131 @@
+use crate::ids::{LogIndex, PartitionId, ProcessId};
+use crate::replica::config::Timing;
+use crate::replica::snapshot::pause::Pause;
+use crate::replica::snapshot::saver::{Basis, Saver};
+use crate::replica::snapshot::scheduler::{Scheduler, Shard};
+use crate::types::snapshot::SaveAbility::{self, *};
+use crate::types::snapshot::{Advert, Draft, Job, Need, SaveProgress, SnapshotTask, StoreTask};
+
+use super::{at, drain, log_start, Action, Actions, FIRST, LEADER, SECOND};
+
+fn able(ability: SaveAbility) -> Advert {
+    Advert { ability, ..Advert::default() }
+}
+
+fn saving(bytes: u64) -> Advert {
+    Advert { saving: Some(SaveProgress { index: Some(LogIndex(90)), bytes }), ..able(Later) }
+}
+
+/// Polls a new scheduler with an urgent need, at each of these times and with these adverts.
+fn choices<const N: usize>(steps: [(u64, [Advert; 3]); N]) -> [Option<ProcessId>; N] {
+    let mut scheduler = Scheduler::new(&Timing::default(), false);
+    steps.map(|(ms, adverts)| {
+        let adverts: Vec<_> = [LEADER, FIRST, SECOND].into_iter().zip(adverts).collect();
+        let need = Need { index: LogIndex(50), is_urgent: true };
+        let shard = Shard { adverts: &adverts, has_level2_source: false };
+        scheduler.poll([need].into_iter(), &shard, &at(ms)).map(|(process, _)| process)
+    })
+}
+
+fn running_save(basis: Basis, out: &mut Actions) -> Saver {
+    let mut saver = Saver::new(0);
+    let (start, partitions) = (log_start(100, 5), vec![PartitionId(0)]);
+    let draft = Draft { lineage: 1, start, partitions, expected_bytes: 0, expected_id: None };
+    saver.request(LogIndex(100), basis, &at(0));
+    saver.start(draft, &at(0), out);
+    saver
+}
+
+fn tasks(out: &mut Actions) -> Vec<SnapshotTask> {
+    let task = |action| if let Action::Task(task) = action { Some(task) } else { None };
+    drain(out).into_iter().filter_map(task).collect()
+}
+
+#[test]
+fn followers_save_one_at_a_time_and_take_turns() {
+    let (idle, busy) = ([able(Now); 3], [able(Now), saving(0), able(Now)]);
+    let chosen = choices([(0, idle), (10, idle), (1_000, busy), (2_000, idle), (3_000, idle)]);
+    assert_eq!(chosen, [Some(FIRST), None, None, Some(SECOND), Some(FIRST)]);
+}
+
+#[test]
+fn only_a_save_without_progress_gets_a_substitute() {
+    let shard = |bytes| [able(Unable), saving(bytes), able(Now)];
+    let chosen =
+        choices([(0, shard(0)), (30_000, shard(1)), (54_000, shard(1)), (55_000, shard(1))]);
+    assert_eq!(chosen, [None, None, None, Some(SECOND)]);
+}
+
+#[test]
+fn the_leader_is_paused_only_if_no_follower_will_be_able_to_save() {
+    let shard = |follower| [able(WithPause), able(follower), able(LastResort)];
+    let chosen = choices([
+        (0, shard(Later)),
+        (60_000, shard(Later)),
+        (61_000, shard(Unable)),
+        (62_000, shard(Unable)),
+    ]);
+    assert_eq!(chosen, [None, None, None, Some(LEADER)]);
+}
+
+#[test]
+fn a_late_pause_is_resumed_once_and_does_not_count() {
+    let (mut pause, mut out) = (Pause::new(100), Actions::default());
+    for ms in [0, 99, 100, 60_000] {
+        pause.poll(true, &at(ms), &mut out);
+    }
+    pause.returned(Job(1));
+    assert!(!pause.is_paused());
+    assert_eq!(tasks(&mut out), [SnapshotTask::Pause(Job(1)), SnapshotTask::Resume]);
+}
+
+#[test]
+fn an_invalidated_save_is_not_committed_and_holds_delivery_until_it_returns() {
+    for is_valid in [true, false] {
+        let mut out = Actions::default();
+        let mut saver = running_save(Basis::Clean, &mut out);
+        if !is_valid {
+            saver.fail("a submission", &at(1), &mut out);
+        }
+        assert!(saver.is_in_callbacks());
+        saver.returned(Job(1), &mut out);
+        assert!(!saver.is_in_callbacks());
+        let commit = SnapshotTask::Store(StoreTask::Commit(Job(1)));
+        assert_eq!(tasks(&mut out).contains(&commit), is_valid);
+    }
+}
+
+#[test]
+fn a_stalled_save_ends_once_a_peer_has_a_snapshot_that_is_as_new() {
+    let mut out = Actions::default();
+    let mut saver = running_save(Basis::Clean, &mut out);
+    saver.returned(Job(1), &mut out);
+    saver.poll(Some(LogIndex(100)), &at(24_000), &mut out);
+    saver.poll(Some(LogIndex(99)), &at(60_000), &mut out);
+    assert!(!saver.is_idle());
+    saver.poll(Some(LogIndex(100)), &at(60_000), &mut out);
+    assert!(saver.is_idle());
+}
+
+#[test]
+fn the_host_stays_paused_until_the_callbacks_of_a_failed_save_have_returned() {
+    let mut out = Actions::default();
+    let mut saver = running_save(Basis::Paused, &mut out);
+    saver.fail("the disk is full", &at(1), &mut out);
+    assert!(saver.wants_pause());
+    saver.returned(Job(1), &mut out);
+    assert!(!saver.wants_pause());
+}
+
+#[test]
+fn a_save_for_compaction_waits_as_long_as_a_replay_makes_progress() {
+    let mut scheduler = Scheduler::new(&Timing::default(), false);
+    let chosen = [(0, 1), (500_000, 2), (525_000, 2)].map(|(ms, index)| {
+        let replaying = Advert { backlog_after: Some(LogIndex(index)), ..able(Later) };
+        let adverts = [(FIRST, replaying), (SECOND, able(Now))];
+        let need = Need { index: LogIndex(50), is_urgent: false };
+        let shard = Shard { adverts: &adverts, has_level2_source: false };
+        scheduler.poll([need].into_iter(), &shard, &at(ms))
+    });
+    assert_eq!(chosen, [None, None, Some((SECOND, Now))]);
+}

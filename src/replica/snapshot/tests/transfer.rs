@@ -1,0 +1,83 @@
+use std::collections::BTreeMap;
+
+use raft::eraftpb::Entry;
+
+use crate::ids::{LogIndex, PartitionId, Time};
+use crate::replica::message::{PeerMessage, StateMessage};
+use crate::replica::snapshot::catalog::Stored;
+use crate::replica::snapshot::entry_fetcher::EntryFetcher;
+use crate::replica::snapshot::receiver::{Receiver, Wanted};
+use crate::replica::snapshot::sender::{Sender, WINDOW_BYTES};
+use crate::types::snapshot::{Manifest, Part, SnapshotMessage, SnapshotTask, StoreTask};
+
+use super::{at, drain, log_start, Action, Actions, View, FIRST, LEADER, SECOND};
+
+const PART: PartitionId = PartitionId(0);
+
+pub fn snapshot(length: u64) -> Stored {
+    let parts = vec![Part { partition: PART, length, checksum: 7 }];
+    let manifest = Manifest { lineage: 1, start: log_start(90, 5), parts };
+    Stored { id: manifest.id(), manifest, source: LEADER, since: Time(0) }
+}
+
+/// The number and the offsets of the last fetch request.
+fn request(out: &mut Actions) -> (u64, Vec<(PartitionId, u64)>) {
+    let Some(Action::Send(_, PeerMessage::Snapshot(_, message))) = drain(out).pop() else {
+        panic!("no request was sent");
+    };
+    let SnapshotMessage::Fetch(number, _, offsets) = *message else { panic!("{message:?}") };
+    (number, offsets)
+}
+
+#[test]
+fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
+    let (mut receiver, mut out, view) = (Receiver::default(), Actions::default(), at(0));
+    let Stored { id, manifest, .. } = snapshot(30);
+    receiver.fetch(FIRST, Wanted::Stored(id), &view, &mut out);
+    let transfer = (FIRST, request(&mut out).0);
+    receiver.manifest(transfer, manifest, &view, &mut out);
+    for offset in [0, 20] {
+        let piece = StateMessage::Piece(PART, offset, vec![1; 10].into());
+        receiver.step(transfer, piece, &view, &mut out);
+    }
+    assert!(!receiver.is_active());
+
+    receiver.fetch(SECOND, Wanted::Stored(id), &view, &mut out);
+    assert_eq!(request(&mut out).1, [(PART, 10)]);
+    receiver.fetch(SECOND, Wanted::Stored(snapshot(31).id), &view, &mut out);
+    assert_eq!(request(&mut out).1, []);
+}
+
+#[test]
+fn the_sender_starts_at_the_offset_and_obeys_the_window_and_the_rate() {
+    for (bytes_per_s, allowed) in [(1 << 40, WINDOW_BYTES), (10_000, 1_000)] {
+        let (mut sender, mut out) = (Sender::new(bytes_per_s), Actions::default());
+        let offsets = BTreeMap::from([(PART, 77)]);
+        sender.start((FIRST, 1), &snapshot(1 << 30), &offsets, &at(1_000), &mut out);
+        sender.poll(&at(1_000), &mut out);
+        sender.acknowledged(FIRST, PART, u64::MAX, &at(1_000));
+        sender.poll(&at(1_000), &mut out);
+        let mut next = 77;
+        for action in drain(&mut out) {
+            if let Action::Task(SnapshotTask::Store(StoreTask::Read { offset, length, .. })) =
+                action
+            {
+                assert_eq!(offset, next);
+                next += length as u64;
+            }
+        }
+        assert_eq!(next - 77, allowed);
+    }
+}
+
+#[test]
+fn fetched_entries_have_no_gap_or_duplicate_and_end_at_the_local_log() {
+    let view = View { entries_after: LogIndex(15), ..at(0) };
+    let mut fetcher = EntryFetcher::new(LogIndex(10), &view);
+    for batch in [13..15, 11..13, 11..13, 12..20] {
+        let entries = batch.map(|index| Entry { index, ..Entry::default() });
+        fetcher.receive(FIRST, entries.collect(), &view);
+    }
+    let fetched = std::iter::from_fn(|| fetcher.take()).flatten().map(|entry| entry.index);
+    assert_eq!(fetched.collect::<Vec<_>>(), [11, 12, 13, 14, 15]);
+}
