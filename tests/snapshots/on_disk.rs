@@ -68,3 +68,16 @@ fn a_short_log_on_disk_has_short_segments() {
         assert_eq!(segment.metadata().unwrap().len(), segment_mib << 20, "of {log_mib} MiB");
     }
 }
+
+#[test]
+fn a_damaged_snapshot_is_replaced_even_if_the_log_is_not_compacted() {
+    let mut cluster = Cluster::new(ON_DISK);
+    cluster.snapshot(2);
+    cluster.kill(2);
+    let part = files(cluster.disk(2), "state-").pop().expect("a snapshot is stored");
+    cluster.disk(2).flip_bit(&part, 8 * 8);
+    cluster.start(2);
+    cluster.wait_until(|| cluster.status(2).snapshot.stored.is_some());
+    assert_eq!(cluster.status(2).snapshot.counters.damaged, 1);
+    cluster.finish();
+}

@@ -76,6 +76,11 @@ impl Catalog {
         self.index().is_some_and(|index| index >= view.entries_after)
     }
 
+    /// A damaged snapshot has not been replaced yet.
+    pub fn needs_replacement(&self) -> bool {
+        self.stored.is_none() && self.damaged > 0
+    }
+
     pub fn is_verifying(&self) -> bool {
         matches!(self.verification, Verification::Running(_) | Verification::DueAt(Time(0)))
     }

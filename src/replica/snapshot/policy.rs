@@ -307,7 +307,9 @@ impl Policy<'_> {
         };
         let requested = self.request.need().filter(|&index| self.catalog.index() < Some(index));
         let urgent = for_recovery.or(requested);
-        let index = urgent.or(view.compaction_need)?.max(self.recovery.adopted());
+        let is_damaged = view.compacts_by_snapshot && self.catalog.needs_replacement();
+        let replacement = is_damaged.then_some(LogIndex(1));
+        let index = urgent.or(view.compaction_need).or(replacement)?.max(self.recovery.adopted());
         Some(Need { index, is_urgent: urgent.is_some() })
     }
 

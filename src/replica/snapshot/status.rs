@@ -54,6 +54,10 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
         DatabaseState::Diverged if !database.needs_reload() => {
             "the database has diverged from the log: restart this process"
         }
+        DatabaseState::Diverged if view.is_leader() && !policy.has_saver(view) => {
+            "the leader's database has diverged: start a replica that can take over, so that this \
+             one can reload"
+        }
         DatabaseState::Missing if database.has_snapshots() && !database.may_load() => {
             "a former leader cannot load a snapshot without `raft.on_step_down: reload`: restart \
              this process"
