@@ -25,7 +25,6 @@ pub mod setup;
 pub mod registration;
 pub mod submission;
 pub mod leadership;
-pub mod database;
 pub mod snapshot;
 pub mod step_down;
 pub mod counters;

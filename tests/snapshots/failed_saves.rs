@@ -18,7 +18,7 @@ fn a_save_that_fills_the_disk_leaves_no_file_and_is_retried_without_new_logs() {
     drop(blocked);
 
     let line = LINES.wait(log::Level::Warn, "/data/0/group-0", 1).remove(0);
-    assert!(line.contains("full") && !line.contains("restart"), "{line}");
+    assert!(line.contains("free space") && !line.contains("restart"), "{line}");
     cluster.wait_until(|| files(disk, "state-").is_empty());
     disk.set_capacity(None);
     cluster.wait_until(|| cluster.status(0).snapshot.stored.is_some());

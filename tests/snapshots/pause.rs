@@ -65,8 +65,11 @@ fn a_leader_rebuilds_two_followers_that_restarted_one_after_the_other() {
     // The save of process 1 is cut short by its restart, which leaves the leader as the only source.
     let blocked = cluster.host(1).block_next(Save);
     cluster.start(2);
-    cluster
-        .wait_until(|| cluster.status(2).role == "follower" && !cluster.status(0).changing_members);
+    cluster.wait_until(|| {
+        cluster.status(2).role == "witness"
+            && cluster.status(0).voter_members.contains(&cluster.status(2).member.unwrap())
+            && !cluster.status(0).changing_members
+    });
     let _ = cluster.runtime(1).shutdown_within(std::time::Duration::ZERO);
     drop(blocked);
     cluster.kill(1);

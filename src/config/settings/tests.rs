@@ -169,7 +169,7 @@ fn an_environment_variable_wins_over_the_file() {
 fn every_key_has_a_variable() {
     for key in KEYS {
         let message = with("").variable(&key.variable(), "[").load(&[]).err();
-        let accepted_as_a_path = ["data_dir", "control_socket"].contains(&key.name);
+        let accepted_as_a_path = ["data_dir", "spill_dir", "control_socket"].contains(&key.name);
         assert_eq!(message.is_none(), accepted_as_a_path, "{}: {message:?}", key.name);
     }
 }

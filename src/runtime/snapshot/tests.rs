@@ -5,12 +5,14 @@ use std::sync::{mpsc, Arc};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use raft::eraftpb::ConfState;
 
-use crate::ids::{Level, LogIndex, MemberId, Term};
+use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId, Term};
 use crate::runtime::host::election::{Announcement, Election};
 use crate::runtime::threads::{failure::Failure, wakeup::Wakeup};
 use crate::runtime::{ElectionCodes, PartitionCallbacks, PauseCallbacks, StepDownSlot};
 use crate::storage::snapshot::SnapshotStore;
+use crate::types::lineage::Member;
 use crate::types::log_start::LogStart;
 use crate::types::snapshot::SnapshotEvent::{self, *};
 use crate::types::snapshot::{Draft, Job, Manifest, StoreTask};
@@ -116,13 +118,14 @@ impl Drop for Fixture {
 }
 
 fn draft(job: Job) -> Box<Draft> {
+    let id = MemberId(std::num::NonZeroU64::MIN);
     let start = LogStart {
         index: LogIndex(job.0),
         term: Term(1),
         level: Level(2),
-        configuration: Default::default(),
-        members: Vec::new(),
-        highest_member: MemberId(1),
+        configuration: ConfState { voters: vec![id.get()], ..ConfState::default() },
+        members: vec![Member { process: ProcessId(0), run: RunId(1), id }],
+        highest_member: id,
         streams: Vec::new(),
         preferred: None,
         wishes: Vec::new(),
