@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use raft::eraftpb::{Entry, Message, MessageType};
 
-use crate::ids::{Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time};
+use crate::ids::{Level, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time};
 use crate::storage::memory::MemoryLog;
 
 use super::election::campaigns::Campaigns;
@@ -208,10 +208,20 @@ impl Replica {
 
     /// Continues as the member that the data directory describes.
     fn resume(&mut self, recovered: Recovered) -> Result<(), NotResumed> {
-        let Recovered { lineage, member, hard_state, start, last_index, tail, older, state, host_has, checkpoints } = recovered;
+        let Recovered { lineage, member, mut hard_state, start, last_index, tail, older, state, host_has, checkpoints } = recovered;
         judging::lineage(&lineage).map_err(str::to_owned)?;
         let conf_state = members::initial_conf_state(&lineage);
         let older = older.or(self.config.older.take());
+        // The commit index is not synced, but a snapshot proves that its last entry is committed. Otherwise the load
+        // could wait for a commit that needs this database.
+        let saved = state.as_ref().filter(|state| state.lineage == lineage.id);
+        if let Some(saved) = saved.and_then(|state| super::log_start::LogStart::decode(state.start.clone()).ok()) {
+            let is_in_log = (hard_state.commit + 1..=last_index).contains(&saved.index.0)
+                && older.as_ref().is_some_and(|log| log.term(saved.index.0).is_ok_and(|term| term == saved.term.0));
+            if is_in_log {
+                hard_state.commit = saved.index.0;
+            }
+        }
         let mut log = MemoryLog::recovered(conf_state.clone(), hard_state, start.as_ref(), last_index, tail, older)?;
         if start.as_ref().is_some_and(|start| start.index.0 <= lineage.inherited) {
             log.set_conf_state(conf_state);
@@ -629,7 +639,16 @@ impl Replica {
         self.lose_queued();
     }
 
-    pub(super) fn send(&mut self, to: ProcessId, message: PeerMessage) {
+    pub(super) fn send(&mut self, to: ProcessId, mut message: PeerMessage) {
+        // A reload makes a witness even at level 0, whose processes cannot decode that flag.
+        let is_level_0 = || self.peers.get(to).and_then(|peer| peer.levels).is_some_and(|its| !its.know(Level::LOG_STARTS));
+        match &mut message {
+            PeerMessage::Standing(standing) if standing.is_witness && is_level_0() => standing.is_witness = false,
+            PeerMessage::Report(report) if report.is_witness && is_level_0() => {
+                (report.is_witness, report.lost_accepted) = (false, true);
+            }
+            _ => {}
+        }
         self.out.messages.push((to, message));
     }
 

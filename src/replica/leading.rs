@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{LogIndex, MemberId, Term, Time};
 
-use super::group::Replica;
+use super::group::{Phase, Replica};
 use super::lineage::Member;
 use super::logs::retention::Standpoint;
 use super::node::Node;
@@ -27,6 +27,8 @@ pub(super) struct Leading {
     pub(super) has_raised_level: bool,
     /// Behind which entries the logs begin that this leader gave to members.
     pub(super) given: BTreeMap<MemberId, LogIndex>,
+    /// What each member had acknowledged when it last held a backlog. Its reports may still be behind that.
+    pub(super) backlogged: BTreeMap<MemberId, LogIndex>,
     /// Who keeps up with the log.
     pub(super) marks: Marks,
     /// Detects stalled commits.
@@ -46,6 +48,7 @@ impl Leading {
             through_since: None,
             has_raised_level: false,
             given: BTreeMap::new(),
+            backlogged: BTreeMap::new(),
             marks: Marks::default(),
             commits: CommitWatch::default(),
             adopted: LogIndex(0),
@@ -104,6 +107,21 @@ impl Replica {
         others.filter_map(|member| self.standpoint(node, member)).collect()
     }
 
+    /// Without this, a member whose backlog has just ended would seem to be behind the start of
+    /// the log, and would no longer be waited for.
+    pub(super) fn note_backlogs(&mut self) {
+        let (Phase::Member(node), Some(leading)) = (&self.phase, &mut self.leading) else { return };
+        for (process, advert) in self.snapshots.policy().sources.all() {
+            let peer = self.peers.get(process);
+            let is_witness = peer.and_then(|peer| peer.report).is_some_and(|it| it.is_witness);
+            let member = peer.and_then(|peer| peer.member_in(node.lineage().id));
+            if let Some(member) = member.filter(|_| is_witness || advert.holds_backlog()) {
+                let matched = node.progress(member).map_or(0, |progress| progress.matched);
+                leading.backlogged.insert(member, LogIndex(matched));
+            }
+        }
+    }
+
     fn standpoint(&self, node: &Node, member: &Member) -> Option<Standpoint> {
         let peer = self.peers.get(member.process)?;
         let is_here = peer.member_in(node.lineage().id) == Some(member.id);
@@ -116,6 +134,8 @@ impl Replica {
             is_here && peer.was_heard_as(member, self.clock.now, self.config.timing.election_ms);
         let votes = node.log().conf_state().voters.contains(&member.id.get());
         let advert = self.snapshots.policy().sources.get(member.process);
+        let backlogged = self.leading.as_ref().and_then(|it| it.backlogged.get(&member.id));
+        let backlogged = backlogged.copied().unwrap_or_default();
         let has = match report {
             // It needs a log start, whatever is kept.
             _ if node.has_outrun(member.id) => LogIndex(0),
@@ -125,7 +145,7 @@ impl Replica {
             // Who is away goes on from what it has acknowledged.
             None => matched,
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
-            Some(report) => report.delivered.min(matched),
+            Some(report) => report.delivered.max(backlogged).min(matched),
         };
         Some(Standpoint {
             member: member.id,

@@ -65,6 +65,8 @@ pub enum Lack {
     CleanDatabase,
     /// Its host has no complete database.
     Database,
+    /// The same for a host with snapshots. It must wait longer than a diverged database, which may be the only one.
+    Snapshot,
 }
 
 impl Lack {
@@ -74,6 +76,7 @@ impl Lack {
             Self::Nothing => 0,
             Self::Delivery | Self::Accepted => 1,
             Self::CleanDatabase | Self::Database => 2,
+            Self::Snapshot => 3,
         }
     }
 }

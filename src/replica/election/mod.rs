@@ -81,6 +81,7 @@ impl Replica {
         let database = self.snapshots.database();
         let is_unfit = database.is_unfit_to_lead();
         match () {
+            _ if !self.has_database() && database.has_snapshots() => Lack::Snapshot,
             _ if !self.has_database() => Lack::Database,
             _ if is_unfit && database.has_snapshots() => Lack::CleanDatabase,
             _ if is_unfit => Lack::Accepted,

@@ -134,6 +134,7 @@ impl Replica {
 
     /// Of a leader: how far the log may be cut, by what the other databases have.
     pub(in crate::replica) fn decide_droppable(&mut self) {
+        self.note_backlogs();
         // A witness takes no logs while it leads, and the last database may need all that is left.
         let decides = |node: &&Node| node.is_leader() && self.has_database();
         let Some(node) = self.node().filter(decides) else { return };

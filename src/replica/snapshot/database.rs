@@ -111,9 +111,9 @@ impl Database {
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
     }
 
-    /// The database has been declared the truth.
+    /// The database has been declared the truth, so it equals the snapshot as after a load.
     pub fn adopted(&mut self) {
-        self.taint = Taint::None;
+        self.loaded();
     }
 
     /// The state once the host has stopped executing and every log has its outcome.

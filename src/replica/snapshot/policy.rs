@@ -54,7 +54,7 @@ fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {
 
 impl Policy<'_> {
     pub fn database_state(&self, view: &View) -> DatabaseState {
-        let is_installing = || self.receiver.is_active() || self.catalog.is_verifying();
+        let is_installing = || self.receiver.is_receiving() || self.catalog.is_verifying();
         match view.has_gap {
             _ if self.loader.is_active() => DatabaseState::Loading,
             true if self.is_recovering(view) && is_installing() => DatabaseState::Loading,
@@ -99,7 +99,7 @@ impl Policy<'_> {
 
     /// Neither the host nor the store is occupied, and delivery has caught up.
     pub fn is_free(&self, view: &View) -> bool {
-        self.saver.is_idle() && !self.receiver.is_active() && view.cursor.is_none()
+        self.saver.is_idle() && !self.receiver.is_receiving() && view.cursor.is_none()
     }
 
     pub fn ability(&self, view: &View) -> SaveAbility {
@@ -315,7 +315,8 @@ impl Policy<'_> {
 
     fn need(&self, view: &View) -> Option<Need> {
         let is_offered = || self.sources.snapshots().any(|id| id.index >= self.oldest_usable(view));
-        let is_met = self.receiver.is_active() || self.lacks_usable_snapshot(view) && is_offered();
+        let is_met =
+            self.receiver.is_receiving() || self.lacks_usable_snapshot(view) && is_offered();
         self.shortage(view).filter(|_| !is_met)
     }
 

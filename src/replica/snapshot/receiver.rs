@@ -83,6 +83,11 @@ impl Receiver {
         self.transfer.is_some() || self.download.as_ref().is_some_and(Download::is_complete)
     }
 
+    /// Active, and not just waiting for a peer of level 2 that may well refuse.
+    pub fn is_receiving(&self) -> bool {
+        self.is_active() && self.index().is_some()
+    }
+
     pub fn is_ready(&self, view: &View) -> bool {
         !self.is_active() && self.backoff.is_ready(view.now)
     }

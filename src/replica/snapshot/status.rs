@@ -44,7 +44,8 @@ pub fn report(
 pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     let (database, own) = (policy.database, policy.advert(view));
     let is_needed = own.need.is_some() || policy.sources.any(|advert| advert.need.is_some());
-    let is_stuck = is_needed && view.leader.is_some() && !policy.has_saver(view);
+    let is_adopting = policy.adoption.is_some() || policy.sources.any(|its| its.saving.is_some());
+    let is_stuck = is_needed && !is_adopting && view.leader.is_some() && !policy.has_saver(view);
     Some(match own.database {
         _ if view.is_retired => return None,
         _ if is_stuck && policy.source_count(view) == 0 => {
