@@ -5,22 +5,25 @@ mod regressions;
 mod sim;
 
 use sim::plan::{FaultSet, Profile, Request};
-use sim::run::run;
+use sim::run::{run, Figures, SNAPSHOT_FIGURES};
 use sim::trace::Detail;
 
 /// Runs seeds until one fails; the failure names the command that repeats it.
-fn all_hold(profile: Profile, seeds: std::ops::Range<u64>) {
-    all_hold_under(FaultSet::all(), profile, seeds);
+fn all_hold(profile: Profile, seeds: std::ops::Range<u64>) -> Figures {
+    all_hold_under(FaultSet::all(), profile, seeds)
 }
 
 /// With no other faults than those that are `allowed`.
-fn all_hold_under(allowed: FaultSet, profile: Profile, seeds: std::ops::Range<u64>) {
+fn all_hold_under(allowed: FaultSet, profile: Profile, seeds: std::ops::Range<u64>) -> Figures {
+    let mut total = Figures::default();
     for seed in seeds {
         let outcome = run(Request { allowed, ..Request::new(seed, profile) }, Detail::Nothing);
         if let Some(violation) = outcome.violation {
             panic!("{violation}\nrepeat with: {}", outcome.request.command());
         }
+        total.add(&outcome.figures);
     }
+    total
 }
 
 #[test]
@@ -95,11 +98,31 @@ fn replicas_agree_even_when_more_memories_are_lost_than_the_shard_tolerates() {
     all_hold(Profile::Reckless, 3_000..3_030);
 }
 
+#[test]
+fn databases_and_snapshots_equal_a_replay_of_the_log() {
+    let counts = all_hold(Profile::Snapshots, 0..300).snapshots;
+    assert!(!counts.contains(&0), "the runs do not reach all of {SNAPSHOT_FIGURES:?}: {counts:?}");
+}
+
+#[test]
+fn rare_snapshot_situations_are_handled() {
+    for (profile, seed) in [
+        (Profile::Snapshots, 1_769), // The backlog of the last follower with a database ends before its next report.
+        (Profile::Snapshots, 3_354), // A peer of level 2 keeps refusing, and a last-resort save is needed.
+        (Profile::Snapshots, 5_224), // The workers of an undeclared host keep running during an adoption.
+        (Profile::Snapshots, 9_248), // After a restart, the snapshot is ahead of the commit index.
+        (Profile::Snapshots, 9_837), // Two witnesses compete in elections with the only database, which has diverged.
+        (Profile::Replaced, 429),    // A former leader reloads next to a process of level 0.
+    ] {
+        all_hold(profile, seed..seed + 1);
+    }
+}
+
 fn transcripts() -> Vec<std::path::PathBuf> {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/transcripts");
     let mut paths: Vec<_> =
         std::fs::read_dir(directory).expect("the folder exists").map(|entry| entry.expect("readable").path()).collect();
-    paths.sort();
+    paths.sort_by_key(|path| path.file_name()?.to_str()?.split('-').next()?.parse::<u32>().ok());
     paths
 }
 

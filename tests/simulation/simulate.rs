@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use sim::plan::{FaultSet, Profile, Request, FAULTS, PROFILES};
-use sim::run::{run, Figures, Outcome};
+use sim::run::{run, Figures, Outcome, SNAPSHOT_FIGURES};
 use sim::trace::Detail;
 
 /// What the command line asks for.
@@ -178,8 +178,10 @@ fn report(outcome: &Outcome, transcript: Option<&str>) {
 }
 
 fn describe(figures: &Figures) -> String {
+    let snapshots: Vec<String> =
+        figures.snapshots.iter().zip(SNAPSHOT_FIGURES).map(|(count, name)| format!("{count} {name}")).collect();
     format!(
-        "{} ticks, {} lives, {} faults, {} leaderships, {} logs accepted, {} delivered, {} lost, {} simulated seconds",
+        "{} ticks, {} lives, {} faults, {} leaderships, {} logs accepted, {} delivered, {} lost, {} simulated seconds; {}",
         figures.ticks,
         figures.lives,
         figures.faults,
@@ -187,6 +189,7 @@ fn describe(figures: &Figures) -> String {
         figures.accepted,
         figures.delivered,
         figures.lost,
-        figures.simulated_ms / 1_000
+        figures.simulated_ms / 1_000,
+        snapshots.join(", ")
     )
 }

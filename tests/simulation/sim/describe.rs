@@ -31,6 +31,10 @@ pub fn describe(message: &PeerMessage) -> String {
         PeerMessage::State(number, StateMessage::Piece(partition, at, bytes)) => {
             format!("transfer {number}: partition {partition} from byte {at} on, {} bytes", bytes.len())
         }
+        PeerMessage::Snapshot(_, message) => format!("{message:?}"),
+        PeerMessage::Entries(_, entries) => {
+            format!("{} committed entries from {:?}", entries.len(), entries.first().map(|entry| entry.index))
+        }
         PeerMessage::State(number, step) => format!("transfer {number}: {step:?}"),
     }
 }

@@ -1,20 +1,21 @@
 //! A process's data directory: the real durable log on simulated files.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use mako_raft::ids::{GroupId, MemberId, PartitionId, ProcessId, Slot};
 use mako_raft::replica::output::Write;
 use mako_raft::replica::Recovered;
 use mako_raft::storage::disk::simulated::SimulatedFiles;
-use mako_raft::storage::disk::{DiskLog, DiskOptions, Durability, KeptStates, Prepare};
+use mako_raft::storage::disk::{DiskLog, DiskOptions, Durability, FileSystem as _, Prepare};
+use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::storage::OlderEntries;
 use raft::eraftpb::HardState;
 
-use super::hosting::read;
 use super::invariants::checks::{Checked, Violation};
 use super::random::Random;
+use super::snapshot::faults::Damage;
 
 const DIRECTORY: &str = "/data";
 const FINGERPRINT: u64 = 0x5eed;
@@ -40,6 +41,10 @@ pub struct Disk {
     saved: Option<SavedCopy>,
     /// Files of the host's own: through which slot they have each partition.
     pub host_files: Vec<(PartitionId, Slot)>,
+    /// The index of the stored snapshot, if that is known to be intact.
+    snapshot: Option<u64>,
+    /// How often the log was compacted.
+    compactions: u64,
 }
 
 /// A copy of a data directory, with what was safe and what was written when it was made.
@@ -139,10 +144,6 @@ impl Disk {
             Err(error) => return Violation::new("a log survives its crashes", format!("p{process}: {error}")),
         };
         self.check_survivors(process, recovered.as_ref())?;
-        let state = recovered.as_ref().and_then(|found| found.state.as_ref());
-        if let Some(Err(error)) = state.map(|state| read(&log.kept_states(), state)) {
-            return Violation::new("a database on disk is whole", format!("p{process}: {error}"));
-        }
         let older = log.reader();
         self.log = Some(log);
         Ok(Opened { recovered, older })
@@ -181,15 +182,46 @@ impl Disk {
         Ok(())
     }
 
-    /// The databases beside the log.
-    pub fn kept_states(&self) -> Option<KeptStates> {
-        self.log.as_ref().map(DiskLog::kept_states)
+    /// The snapshot store beside the log.
+    pub fn snapshot_store(&self) -> Option<SnapshotStore> {
+        self.log.as_ref().map(DiskLog::snapshot_store)
     }
 
-    /// A host's database is there, as it was behind this entry or a later one.
-    pub fn has_state_behind(&self, index: u64) -> bool {
-        let state = self.kept_states().and_then(|states| states.current().ok().flatten());
-        state.is_some_and(|state| state.index.0 >= index)
+    /// The index of the stored snapshot, if that is known to be intact.
+    pub fn snapshot(&self) -> Option<u64> {
+        self.snapshot
+    }
+
+    /// The store has committed, verified or discarded a snapshot.
+    pub fn set_snapshot(&mut self, index: Option<u64>) {
+        self.snapshot = index.filter(|_| self.log.is_some());
+    }
+
+    /// Damages one file of an intact snapshot, and returns its path.
+    pub fn damage_snapshot(&mut self, damage: Damage, random: &mut Random) -> Option<PathBuf> {
+        let index = self.snapshot.take()?;
+        let mut paths = self.paths("STATE");
+        paths.extend(self.paths(&format!("state-{index}-")));
+        assert!(paths.len() > 1, "snapshot {index} is not among {:?}", self.files.paths());
+        let path = paths.swap_remove(random.below(paths.len()));
+        match damage.apply(self.files.contents(&path).filter(|bytes| !bytes.is_empty())?, random) {
+            Some(bytes) => self.files.replace_contents(&path, bytes),
+            None => {
+                let directory = self.files.open_directory(Path::new(DIRECTORY)).expect("the directory exists");
+                directory.remove(path.file_name()?.to_str()?).and_then(|()| directory.sync()).ok()?;
+            }
+        }
+        Some(path)
+    }
+
+    fn paths(&self, prefix: &str) -> Vec<PathBuf> {
+        let matches = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix));
+        self.files.paths().into_iter().filter(matches).collect()
+    }
+
+    /// How often the log was compacted.
+    pub fn compactions(&self) -> u64 {
+        self.compactions
     }
 
     /// What the log has taken since its last checkpoint.
@@ -221,6 +253,7 @@ impl Disk {
         let log = self.log.as_mut().expect("a running process has its log open");
         batch.iter().for_each(|write| self.written.apply(write));
         log.append(&batch).map_err(|error| error.to_string())?;
+        self.compactions += batch.iter().filter(|write| write.cut.is_some()).count() as u64;
         if self.os || batch.iter().any(|write| write.must_sync) {
             self.safe = self.written.clone();
         }
@@ -308,6 +341,7 @@ impl Disk {
         self.files.crash(random.next());
         if self.os {
             self.safe = Safe::default();
+            self.snapshot = None;
         }
     }
 
@@ -328,7 +362,7 @@ impl Disk {
 
     /// Everything is gone.
     pub fn wipe(&mut self) {
-        *self = Self { saved: self.saved.take(), os: self.os, ..Self::default() };
+        *self = Self { saved: self.saved.take(), os: self.os, compactions: self.compactions, ..Self::default() };
     }
 
     /// Somebody copies the data directory, whatever the process is doing.

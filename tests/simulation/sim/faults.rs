@@ -34,13 +34,13 @@ pub struct Faults {
     cures: Vec<Option<Cure>>,
     random: Random,
     /// How many of each kind came, in the order of [`super::plan::FAULTS`].
-    pub counts: [u64; 32],
+    pub counts: [u64; super::plan::FAULTS.len()],
 }
 
 impl Faults {
     /// None yet.
     pub fn new(random: Random) -> Self {
-        Self { on: true, cures: Vec::new(), random, counts: [0; 32] }
+        Self { on: true, cures: Vec::new(), random, counts: [0; super::plan::FAULTS.len()] }
     }
 }
 
@@ -136,7 +136,12 @@ impl World {
             Fault::Replace => self.begin_replacing(),
             Fault::EarlierVersion => self.upgrade_one(),
             Fault::Move => self.begin_moving(),
+            Fault::SnapshotDamage => self.damage_snapshot(target),
+            Fault::SnapshotRequest => self.request_snapshot(target),
+            Fault::StrayLog => self.submit_stray_log(target),
             Fault::Datagram
+            | Fault::HostFailure
+            | Fault::Level2
             | Fault::LateStart
             | Fault::SmallLog
             | Fault::Lag

@@ -9,16 +9,20 @@ use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::output::{Gate, WorkItem, Outputs};
 use mako_raft::replica::payload::{Chunk, Origin};
 use mako_raft::replica::{wire, Replica};
+use mako_raft::types::snapshot::{Job, SnapshotEvent};
 use raft::eraftpb::MessageType;
 
 use super::invariants::account::Account;
 use super::invariants::databases::Holdings;
+use super::invariants::snapshots::SnapshotAccount;
 use super::describe::describe;
-use super::hosting::Hosting;
 use super::load::{self, LogName, LogPrint};
 use super::plan::Load;
 use super::random::Random;
 use super::schedule::LifeId;
+use super::snapshot::database::Sum;
+use super::snapshot::host::Host;
+use super::snapshot::jobs::Jobs;
 use super::trace::Trace;
 
 /// Something that the event loop of a life will look at in its next turn.
@@ -42,6 +46,8 @@ pub enum Input {
     Tick,
     /// The host asks for something.
     Ask(Ask),
+    /// A result of the snapshot store or of a callback.
+    Snapshot(SnapshotEvent),
 }
 
 /// What a host can ask for.
@@ -57,6 +63,10 @@ pub enum Ask {
     Abandon,
     /// The operator's act.
     RestoreAlone,
+    /// `mako-raft snapshot`.
+    Snapshot,
+    /// `mako-raft snapshot --adopt`.
+    Adopt,
 }
 
 /// A life's own clock: it may run faster or slower than the world's, and starts where it likes.
@@ -85,14 +95,12 @@ impl Clock {
 }
 
 /// What an apply worker has to do.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     /// Call back for logs, the last of which has this slot.
-    Deliver(Slot),
-    /// Save the partition, for the transfer with this number.
-    Save(u64),
-    /// Load it, through this slot.
-    Load(u64, Slot),
+    Deliver { slot: Slot, logs: Sum, executed_here: bool },
+    /// Wait until this save or load is over.
+    Snapshot(Job),
 }
 
 /// One partition's queue towards its callback.
@@ -173,8 +181,12 @@ pub struct Life {
     pub account: Account,
     /// What it has of the shard's logs.
     pub holdings: Holdings,
-    /// What its callbacks do about its database.
-    pub hosting: Hosting,
+    /// Its host, if that has snapshots.
+    pub host: Option<Host>,
+    /// Its snapshot store and jobs, until it ends.
+    pub jobs: Option<Jobs>,
+    /// What the snapshot invariants remember of it.
+    pub snapshots: SnapshotAccount,
     /// It said goodbye.
     pub leaving: bool,
     /// Its log writer is at work on the writes through this id.
@@ -218,25 +230,67 @@ impl Life {
         if matches!(self.gate, Gate::Closed { .. } | Gate::Hold) || self.leaving || lengths.is_empty() {
             return 0;
         }
-        let id = PartitionId(self.first_partition + partition as u32);
-        let mut logs = Vec::new();
-        for &length in lengths {
-            let intake = &mut self.intakes[partition];
-            intake.tickets += 1;
-            let name = LogName { run: self.run, partition: id, ticket: intake.tickets };
-            let log = Bytes::from(load::compose(name, length));
-            self.account.accepted(partition, LogPrint::of(&log));
-            logs.push(log);
+        match &self.host {
+            Some(host) if !host.is_idle() => return 0,
+            Some(_) => {
+                lengths.iter().for_each(|&length| self.execute(partition, length));
+                self.submit_batch(partition, fragment_bytes);
+            }
+            None => {
+                let logs: Vec<Bytes> = lengths.iter().map(|&length| self.compose(partition, length)).collect();
+                self.enqueue(partition, fragment_bytes, &logs);
+            }
         }
+        lengths.len() as u64
+    }
+
+    /// Its host, which must have snapshots.
+    pub fn host(&mut self) -> &mut Host {
+        self.host.as_mut().expect("the host has snapshot callbacks")
+    }
+
+    /// Its snapshot store and jobs.
+    pub fn jobs(&mut self) -> &mut Jobs {
+        self.jobs.as_mut().expect("the process is running")
+    }
+
+    /// The host executes a transaction whose log has this length.
+    pub fn execute(&mut self, partition: usize, length: usize) {
+        let log = self.compose(partition, length);
+        self.host().execute(partition, log);
+    }
+
+    /// The host submits its batch, which is accepted or refused. Returns false if it has to wait.
+    pub fn submit_batch(&mut self, partition: usize, fragment_bytes: usize) -> bool {
+        if self.leaving || matches!(self.gate, Gate::Closed { .. }) {
+            self.host().refuse_batch(partition);
+        } else if self.gate == Gate::Hold {
+            return false;
+        } else {
+            let logs = self.host().take_batch(partition);
+            self.enqueue(partition, fragment_bytes, &logs);
+        }
+        true
+    }
+
+    fn compose(&mut self, partition: usize, length: usize) -> Bytes {
+        let id = PartitionId(self.first_partition + partition as u32);
+        self.intakes[partition].tickets += 1;
+        let name = LogName { run: self.run, partition: id, ticket: self.intakes[partition].tickets };
+        load::compose(name, length).into()
+    }
+
+    fn enqueue(&mut self, partition: usize, fragment_bytes: usize, logs: &[Bytes]) {
+        let id = PartitionId(self.first_partition + partition as u32);
+        logs.iter().for_each(|log| self.account.accepted(partition, LogPrint::of(log)));
         let origin = Origin { process: ProcessId(self.process), run: self.run };
-        for chunk in load::pack(origin, id, &logs, fragment_bytes) {
+        for chunk in load::pack(origin, id, logs, fragment_bytes) {
             let intake = &mut self.intakes[partition];
             intake.bytes += chunk.queued_bytes;
             intake.logs += u64::from(chunk.logs);
             self.account.queued(partition, chunk.queued_bytes);
             intake.chunks.push_back(chunk);
         }
-        logs.len() as u64
     }
 
     /// A tick comes, and its loop sleeps through it since nobody waits for it.
@@ -259,6 +313,10 @@ impl Life {
         let slept = std::mem::take(&mut self.slept);
         if slept > 0 {
             self.replica.pass_ticks(self.clock.read(now_us), slept);
+        }
+        for refusal in self.host.iter_mut().flat_map(Host::take_refusals) {
+            trace.minor(now_us, self.process, || format!("has refused a log: {refusal:?}"));
+            self.replica.log_refused(refusal);
         }
         for _ in 0..inputs {
             let Some(input) = self.inbox.pop_front() else { break };
@@ -300,6 +358,11 @@ impl Life {
             }
             Input::Persisted(write) => self.replica.persisted(write),
             Input::Tick => self.replica.tick(self.clock.read(now_us)),
+            Input::Snapshot(event) => {
+                trace.minor(now_us, self.process, || format!("is told: {:.160}", format!("{event:?}")));
+                self.drain_intakes(matches!(event, SnapshotEvent::Paused(_)));
+                self.replica.snapshot_event(event);
+            }
             Input::Ask(ask) => {
                 if let Err(why) = self.ask(ask) {
                     trace.story(now_us, self.process, || format!("refuses that: {why}"));
@@ -334,6 +397,11 @@ impl Life {
             // Refusal is an answer too; what matters is what the replica then does.
             Ask::Seek => return self.replica.seek_leadership().map_err(|why| format!("{why:?}")),
             Ask::RestoreAlone => return self.replica.restore_alone(),
+            Ask::Snapshot => return self.replica.request_snapshot(false),
+            Ask::Adopt => {
+                self.replica.request_snapshot(true)?;
+                self.snapshots.allow_adoption();
+            }
         }
         Ok(())
     }
@@ -357,25 +425,23 @@ impl Life {
     }
 
     /// Puts an item into its apply worker. Returns the apply worker's number when it has work now.
-    pub fn hand_over(&mut self, item: &WorkItem) -> Option<usize> {
+    pub fn hand_over(&mut self, item: &WorkItem, logs: Sum) -> Option<usize> {
         let index = (item.partition().0 - self.first_partition) as usize;
         let delivery = match item {
             WorkItem::Deliver(delivery) => delivery,
             WorkItem::Lost { .. } => return None,
-            WorkItem::Save { number, .. } => {
-                self.workers[index].waiting.push_back(Work::Save(*number));
-                return Some(index);
-            }
-            WorkItem::Load { number, slot, .. } => {
-                self.workers[index].waiting.push_back(Work::Load(*number, *slot));
-                return Some(index);
+            WorkItem::Save { number, .. } | WorkItem::Load { number, .. } => {
+                self.workers[index].waiting.push_back(Work::Snapshot(Job(*number)));
+                return None;
             }
         };
         let last = Slot(delivery.first_slot.0 + u64::from(delivery.body.logs()) - 1);
         let worker = &mut self.workers[index];
-        worker.waiting.push_back(Work::Deliver(last));
+        worker.waiting.push_back(Work::Deliver { slot: last, logs, executed_here: delivery.executed_here });
         if !delivery.executed_here {
             worker.last_foreign = last;
+        } else if let Some(host) = &mut self.host {
+            host.queue_own(index, logs);
         }
         Some(index)
     }

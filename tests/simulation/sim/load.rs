@@ -30,7 +30,7 @@ pub struct LogPrint {
     pub name: Option<LogName>,
     /// Its length.
     pub length: usize,
-    /// A digest of its bytes (FNV-1a).
+    /// A digest of its bytes (XXH3).
     pub digest: u64,
 }
 
@@ -50,11 +50,9 @@ impl std::fmt::Display for LogPrint {
     }
 }
 
-/// FNV-1a.
+/// XXH3.
 pub fn digest(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    })
+    twox_hash::XxHash3_64::oneshot(bytes)
 }
 
 fn name_of(log: &[u8]) -> Option<LogName> {

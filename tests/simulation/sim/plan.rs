@@ -4,6 +4,7 @@ use mako_raft::ids::ProcessId;
 use mako_raft::replica::{Limits, Timing};
 
 use super::random::Random;
+use super::snapshot::plan::{snapshot_faults, snapshots_profile, HostPlan};
 
 /// A kind of fault that a run may meet; each can be switched off by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,10 +68,20 @@ pub enum Fault {
     EarlierVersion,
     /// The shard's files change: it grows or shrinks, one process at a time.
     Move,
+    /// A snapshot file gets a flipped bit, or is truncated, zeroed or removed.
+    SnapshotDamage,
+    /// The operator asks for a snapshot or an adoption.
+    SnapshotRequest,
+    /// Save and load callbacks fail, and pause and step-down callbacks return late.
+    HostFailure,
+    /// A follower's host executes a transaction and submits its log.
+    StrayLog,
+    /// Some processes offer level 2 only, and so use its snapshot messages.
+    Level2,
 }
 
 /// All faults with the names that the command line knows.
-pub const FAULTS: [(Fault, &str); 29] = [
+pub const FAULTS: [(Fault, &str); 34] = [
     (Fault::Crash, "crash"),
     (Fault::DiskLoss, "disk-loss"),
     (Fault::OneWay, "one-way"),
@@ -100,6 +111,11 @@ pub const FAULTS: [(Fault, &str); 29] = [
     (Fault::Replace, "replace"),
     (Fault::EarlierVersion, "earlier-version"),
     (Fault::Move, "move"),
+    (Fault::SnapshotDamage, "snapshot-damage"),
+    (Fault::SnapshotRequest, "snapshot-request"),
+    (Fault::HostFailure, "host-failure"),
+    (Fault::StrayLog, "stray-log"),
+    (Fault::Level2, "level-2"),
 ];
 
 impl Fault {
@@ -113,6 +129,8 @@ impl Fault {
                 | Fault::Lag
                 | Fault::StandBack
                 | Fault::SmallMessages
+                | Fault::HostFailure
+                | Fault::Level2
         )
     }
 }
@@ -126,7 +144,7 @@ pub const VOTERS_MAX: u16 = 5;
 
 /// A set of faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FaultSet(u32);
+pub struct FaultSet(u64);
 
 impl FaultSet {
     /// Every fault.
@@ -225,10 +243,12 @@ pub enum Profile {
     OldCopy,
     /// Shards whose files change while they run, so that they grow and shrink.
     Moving,
+    /// Short runs in which hosts save, transfer and load snapshots all the time.
+    Snapshots,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 9] = [
+pub const PROFILES: [(Profile, &str); 10] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -238,6 +258,7 @@ pub const PROFILES: [(Profile, &str); 9] = [
     (Profile::OldCopy, "old-copy"),
     (Profile::Replaced, "replaced"),
     (Profile::Moving, "moving"),
+    (Profile::Snapshots, "snapshots"),
 ];
 
 impl Profile {
@@ -329,6 +350,8 @@ pub struct Plan {
     pub os: bool,
     /// Hosts save their databases, and load those of others.
     pub hosts_save: bool,
+    /// How they behave if they do.
+    pub host: HostPlan,
     /// Hosts keep their databases in files of their own, and say how far those reach.
     pub hosts_persist: bool,
     /// Loops sleep through ticks where their replicas allow it: those of odd seeds.
@@ -370,15 +393,24 @@ pub struct Plan {
 impl Plan {
     /// The run that `request` stands for.
     pub fn new(request: Request) -> Self {
+        let mut plan = Self::of_profile(request);
+        let faults = snapshot_faults(&plan);
+        plan.faults = plan.faults.and_also(faults);
+        plan.leaders_change_in_order &= faults == FaultSet::default();
+        plan
+    }
+
+    fn of_profile(request: Request) -> Self {
         let mut random = Random::new(request.seed);
         let profile = request.profile;
         match profile {
             Profile::Replaced => return Self::replaced(request),
             Profile::Moving => return Self::moving(request),
+            Profile::Snapshots => return snapshots_profile(Self::replaced(request)),
             _ => {}
         }
         let durable = match profile {
-            Profile::Memory | Profile::Replaced | Profile::Moving => false,
+            Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),
@@ -405,6 +437,7 @@ impl Plan {
             durable,
             os,
             hosts_save: choose_hosts(request.seed),
+            host: HostPlan::new(request.seed),
             hosts_persist: durable && choose_files(request.seed) && request.profile != Profile::OldCopy,
             sleeps: request.seed % 2 == 1,
             timing: choose_timing(request.seed, &mut random),
@@ -449,6 +482,7 @@ impl Plan {
             durable: false,
             os: false,
             hosts_save: choose_hosts(request.seed),
+            host: HostPlan::new(request.seed),
             hosts_persist: false,
             sleeps: request.seed % 2 == 1,
             timing: Timing { absent_ms: random.pick(&[1_000, 3_000]), ..timing },
@@ -533,7 +567,7 @@ impl Plan {
     /// The plan in one line.
     pub fn summary(&self) -> String {
         format!(
-            "seed {} {}: {} voters, {} learners, {} partitions, {}, faults for {} ms: {}",
+            "seed {} {}: {} voters, {} learners, {} partitions, {}, faults for {} ms: {}{}",
             self.request.seed,
             self.request.profile.name(),
             self.voters,
@@ -546,6 +580,7 @@ impl Plan {
             },
             self.faults_ms,
             self.faults.names().join(" "),
+            if self.hosts_save { format!("; {:?}", self.host) } else { String::new() },
         )
     }
 }
@@ -585,6 +620,7 @@ fn choose_faults(random: &mut Random, profile: Profile, durable: bool) -> FaultS
 fn is_drawn_apart(fault: Fault) -> bool {
     matches!(fault, Fault::StandBack | Fault::Restore | Fault::SmallMessages | Fault::Figure8)
         || matches!(fault, Fault::OldCopy | Fault::PowerCut | Fault::Replace | Fault::EarlierVersion | Fault::Move)
+        || matches!(fault, Fault::SnapshotDamage | Fault::SnapshotRequest | Fault::HostFailure | Fault::StrayLog | Fault::Level2)
 }
 
 /// Came later as well.
@@ -654,6 +690,7 @@ fn choose_timing(seed: u64, random: &mut Random) -> Timing {
         // Not drawn, so that what a seed drew before this was there stays.
         commit_wait_us: [0, 1_000, 10_000, 50_000][seed as usize / 2 % 4],
         slow_member_ms: [500, 1_000, 5_000][seed as usize / 3 % 3],
+        pause_timeout_ms: 500,
         tick_ms: 10,
         heartbeat_ms: random.pick(&[30, 50, 50, 100]),
         election_ms: random.pick(&[200, 300, 300, 500]),

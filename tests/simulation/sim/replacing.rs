@@ -72,7 +72,7 @@ impl World {
 
     /// A process of an earlier version is started again with the present one, if the shard can do without it.
     pub(super) fn upgrade_one(&mut self) -> bool {
-        let is_old = |life: &LifeId| self.lives[*life].levels != Levels::OURS;
+        let is_old = |life: &LifeId| self.lives[*life].levels == Levels::default();
         let old: Vec<LifeId> = self.current_lives().map(|life| life.id).filter(is_old).collect();
         let mut may_go = old.into_iter().filter(|&life| {
             !self.lives[life].leaves()

@@ -21,6 +21,12 @@ pub struct Outcome {
     pub figures: Figures,
 }
 
+/// What is counted to show how much of the snapshot code the runs reach.
+pub const SNAPSHOT_FIGURES: [&str; 10] = [
+    "saves", "fetches", "loads", "failed operations", "damaged snapshots found",
+    "reloads", "pauses", "last-resort saves", "adoptions", "compactions",
+];
+
 /// What a run did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
@@ -42,6 +48,8 @@ pub struct Figures {
     pub faults: u64,
     /// Simulated milliseconds.
     pub simulated_ms: u64,
+    /// The totals that [`SNAPSHOT_FIGURES`] names.
+    pub snapshots: [u64; SNAPSHOT_FIGURES.len()],
 }
 
 impl Figures {
@@ -56,6 +64,11 @@ impl Figures {
         self.leaderships += other.leaderships;
         self.faults += other.faults;
         self.simulated_ms += other.simulated_ms;
+        self.add_snapshots(other.snapshots);
+    }
+
+    fn add_snapshots(&mut self, counts: [u64; SNAPSHOT_FIGURES.len()]) {
+        self.snapshots.iter_mut().zip(counts).for_each(|(total, count)| *total += count);
     }
 }
 
@@ -105,6 +118,9 @@ fn figures(world: &World) -> Figures {
         figures.accepted += accepted;
         figures.lost += lost;
         figures.leaderships += life.account.announcements;
+        figures.add_snapshots(life.snapshots.figures());
     }
+    let [.., compactions] = &mut figures.snapshots;
+    *compactions = world.processes.iter().map(|process| process.disk.compactions()).sum();
     figures
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::network::{ConnId, Side};
+use super::snapshot::events::Thread;
 
 /// One start of one process: an index into the world's lives.
 pub type LifeId = usize;
@@ -37,6 +38,8 @@ pub enum Event {
     ApplyWorker(LifeId, usize),
     /// The worker of a partition submits a burst.
     Submit(LifeId, usize),
+    /// A thread that works for snapshots finishes a step.
+    Snapshot(LifeId, Thread),
     /// The next fault.
     Fault,
     /// The end of the fault with this number.

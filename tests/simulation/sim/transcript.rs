@@ -6,12 +6,15 @@
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::{Gate, WaitsFor};
 use mako_raft::replica::RestoreOrder;
+use mako_raft::types::snapshot::{Activity, OnStepDown, Progress};
 
 use super::invariants::checks::Violation;
 use super::condense::condense;
 use super::life::Ask;
 use super::plan::{Plan, Profile, Request};
 use super::schedule::{Event, LifeId};
+use super::snapshot::faults::Damage;
+use super::snapshot::plan::HostPlan;
 use super::trace::Detail;
 use super::world::{World, FOREVER_US};
 
@@ -97,6 +100,7 @@ fn shard(words: &[&str]) -> Result<World, String> {
     plan.partitions = 1;
     (plan.durable, plan.os, plan.sleeps, plan.hosts_save) = (false, false, false, false);
     plan.hosts_persist = false;
+    plan.host = HostPlan::SCRIPTED;
     plan.leaders_change_in_order = false;
     plan.designated = Some(ProcessId(0));
     plan.preferred = Some(ProcessId(0));
@@ -126,6 +130,9 @@ fn shard(words: &[&str]) -> Result<World, String> {
             "commit-wait-ms" => plan.timing.commit_wait_us = number()? * 1_000,
             "quick-ends" => quick_ends = true,
             "saving-hosts" => plan.hosts_save = true,
+            "reload" => plan.host.on_step_down = OnStepDown::Reload,
+            "pause" => plan.host.can_pause = true,
+            "part-bytes" => plan.host.part_bytes = number()?,
             "durable" => plan.durable = true,
             "os" => (plan.durable, plan.os) = (true, true),
             "reckless" => plan.request.profile = Profile::Reckless,
@@ -271,6 +278,17 @@ fn obey(world: &mut World, words: &[&str]) -> Result<Vec<String>, String> {
             let order = RestoreOrder { survivor: ProcessId(process(survivor)?), lineages: vec![lineage] };
             world.processes[process(who)? as usize].restore = Some(order);
         }
+        ["adopt", who] => ask(world, who, Ask::Adopt)?,
+        ["execute", "a", "transaction", "on", who] => world.lives_mut(life(world, who)?).execute(0, 40),
+        ["zero", "the", "snapshot", "of", who] => {
+            let disk = &mut world.processes[process(who)? as usize].disk;
+            disk.damage_snapshot(Damage::Zeroed, &mut world.host_random).ok_or(format!("{who} has no snapshot"))?;
+        }
+        ["wait", "until", who, "has", "fetched", "half"] => wait(world, process(who)?, |world, life| {
+            let is_half = |it: &Progress| it.activity == Activity::Fetching && it.total_bytes.is_some_and(|all| 2 * it.bytes >= all);
+            world.status(life).snapshot.progress.iter().any(is_half)
+        })?,
+        ["databases"] => return Ok(world.current_lives().map(|life| world.describe_database(life.id)).collect()),
         ["status"] => return Ok(status(world)),
         _ => return Err(format!("no command is called {words:?}")),
     }

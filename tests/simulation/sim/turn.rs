@@ -1,15 +1,19 @@
 //! A turn of a life's event loop, and what becomes of the replica's outputs.
 
-use mako_raft::ids::Levels;
+use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::message::{PeerMessage, Standing};
-use mako_raft::replica::output::{Event as Output, Gate, WorkItem, Leadership, Outputs, Severity, StateOrder};
+use mako_raft::replica::output::{Event as Output, Gate, WorkItem, Leadership, Outputs, Severity, Status};
 use mako_raft::replica::wire;
+use mako_raft::types::snapshot::{SnapshotTask, StoreTask};
 use raft::eraftpb::MessageType;
 
 use super::invariants::checks::{Checked, Violation};
 use super::describe::describe;
 use super::life::{frame, Pulse};
 use super::schedule::{Event, LifeId};
+use super::snapshot::database::{sum_of, Sum};
+use super::snapshot::host::Call;
+use super::snapshot::jobs::Operation;
 use super::world::{World, FIRST_PARTITION};
 
 /// Bytes beyond the log's bound that a replica may hold at a moment: what a leader may have on its way to
@@ -30,13 +34,12 @@ impl World {
         let single = self.random.chance(self.plan.single_input_permille) && life.inbox.len() < BACKLOG_INPUTS;
         let inputs = if single { 1 } else { usize::MAX };
         let mut out = std::mem::take(&mut self.outputs);
-        let carried = life.carry_state();
-        self.carry_to_disk(id);
+        self.report_disk(id);
         let life = &mut self.lives[id];
         if let Err(error) = life.turn(self.schedule.now, inputs, &mut out, &mut self.trace) {
             return Violation::new("every frame decodes", error);
         }
-        let checked = carried.and_then(|()| self.act(id, &mut out));
+        let checked = self.act(id, &mut out);
         self.outputs = out;
         checked?;
         self.follow_figure8(id);
@@ -58,10 +61,16 @@ impl World {
 
     /// Acts on everything that a pass asked for, and checks it.
     fn act(&mut self, id: LifeId, out: &mut Outputs) -> Checked {
-        self.look_ahead(id, out);
+        let status = self.status(id);
+        self.look_ahead(id, out, &status);
+        self.note_excuses(id, &out.events);
         for event in &out.events {
-            if let Output::State(StateOrder::Complete(slots)) = event {
-                self.complete_database(id, slots)?;
+            match event {
+                Output::Snapshot(SnapshotTask::Loaded(slots)) => self.continue_after_load(id, slots)?,
+                // The job must exist before an apply worker reaches its work item.
+                Output::Snapshot(SnapshotTask::Save(job, _)) => self.lives[id].jobs().start(*job, Operation::Save),
+                Output::Snapshot(SnapshotTask::Load(job, snapshot)) => self.lives[id].jobs().start(*job, Operation::Load(*snapshot)),
+                _ => {}
             }
         }
         let lost = out.events.contains(&Output::Leadership(Leadership::Lost));
@@ -82,16 +91,16 @@ impl World {
         for (to, message) in out.messages.drain(..) {
             self.send(id, to.0, &message)?;
         }
-        self.check_status(id)
+        self.check_status(id, status)
     }
 
     /// Takes notice of what the whole pass says before its parts are judged: within a pass the lists have
     /// no order among each other.
-    fn look_ahead(&mut self, id: LifeId, out: &Outputs) {
+    fn look_ahead(&mut self, id: LifeId, out: &Outputs, status: &Status) {
         let life = &mut self.lives[id];
         let me = life.process;
-        let leads = life.replica.status().role == "leader";
-        if life.replica.status().role == "unformed" {
+        let leads = status.role == "leader";
+        if status.role == "unformed" {
             (life.lineage, life.member) = (None, None);
         }
         for event in &out.events {
@@ -118,6 +127,7 @@ impl World {
     fn hand_over(&mut self, id: LifeId, item: WorkItem, lost_now: bool) -> Checked {
         let now = self.schedule.now;
         let life = &mut self.lives[id];
+        let mut sum = Sum::default();
         match &item {
             WorkItem::Deliver(delivery) => {
                 let Some(lineage) = life.lineage else {
@@ -135,24 +145,28 @@ impl World {
                     let text = format!("partition {}: slot {slot} of another run", delivery.partition);
                     return Violation::new("leadership is announced after all earlier logs", text);
                 }
-                self.checks.deliver(lineage, partition, slot, &logs, life.run, here)?;
+                sum = sum_of(&logs);
+                // After a load the database lacks the logs that this run has executed, like any others.
+                let run = (here || !life.snapshots.has_loaded()).then_some(life.run);
+                self.checks.deliver(lineage, partition, slot, &logs, run, here)?;
             }
             WorkItem::Lost { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs)?,
             WorkItem::Save { .. } | WorkItem::Load { .. } => {}
         }
-        if let Some(partition) = self.lives[id].hand_over(&item) {
+        if let Some(partition) = self.lives[id].hand_over(&item, sum) {
             self.worker_on(id, partition);
         }
         Ok(())
     }
 
     fn lose(&mut self, id: LifeId, partition: u32, count: u32) -> Checked {
+        let is_superseded = self.has_adopted() && self.status(id).is_witness;
         let life = &mut self.lives[id];
         let logs = life.account.lose(partition as usize, count)?;
         self.trace.story(self.schedule.now, life.process, || {
             format!("loses {count} logs of partition {}", partition + FIRST_PARTITION)
         });
-        let excused = life.account.knew_other_leader || life.leaving;
+        let excused = life.account.knew_other_leader || life.leaving || is_superseded;
         if life.account.announced && !excused {
             let text = format!("partition {partition}: {count} logs, and no other leader is known");
             return Violation::new("nothing is lost while no other run is known to lead", text);
@@ -170,7 +184,10 @@ impl World {
 
     fn on_event(&mut self, id: LifeId, event: Output) -> Checked {
         let (now, process) = (self.schedule.now, self.lives[id].process);
-        self.trace.story(now, process, || line(&event));
+        match event {
+            Output::Snapshot(SnapshotTask::Store(_)) => self.trace.minor(now, process, || line(&event)),
+            _ => self.trace.story(now, process, || line(&event)),
+        }
         let life = &mut self.lives[id];
         match event {
             Output::Gate(gate) => {
@@ -178,7 +195,11 @@ impl World {
                 life.account.queued_in_hope |= gate == Gate::Queue && !life.account.announced;
             }
             Output::Leadership(leadership) => {
-                life.account.announce(leadership)?;
+                // An adoption makes the host step down while its replica still leads.
+                let adopts = self.plan.hosts_save && self.lives.iter().any(|life| life.snapshots.may_adopt(&life.replica.status()));
+                self.lives[id].account.announce(leadership, adopts)?;
+                self.check_is_paused(id, leadership)?;
+                self.call_host(id, if leadership == Leadership::Lost { Call::StepDown } else { Call::Lead });
                 if let Leadership::Gained { .. } = leadership {
                     self.check_has_every_log(id)?;
                     return self.check_workers_are_through(id);
@@ -188,7 +209,7 @@ impl World {
                 life.level = level;
                 self.part_from_who_lacks_it(id);
             }
-            Output::State(order) => return self.on_state_order(id, order),
+            Output::Snapshot(task) => return self.on_snapshot_task(id, task),
             Output::Leader { .. } | Output::Notice(..) => {}
             Output::Released { partition, bytes } => {
                 return life.account.released((partition.0 - FIRST_PARTITION) as usize, bytes);
@@ -266,7 +287,9 @@ impl World {
             PeerMessage::Raft(_, message) => message.get_msg_type() == MessageType::MsgSnapshot,
             _ => false,
         };
-        if is_new && receiver.is_some_and(|life| life.levels == Levels::default()) {
+        let needs_level_3 = matches!(message, PeerMessage::Snapshot(..) | PeerMessage::Entries(..));
+        let is_unknown = |levels: Levels| (is_new && levels == Levels::default()) || (needs_level_3 && !levels.know(Level::SNAPSHOTS));
+        if receiver.is_some_and(|life| is_unknown(life.levels)) {
             return Violation::new("an earlier version gets what it knows", format!("p{to}: {message:?}"));
         }
         Ok(())
@@ -312,9 +335,9 @@ impl World {
         }
     }
 
-    fn check_status(&mut self, id: LifeId) -> Checked {
-        let status = self.status(id);
+    fn check_status(&mut self, id: LifeId, status: Status) -> Checked {
         self.check_holdings(id, &status)?;
+        self.check_database(id, &status)?;
         let life = &mut self.lives[id];
         self.checks.commits(life.lineage, status.commit.0);
         let held = life.intake_logs() + life.replica.undecided_logs();
@@ -347,7 +370,9 @@ impl World {
             let text = format!("{held} logs are undecided, {} by the books", account.undecided_in_all());
             return Violation::new("accepted = delivered + lost + undecided", text);
         }
-        if !life.leaving {
+        // A replica that is elected while it saves or awaits a reload may pass leadership on unannounced.
+        let passes_on = life.host.is_some() && life.gate == Gate::Hold && status.role == "leader";
+        if !life.leaving && !passes_on {
             account.gate_agrees(life.gate)?;
         }
         Ok(())
@@ -389,10 +414,17 @@ fn line(event: &Output) -> String {
         Output::Notice(Severity::Warning, text) => format!("warns: {text}"),
         Output::Notice(Severity::Error, text) => format!("reports an error: {text}"),
         Output::Level(level) => format!("goes on at {level}"),
-        Output::State(StateOrder::Piece(partition, bytes)) => format!("gets {} bytes of partition {partition}", bytes.len()),
-        Output::State(StateOrder::Read { state, .. }) => format!("reads its database from disk, as of entry {}", state.index),
-        Output::State(StateOrder::Keep { state, .. }) => format!("has a database written to disk, as of entry {}", state.index),
-        Output::State(order) => format!("tells its host: {order:?}"),
+        Output::Snapshot(SnapshotTask::Save(_, draft)) => format!("tells its host to save at entry {}", draft.start.index),
+        Output::Snapshot(SnapshotTask::Load(_, id)) => format!("tells its host to load the snapshot at entry {}", id.index),
+        Output::Snapshot(SnapshotTask::Loaded(slots)) => {
+            format!("continues delivery after {:?}", slots.iter().map(|(_, slot)| slot).collect::<Vec<_>>())
+        }
+        Output::Snapshot(SnapshotTask::Pause(_)) => "pauses its host".into(),
+        Output::Snapshot(SnapshotTask::Resume) => "resumes its host".into(),
+        Output::Snapshot(SnapshotTask::Store(StoreTask::Write(job, partition, bytes))) => {
+            format!("tells its store: {job:?} has {} more bytes of partition {partition}", bytes.len())
+        }
+        Output::Snapshot(SnapshotTask::Store(task)) => format!("tells its store: {:.160}", format!("{task:?}")),
         Output::Fatal(text) => format!("STOPS ITSELF: {text}"),
     }
 }

@@ -4,15 +4,15 @@ use std::cmp::Ordering;
 
 use mako_raft::ids::{Files, Level, Levels, GroupId, PartitionId, ProcessId, RunId};
 use mako_raft::replica::output::{Gate, Outputs, Status};
-use mako_raft::replica::{Replica, ReplicaConfig, RestoreOrder, SavingHost};
+use mako_raft::replica::{Replica, ReplicaConfig, RestoreOrder};
 
 use super::invariants::account::Account;
 use super::invariants::checks::{Checked, Checks, Violation};
 use super::invariants::databases::Holdings;
+use super::invariants::snapshots::SnapshotAccount;
 use super::disk::Disk;
 use super::faults::Faults;
 use super::figure8::Figure8;
-use super::hosting::Hosting;
 use super::life::{Ask, Clock, Input, Intake, ApplyWorker, Life, Pulse, Work};
 use super::moving::{FileHistory, Moving};
 use super::network::{Line, Network, Notice, Side};
@@ -21,6 +21,7 @@ use super::plan::{Fault, Plan, Profile};
 use super::random::Random;
 use super::replacing::Replacing;
 use super::schedule::{Event, LifeId, Schedule};
+use super::snapshot::spill::MemorySpill;
 use super::trace::{Detail, Trace};
 
 /// A process: its lives come and go, its disk stays.
@@ -48,13 +49,19 @@ pub struct Process {
     pub stands_back: bool,
     /// An earlier version is installed there, which speaks level 0 alone.
     pub is_old: bool,
+    /// Unless it is old, it offers level 2 at most.
+    pub is_at_level_2: bool,
     /// Which of the shard's files it has, counted from 0.
     pub edition: usize,
 }
 
 impl Process {
     fn levels(&self) -> Levels {
-        if self.is_old { Levels::default() } else { Levels::OURS }
+        match (self.is_old, self.is_at_level_2) {
+            (true, _) => Levels::default(),
+            (false, true) => Levels { max: Level::HOST_STATE, ..Levels::OURS },
+            (false, false) => Levels::OURS,
+        }
     }
 }
 
@@ -113,6 +120,8 @@ pub struct World {
     pub sought: bool,
     /// Draws of the world itself.
     pub random: Random,
+    /// Draws that concern snapshots.
+    pub(super) host_random: Random,
     pub(super) outputs: Outputs,
     /// Turns so far, for the figures.
     pub turns: u64,
@@ -151,6 +160,7 @@ impl World {
             preference_changed: false,
             sought: false,
             random,
+            host_random: Random::new(plan.request.seed ^ 0x6a6f_6273),
             outputs: Outputs::default(),
             schedule: Schedule::default(),
             turns: 0,
@@ -170,6 +180,9 @@ impl World {
             let is_old = |number| number == first || random.chance(others);
             let chosen: Vec<bool> = (0..world.processes.len()).map(is_old).collect();
             world.processes.iter_mut().zip(chosen).for_each(|(place, is_old)| place.is_old = is_old);
+        }
+        if world.plan.faults.has(Fault::Level2) {
+            world.processes.iter_mut().for_each(|process| process.is_at_level_2 = world.host_random.chance(500));
         }
         if world.plan.request.profile == Profile::Rescue {
             world.schedule.after(1_000_000, Event::Tidy);
@@ -240,6 +253,7 @@ impl World {
                 self.submit(life, partition);
                 Ok(())
             }
+            Event::Snapshot(life, thread) => self.run_thread(life, thread),
             Event::Fault => {
                 self.fault();
                 self.check_a_database_can_be_whole()
@@ -333,16 +347,13 @@ impl World {
             format!("{} with a log through {}", found.member, found.last_index)
         });
         self.trace.story(now, process, || format!("starts as run {run}, finds {found}"));
-        let partitions = config.partitions.clone();
         let begins = recovered.as_ref().and_then(|found| found.start.clone()).filter(|_| self.plan.hosts_persist);
-        let mut replica = match Replica::new(config, recovered) {
+        let replica = match Replica::new(config, recovered) {
             Ok(replica) => replica,
             Err(error) => return Violation::new("a replica starts", format!("p{process}: {error}")),
         };
-        if self.plan.hosts_save && !self.processes[process as usize].is_old {
-            replica.set_saving_host(SavingHost { partitions, saves_as_leader: false });
-        }
         self.add_life(id, process, run, clock, replica);
+        self.attach_host(id);
         for stream in begins.into_iter().flat_map(|start| start.streams) {
             let partition = (stream.partition.0 - FIRST_PARTITION) as usize;
             self.lives[id].account.begin_behind(partition, stream.last_slot.0);
@@ -353,6 +364,7 @@ impl World {
     fn replica_config(&mut self, process: u16, run: RunId, clock: &Clock) -> ReplicaConfig {
         let plan = &self.plan;
         let partitions: Vec<PartitionId> = (0..plan.partitions).map(|index| PartitionId(FIRST_PARTITION + index)).collect();
+        let spills = plan.hosts_save && !plan.durable && plan.host.spill_bytes > 0;
         let config = ReplicaConfig {
             group: GroupId(0),
             me: ProcessId(process),
@@ -369,6 +381,7 @@ impl World {
             restore: self.processes[process as usize].restore.clone(),
             durable: plan.durable,
             older: None,
+            spill: spills.then(|| Box::new(MemorySpill::new(plan.host.spill_bytes, self.host_random.fork(0))) as _),
             timing: plan.timing.clone(),
             limits: plan.limits.clone(),
             seed: self.random.next(),
@@ -398,7 +411,9 @@ impl World {
             workers: (0..partitions).map(|_| ApplyWorker::default()).collect(),
             account: Account::new(partitions),
             holdings: Holdings::since(self.schedule.now),
-            hosting: Hosting::default(),
+            host: None,
+            jobs: None,
+            snapshots: SnapshotAccount::default(),
             leaving: false,
             writing: None,
             last_write: 0,
@@ -446,6 +461,7 @@ impl World {
         place.current = None;
         place.disk.crash(&mut self.random);
         place.disk_fails = false;
+        self.lives[life].jobs = None;
     }
 
     /// Puts an input into a life's inbox; it will be looked at in the next turn.
@@ -614,21 +630,12 @@ impl World {
         if worker.busy {
             // The callback that was running returns now.
             worker.busy = false;
-            match worker.waiting.pop_front() {
-                Some(Work::Deliver(slot)) => {
-                    worker.done = slot;
-                    self.give(life, Input::Delivered(partition, slot));
+            if let Some(Work::Deliver { slot, logs, executed_here }) = worker.waiting.pop_front() {
+                worker.done = slot;
+                if let Some(host) = &mut self.lives[life].host {
+                    host.deliver(partition, slot.0, logs, executed_here);
                 }
-                Some(Work::Save(number)) => {
-                    let state_bytes = self.random.scale(1, 200_000) as usize;
-                    self.lives[life].save(number, partition, state_bytes);
-                    self.plan_turn(life);
-                }
-                Some(Work::Load(number, slot)) => {
-                    self.lives[life].load(number, partition, slot);
-                    self.plan_turn(life);
-                }
-                None => {}
+                self.give(life, Input::Delivered(partition, slot));
             }
         }
         self.worker_on(life, partition);
@@ -637,6 +644,12 @@ impl World {
     /// The apply worker calls the next callback, if there is one to call.
     pub(super) fn worker_on(&mut self, life: LifeId, partition: usize) {
         let most = if self.faults.on && self.plan.faults.has(Fault::Lag) { self.plan.callback_us } else { 100 };
+        while let Some(&Work::Snapshot(job)) = self.lives[life].workers[partition].waiting.front() {
+            if self.lives[life].jobs().is_running(job) {
+                return;
+            }
+            self.lives[life].workers[partition].waiting.pop_front();
+        }
         let worker = &mut self.lives[life].workers[partition];
         if !worker.busy && !worker.waiting.is_empty() && !worker.blocked {
             worker.busy = true;
@@ -652,7 +665,12 @@ impl World {
         let load = self.plan.load;
         let gap = self.random.within(load.gap_us / 8, load.gap_us);
         self.schedule.after(gap, Event::Submit(life, partition));
-        if self.lives[life].pulse == Pulse::Running && self.load_on {
+        if self.lives[life].pulse != Pulse::Running {
+            return;
+        }
+        if self.lives[life].host.is_some() {
+            self.run_burst(life, partition);
+        } else if self.load_on {
             let count = self.random.within(1, load.burst);
             if self.lives[life].accept(partition, &load, count) > 0 {
                 self.plan_turn(life);

@@ -151,12 +151,12 @@ impl Account {
     }
 
     /// An announcement: they alternate, and Gained comes first.
-    pub fn announce(&mut self, leadership: Leadership) -> Checked {
+    pub fn announce(&mut self, leadership: Leadership, adopts: bool) -> Checked {
         let gained = matches!(leadership, Leadership::Gained { .. });
         if gained == self.announced {
             return Violation::new("announcements alternate", format!("{leadership:?} came twice"));
         }
-        if !gained && !self.knew_other_leader {
+        if !gained && !self.knew_other_leader && !adopts {
             return Violation::new("leadership is lost to another run", "Lost, and no other leader is known".into());
         }
         if let Leadership::Gained { first: true } = leadership {

@@ -7,6 +7,7 @@ use mako_raft::replica::message::PeerMessage;
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use crate::sim::load::{digest, LogName, LogPrint};
+use crate::sim::snapshot::database::{sum_of, Sum};
 
 /// A check that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ impl std::fmt::Display for Violation {
 struct Delivered {
     print: LogPrint,
     executed_by: Option<RunId>,
+    /// The result of replaying the stream up to and including this log.
+    replay: Sum,
 }
 
 /// What all replicas together have shown so far.
@@ -53,6 +56,8 @@ pub struct Checks {
     entries: HashMap<(u64, u64, u64), u64>,
     /// The highest commit index in each lineage.
     committed: BTreeMap<u64, u64>,
+    /// The lineage that each later generation continues.
+    parents: BTreeMap<u64, u64>,
     /// The generation of each lineage.
     generations: BTreeMap<u64, u32>,
     /// The lineage of each generation that had a leader.
@@ -84,25 +89,25 @@ impl Checks {
         self.streams.values().map(|stream| stream.len() as u64).sum()
     }
 
-    /// A life delivered `logs` from `first_slot` on.
+    /// A life delivered `logs` from `first_slot` on. Its database already contains those of `run`.
     pub fn deliver(
         &mut self,
         lineage: u64,
         partition: usize,
         first_slot: u64,
         logs: &[LogPrint],
-        run: RunId,
+        run: Option<RunId>,
         executed_here: bool,
     ) -> Checked {
         for (offset, &print) in logs.iter().enumerate() {
             let slot = first_slot + offset as u64;
-            if print.name.is_some_and(|name| (name.run == run) != executed_here) {
+            if print.name.is_some_and(|name| (Some(name.run) == run) != executed_here) {
                 return Violation::new(
                     "the callback is chosen by who executed the log",
                     format!("partition {partition} slot {slot}: {print} came with executed_here {executed_here}"),
                 );
             }
-            self.place(lineage, partition, slot, print, executed_here.then_some(run))?;
+            self.place(lineage, partition, slot, print, run.filter(|_| executed_here))?;
         }
         Ok(())
     }
@@ -135,7 +140,8 @@ impl Checks {
             let text = format!("partition {partition}: slot {slot} is the first after {}", stream.len());
             return Violation::new("slots follow one another", text);
         }
-        stream.push(Delivered { print, executed_by: by });
+        let replay = stream.last().map(|log| log.replay).unwrap_or_default() + sum_of(&[print]);
+        stream.push(Delivered { print, executed_by: by, replay });
         self.place_named(lineage, partition, slot, print)
     }
 
@@ -229,6 +235,7 @@ impl Checks {
 
     /// A survivor continues `parent` as `child`, with the slots of `partition` that it has delivered.
     pub fn continue_as(&mut self, parent: u64, child: u64, partition: usize, slots: u64) {
+        self.parents.insert(child, parent);
         let mut stream = self.streams.get(&(parent, partition)).cloned().unwrap_or_default();
         stream.truncate(slots as usize);
         for name in stream.iter().filter_map(|log| log.print.name) {
@@ -236,6 +243,33 @@ impl Checks {
             *last = name.ticket.max(*last);
         }
         self.streams.entry((child, partition)).or_insert(stream);
+    }
+
+    /// Whether replicas still have to agree.
+    pub fn must_agree(&self) -> bool {
+        !self.may_differ
+    }
+
+    /// The committed logs up to `slot`, which a lineage may have inherited without delivering them.
+    fn prefix(&self, lineage: u64, partition: usize, slot: u64) -> Option<&[Delivered]> {
+        let own = self.streams.get(&(lineage, partition)).and_then(|stream| stream.get(..slot as usize));
+        own.or_else(|| self.prefix(*self.parents.get(&lineage)?, partition, slot))
+    }
+
+    /// The result of replaying the committed logs up to `slot`, if there are that many.
+    pub fn replay(&self, lineage: Option<u64>, partition: usize, slot: u64) -> Option<Sum> {
+        if slot == 0 {
+            return Some(Sum::default());
+        }
+        Some(self.prefix(lineage?, partition, slot)?.last()?.replay)
+    }
+
+    /// A host has loaded the logs up to `slot`, which may come from an earlier generation.
+    pub fn loaded(&mut self, lineage: u64, partition: usize, slot: u64) {
+        let is_ahead = slot > self.stream_len(lineage, partition);
+        if let Some(inherited) = self.prefix(lineage, partition, slot).filter(|_| is_ahead) {
+            self.streams.insert((lineage, partition), inherited.to_vec());
+        }
     }
 
     /// A life joined a lineage.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use mako_raft::ids::MemberId;
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Status, Survives};
+use mako_raft::types::snapshot::{Activity, Progress};
 use raft::eraftpb::{Message, MessageType};
 
 use super::checks::{Checked, Violation};
@@ -28,6 +29,10 @@ pub struct Holdings {
     pub acknowledged: (u64, u64),
     /// Its host misses logs.
     pub is_witness: bool,
+    /// When it last had a complete database, if its host has snapshots and so may give that up by itself.
+    complete_us: Option<u64>,
+    /// When it last held entries for a save or a load.
+    backlog_us: Option<u64>,
     /// As a leader it lets go of its log through here.
     droppable: u64,
     /// The entry behind which its log begins.
@@ -58,6 +63,16 @@ impl Holdings {
     fn through(&self, status: &Status) -> u64 {
         let last = if status.role == "leader" { status.last.0 } else { 0 };
         last.max(status.commit.0).max(self.acknowledged.1)
+    }
+
+    /// It needs no entries up to here from its leader: they are delivered, or in its own backlog.
+    fn secured(&self, status: &Status, now_us: u64) -> u64 {
+        let has_backlog = self.backlog_us.is_some_and(|at| now_us - at < HEARD_US);
+        if has_backlog {
+            self.through(status)
+        } else {
+            status.delivered.0
+        }
     }
 
     /// A word of `process` came.
@@ -123,6 +138,16 @@ impl World {
             // It has what it leads with, also when it is deposed.
             self.lives[id].holdings.acknowledge(status.term.0, status.last.0);
         }
+        let (now, life) = (self.now(), &mut self.lives[id]);
+        if life.host.is_some() && !status.is_witness {
+            life.holdings.complete_us = Some(now);
+        }
+        let occupies_host =
+            |it: &Progress| matches!(it.activity, Activity::Saving | Activity::Loading);
+        if status.snapshot.backlog_entries > 0 || status.snapshot.progress.iter().any(occupies_host)
+        {
+            life.holdings.backlog_us = Some(now);
+        }
         self.check_cut(id, status)?;
         self.check_newcomers(id, status)?;
         let becomes_witness = status.is_witness && !self.lives[id].holdings.is_witness;
@@ -130,7 +155,6 @@ impl World {
         if becomes_witness && !self.plan.durable && self.lives[id].account.has_any_log() {
             self.check_another_database(id)?;
         }
-        let now = self.now();
         let led = &mut self.lives[id].holdings.led;
         // Who comes back with an old copy has less than it had said.
         let is_true_to_its_word = self.plan.request.profile != Profile::OldCopy;
@@ -187,7 +211,12 @@ impl World {
                     |&(since, last): &(u64, u64)| was_there(since) && now - last < HEARD_US;
                 // Of a process that runs twice the leader hears only one.
                 let is_alone = self.processes[life.process as usize].twin.is_none();
-                is_other && is_alone && life.pulse == Pulse::Running && heard.is_some_and(speaks)
+                let has_stayed = was_there(life.holdings.started_us);
+                is_other
+                    && is_alone
+                    && has_stayed
+                    && life.pulse == Pulse::Running
+                    && heard.is_some_and(speaks)
             };
             let others = status.voter_members.iter().filter_map(life_of).filter(is_heard);
             let mut lacking = others.filter(|other| {
@@ -223,7 +252,7 @@ impl World {
             .current_lives()
             .filter(|life| life.lineage == self.lives[id].lineage && self.has_seat(life.id))
             .filter(|life| life.process < self.plan.voters && !life.replica.status().is_witness)
-            .map(|life| (life.process, life.replica.status().delivered.0))
+            .map(|life| (life.process, life.holdings.secured(&life.replica.status(), self.now())))
             .collect();
         let (now, heard) = (self.now(), &self.lives[id].holdings.heard);
         let is_heard = |process: &u16| {
@@ -299,7 +328,11 @@ impl World {
             );
             return Violation::new("the log survives as many failures as its leader says", text);
         }
-        let databases = there.iter().filter(|life| !life.replica.status().is_witness).count();
+        let is_complete = |life: &&&Life| {
+            !life.replica.status().is_witness
+                || life.holdings.complete_us.is_some_and(|at| now - at < TOLD_US)
+        };
+        let databases = there.iter().filter(is_complete).count();
         if survives.databases > 0 && databases <= survives.databases {
             let text = format!("{survives:?}, and {databases} databases are complete");
             return Violation::new("a database survives as many failures as the leader says", text);

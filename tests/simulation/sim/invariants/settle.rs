@@ -40,9 +40,11 @@ impl World {
             return self.run_until(self.now() + 5_000_000);
         }
         self.wait_until_healthy()?;
+        self.wait_for_compaction()?;
         self.load_on = false;
-        self.wait_for("streams are equal when submissions stop", SETTLE_TICKS_MAX, World::is_equal)?;
+        self.wait_for("streams are equal when submissions stop", SETTLE_TICKS_MAX, World::is_settled)?;
         self.probe()?;
+        self.adopt_if_needed()?;
         if self.plan.request.profile == Profile::Replaced {
             self.elect_beside_a_better_one()?;
         }
@@ -55,7 +57,7 @@ impl World {
     }
 
     /// Runs until `done` says `Ok`, for at most so many ticks; its last objection is the violation's text.
-    pub(in crate::sim) fn wait_for(&mut self, check: &'static str, ticks: u64, done: fn(&World) -> Result<(), String>) -> Checked {
+    pub(in crate::sim) fn wait_for(&mut self, check: &'static str, ticks: u64, done: impl Fn(&World) -> Result<(), String>) -> Checked {
         let mut objection = String::new();
         for _ in 0..ticks / 5 {
             self.run_until(self.now() + 5 * TICK_US)?;
@@ -126,11 +128,16 @@ impl World {
         let Some(preferred) = self.plan.preferred.filter(|_| !self.preference_changed) else { return Ok(()) };
         let Some(life) = self.processes[preferred.0 as usize].current else { return Ok(()) };
         let status = self.status(life);
-        let excused = !self.wanted_lives().contains(&life) || status.lost_accepted || status.is_witness;
+        let excused = !self.wanted_lives().contains(&life) || status.lost_accepted || status.is_witness || self.must_reload(life);
         if self.lives[leader].process != preferred.0 && !excused && !self.sought {
             return Err(format!("p{} leads and not p{}", self.lives[leader].process, preferred.0));
         }
         Ok(())
+    }
+
+    pub(super) fn is_settled(&self) -> Result<(), String> {
+        self.is_equal()?;
+        self.wanted_lives().into_iter().try_for_each(|id| self.has_recovered(id))
     }
 
     fn is_equal(&self) -> Result<(), String> {
@@ -140,9 +147,6 @@ impl World {
             if life.account.undecided_in_all() > 0 || life.account.queued_in_all() > 0 {
                 let (logs, bytes) = (life.account.undecided_in_all(), life.account.queued_in_all());
                 return Err(format!("p{}: {logs} logs, {bytes} queued bytes undecided", life.process));
-            }
-            if self.misses_a_database(id) {
-                return Err(format!("p{} has not loaded the database of another", life.process));
             }
             if self.status(id).is_witness {
                 continue;

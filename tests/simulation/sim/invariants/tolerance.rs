@@ -26,7 +26,7 @@ impl World {
     fn brings_its_database_back(&self, id: LifeId) -> bool {
         let (life, status) = (&self.lives[id], self.status(id));
         let disk = &self.processes[life.process as usize].disk;
-        life.holdings.start == 0 || status.is_witness || self.plan.hosts_persist || disk.has_state_behind(life.holdings.start)
+        life.holdings.start == 0 || status.is_witness || self.plan.hosts_persist || disk.snapshot() >= Some(life.holdings.start)
     }
 
     /// Whether everything that the life remembers may be lost.
@@ -90,7 +90,7 @@ impl World {
     /// While an earlier version is there nobody gets a log start. Who is lost then comes back once that one is replaced, which the
     /// shard has to be able to do without both.
     fn waits_for_an_upgrade(&self, lost: LifeId) -> bool {
-        let is_old = |life: &Life| life.levels != Levels::OURS && life.id != lost;
+        let is_old = |life: &Life| life.levels == Levels::default() && life.id != lost;
         !self.plan.durable && self.plan.faults.has(Fault::SmallLog) && self.current_lives().any(is_old)
     }
 
