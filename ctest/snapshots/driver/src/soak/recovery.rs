@@ -29,8 +29,14 @@ pub fn run(plan: Plan) {
         shard.await_commits(128 * MIB);
     }
 
-    shard.say(&format!("all logs are compacted; wiping {}", shard[receiver].name()));
-    shard[receiver].wipe();
+    let (name, gap) = (shard[receiver].name(), shard[leader].get("longest_gap_ms"));
+    shard.say(&format!("all logs are compacted, longest gap {gap} ms; wiping {name}"));
+    shard[receiver].kill();
+    if shard.storage() == Storage::Disk {
+        // Deleting gigabytes would stall the file system, which all three replicas share here.
+        let data_dir = shard[receiver].data_dir();
+        std::fs::rename(&data_dir, data_dir.with_extension("wiped")).unwrap();
+    }
     shard.start(receiver);
     let restarted = Instant::now();
     let (mut disk, mut memory, mut last_line) = (0, 0, String::new());
