@@ -249,6 +249,11 @@ impl Snapshots {
         self.level2.set_sources(level2, view);
     }
 
+    /// See [`Sources::set_outrun`]. Must be current while a leadership transfer is prepared.
+    pub fn set_outrun_peers(&mut self, peers: Vec<ProcessId>) {
+        self.sources.set_outrun(peers);
+    }
+
     pub fn peer_disconnected(&mut self, peer: ProcessId, view: &View) {
         self.sources.forget(peer);
         self.level2.forget(peer);

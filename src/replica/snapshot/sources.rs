@@ -30,6 +30,7 @@ struct Received {
 pub struct Sources {
     received: BTreeMap<ProcessId, Received>,
     sent: BTreeMap<ProcessId, Option<(Advert, Time)>>,
+    outrun: Vec<ProcessId>,
 }
 
 /// Whether the replica has a snapshot together with the entries after it.
@@ -67,6 +68,16 @@ impl Sources {
         self.received.retain(|process, received| {
             peers.contains(process) && view.ms_since(received.at) < EXPIRY_MS
         });
+    }
+
+    /// Sets the peers that lack entries which the leader has compacted. Such a peer advertises a
+    /// clean database until it learns of the gap.
+    pub fn set_outrun(&mut self, peers: Vec<ProcessId>) {
+        self.outrun = peers;
+    }
+
+    pub fn is_outrun(&self, process: ProcessId) -> bool {
+        self.outrun.contains(&process)
     }
 
     pub fn forget(&mut self, process: ProcessId) {

@@ -94,6 +94,9 @@ impl Replica {
         let now = self.clock.now;
         let target = target.filter(|&(_, member)| !self.transfer.must_wait(member, now));
         let to = target.map(|(to, _)| to).filter(|_| !self.transfer.is_active());
+        if to.is_some() {
+            self.snapshots.set_outrun_peers(self.outrun_peers());
+        }
         let is_prepared =
             self.with_snapshots(|snapshots, view| snapshots.prepare_transfer(to, view));
         let Some((to, member)) = target.filter(|_| is_prepared) else { return };
@@ -105,6 +108,16 @@ impl Replica {
             };
             self.say(Severity::Info, text);
         }
+    }
+
+    /// The connected peers that have not acknowledged the entries before the start of this log.
+    fn outrun_peers(&self) -> Vec<ProcessId> {
+        let Some(node) = self.node() else { return Vec::new() };
+        let is_outrun = |peer: &Peer| {
+            let progress = peer.member_in(node.lineage().id).and_then(|id| node.progress(id));
+            progress.map_or(0, |progress| progress.matched) + 1 < node.log().first_kept()
+        };
+        self.peers.connected().filter(|(_, peer)| is_outrun(peer)).map(|(id, _)| id).collect()
     }
 
     /// This replica was elected for its log, but its database awaits a reload or is far behind.

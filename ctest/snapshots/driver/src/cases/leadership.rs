@@ -61,12 +61,14 @@ fn a_frozen_leader_reloads_after_compaction(plan: Plan) {
 }
 
 fn a_transfer_to_the_last_clean_replica_keeps_a_source(plan: Plan) {
-    let mut shard = plan.storage(Storage::Memory).start_compacted();
+    let mut shard = plan.storage(Storage::Memory).set("slow_member_ms", "1000").start();
     let [former, last_clean, third] = shard.roles();
-    shard[third].kill();
+    // The third replica has reported a clean database, and does not know that it now lacks logs.
+    shard[third].set_frozen(true);
+    shard.await_commits(10 * MIB);
     shard.transfer(last_clean);
     shard.await_state(former, "clean");
-    shard.start(third);
+    shard[third].set_frozen(false);
     shard.converge();
 }
 
