@@ -390,6 +390,7 @@ fn a_witness_that_starts_again_knows_at_once_the_shards_level_and_that_it_never_
         tail: (51..=60).map(|index| entry(index, 1)).collect(),
         older: None,
         state: None,
+        checkpoints: Vec::new(),
         host_has: Vec::new(),
     };
     let disk = Disk {

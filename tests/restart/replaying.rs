@@ -209,6 +209,7 @@ impl Replaying {
             tail: (last + 1 - tail..=last).map(|index| entry(index, disk.partitions)).collect(),
             older: None,
             state: None,
+            checkpoints: Vec::new(),
             host_has: Vec::new(),
         };
         Self::resumed(disk, process, recovered, now, limits)
