@@ -2,7 +2,7 @@
 # Long snapshot runs with the Mako-like host of ctest/snapshots. scripts/soak.sh calls this script.
 #
 #   scripts/soak.sh --recovery [disk|memory]
-#       A wiped follower recovers a 1 GB database under 50 MB/s. Needs 4 GB of memory, 25 GB in
+#       A wiped follower recovers a 1 GB database under 50 MB/s. Needs 4 GB of memory, 40 GB in
 #       $TMPDIR and an otherwise idle machine.
 #   scripts/soak.sh --faults [disk|memory] [pause|reload] [MINUTES] [--seed N]
 #       Random kills, wipes, freezes and transfers (default 30 minutes). The variants run side by side.

@@ -14,12 +14,10 @@ fn every_replica_compacts_although_saves_are_slow(plan: Plan) {
     // The log grows by several times `log_disk_bytes` during each save.
     let mut shard = plan.set("log_memory_bytes", "64MiB").knobs("save_ms=600").rate(600).start();
     shard.await_commits(60 * MIB);
-    shard.converge();
-    // A lagging disk postpones checkpoints, and the log after the last but one is kept.
-    shard.tell_all("rate=100");
-    shard.await_commits(6 * MIB);
-    shard.converge();
+    // A lagging disk postpones checkpoints, so a light load continues until two more are written.
+    shard.tell_all("rate=40");
     shard.wait("small logs", || shard.up().all(|replica| replica.disk_bytes() < 30 * MIB));
+    shard.converge();
 }
 
 fn compaction_keeps_up_with_overlapping_fragmented_logs(plan: Plan) {
