@@ -106,6 +106,12 @@ fn acknowledgement(message: &PeerMessage) -> Option<&Message> {
     is_one.then_some(answer)
 }
 
+/// Whether a host that had a complete database is loading a stored snapshot.
+fn is_reloading(life: &Life) -> bool {
+    let loads = |progress: &Progress| progress.activity == Activity::Loading;
+    life.holdings.complete_us.is_some() && life.replica.status().snapshot.progress.iter().any(loads)
+}
+
 impl World {
     /// A host is told that it leads: its database has every log that any host was ever given. One that stood still may not have
     /// heard yet that its term is over.
@@ -290,7 +296,10 @@ impl World {
         let gives_up = &self.lives[id];
         let has_one = |life: &Life| {
             let is_other = life.id != id && life.lineage == gives_up.lineage;
-            let is_voter = life.process < self.plan.voters && life.pulse != Pulse::Ended;
+            // A reload may start just after the leader has crashed, before anyone can know that.
+            let seems_alive = |at: u64| is_reloading(gives_up) && self.now() - at < HEARD_US;
+            let is_voter =
+                life.process < self.plan.voters && life.holdings.ended_us.is_none_or(seems_alive);
             is_other && is_voter && !life.replica.status().is_witness && life.account.has_any_log()
         };
         if self.lives.iter().any(has_one) {
@@ -329,8 +338,9 @@ impl World {
             return Violation::new("the log survives as many failures as its leader says", text);
         }
         let is_complete = |life: &&&Life| {
+            let mut starts = self.lives.iter().filter(|start| start.member == life.member);
             !life.replica.status().is_witness
-                || life.holdings.complete_us.is_some_and(|at| now - at < TOLD_US)
+                || starts.any(|it| it.holdings.complete_us.is_some_and(|at| now - at < TOLD_US))
         };
         let databases = there.iter().filter(is_complete).count();
         if survives.databases > 0 && databases <= survives.databases {
@@ -352,7 +362,11 @@ impl World {
         };
         let log_of = |life: &Life| {
             let status = life.replica.status();
-            (status.first_in_memory.0, life.holdings.through(&status), status.is_witness)
+            (
+                status.first_in_memory.0,
+                life.holdings.through(&status),
+                status.is_witness && !is_reloading(life),
+            )
         };
         let logs: Vec<(u64, u64, bool)> = self.lives.iter().filter(is_there).map(log_of).collect();
         let databases = logs.iter().filter(|(_, _, is_witness)| !is_witness);
