@@ -17,19 +17,19 @@ use super::adoption::{Adoption, Step};
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
 use super::database::Database;
-use super::entry_fetcher::EntryFetcher;
-use super::level2::Level2Peers;
 use super::loader::Loader;
 use super::pause::Pause;
 use super::policy::Policy;
-use super::receiver::Receiver;
 use super::recovery::Recovery;
 use super::request::Request;
 use super::saver::{Basis, Saver};
 use super::scheduler::{Scheduler, Shard};
-use super::sender::Sender;
 use super::sources::{can_save, Sources};
 use super::status;
+use super::transfer::entry_fetcher::EntryFetcher;
+use super::transfer::level2::Level2Peers;
+use super::transfer::receiver::Receiver;
+use super::transfer::sender::Sender;
 
 /// A database is given up for a snapshot only if that was verified this recently.
 const RELOAD_VERIFIED_MS: u64 = 1_000;

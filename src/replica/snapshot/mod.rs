@@ -10,13 +10,12 @@
 //! - `catalog.rs`: the stored snapshot and its verification
 //! - `sources.rs`: what the peers have advertised
 //! - `scheduler.rs`, `saver.rs`, `pause.rs`: which replica saves, and the save itself
-//! - `sender.rs`, `receiver.rs`: resumable transfers
+//! - `transfer/`: sending and fetching, including with peers of an earlier release
 //! - `recovery.rs`: which snapshots may replace the database
-//! - `loader.rs`, `entry_fetcher.rs`: the load, and the later entries that the local log lacks
+//! - `loader.rs`: the load, and the replay after it
 //! - `compaction.rs`, `host_files.rs`: checkpoints, and how far the log on disk can be compacted
 //! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
 //! - `status.rs`: what the operator sees
-//! - `level2.rs`: compatibility with peers that do not know adverts
 
 mod adoption;
 mod backoff;
@@ -25,22 +24,19 @@ mod compaction;
 mod context;
 mod coordinator;
 mod database;
-mod entry_fetcher;
 mod host_files;
-mod level2;
 mod loader;
 mod pause;
 mod policy;
-mod receiver;
 mod recovery;
 mod request;
 mod saver;
 mod scheduler;
-mod sender;
 mod sources;
 mod status;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 pub(super) use compaction::Compaction;
 pub(super) use context::{Action, View};

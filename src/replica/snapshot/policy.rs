@@ -7,15 +7,15 @@ use super::adoption::Adoption;
 use super::catalog::Catalog;
 use super::context::View;
 use super::database::Database;
-use super::level2::Level2Peers;
 use super::loader::Loader;
 use super::pause::Pause;
-use super::receiver::{Receiver, Wanted};
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
-use super::sender::Sender;
 use super::sources::{can_save, serves_snapshot, Sources};
+use super::transfer::level2::Level2Peers;
+use super::transfer::receiver::{Receiver, Wanted};
+use super::transfer::sender::Sender;
 
 /// After this many failures in a row, a save or a load is not expected to succeed by repetition.
 const PERSISTENT_FAILURES: u32 = 2;

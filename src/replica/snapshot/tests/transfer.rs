@@ -5,9 +5,9 @@ use raft::eraftpb::Entry;
 use crate::ids::{LogIndex, PartitionId, Time};
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::snapshot::catalog::Stored;
-use crate::replica::snapshot::entry_fetcher::EntryFetcher;
-use crate::replica::snapshot::receiver::{Receiver, Wanted};
-use crate::replica::snapshot::sender::{Sender, WINDOW_BYTES};
+use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
+use crate::replica::snapshot::transfer::receiver::{Receiver, Wanted};
+use crate::replica::snapshot::transfer::sender::{Sender, WINDOW_BYTES};
 use crate::types::snapshot::{Manifest, Part, SnapshotMessage, SnapshotTask, StoreTask};
 
 use super::{at, drain, log_start, Action, Actions, View, FIRST, LEADER, SECOND};

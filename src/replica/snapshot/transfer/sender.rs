@@ -8,8 +8,8 @@ use crate::ids::{PartitionId, ProcessId, Time};
 use crate::replica::message::StateMessage;
 use crate::types::snapshot::{Activity, Job, Progress, StoreTask};
 
-use super::catalog::Stored;
-use super::context::{Actions, View};
+use crate::replica::snapshot::catalog::Stored;
+use crate::replica::snapshot::context::{Actions, View};
 
 /// The unacknowledged bytes of one transfer. Each unfinished part has its own share, because a
 /// receiver of level 2 passes the parts to host callbacks that may wait for each other.

@@ -10,12 +10,12 @@ use crate::ids::{LogIndex, PartitionId, ProcessId, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
 
-use super::catalog::Catalog;
-use super::context::{Actions, View};
-use super::saver::Saver;
-use super::scheduler::SETTLE_MS;
 use super::sender::Sender;
-use super::sources::take_turns;
+use crate::replica::snapshot::catalog::Catalog;
+use crate::replica::snapshot::context::{Actions, View};
+use crate::replica::snapshot::saver::Saver;
+use crate::replica::snapshot::scheduler::SETTLE_MS;
+use crate::replica::snapshot::sources::take_turns;
 
 /// A peer without a source repeats its request more often than this.
 const ASK_INTERVAL_MS_MAX: u64 = 2_000;

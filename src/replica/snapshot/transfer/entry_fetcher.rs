@@ -9,8 +9,8 @@ use raft::eraftpb::Entry;
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::types::snapshot::SnapshotMessage;
 
-use super::context::{Actions, View};
-use super::sources::Sources;
+use crate::replica::snapshot::context::{Actions, View};
+use crate::replica::snapshot::sources::Sources;
 
 /// No more is requested while this many batches wait for the host.
 const PREFETCH_BATCHES: usize = 8;

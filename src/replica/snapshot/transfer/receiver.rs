@@ -12,10 +12,10 @@ use crate::types::snapshot::{
     StoreTask,
 };
 
-use super::backoff::Backoff;
-use super::context::{Actions, View};
-use super::scheduler::STALLED_SAVE_MS;
 use super::sender::WINDOW_BYTES;
+use crate::replica::snapshot::backoff::Backoff;
+use crate::replica::snapshot::context::{Actions, View};
+use crate::replica::snapshot::scheduler::STALLED_SAVE_MS;
 
 /// A source that sends nothing for this long is replaced.
 const SILENCE_MS: u64 = 10_000;
