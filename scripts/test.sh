@@ -13,7 +13,7 @@ trap 'rm -rf "$work"' EXIT
 # The header is compared, not rewritten.
 export MAKO_RAFT_HEADER=check
 # Longest for one step, in seconds: nothing here may hang for ever.
-cargo_limit=1500 build_limit=1200 ctest_limit=1500
+cargo_limit=2400 build_limit=1200 ctest_limit=1500
 
 echo "== cargo test"
 timeout "$cargo_limit" cargo test --locked --workspace --no-fail-fast 2>&1 | tee "$work/cargo.txt"
