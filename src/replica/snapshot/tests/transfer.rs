@@ -81,3 +81,12 @@ fn fetched_entries_have_no_gap_or_duplicate_and_end_at_the_local_log() {
     let fetched = std::iter::from_fn(|| fetcher.take()).flatten().map(|entry| entry.index);
     assert_eq!(fetched.collect::<Vec<_>>(), [11, 12, 13, 14, 15]);
 }
+
+#[test]
+fn frequent_polls_at_the_rate_limit_do_not_produce_tiny_pieces() {
+    let (mut sender, mut out) = (Sender::new(1_000_000), Actions::default());
+    sender.start((FIRST, 1), &snapshot(1 << 30), &BTreeMap::new(), &at(0), &mut out);
+    drain(&mut out);
+    (1..=1_000).for_each(|ms| sender.poll(&at(ms), &mut out));
+    assert_eq!(drain(&mut out).len(), 20);
+}

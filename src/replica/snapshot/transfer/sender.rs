@@ -87,27 +87,32 @@ impl Sender {
     /// Ends complete parts, and reads as much as the windows and the rate limit allow.
     pub fn poll(&mut self, view: &View, out: &mut Actions) {
         self.refill(view.now);
-        let mut others = self.uploads.len() as u64;
+        let uploads = self.uploads.len().max(1) as u64;
+        let share = self.budget / uploads;
+        let piece_bytes = (self.earned_in(BURST_US) / uploads / 2).clamp(1, PIECE_BYTES);
         self.uploads.retain(|&to, upload| {
             upload.end_complete_parts(to, out);
             let is_over = upload.flows.is_empty() || view.ms_since(upload.heard) >= IDLE_MS_MAX;
             if !is_over {
-                self.budget -= upload.read(self.budget / others, out);
+                self.budget -= upload.read(share, piece_bytes, out);
             } else if upload.flows.is_empty() {
                 out.end_job(upload.job, "the transfer is complete");
             } else {
                 upload.refuse(to, "the receiver stopped acknowledging", out);
             }
-            others -= 1;
             !is_over
         });
     }
 
+    fn earned_in(&self, us: u64) -> u64 {
+        self.bytes_per_s.saturating_mul(us) / 1_000_000
+    }
+
     fn refill(&mut self, now: Time) {
-        let earned_in = |us: u64| self.bytes_per_s.saturating_mul(us) / 1_000_000;
-        let earned = earned_in(now.0.saturating_sub(self.refilled.0).min(BURST_US));
+        let earned = self.earned_in(now.0.saturating_sub(self.refilled.0).min(BURST_US));
         if earned > 0 {
-            (self.budget, self.refilled) = ((self.budget + earned).min(earned_in(BURST_US)), now);
+            (self.budget, self.refilled) =
+                ((self.budget + earned).min(self.earned_in(BURST_US)), now);
         }
     }
 
@@ -172,15 +177,18 @@ impl Upload {
         });
     }
 
-    /// Requests at most `budget` bytes from the store, and returns how many.
-    fn read(&mut self, budget: u64, out: &mut Actions) -> u64 {
+    /// Requests at most `budget` bytes from the store, and returns how many. Only whole pieces
+    /// are read: using up every few bytes of budget or window would flood the link with tiny ones.
+    fn read(&mut self, budget: u64, piece_bytes: u64, out: &mut Actions) -> u64 {
         let window = (WINDOW_BYTES / self.flows.len() as u64).max(PART_WINDOW_BYTES_MIN);
         let mut left = budget;
         for (&partition, flow) in &mut self.flows {
-            let end = flow.length.min(flow.acknowledged + window);
-            while flow.requested < end && left > 0 {
+            while flow.requested < flow.length {
                 let (job, offset) = (self.job, flow.requested);
-                let length = (end - offset).min(PIECE_BYTES).min(left);
+                let length = (flow.length - offset).min(piece_bytes).min(window);
+                if length > left || offset + length > flow.acknowledged + window {
+                    break;
+                }
                 out.store(StoreTask::Read { job, partition, offset, length: length as usize });
                 flow.requested += length;
                 left -= length;
