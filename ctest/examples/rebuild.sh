@@ -27,13 +27,7 @@ voters() { # NAME
 
 # All replicas print the same sum of their tables.
 compare() { # LEADER
-  local -A sums=()
-  type_into "$1" "sum"
-  while [ ${#sums[@]} -lt 3 ]; do
-    expect ".* slot [0-9]*: sum .*"
-    sums[$who]=$what
-  done
-  [ "$(printf '%s\n' "${sums[@]}" | sort -u | wc -l)" -eq 1 ] || { echo "they differ: ${sums[*]}" && exit 1; }
+  agree "$1" sum ""
 }
 
 for name in localhost p1 p2; do start "$name" -b; done

@@ -67,6 +67,23 @@ expect() {
   who=${line%% *} what=${line#* }
 }
 
+# agree LEADER LINE PREFIX: types the line into the leader, and waits until all three replicas have printed the same
+# "PREFIXslot N: ...", which is left in `what`. A restarted replica also prints the earlier slots that it replays.
+agree() {
+  local -A said=()
+  local slot="" name
+  type_into "$1" "$2"
+  for name in "$1" localhost p1 p2; do
+    while [ -z "${said[$name $slot]:-}" ]; do
+      expect ".* $3slot [0-9]*: .*"
+      said[$who ${what%%:*}]=$what
+      [ "$who" != "$1" ] || slot=${what%%:*}
+    done
+    what=${said[$1 $slot]}
+    [ "${said[$name $slot]}" = "$what" ] || { echo "$1 has \"$what\", but $name has \"${said[$name $slot]}\"" && exit 1; }
+  done
+}
+
 end_all() { # NAME...
   local name fd
   for name in "$@"; do

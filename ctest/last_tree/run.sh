@@ -32,18 +32,11 @@ logged() {
 
 # All replicas have the same databases, and so many logs of each partition wait.
 compare() { # LEADER WAITING
-  local lines=()
-  type_into "$1" "show 0 1"
-  type_into "$1" "show 1 1"
-  while [ ${#lines[@]} -lt 6 ]; do
-    expect ".* partition [01], slot [0-9]*: .* logs wait"
-    lines+=("$what")
+  local partition
+  for partition in 0 1; do
+    agree "$1" "show $partition 1" "partition $partition, "
+    [[ $what == *"and $2 logs wait" ]] || { echo "$2 logs should wait, but all replicas have: $what" && exit 1; }
   done
-  local different
-  different=$(printf '%s\n' "${lines[@]}" | sort -u)
-  if [ "$(grep -c "and $2 logs wait" <<<"$different")" -ne 2 ] || [ "$(wc -l <<<"$different")" -ne 2 ]; then
-    echo "The partitions differ, or not $2 logs wait:" && echo "$different" && exit 1
-  fi
 }
 
 # comes_back NAME LEADER [REFUSES]: another's database was loaded, and the replica votes.
