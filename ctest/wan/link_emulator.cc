@@ -1,0 +1,217 @@
+// Emulates a wide-area network packet by packet, also on kernels without netem. A TCP proxy cannot
+// replace it, because a proxy acknowledges early and so hides the limits of TCP's window.
+//
+//   link_emulator HOSTS
+//
+// Creates HOSTS network namespaces, each with a TUN device called "wan", and prints their paths on
+// one line. An IPv4 packet for x.x.x.N is delivered to host N, counted from 1. The namespaces have
+// no names, so they disappear with the last process that uses them.
+//
+// Each line of standard input configures one direction of one link, and is answered with "ok":
+//
+//   FROM TO ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT
+//
+// The direction delays packets by half the round trip. A rate of 0 is unlimited; any other rate has
+// a drop-tail queue of one round trip. The emulator exits at the end of its input.
+//
+// To save CPU time, the devices use segmentation and checksum offload. A "packet" is therefore up
+// to 64 KB, and loss drops all of it.
+#include <fcntl.h>
+#include <linux/if.h>
+#include <linux/if_tun.h>
+#include <poll.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
+#include <deque>
+#include <iostream>
+#include <memory>
+#include <random>
+#include <sstream>
+#include <string>
+#include <vector>
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+using std::chrono::nanoseconds;
+
+constexpr size_t kOffloadHeaderBytes = 10;  // struct virtio_net_hdr
+constexpr size_t kIpHeaderBytes = 20;
+constexpr size_t kMaxHosts = 6;
+// Bounds the time for which one busy host can delay the packets that are due.
+constexpr int kReadsPerTurn = 16;
+constexpr std::chrono::milliseconds kShortestQueue{5};
+constexpr std::chrono::milliseconds kLongestWait{500};
+
+using Buffer = std::array<uint8_t, kOffloadHeaderBytes + 65536>;
+
+[[noreturn]] void fail(const std::string& message) {
+  std::cerr << "link_emulator: " << message << '\n';
+  std::exit(1);
+}
+
+int checked(int result, const std::string& action) {
+  if (result < 0) fail("cannot " + action + ": " + std::strerror(errno));
+  return result;
+}
+
+struct Packet {
+  std::unique_ptr<Buffer> buffer;
+  size_t length;
+  Clock::time_point due;
+};
+
+// One direction between two hosts. It never reorders packets.
+class Link {
+ public:
+  void configure(double round_trip_ms, double mbit_per_s, double loss_percent) {
+    delay_ = nanoseconds(static_cast<int64_t>(round_trip_ms * 1e6 / 2));
+    ns_per_byte_ = mbit_per_s > 0 ? 8000 / mbit_per_s : 0;
+    loss_ = std::bernoulli_distribution(loss_percent / 100);
+  }
+
+  bool drops(Clock::time_point now, std::mt19937* random) {
+    const bool is_full = idle_at_ - now > std::max<nanoseconds>(2 * delay_, kShortestQueue);
+    return is_full || loss_(*random);
+  }
+
+  void push(std::unique_ptr<Buffer> buffer, size_t length, Clock::time_point now) {
+    const double sending_ns = ns_per_byte_ * static_cast<double>(length);
+    idle_at_ = std::max(now, idle_at_) + nanoseconds(static_cast<int64_t>(sending_ns));
+    packets_.push_back({std::move(buffer), length, idle_at_ + delay_});
+  }
+
+  Clock::time_point next_due() const {
+    return packets_.empty() ? Clock::time_point::max() : packets_.front().due;
+  }
+
+  Packet pop() {
+    Packet packet = std::move(packets_.front());
+    packets_.pop_front();
+    return packet;
+  }
+
+ private:
+  nanoseconds delay_{0};
+  double ns_per_byte_ = 0;
+  std::bernoulli_distribution loss_{0};
+  Clock::time_point idle_at_;  // When the last queued packet has been sent.
+  std::deque<Packet> packets_;
+};
+
+class Network {
+ public:
+  explicit Network(size_t hosts) : hosts_(hosts), links_(hosts * hosts) {
+    for (size_t host = 0; host < hosts; ++host) {
+      checked(unshare(CLONE_NEWNET), "create a network namespace");
+      const int name_space = checked(open("/proc/self/ns/net", O_RDONLY), "open the namespace");
+      inputs_.push_back({create_device(), POLLIN, 0});
+      std::cout << "/proc/" << getpid() << "/fd/" << name_space << ' ';
+    }
+    std::cout << '\n' << std::flush;
+    inputs_.push_back({STDIN_FILENO, POLLIN, 0});
+  }
+
+  void run() {
+    for (;;) {
+      const Clock::time_point next_due = deliver();
+      const timespec wait{0, std::max(nanoseconds(0), next_due - Clock::now()).count()};
+      if (ppoll(inputs_.data(), inputs_.size(), &wait, nullptr) <= 0) continue;
+      for (size_t host = 0; host < hosts_; ++host) {
+        if (inputs_[host].revents != 0) receive(host);
+      }
+      if (inputs_.back().revents != 0 && !read_command()) return;
+    }
+  }
+
+ private:
+  static int create_device() {
+    const int device = checked(open("/dev/net/tun", O_RDWR | O_NONBLOCK), "open /dev/net/tun");
+    ifreq request{};
+    std::memcpy(request.ifr_name, "wan", sizeof "wan");
+    request.ifr_flags = IFF_TUN | IFF_NO_PI | IFF_VNET_HDR;
+    checked(ioctl(device, TUNSETIFF, &request), "create a TUN device");
+    checked(ioctl(device, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4), "enable offloads");
+    return device;
+  }
+
+  // Delivers the packets that are due, and returns when to call again.
+  Clock::time_point deliver() {
+    const Clock::time_point now = Clock::now();
+    Clock::time_point next_due = now + kLongestWait;
+    for (size_t index = 0; index < links_.size(); ++index) {
+      Link& link = links_[index];
+      while (link.next_due() <= now) {
+        Packet packet = link.pop();
+        // The write fails if the host has taken its device down. The packet is then lost.
+        (void)!write(inputs_[index % hosts_].fd, packet.buffer->data(), packet.length);
+        spare_.push_back(std::move(packet.buffer));
+      }
+      next_due = std::min(next_due, link.next_due());
+    }
+    return next_due;
+  }
+
+  void receive(size_t from) {
+    for (int reads = 0; reads < kReadsPerTurn; ++reads) {
+      // Not zeroed, so that a buffer which holds only acknowledgements occupies one page.
+      if (spare_.empty()) spare_.emplace_back(new Buffer);
+      const ssize_t length = read(inputs_[from].fd, spare_.back()->data(), sizeof(Buffer));
+      if (length < static_cast<ssize_t>(kOffloadHeaderBytes + kIpHeaderBytes)) return;
+      const uint8_t* ip_header = spare_.back()->data() + kOffloadHeaderBytes;
+      const bool is_ipv4 = ip_header[0] >> 4 == 4;
+      const size_t to = ip_header[kIpHeaderBytes - 1] - size_t{1};
+      if (!is_ipv4 || to >= hosts_) continue;
+      Link& link = links_[from * hosts_ + to];
+      const Clock::time_point now = Clock::now();
+      if (link.drops(now, &random_)) continue;
+      link.push(std::move(spare_.back()), length, now);
+      spare_.pop_back();
+    }
+  }
+
+  // Returns false at the end of the input. Reads single bytes, so that poll sees the next line.
+  bool read_command() {
+    std::string line;
+    for (char next = 0; next != '\n'; line += next) {
+      if (read(STDIN_FILENO, &next, 1) != 1) return false;
+    }
+    std::istringstream words(line);
+    size_t from = 0, to = 0;
+    double round_trip_ms = 0, mbit_per_s = 0, loss_percent = 0;
+    if (!(words >> from >> to >> round_trip_ms >> mbit_per_s >> loss_percent) || from < 1 ||
+        from > hosts_ || to < 1 || to > hosts_ || round_trip_ms < 0 || mbit_per_s < 0 ||
+        loss_percent < 0 || loss_percent > 100) {
+      line.pop_back();
+      fail("expected FROM TO ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT, not \"" + line + '"');
+    }
+    links_[(from - 1) * hosts_ + to - 1].configure(round_trip_ms, mbit_per_s, loss_percent);
+    std::cout << "ok\n" << std::flush;
+    return true;
+  }
+
+  const size_t hosts_;
+  std::vector<pollfd> inputs_;  // The device of each host, then standard input.
+  std::vector<Link> links_;     // Indexed by from * hosts_ + to.
+  std::vector<std::unique_ptr<Buffer>> spare_;
+  std::mt19937 random_{std::random_device{}()};
+};
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  const size_t hosts = argc == 2 ? std::strtoul(argv[1], nullptr, 10) : 0;
+  if (hosts < 2 || hosts > kMaxHosts) {
+    fail("usage: link_emulator HOSTS, with 2 to " + std::to_string(kMaxHosts) + " hosts");
+  }
+  Network(hosts).run();
+}
