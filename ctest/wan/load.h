@@ -1,0 +1,124 @@
+// Submits logs from one thread per partition, as Mako does, and measures their commit latency.
+#ifndef WAN_LOAD_H
+#define WAN_LOAD_H
+
+#include <mako_raft/raft_impl.h>
+
+#include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+#include <ostream>
+#include <thread>
+#include <vector>
+
+#include "log_series.h"
+
+using Clock = std::chrono::steady_clock;
+
+// Its threads run until the process exits, so it must not be destroyed.
+class Load {
+ public:
+  Load(Shape shape, uint32_t partitions) : shape_(shape), partitions_(partitions) {}
+
+  // Starts a new schedule, which forgets how late the previous one was. A rate of 0 submits as fast
+  // as the limit on outstanding logs allows.
+  void start(double mb_per_s, double outstanding_mb) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    const std::chrono::duration<double> interval(mb_per_s > 0 ? kLogBytes / (mb_per_s * 1e6) : 0);
+    interval_ = std::chrono::duration_cast<Clock::duration>(interval);
+    outstanding_limit_ = static_cast<uint64_t>(outstanding_mb * 1e6 / kLogBytes);
+    const Clock::time_point now = Clock::now();
+    for (uint32_t id = 0; id < partitions_.size(); ++id) {
+      partitions_[id].next_due = now + id * interval_;
+      if (!has_threads_) std::thread([this, id] { submit_forever(id); }).detach();
+    }
+    has_threads_ = true;
+    may_submit_.notify_all();
+  }
+
+  void stop() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    outstanding_limit_ = 0;
+  }
+
+  // Call from the leader callback.
+  void committed(uint32_t id) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    std::deque<Clock::time_point>& outstanding = partitions_[id].outstanding;
+    if (outstanding.empty()) return;  // A repeated log, which the checker reports.
+    latencies_.push_back(Clock::now() - outstanding.front());
+    outstanding.pop_front();
+    ++committed_;
+    may_submit_.notify_one();
+  }
+
+  void forget_latencies() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    latencies_.clear();
+  }
+
+  void print(std::ostream& out) const {
+    std::unique_lock<std::mutex> lock(mutex_);
+    out << " submitted=" << submitted_ << " refused=" << refused_;
+    std::vector<Clock::duration> sorted = latencies_;
+    lock.unlock();
+    std::sort(sorted.begin(), sorted.end());
+    const auto percentile_us = [&sorted](size_t percent) {
+      if (sorted.empty()) return int64_t{0};
+      return int64_t{sorted[sorted.size() * percent / 100] / std::chrono::microseconds(1)};
+    };
+    out << " least_us=" << percentile_us(0) << " p50_us=" << percentile_us(50)
+        << " p99_us=" << percentile_us(99);
+  }
+
+ private:
+  struct Partition {
+    Clock::time_point next_due;
+    std::deque<Clock::time_point> outstanding;  // When each uncommitted log was due.
+  };
+
+  void submit_forever(uint32_t id) {
+    LogSeries series(shape_, id);
+    for (uint64_t number = 0;; ++number) {
+      wait_for_turn(&partitions_[id]);
+      const std::string& log = series.log(number);
+      if (!raft_impl::add_log_to_nc(log.data(), kLogBytes, id, 1, nullptr)) break;
+    }
+    // A later log would follow a gap, so this partition ends here.
+    const std::lock_guard<std::mutex> lock(mutex_);
+    ++refused_;
+  }
+
+  // With a rate, latency counts from when the log was due, so a blocked submitter hides nothing.
+  void wait_for_turn(Partition* partition) {
+    std::unique_lock<std::mutex> lock(mutex_);
+    for (;;) {
+      const Clock::time_point due = partition->next_due;
+      if (Clock::now() < due) {
+        lock.unlock();
+        std::this_thread::sleep_until(due);
+        lock.lock();
+      } else if (submitted_ - committed_ >= outstanding_limit_) {
+        may_submit_.wait(lock);
+      } else {
+        break;
+      }
+    }
+    partition->outstanding.push_back(interval_.count() > 0 ? partition->next_due : Clock::now());
+    partition->next_due += interval_ * static_cast<int64_t>(partitions_.size());
+    ++submitted_;
+  }
+
+  const Shape shape_;
+  mutable std::mutex mutex_;
+  std::condition_variable may_submit_;
+  std::vector<Partition> partitions_;
+  std::vector<Clock::duration> latencies_;
+  Clock::duration interval_{};  // Between two logs of the whole shard.
+  uint64_t outstanding_limit_ = 0, submitted_ = 0, committed_ = 0, refused_ = 0;
+  bool has_threads_ = false;
+};
+
+#endif  // WAN_LOAD_H

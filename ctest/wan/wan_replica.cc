@@ -1,0 +1,188 @@
+// A replica for the wide-area benchmark. It checks every log, and submits logs if it is told to.
+//
+//   wan_replica random|tpcc SNAPSHOT_MB MAKO_ARGUMENT...
+//
+// With a SNAPSHOT_MB of 0 it has no snapshot callbacks. Each line of standard input is a command,
+// and is answered with the replica's state as NAME=NUMBER words:
+//
+//   load MB_PER_S OUTSTANDING_MB   see Load::start
+//   stop                           stops submitting
+//   measure                        forgets the latencies so far
+//   state                          does nothing
+#include <mako_raft.h>
+#include <mako_raft/raft_main_helper.h>
+
+#include <atomic>
+#include <cstdlib>
+#include <ctime>
+#include <iostream>
+#include <sstream>
+
+#include "load.h"
+
+namespace {
+
+// Compares the logs of one partition with its series.
+class Checker {
+ public:
+  Checker(Shape shape, uint32_t partition) : series_(shape, partition) {}
+
+  bool is_next(const char* log, size_t length) {
+    const std::string& expected = series_.log(position_);
+    return length == expected.size() && std::memcmp(log, expected.data(), length) == 0;
+  }
+
+  uint64_t position() const { return position_; }
+  void seek(uint64_t position) { position_ = position; }
+
+ private:
+  LogSeries series_;
+  std::atomic<uint64_t> position_{0};
+};
+
+bool read_exactly(mako_raft_state_reader* reader, void* buffer, size_t length) {
+  for (size_t done = 0, got = 0; done < length; done += got) {
+    const mako_raft_status status =
+        mako_raft_state_read(reader, static_cast<char*>(buffer) + done, length - done, &got);
+    if (status != MAKO_RAFT_OK || got == 0) return false;
+  }
+  return true;
+}
+
+class Replica {
+ public:
+  Replica(Shape shape, uint64_t snapshot_mb)
+      : snapshot_blocks_(snapshot_mb * 1000000 / kLogBytes), load_(shape, mako_raft_partitions()) {
+    for (uint32_t partition = 0; partition < mako_raft_partitions(); ++partition) {
+      checkers_.emplace_back(shape, partition);
+      register_for_follower(
+          [this, partition](const char* log, int length) { check(partition, log, length); },
+          partition);
+      register_for_leader(
+          [this, partition](const char* log, int length) {
+            load_.committed(partition);
+            check(partition, log, length);
+          },
+          partition);
+    }
+    register_leader_election_callback([this](int code) { set_leading(code == 1); });
+    if (snapshot_mb > 0) mako_raft_register_database(0, save, restore, true, this, nullptr);
+  }
+
+  bool obey(const std::string& line) {
+    std::istringstream words(line);
+    std::string command;
+    double mb_per_s = 0, outstanding_mb = 0;
+    words >> command;
+    if (command == "load" && words >> mb_per_s >> outstanding_mb) {
+      if (step_downs_ == 0) load_.start(mb_per_s, outstanding_mb);
+    } else if (command == "stop") {
+      load_.stop();
+    } else if (command == "measure") {
+      load_.forget_latencies();
+    } else {
+      return command == "state";
+    }
+    return true;
+  }
+
+  void print_state() const {
+    uint64_t delivered = 0;
+    for (const Checker& checker : checkers_) delivered += checker.position();
+    std::cout << "time_us=" << Clock::now().time_since_epoch() / std::chrono::microseconds(1)
+              << " cpu_us=" << std::clock() * (1000000 / CLOCKS_PER_SEC) << " leads=" << leads_
+              << " step_downs=" << step_downs_ << " database=" << get_database_state(0)
+              << " delivered=" << delivered << " delivered_bytes=" << delivered * kLogBytes
+              << " wrong=" << wrong_ << " snapshot_bytes=" << snapshot_bytes_;
+    load_.print(std::cout);
+    std::cout << '\n' << std::flush;
+  }
+
+ private:
+  void check(uint32_t partition, const char* log, int length) {
+    Checker& checker = checkers_[partition];
+    if (!checker.is_next(log, length) && wrong_++ == 0) {
+      std::cerr << "wan_replica: log " << checker.position() + 1 << " of partition " << partition
+                << " is not the one that was submitted\n";
+    }
+    // Last, so that a log counts as delivered only after it has been checked.
+    checker.seek(checker.position() + 1);
+  }
+
+  // The load does not resume after a step-down, so lost logs show as missing and not as wrong.
+  void set_leading(bool leads) {
+    if (!leads_.exchange(leads) || leads) return;
+    ++step_downs_;
+    load_.stop();
+  }
+
+  // A snapshot is the position of each partition, followed by incompressible blocks.
+  static void save(void* context, uint32_t, uint64_t, mako_raft_state_writer* writer) {
+    const Replica& self = *static_cast<Replica*>(context);
+    for (const Checker& checker : self.checkers_) {
+      const uint64_t position = checker.position();
+      mako_raft_state_write(writer, &position, sizeof position);
+    }
+    std::vector<LogSeries> blocks = snapshot_series();
+    for (uint64_t number = 0; number < self.snapshot_blocks_; ++number) {
+      mako_raft_state_write(writer, blocks[number % blocks.size()].log(number).data(), kLogBytes);
+    }
+    mako_raft_state_finish(writer, nullptr);
+  }
+
+  static bool restore(void* context, uint32_t, uint64_t, mako_raft_state_reader* reader) {
+    Replica& self = *static_cast<Replica*>(context);
+    for (Checker& checker : self.checkers_) {
+      uint64_t position = 0;
+      if (!read_exactly(reader, &position, sizeof position)) return false;
+      checker.seek(position);
+    }
+    std::vector<LogSeries> blocks = snapshot_series();
+    std::string block(kLogBytes, '\0');
+    for (uint64_t number = 0; number < self.snapshot_blocks_; ++number) {
+      if (!read_exactly(reader, &block[0], kLogBytes)) return false;
+      if (block != blocks[number % blocks.size()].log(number)) ++self.wrong_;
+    }
+    size_t excess = 0;
+    if (mako_raft_state_read(reader, &block[0], 1, &excess) != MAKO_RAFT_OK) return false;
+    self.wrong_ += excess;
+    self.snapshot_bytes_ = self.snapshot_blocks_ * kLogBytes;
+    return true;
+  }
+
+  // Used in turn, so that a block resembles no other within a compressor's window.
+  static std::vector<LogSeries> snapshot_series() {
+    std::vector<LogSeries> series;
+    while (series.size() < 16) series.emplace_back(Shape::kRandom, series.size());
+    return series;
+  }
+
+  const uint64_t snapshot_blocks_;
+  Load load_;
+  std::deque<Checker> checkers_;
+  std::atomic<bool> leads_{false};
+  std::atomic<uint64_t> step_downs_{0}, wrong_{0};
+  std::atomic<uint64_t> snapshot_bytes_{0};  // Of the snapshot that was loaded, if any.
+};
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  const std::string shape = argc > 3 ? argv[1] : "";
+  if (shape != "random" && shape != "tpcc") {
+    std::cerr << "usage: wan_replica random|tpcc SNAPSHOT_MB MAKO_ARGUMENT...\n";
+    return 2;
+  }
+  // setup skips its first argument.
+  if (setup(argc - 2, argv + 2).empty()) return 1;
+  Replica replica(shape == "tpcc" ? Shape::kTpcc : Shape::kRandom,
+                  std::strtoull(argv[2], nullptr, 10));
+  if (setup2() != 0) std::_Exit(1);
+  for (std::string line; std::getline(std::cin, line); replica.print_state()) {
+    if (!replica.obey(line)) {
+      std::cerr << "wan_replica: unknown command \"" << line << "\"\n";
+      std::_Exit(2);
+    }
+  }
+  std::_Exit(0);
+}
