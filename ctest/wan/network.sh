@@ -36,7 +36,9 @@ network_isolate() {
   [ "$(id -u)" -eq 0 ] || isolate+=(--map-root-user)
   error=$("${isolate[@]}" ip tuntap add mode tun 2>&1) ||
     network_skip "the emulated network needs /dev/net/tun and the right to create namespaces: $error"
-  MAKO_WAN_ISOLATED=1 exec setpriv --pdeathsig KILL "${isolate[@]}" "$BASH" "$0" "$@"
+  # Not with exec, because unshare ignores SIGTERM while it waits.
+  MAKO_WAN_ISOLATED=1 setpriv --pdeathsig KILL "${isolate[@]}" "$BASH" "$0" "$@"
+  exit
 }
 
 # network_start LINK_EMULATOR: creates the hosts. The links start without delay, rate limit or loss.
