@@ -7,6 +7,19 @@
 #   scripts/bench.sh --against COMMIT [OPTION]...
 #                                           this work tree against a commit, interleaved (options of
 #                                           `mako-raft-bench compare`); says what differs beyond the noise
+#   scripts/bench.sh --wan [OPTION]... [CELL]...
+#                                           three replicas on an emulated wide-area network; prints a table and
+#                                           writes no report (see docs/performance-wan.md)
+#
+# Options of --wan:
+#   --library FILE        measures this libmako_raft.so instead of building one
+#   --seconds N           the duration of a cell, warm-up included (12)
+#   --outstanding-mb N    the limit on submitted and uncommitted logs (96, or 32 on slow links)
+#   --snapshot-mb N       the size of the snapshot (800)
+#   --keep DIRECTORY      keeps the replicas' log files there
+# Cells of --wan (all by default):
+#   saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
+#   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot
 #
 # Figures on the C++ surface are taken where there is a cmake and a C++ compiler, those with Mako's allocator where
 # libjemalloc.so.2 is installed (Debian: libjemalloc2).
@@ -75,11 +88,51 @@ against() { # COMMIT [OPTION]...
     --data "$target" "$@"
 }
 
+# Builds the programs of ctest/wan without CMake, which would build the library too.
+build_wan() { # DIRECTORY LIBRARY
+  local compile=("${CXX:-c++}" -std=c++14 -O2 -pthread -ffunction-sections -Iinclude) source object
+  mkdir -p "$1"
+  for source in ctest/wan/link_emulator.cc ctest/wan/wan_replica.cc include/mako_raft/raft_main_helper.cc; do
+    object=$1/$(basename "$source" .cc).o
+    if [ ! -e "$object" ] || [ -n "$(find ctest/wan include \( -name '*.cc' -o -name '*.h' \) -newer "$object")" ]; then
+      "${compile[@]}" -c -o "$object" "$source"
+    fi
+  done
+  # A copy, so that the library may be rebuilt during a run.
+  install "$2" "$1/libmako_raft.so.0"
+  "${compile[@]}" -o "$1/link_emulator" "$1/link_emulator.o"
+  # Without the unused functions of the helper, the replica also links against earlier versions of the library.
+  # RPATH, unlike RUNPATH, takes precedence over LD_LIBRARY_PATH.
+  "${compile[@]}" -o "$1/wan_replica" "$1/wan_replica.o" "$1/raft_main_helper.o" "$1/libmako_raft.so.0" \
+    "-Wl,--gc-sections,--disable-new-dtags,-rpath,\$ORIGIN"
+}
+
+wan() { # [OPTION]... [CELL]...
+  local library='' arguments=()
+  while [ $# -gt 0 ]; do
+    if [ "$1" = --library ]; then
+      [ -f "${2-}" ] || wrong_line "--library needs the path of a libmako_raft.so, not \"${2-}\""
+      library=$2
+      shift
+    else
+      arguments+=("$1")
+    fi
+    shift
+  done
+  if [ -z "$library" ]; then
+    cargo build --locked --quiet --release --lib
+    library=$target/release/libmako_raft.so
+  fi
+  build_wan "$target/wan" "$library"
+  exec ctest/wan/bench.sh "$target/wan" "${arguments[@]}"
+}
+
 case "${1-}" in
   --against) against "${@:2}" ;;
   # The comment at the top of this script.
   -h | --help) sed -n '2,/^[^#]/ { s/^# \{0,1\}//p }' "$root_dir/scripts/bench.sh" ;;
   --long) build_bench . "$target" && exec "$bench" endure "${@:2}" ;;
+  --wan) wan "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;
   *)
     build_bench . "$target"
