@@ -94,8 +94,10 @@ class Host {
       if (partition < knobs_["parts"]) register_snapshots(partition);
       if (knobs_["persisted"]) mako_raft_set_persisted(partition, knobs_["persisted"]);
     }
-    raft_impl::register_leader_election_callback(
-        [this](int code) { workers_.set_leading(code == 1); });
+    raft_impl::register_leader_election_callback([this](int code) {
+      step_downs_ += code != 1 && workers_.leads();
+      workers_.set_leading(code == 1);
+    });
 #ifndef EARLIER_LIBRARY
     if (knobs_["pause"]) {
       raft_impl::register_pause_callbacks([this] { pause(); }, [this] { resume(); });
@@ -131,6 +133,7 @@ class Host {
     field("refused", refused);
     field("lost", lost);
     field("leads", workers_.leads() && raft_impl::is_replication_leader(0));
+    field("step_downs", step_downs_);
     field("complete", raft_impl::get_database_state(0) == 1);
     field("saving", saving_);
     field("loading", loading_);
@@ -240,6 +243,7 @@ class Host {
   GapMeter gaps_;
   std::atomic<uint64_t> saving_{0}, loading_{0};                        // Running callbacks.
   std::atomic<uint64_t> saves_{0}, loads_{0}, pauses_{0}, resumes_{0};  // Calls begun.
+  std::atomic<uint64_t> step_downs_{0};
   mako_raft_status last_status_ = MAKO_RAFT_OK;
 };
 
