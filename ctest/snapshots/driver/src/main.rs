@@ -2,12 +2,14 @@
 //!
 //! - `replica.rs`: one host process and its files
 //! - `shard.rs`: the processes of a shard, and the waits and checks that tests share. Start here
+//! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
 
 mod cases;
 mod demo;
+mod network;
 mod replica;
 mod shard;
 mod soak;

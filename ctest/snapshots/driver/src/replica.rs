@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
@@ -13,6 +13,8 @@ use std::time::Duration;
 use rustix::process::{kill_process, Pid, Signal};
 use serde_json::Value;
 
+use crate::network::Host;
+
 const ANSWER_TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
 
 pub struct Replica {
@@ -20,6 +22,8 @@ pub struct Replica {
     /// Its files are this path with different extensions.
     stem: PathBuf,
     status_address: SocketAddr,
+    /// Its place in the emulated network. `None` on loopback.
+    host: Option<Host>,
     process: Option<Process>,
 }
 
@@ -38,12 +42,27 @@ impl Drop for Process {
 }
 
 impl Replica {
-    pub fn new(name: String, directory: &Path, status_address: SocketAddr) -> Self {
-        Self { stem: directory.join(&name), name, status_address, process: None }
+    pub fn new(
+        name: String,
+        directory: &Path,
+        status_address: SocketAddr,
+        host: Option<Host>,
+    ) -> Self {
+        Self { stem: directory.join(&name), name, status_address, host, process: None }
     }
 
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Follows its host to a new address.
+    pub fn set_address(&mut self, address: Ipv4Addr) {
+        self.status_address.set_ip(address.into());
+    }
+
+    /// A command that runs in the same network as the replica.
+    pub fn command(&self, program: &Path) -> Command {
+        self.host.as_ref().map_or_else(|| Command::new(program), |host| host.command(program))
     }
 
     pub fn start(&mut self, mut command: Command, knobs: &str) {
@@ -116,7 +135,11 @@ impl Replica {
     /// The value at a JSON pointer into `/status`, or null if there is no answer.
     pub fn status(&self, pointer: &str) -> Value {
         let fetch = || {
-            let mut stream = TcpStream::connect(self.status_address).ok()?;
+            let stream = match &self.host {
+                Some(host) => host.connect(self.status_address),
+                None => TcpStream::connect(self.status_address),
+            };
+            let mut stream = stream.ok()?;
             stream.set_read_timeout(ANSWER_TIMEOUT).ok()?;
             stream.write_all(b"GET /status HTTP/1.0\r\n\r\n").ok()?;
             let response = std::io::read_to_string(stream).ok()?;

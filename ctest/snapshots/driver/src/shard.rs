@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::network::Network;
 use crate::replica::Replica;
 
 pub const MIB: u64 = 1 << 20;
@@ -31,6 +32,7 @@ pub struct Plan {
     replicas: u16,
     partitions: u16,
     storage: Storage,
+    has_host_names: bool,
     settings: BTreeMap<&'static str, &'static str>,
     knobs: String,
     rate: u64,
@@ -56,6 +58,7 @@ impl Plan {
             replicas: 3,
             partitions: 3,
             storage: Storage::Disk,
+            has_host_names: false,
             settings,
             knobs: String::new(),
             rate: 200,
@@ -77,6 +80,11 @@ impl Plan {
 
     pub fn storage(self, storage: Storage) -> Self {
         Self { storage, ..self }
+    }
+
+    /// Writes the names of the emulated hosts into the shard's file, instead of their addresses.
+    pub fn host_names(self) -> Self {
+        Self { has_host_names: true, ..self }
     }
 
     /// Logs per second and partition.
@@ -139,7 +147,8 @@ impl Shard {
         fs::create_dir(&directory).unwrap();
 
         // Each driver has its own loopback address, so concurrent tests can use the same ports.
-        let address = Ipv4Addr::from(0x7f40_0000 | pid);
+        let loopback = Ipv4Addr::from(0x7f40_0000 | pid);
+        let network = Network::from_environment();
         let name = |i| if i == 0 { "localhost".to_owned() } else { format!("p{i}") };
         let port = |i| FIRST_PORT + 100 * i;
         let (mut rows, mut processes, mut hosts) = (String::new(), String::new(), String::new());
@@ -154,9 +163,14 @@ impl Shard {
         }
         let mut replicas = Vec::new();
         for i in 0..plan.replicas {
-            hosts += &format!("  {}: {address}\n", name(i));
+            let index = usize::from(i);
+            let host = network.as_ref().map(|network| network.host(index).clone());
+            let address = if host.is_some() { Network::address(index, 0) } else { loopback };
+            let entry =
+                if plan.has_host_names { Network::name(index) } else { address.to_string() };
+            hosts += &format!("  {}: {entry}\n", name(i));
             let status_address = (address, port(i) + STATUS_PORT_OFFSET).into();
-            replicas.push(Replica::new(name(i), &directory, status_address));
+            replicas.push(Replica::new(name(i), &directory, status_address, host));
         }
         let mode = "mode: {cc: none, ab: raft}";
         let file = format!("{mode}\nsite:\n  server:\n{rows}process:\n{processes}host:\n{hosts}");
@@ -208,7 +222,7 @@ impl Shard {
     }
 
     fn command(&self, program: &Path, i: usize) -> Command {
-        let mut command = Command::new(std::path::absolute(program).unwrap());
+        let mut command = self[i].command(&std::path::absolute(program).unwrap());
         command.current_dir(&self.directory);
         command.env("MAKO_RAFT_CONTROL_SOCKET", self[i].control_socket());
         command

@@ -16,6 +16,7 @@ macro_rules! cases {
 mod compaction;
 mod damage;
 mod leadership;
+mod network;
 mod operator;
 mod stalls;
 
@@ -23,4 +24,5 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
     [stalls::CASES, leadership::CASES, damage::CASES, compaction::CASES, operator::CASES]
         .into_iter()
         .flatten()
+        .chain(network::all())
 }

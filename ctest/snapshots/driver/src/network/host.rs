@@ -1,0 +1,73 @@
+//! One network namespace.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::net::{SocketAddr, TcpStream};
+use std::os::fd::AsFd as _;
+use std::process::Command;
+
+use rustix::thread::{move_into_link_name_space, LinkNameSpaceType};
+
+/// A TCP connection, as one of its ends sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Connection {
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+}
+
+#[derive(Clone)]
+pub struct Host {
+    namespace: String,
+}
+
+impl Host {
+    pub(super) fn new(namespace: &str) -> Self {
+        Self { namespace: namespace.to_owned() }
+    }
+
+    /// `nsenter` does not fork, so the child process is the program itself.
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net={}", self.namespace)).arg(program);
+        command
+    }
+
+    /// Runs a program that must succeed, and returns its output.
+    #[track_caller]
+    pub(super) fn run(&self, program: &str, arguments: &str) -> String {
+        self.try_run(program, arguments)
+            .unwrap_or_else(|error| panic!("{program} {arguments}: {error}"))
+    }
+
+    pub(super) fn try_run(&self, program: &str, arguments: &str) -> Result<String, String> {
+        let output = self.command(program).args(arguments.split(' ')).output().unwrap();
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+        if output.status.success() {
+            Ok(text(&output.stdout))
+        } else {
+            Err(text(&output.stderr))
+        }
+    }
+
+    /// Connects from this host. A socket stays in the namespace of the thread that created it.
+    pub fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
+        let namespace = File::open(&self.namespace).expect("the link emulator runs");
+        let connect = || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+            TcpStream::connect(address)
+        };
+        std::thread::scope(|scope| scope.spawn(connect).join().unwrap())
+    }
+
+    /// Its established connections with other hosts.
+    pub fn connections(&self) -> Vec<Connection> {
+        let parse = |line: &str| {
+            // The first two columns are the lengths of the queues.
+            let mut ends = line.split_whitespace().skip(2).map(|end| end.parse().expect(line));
+            Connection { local: ends.next().expect(line), remote: ends.next().expect(line) }
+        };
+        let lines = self.run("ss", "--no-header --tcp --ipv4 --numeric state established");
+        lines.lines().map(parse).filter(|it| it.local.ip() != it.remote.ip()).collect()
+    }
+}
