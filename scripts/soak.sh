@@ -16,6 +16,7 @@
 #   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
 #   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes and transfers (default 30)
 #   scripts/soak.sh --upgrade            a rolling upgrade from commit d8e1c2c, and a rollback
+# Each of these three takes --rtt MS, which puts emulated links with that round trip between the replicas.
 #
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
 # and what else the campaign takes: --history H, --memory, --durable, --only FAULT, --plain (docs/testing.md). It ends at

@@ -10,12 +10,13 @@
 #       A rolling upgrade and a rollback. The earlier version (default d8e1c2c) is built from the git
 #       history, or in the given source directory.
 #
-# Without a choice of variant, all variants run.
+# Without a choice of variant, all variants run. With --rtt MS, each mode runs its replicas on emulated
+# links with that round trip; the exit status is 77 if this machine does not allow the emulation.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 
-mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) from=d8e1c2c
+mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) from=d8e1c2c rtt=
 case $mode in
   --recovery | --faults | --upgrade) shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
@@ -23,6 +24,7 @@ esac
 while [ $# -gt 0 ]; do
   case $mode:$1 in
     *:disk | *:memory) storages=("$1") ;;
+    *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
     --faults:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
     --faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
@@ -42,12 +44,24 @@ fi
 
 # shellcheck disable=SC2119
 need_tools
-build_tests Release snapshot_test
+build_tests Release snapshot_test link_emulator
 programs=$build/ctest/snapshots
 
-drive() { # ARGUMENT...
-  "$programs/snapshot-test" "$programs/snapshot_host" "$build/bin/mako-raft" "$@"
+# Each call gets a network of its own, so the variants can run side by side.
+in_network() { # COMMAND...
+  if [ -n "$rtt" ]; then
+    "$root_dir/ctest/network/with_network.sh" "$build/ctest/wan/link_emulator" "$rtt" "$@"
+  else
+    "$@"
+  fi
 }
+
+drive() { # ARGUMENT...
+  in_network "$programs/snapshot-test" "$programs/snapshot_host" "$build/bin/mako-raft" "$@"
+}
+
+# A machine that does not allow the network ends the script here, with status 77.
+in_network true
 
 # Builds today's host against the earlier library, as $old/snapshot_host.
 build_old_host() {
@@ -68,8 +82,8 @@ build_old_host() {
 
 # xargs keeps the runs in the foreground, so that Ctrl-C ends them all.
 faults() {
-  export programs build
-  export -f drive
+  export root_dir programs build rtt
+  export -f in_network drive
   # shellcheck disable=SC2016
   for storage in "${storages[@]}"; do
     for host in "${hosts[@]}"; do echo "$storage $host $minutes $seed"; done
