@@ -110,7 +110,7 @@ fn transport_rate(size: usize, checksum: bool) -> (f64, TransportCounters) {
         let mut sent = 0;
         // Until the receiver closes.
         while !node.events.iter().any(|event| matches!(event, TransportEvent::Down { .. })) {
-            let frame = || Frame { parts: vec![body.clone().into()], len: size, urgent: false };
+            let frame = || Frame { parts: vec![body.clone().into()], len: size, ..Frame::default() };
             while sent < frames && node.transport.send(ProcessId(0), &frame()) == SendOutcome::Queued {
                 sent += 1;
             }
@@ -171,7 +171,7 @@ fn transport_latency(checksum: bool) -> (f64, f64) {
             for event in std::mem::take(&mut node.events) {
                 match event {
                     TransportEvent::Frame { from, body } => {
-                        let frame = Frame { len: body.len(), parts: vec![body.into()], urgent: false };
+                        let frame = Frame { len: body.len(), parts: vec![body.into()], ..Frame::default() };
                         node.transport.send(from, &frame);
                     }
                     TransportEvent::Down { .. } => return,
@@ -185,7 +185,7 @@ fn transport_latency(checksum: bool) -> (f64, f64) {
     let mut times = Vec::new();
     for _ in 0..ROUND_TRIPS {
         let begun = Instant::now();
-        node.transport.send(ProcessId(0), &Frame { parts: vec![body.clone().into()], len: 100, urgent: false });
+        node.transport.send(ProcessId(0), &Frame { parts: vec![body.clone().into()], len: 100, ..Frame::default() });
         while node.received() == 0 {
             node.turn();
         }

@@ -15,6 +15,7 @@
 //! | [`replica`] | one Raft group as a state machine without I/O |
 //! | [`storage`] | the Raft log, in memory and on disk |
 //! | [`transport`] | sockets, the handshake, frames |
+//! | `memory` | the slabs that hold the log's entries |
 //! | `sys` | what is asked of the operating system beside them |
 //! | [`config`] | arguments, YAML and environment to a checked topology |
 //! | [`runtime`] | threads and queues |
@@ -25,6 +26,8 @@
 
 pub mod config;
 pub mod helper;
+#[doc(hidden)]
+pub mod memory;
 pub mod replica;
 pub mod runtime;
 pub mod storage;

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
-const LAYERS: [(&str, &[&str]); 9] = [
+const LAYERS: [(&str, &[&str]); 10] = [
     ("types", &[]),
     ("sys", &[]),
+    ("memory", &["sys"]),
     ("storage", &["types", "sys"]),
-    ("transport", &["types", "sys"]),
+    ("transport", &["types", "sys", "memory"]),
     ("config", &["types"]),
     ("replica", &["types", "storage"]),
-    ("runtime", &["types", "sys", "storage", "transport", "replica"]),
+    ("runtime", &["types", "sys", "memory", "storage", "transport", "replica"]),
     ("helper", &["types", "sys", "storage", "transport", "replica", "runtime", "config"]),
     ("ffi", &["types", "sys", "helper"]),
 ];

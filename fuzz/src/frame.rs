@@ -50,6 +50,7 @@ fn round_trip(bodies: &[u8], step: usize) {
 /// `direct`: large bodies are received straight into their buffer, as a connection does it.
 fn decode(stream: &[u8], step: usize, direct: bool) -> Outcome {
     let mut decoder = Decoder::new(LIMIT);
+    decoder.enable_link_frames(None);
     let mut bodies = Vec::new();
     let mut rest = stream;
     while !rest.is_empty() {

@@ -6,6 +6,7 @@ pub mod c_abi;
 pub mod disk;
 pub mod frame;
 pub mod handshake;
+pub mod link;
 pub mod meta;
 pub mod network_client;
 pub mod payload;
@@ -19,12 +20,13 @@ mod said;
 pub type Target = fn(&[u8]);
 
 /// Every target by its name, which is also its corpus folder's.
-pub const TARGETS: [(&str, Target); 12] = [
+pub const TARGETS: [(&str, Target); 13] = [
     ("arguments", arguments::run),
     ("c_abi", c_abi::run),
     ("disk", disk::run),
     ("frame", frame::run),
     ("handshake", handshake::run),
+    ("link", link::run),
     ("meta", meta::run),
     ("network_client", network_client::run),
     ("payload", payload::run),

@@ -5,8 +5,12 @@ use crate::types::durable::OlderEntries;
 use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
 
+use super::flow::WindowBounds;
 use super::membership::moving::FormerMembers;
-use super::node::{IN_FLIGHT_MESSAGES, MESSAGE_BYTES_MAX};
+use super::node::MESSAGE_BYTES_MAX;
+
+/// Mako's highest rate for 400 ms, which is the window at a round trip of 50 ms.
+pub(super) const WINDOW_BYTES_MAX: usize = 256 << 20;
 
 /// One group as this process sees it, and the limits it keeps.
 pub struct ReplicaConfig {
@@ -72,6 +76,10 @@ pub struct Timing {
     pub heartbeat_ms: u64,
     /// Shortest election timeout; randomised up to twice that.
     pub election_ms: u64,
+    /// The election timeout grows with the round trip.
+    pub adapts_election: bool,
+    /// [`super::Replica::peer_gone`] for the leader starts an election at once.
+    pub fast_failover: bool,
     /// How long others leave the designated process the first move.
     pub form_wait_ms: u64,
     /// A member not heard for so long is said to be missing, and the log is not kept for it.
@@ -90,14 +98,10 @@ pub struct Timing {
 pub struct Limits {
     /// The Raft log in memory; beyond it the part that all live members have delivered is dropped.
     pub log_memory_bytes: usize,
-    /// Proposed and not yet committed, of all partitions: keeps a 50 MB log from standing in front of small ones. The last
-    /// proposal may go beyond it (`Replica::may_propose` in `passes.rs`).
-    pub in_flight_bytes: usize,
-    /// One append message carries at most so much payload, and always at least one entry. More than the default
-    /// would not fit the transport's bound for a peer (`node.rs`).
+    /// The smallest window of a peer (`flow/`), which is all that a local network needs.
+    pub window_min_bytes: usize,
+    /// One append message carries at most so much payload, and always at least one entry.
     pub message_bytes: u64,
-    /// Append messages on the way to one follower. The groups of a process share the transport's bound for a peer.
-    pub in_flight_messages: usize,
     /// Messages for followers whose entries are read from disk in one turn of the loop. raft-rs would read a window of them
     /// at once, during which no heartbeat leaves.
     pub reads_per_turn: u32,
@@ -111,9 +115,20 @@ pub struct Limits {
     pub outbox_bytes: usize,
 }
 
+impl Limits {
+    /// The largest window of a peer. Entries in flight are part of the log in memory.
+    pub fn window_max(&self) -> usize {
+        (self.log_memory_bytes / 2).min(WINDOW_BYTES_MAX).max(self.window_min_bytes)
+    }
+
+    pub(super) fn window_bounds(&self) -> WindowBounds {
+        WindowBounds { min: self.window_min_bytes, max: self.window_max() }
+    }
+}
+
 impl Default for Timing {
     fn default() -> Self {
-        Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000, pause_timeout_ms: 5_000 }
+        Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, adapts_election: true, fast_failover: true, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000, pause_timeout_ms: 5_000 }
     }
 }
 
@@ -121,9 +136,8 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             log_memory_bytes: 1 << 30,
-            in_flight_bytes: 8 << 20,
+            window_min_bytes: 8 << 20,
             message_bytes: MESSAGE_BYTES_MAX,
-            in_flight_messages: IN_FLIGHT_MESSAGES,
             reads_per_turn: 2,
             committed_bytes: 2 << 20,
             state_bytes_per_s: 256 << 20,

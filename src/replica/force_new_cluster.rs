@@ -59,7 +59,7 @@ impl Replica {
     fn obey(&mut self, whose: &str) {
         let done = match self.may_go_on_alone() {
             // A leader may still come, and the order is repeated.
-            Ok(()) if self.stuck_ms() < STUCK_ELECTIONS * self.config.timing.election_ms => return,
+            Ok(()) if self.stuck_ms() < STUCK_ELECTIONS * self.clock.election.ms() => return,
             Ok(()) => self.restore_alone(),
             Err(why) => Err(why),
         };

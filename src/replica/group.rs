@@ -13,6 +13,7 @@ use crate::ids::{Level, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunI
 use crate::storage::memory::MemoryLog;
 
 use super::election::campaigns::Campaigns;
+use super::election::timeout::ElectionTimeout;
 use super::config::{NotResumed, Recovered, ReplicaConfig};
 use super::control::Preference;
 use super::lineage::Lineage;
@@ -87,6 +88,7 @@ pub(super) struct Clock {
     pub(super) stirred: Time,
     /// The time between ticks, and how closely logs follow each other.
     pub(super) pace: Pace,
+    pub(super) election: ElectionTimeout,
 }
 
 /// What stays true of this start of the process.
@@ -116,6 +118,7 @@ pub(super) struct Told {
     pub(super) report_at: Time,
     /// What the last report said.
     pub(super) delivered: LogIndex,
+    pub(super) granted_no_credit: bool,
 }
 
 /// One replica of one Raft group, without I/O.
@@ -156,7 +159,7 @@ impl Replica {
         let others = all.into_iter().filter(|&p| p != config.me);
         let is_designated = config.designated == Some(config.me);
         let mut replica = Self {
-            clock: Clock { now, ticked: false, stirred: now, pace: Pace::new(config.timing.commit_wait_us) },
+            clock: Clock { now, ticked: false, stirred: now, pace: Pace::new(config.timing.commit_wait_us), election: ElectionTimeout::new(&config.timing) },
             rng: SmallRng::seed_from_u64(config.seed),
             incarnation: Incarnation::default(),
             peers: Peers::new(others),
@@ -176,7 +179,7 @@ impl Replica {
             compaction: Compaction::default(),
             host_files: HostFiles::default(),
             waiting: Waiting::default(),
-            told: Told { standing_at: now, report_at: now, delivered: LogIndex(0) },
+            told: Told { standing_at: now, report_at: now, delivered: LogIndex(0), granted_no_credit: false },
             lines: Lines::default(),
             out: Outputs::default(),
             config,
@@ -337,6 +340,9 @@ impl Replica {
     pub fn peer_up(&mut self, peer: ProcessId, run: RunId, levels: Levels) {
         self.stir();
         let is_another = self.peers.get(peer).and_then(|p| p.last_run).is_some_and(|last| last != run);
+        if self.peers.get(peer).is_some_and(|p| p.last_run == Some(run)) {
+            self.wait_for_other_links();
+        }
         // On a former connection that was replaced.
         self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
         self.peers.up(peer, run, levels, self.clock.now);
@@ -370,11 +376,11 @@ impl Replica {
         }
     }
 
-    /// Behind `peer_down`: the process has ended, since its port refuses connections.
+    /// Behind `peer_down`: the process has probably ended, since its port refuses connections.
     pub fn peer_gone(&mut self, peer: ProcessId) {
         self.stir();
         self.peers.ended(peer);
-        if self.peers.get(peer).is_some_and(|peer| peer.has_ended) {
+        if self.config.timing.fast_failover && self.peers.get(peer).is_some_and(|peer| peer.has_ended) {
             self.forget_leader_at(peer);
         }
     }
@@ -475,7 +481,7 @@ impl Replica {
     /// Whether something is queued for `peer` that the network has not taken. To be told before each answer to a heartbeat.
     pub fn set_backlog(&mut self, peer: ProcessId, backlog: bool) {
         if let Some(peer) = self.peers.connected_mut(peer) {
-            peer.backlog = backlog;
+            peer.link.has_backlog = backlog;
         }
     }
 
@@ -491,6 +497,7 @@ impl Replica {
         let Phase::Member(node) = &mut self.phase else { return };
         if let (true, Some(first), Some(member)) = (is_append, entries.first(), member) {
             node.not_sent(member, LogIndex(first.index));
+            self.peers.connected_mut(to).into_iter().for_each(|peer| peer.flow.dropped(LogIndex(first.index)));
         }
     }
 

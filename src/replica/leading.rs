@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{LogIndex, MemberId, Term, Time};
 
+use super::flow::FlowLimit;
 use super::group::{Phase, Replica};
 use super::lineage::Member;
 use super::logs::retention::Standpoint;
@@ -29,6 +30,10 @@ pub(super) struct Leading {
     pub(super) given: BTreeMap<MemberId, LogIndex>,
     /// What each member had acknowledged when it last held a backlog. Its reports may still be behind that.
     pub(super) backlogged: BTreeMap<MemberId, LogIndex>,
+    /// The members whose port has refused connections, until they have caught up or are given up.
+    pub(super) refused: BTreeSet<MemberId>,
+    /// The window that a majority needs, in bytes.
+    pub(super) window: usize,
     /// Who keeps up with the log.
     pub(super) marks: Marks,
     /// Detects stalled commits.
@@ -49,6 +54,8 @@ impl Leading {
             has_raised_level: false,
             given: BTreeMap::new(),
             backlogged: BTreeMap::new(),
+            refused: BTreeSet::new(),
+            window: 0,
             marks: Marks::default(),
             commits: CommitWatch::default(),
             adopted: LogIndex(0),
@@ -131,7 +138,7 @@ impl Replica {
         let report = peer.report.filter(|_| is_here || peer.run.is_none());
         let is_witness = report.is_some_and(|report| report.is_witness);
         let in_reach =
-            is_here && peer.was_heard_as(member, self.clock.now, self.config.timing.election_ms);
+            is_here && peer.was_heard_as(member, self.clock.now, self.clock.election.ms());
         let votes = node.log().conf_state().voters.contains(&member.id.get());
         let advert = self.snapshots.policy().sources.get(member.process);
         let backlogged = self.leading.as_ref().and_then(|it| it.backlogged.get(&member.id));
@@ -157,6 +164,7 @@ impl Replica {
                 && report.is_some()
                 && !is_witness
                 && matched > LogIndex(0),
+            is_network_bound: peer.flow.limit(self.clock.now) == FlowLimit::Network,
         })
     }
 

@@ -14,6 +14,8 @@ pub mod output;
 
 mod bootstrap;
 mod election;
+mod flow;
+mod flow_routing;
 mod force_new_cluster;
 mod leading;
 mod lines;

@@ -13,6 +13,7 @@ use raft::{Config, ProgressState, RawNode, Ready, SnapshotStatus, SoftState, Sta
 
 use crate::ids::{Level, LogIndex, MemberId, Term};
 use crate::storage::memory::{MemoryLog, Unread};
+use crate::types::snapshot::Spill;
 
 use super::config::{Limits, Timing};
 use super::lineage::Lineage;
@@ -25,9 +26,6 @@ pub(super) mod judging;
 /// One append message carries at most so many payload bytes. At the measured gigabyte per second it
 /// takes a millisecond, which bounds how long it delays what comes behind it.
 pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
-/// Append messages on the way to one follower. With [`MESSAGE_BYTES_MAX`] it stays below the transport's
-/// bound for a peer (64 MiB).
-pub const IN_FLIGHT_MESSAGES: usize = 48;
 /// raft-rs would pick election timeouts from the thread's random generator, which no seed reaches. Its own
 /// timer is therefore set out of reach, and `campaigns.rs` counts instead.
 const NEVER_TICKS: usize = 1 << 40;
@@ -126,7 +124,8 @@ fn raft_config(id: MemberId, timing: &Timing, limits: &Limits) -> Config {
         min_election_tick: NEVER_TICKS,
         max_election_tick: NEVER_TICKS + 1,
         max_size_per_msg: limits.message_bytes.min(MESSAGE_BYTES_MAX),
-        max_inflight_msgs: limits.in_flight_messages,
+        // See `Node::open_window`.
+        max_inflight_msgs: 1,
         check_quorum: true,
         pre_vote: true,
         max_committed_size_per_ready: limits.committed_bytes,
@@ -287,7 +286,11 @@ impl Node {
 
     /// Moves raft-rs's tick counters. It never campaigns by them, and how long a transfer may take is for
     /// `transfer/` to say: until then raft-rs proposes nothing.
-    pub fn tick(&mut self) {
+    ///
+    /// A tick that does not count for the election timeout (`election/timeout.rs`) moves the heartbeat timer only.
+    pub fn tick(&mut self, counts_for_election: bool) {
+        let elapsed = &mut self.raw.raft.election_elapsed;
+        *elapsed = elapsed.saturating_sub((!counts_for_election).into());
         let transferee = self.raw.raft.lead_transferee;
         self.raw.tick();
         if self.is_leader() {
@@ -372,10 +375,23 @@ impl Node {
         let Some(progress) = self.raw.raft.mut_prs().get_mut(member.get()) else { return };
         if progress.state == ProgressState::Replicate {
             progress.next_idx = progress.next_idx.min(first.0).max(progress.matched + 1);
-            // Nothing is on the way to it, so no acknowledgement would ever empty the window.
-            if first.0 <= progress.matched + 1 {
-                progress.ins.reset();
-            }
+        }
+    }
+
+    /// Lets one more append with entries go to `member`, whose window in raft-rs is full after each. `commit_sent` is the
+    /// commit index in its last append: raft-rs has sent no newer one while the window was full.
+    pub fn open_window(&mut self, member: MemberId, commit_sent: LogIndex) {
+        let (id, raft) = (member.get(), &mut self.raw.raft);
+        // Flow control has not seen that one yet.
+        if raft.msgs.iter().any(|message| message.to == id && !message.entries.is_empty()) {
+            return;
+        }
+        let has_new_commit = raft.raft_log.committed > commit_sent.0 && raft.should_bcast_commit();
+        let last = raft.raft_log.last_index();
+        let Some(progress) = raft.mut_prs().get_mut(id) else { return };
+        progress.ins.free_first_one();
+        if progress.next_idx <= last || has_new_commit {
+            raft.send_append(id);
         }
     }
 
@@ -790,6 +806,11 @@ impl Node {
     /// Drops entries through `index` from memory.
     pub fn drop_through(&mut self, index: LogIndex) -> usize {
         self.raw.mut_store().drop_through(index.0)
+    }
+
+    /// See [`MemoryLog::keep_after`].
+    pub fn keep_after(&mut self, index: Option<LogIndex>, new_spill: impl FnOnce() -> Option<Box<dyn Spill>>) {
+        self.raw.mut_store().keep_after(index.map(|index| index.0), new_spill);
     }
 
     /// Whether the next entry for `member` has left this leader's log, so that it can't follow any more. Also while entries

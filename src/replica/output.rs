@@ -11,6 +11,9 @@ pub use crate::types::host_state::KeptState;
 pub use super::snapshot::StateTransfer;
 use super::payload::LogRun;
 use crate::types::histogram::Durations;
+use crate::types::link::LinkStatus;
+
+pub use super::flow::{FlowLimit, FlowStatus};
 use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
 
 pub use crate::types::durable::Write;
@@ -288,6 +291,12 @@ pub struct PeerView {
     pub delivered: Option<LogIndex>,
     /// How long its answers took.
     pub round_trips: Durations,
+    /// What the transport has measured.
+    pub link: LinkStatus,
+    /// What is on its way to it.
+    pub flow: FlowStatus,
+    /// Of a member that follows this leader: the entries that it has not acknowledged.
+    pub lag_entries: Option<u64>,
 }
 
 /// A moment's view, for counters and the status line.
@@ -297,6 +306,8 @@ pub struct Status {
     pub role: &'static str,
     /// Current term.
     pub term: Term,
+    /// The election timeout in effect.
+    pub election_ms: u64,
     /// Known leader.
     pub leader: Option<ProcessId>,
     /// Commit index.

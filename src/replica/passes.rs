@@ -44,6 +44,7 @@ impl Replica {
         self.campaign_if_due();
         self.replay_backlog();
         self.make_room();
+        self.open_windows();
         for pass in 1.. {
             self.update_leadership();
             self.propose_queued();
@@ -135,6 +136,7 @@ impl Replica {
         let pass = node.pass(applying);
         self.out.writes.extend(pass.write);
         self.route(pass.messages);
+        self.open_windows();
         if let Some(start) = pass.start {
             self.restart_from(&start);
         }
@@ -184,11 +186,11 @@ impl Replica {
 
     /// Raft messages go to the connected run that *is* the member they are for, or nowhere.
     fn route(&mut self, messages: Vec<Message>) {
-        let Phase::Member(node) = &self.phase else { return };
-        let lineage = node.lineage().id;
+        let Some(lineage) = self.node().map(|node| node.lineage().id) else { return };
         for message in messages {
             let member = MemberId::new(message.to);
             if let Some(to) = member.and_then(|id| self.peers.process_of(lineage, id)) {
+                self.note_append(to, &message);
                 self.out.messages.push((to, PeerMessage::Raft(lineage, Box::new(message))));
             }
         }
@@ -259,7 +261,7 @@ impl Replica {
             && self.leadership.is_announced()
             && !self.transfer.has_called()
             && !self.backlog.is_outpaced()
-            && self.outbox.in_flight_bytes() < limits.in_flight_bytes
+            && self.outbox.in_flight_bytes() < self.proposal_window()
     }
 
     /// Proposes from the outboxes while the window is open. One proposal of at most one message's bytes at a

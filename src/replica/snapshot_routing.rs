@@ -128,7 +128,10 @@ impl Replica {
     pub(super) fn run_snapshot_actions(&mut self) {
         while let Some(action) = self.snapshots.next_action() {
             match action {
-                Action::Send(to, message) => self.send(to, message),
+                Action::Send(to, message) => {
+                    self.note_transfer_step(to, &message, true);
+                    self.send(to, message);
+                }
                 Action::Task(task) => self.out.events.push(Event::Snapshot(task)),
                 Action::Work(item) => self.out.deliveries.push(item),
                 Action::Log(severity, text) => self.say(severity, text),
@@ -155,6 +158,7 @@ impl Replica {
         if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own)) {
             return;
         }
+        self.note_transfer_step(from, &message, false);
         self.with_snapshots(|snapshots, view| match message {
             PeerMessage::State(number, step) => snapshots.handle_step(from, number, step, view),
             PeerMessage::Snapshot(lineage, message) if lineage == own => {

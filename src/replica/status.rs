@@ -13,6 +13,7 @@ impl Replica {
     pub fn status(&self) -> Status {
         let (snapshot, transfer) = snapshot::report(self.snapshots.policy(), self.backlog.spilled_bytes(), &self.snapshot_view());
         let mut status = Status {
+            election_ms: self.clock.election.ms(),
             role: "stopped",
             delivered: self.streams.delivered_index(),
             lost_accepted: self.snapshots.database().has_lost_logs(),
@@ -62,6 +63,9 @@ impl Replica {
                 acknowledged: acknowledged(process),
                 delivered: report.filter(|_| leads).map(|report| report.delivered),
                 round_trips: peer.round_trips.took(),
+                link: peer.link,
+                flow: peer.flow.status(leads, self.config.limits.window_bounds(), self.clock.now),
+                lag_entries: node.zip(acknowledged(process)).map(|(node, has)| node.last_index().0.saturating_sub(has.0)),
             }
         };
         self.peers.all().filter(|(process, _)| *process != self.config.me).map(view).collect()

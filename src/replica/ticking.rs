@@ -21,13 +21,14 @@ impl Replica {
     /// The clock moved by so many ticks, of which all but one were slept through as [`Replica::ticks_until_due`] allowed.
     pub fn pass_ticks(&mut self, now: Time, ticks: u32) {
         self.clock.now = self.clock.now.max(now);
+        self.tick_flows();
         match &mut self.phase {
             Phase::Unformed(_) => {
                 self.tick_forming();
                 self.pass_order_on();
             }
             Phase::Member(node) => {
-                (0..ticks).for_each(|_| node.tick());
+                (0..ticks).for_each(|_| node.tick(self.clock.election.tick()));
                 self.out.writes.extend(node.commit_write());
                 self.observe();
                 self.tick_member();
@@ -44,7 +45,7 @@ impl Replica {
     /// by the clock has come or gone for an election timeout. Then up to a heartbeat interval: nothing that waits for a
     /// tick comes later than that, and heartbeats and campaigns come when they would.
     pub fn ticks_until_due(&self) -> u32 {
-        let election_ms = self.config.timing.election_ms;
+        let election_ms = self.clock.election.ms();
         let is_quiet = self.clock.now.millis_since(self.clock.stirred) >= election_ms
             && self.waits_for() == WaitsFor::Nothing
             && !self.snapshots.policy().is_busy();
@@ -62,7 +63,7 @@ impl Replica {
         self.transfer.exchange_takes(exchange_ms);
         if let (Phase::Member(node), Some(leading)) = (&self.phase, &mut self.leading) {
             // What others say of themselves is a way old, and what they had heard another one.
-            let every_ms = (self.config.timing.election_ms / 2).max(2 * exchange_ms);
+            let every_ms = (self.clock.election.ms() / 2).max(2 * exchange_ms);
             leading.marks.note(self.clock.now, every_ms, node.last_index(), node.commit_index());
             let logs_wait = self.outbox.undecided_logs() > 0 || !self.leadership.is_announced();
             leading.commits.observe(node.commit_index(), logs_wait, self.clock.now);
@@ -70,6 +71,7 @@ impl Replica {
         self.clock.ticked = true;
         self.send_wish();
         self.send_reports();
+        self.keep_entries_for_refused();
         self.decide_droppable();
         self.make_room();
         self.look_at_a_replay();
@@ -82,7 +84,7 @@ impl Replica {
             self.mind_absent();
             self.advance_hand_over();
         } else if self.leadership.is_suspended() {
-            self.transfer.await_leader(self.clock.now, self.config.timing.election_ms);
+            self.transfer.await_leader(self.clock.now, self.clock.election.ms());
         } else {
             let leader = self.node().and_then(Node::leader);
             self.transfer.end(leader, self.clock.now);
@@ -138,7 +140,10 @@ impl Replica {
         // Where memory is short every tick counts: what is not known to be delivered stays, unless it is on disk.
         let goes_by_it = !node.log().has_older() || node.is_leader();
         let is_short = goes_by_it && self.memory_bytes() >= self.room_ends_at();
-        let is_urgent = is_short && delivered > self.told.delivered;
+        let credit = self.credit();
+        let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
+        let is_urgent = is_short && delivered > self.told.delivered
+            || grants_no_credit != self.told.granted_no_credit;
         if self.clock.now.millis_since(self.told.report_at) < self.config.timing.heartbeat_ms
             && !is_urgent
         {
@@ -150,6 +155,7 @@ impl Replica {
             droppable: if node.is_leader() { self.retention.droppable() } else { LogIndex(0) },
             start: node.log().start(),
             is_witness: !self.has_database(),
+            credit,
         };
         let to: Vec<ProcessId> = if node.is_leader() {
             self.peers.connected().map(|(p, _)| p).collect()
@@ -157,6 +163,7 @@ impl Replica {
             self.leader_process().into_iter().collect()
         };
         (self.told.report_at, self.told.delivered) = (self.clock.now, delivered);
+        self.told.granted_no_credit = grants_no_credit;
         for process in to {
             self.send(process, PeerMessage::Report(report));
         }
@@ -168,6 +175,7 @@ impl Replica {
         {
             return;
         }
+        self.note_credit(from, &report);
         if let Some(peer) = self.peers.connected_mut(from) {
             peer.report = Some(report);
         }

@@ -156,11 +156,11 @@ impl Replica {
             WaitsFor::Majority if self.node().is_some_and(Node::is_blank) => Some(form_wait_ms),
             WaitsFor::Majority if self.node().is_some_and(|node| !self.who_took_the_majority(node).is_empty()) => Some(LEFT_MS),
             WaitsFor::Majority | WaitsFor::Callbacks | WaitsFor::SlowMember | WaitsFor::NeededMember => {
-                Some(timing.election_ms / 2)
+                Some(self.clock.election.ms() / 2)
             }
             // No election has failed yet.
             WaitsFor::Election if self.campaigns.leaves_the_first_move(self.clock.now) => None,
-            WaitsFor::Election | WaitsFor::Replay => Some(LATE_ELECTIONS * timing.election_ms),
+            WaitsFor::Election | WaitsFor::Replay => Some(LATE_ELECTIONS * self.clock.election.ms()),
             WaitsFor::Database if self.is_loading() => None,
             WaitsFor::Promotion | WaitsFor::Database => Some(CATCHING_UP_MS),
         }
@@ -308,7 +308,7 @@ impl Replica {
                 let long_ways = self.describe_long_ways();
                 let setting = match long_ways.as_str() {
                     "" => String::new(),
-                    _ => format!("{long_ways}, and raft.election_ms is {}", self.config.timing.election_ms),
+                    _ => format!("{long_ways}, and raft.election_ms is {}", self.clock.election.ms()),
                 };
                 format!(
                     "no leader for {lasted_ms} ms, although a majority of the members is connected (term {}): elections fail; \

@@ -161,12 +161,15 @@ impl EventLoop {
         let ticks = self.ticks.passed(now);
         if self.ticks.take_look(now, ticks) {
             self.transport.tick(time);
+            for (peer, link) in self.transport.links() {
+                self.groups.iter_mut().for_each(|group| group.replica.set_link(peer, link));
+            }
         }
         if ticks > 0 {
             self.groups.iter_mut().for_each(|group| group.replica.pass_ticks(time, ticks));
             if now >= self.next_look {
                 self.next_look = now + LOOK_EVERY;
-                self.shared.buffers.iter().for_each(|buffers| buffers.trim());
+                self.shared.offload.prefaulter().pools().iter().for_each(|slabs| slabs.trim());
                 self.connection_lines.look().for_each(|line| log::info!("{line}"));
                 self.look_for_stands(time);
             }

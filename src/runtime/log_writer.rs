@@ -330,7 +330,7 @@ impl LogWriter {
 }
 
 /// How much is synced at once: about as much as this disk takes within half a second, for a shutdown has to wait for what is
-/// being written. A write is not cut, however long: it has a pass's entries, a leader's window (`in_flight_bytes`) at most.
+/// being written. A write is not cut, however long: it has a pass's entries, a leader's window at most.
 struct BatchLimit {
     bytes: u64,
 }

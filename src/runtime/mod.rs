@@ -20,6 +20,7 @@ mod event_loop;
 mod group_run;
 mod host;
 mod log_writer;
+mod offload;
 mod replica_process;
 mod shared;
 mod snapshot;
@@ -40,8 +41,6 @@ pub use host::step_down::{PauseCallbacks, StepDownSlot};
 pub use snapshot::{HostDatabase, SnapshotConfig, StateReader, StateWriter};
 pub use submissions::intake::{Attempt, Refusal};
 pub use submissions::ledger::{PartitionCounters, Waited};
-#[cfg(test)]
-pub(crate) use replica_process::bulk_queue_bytes;
 pub use replica_process::{
     Bound, Callbacks, GroupConfig, NoAnswer, NotRestored, NotSought, Runtime, RuntimeConfig, StartError, Storage,
     Threads, Unfinished, SHUTDOWN_PATIENCE,

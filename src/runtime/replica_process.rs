@@ -23,6 +23,8 @@ use crate::transport::{FormerFiles, PeerAddress, Transport, TransportConfig, Tra
 use crate::types::histogram::Durations;
 use crate::types::snapshot::Spill;
 
+use crate::types::link::Compression;
+use super::offload::OffloadThreads;
 use super::submissions::buffers::Buffers;
 use super::host::callbacks::{ElectionSlot, OutcomeSlot, PartitionCallbacks};
 use super::host::election::{Election, ElectionCodes};
@@ -138,6 +140,8 @@ pub struct RuntimeConfig {
     pub election_codes: ElectionCodes,
     /// The host's declaration, and the spill directory.
     pub snapshots: SnapshotConfig,
+    /// How entries and snapshots are compressed for peers.
+    pub compression: Compression,
 }
 
 /// The host's callbacks. They outlive the replica process and may be registered at any time.
@@ -362,17 +366,18 @@ impl Bound {
         let poll = descriptors::with_standard_taken(mio::Poll::new).map_err(StartError::System)?;
         let wakeup = Arc::new(Wakeup::new(poll.registry(), WAKE_TOKEN).map_err(StartError::System)?);
         let registry = poll.registry().try_clone().map_err(StartError::System)?;
-        let transport = Transport::bind(transport_config(&config), registry, FIRST_TRANSPORT_TOKEN)
+        let mut transport = Transport::bind(transport_config(&config), registry, FIRST_TRANSPORT_TOKEN)
             .map_err(StartError::Transport)?;
+        let offload = OffloadThreads::new(config.compression, config.limits.log_memory_bytes);
+        transport.set_offload(offload.offload());
 
         let failure = Arc::new(Failure::new(wakeup.clone()));
         let roster = Roster::new(failure.clone());
-        let groups = open_groups(&config, storage, callbacks, &wakeup, &failure)?;
-        let buffers = groups.iter().map(|group| group.buffers.clone()).collect();
+        let groups = open_groups(&config, storage, callbacks, &wakeup, &failure, &offload)?;
         let election = Election::new(config.election_codes, callbacks.election.clone(), callbacks.step_down.clone());
         let mut ports: Vec<Arc<Port>> = groups.iter().flat_map(|group| group.run.ports.iter().cloned()).collect();
         ports.sort_by_key(|port| port.partition);
-        let shared = Arc::new(Shared::new(ports, buffers, wakeup, failure, election));
+        let shared = Arc::new(Shared::new(ports, offload, wakeup, failure, election));
 
         let writers: Vec<Arc<LogWriter>> = groups.iter().filter_map(|group| group.run.writer.clone()).collect();
         let election_inbox = groups.iter().find(|group| group.run.votes).map(|group| group.inbox.clone());
@@ -445,6 +450,7 @@ impl Runtime {
             let body = move || writer.run(&wakeup, &failure);
             self.roster.spawn(format!("mako-raft-log{index}"), body)?;
         }
+        shared.offload.start(&self.roster, &shared.wakeup)?;
         let electing = shared.clone();
         self.roster.spawn_for_host("mako-raft-elect".into(), move || {
             host.take_on();
@@ -722,7 +728,7 @@ impl Drop for LoopEnd {
             port.ledger.set_ended(true);
             port.view.forget_leader();
         }
-        self.shared.buffers.iter().for_each(|buffers| buffers.free());
+        self.shared.offload.stop();
         self.shared.election.stop();
         self.shared.turning.open();
         self.shared.drained.open();
@@ -737,19 +743,14 @@ impl Drop for LoopEnd {
 /// A group that is ready to run.
 struct OpenGroup {
     run: GroupRun,
-    buffers: Arc<Buffers>,
     inbox: Arc<Inbox>,
     store_thread: Arc<StoreThread>,
 }
 
-/// Room for what all groups may have on the way to one follower: a message that is dropped for lack of room costs its group
-/// a second or more. The messages share the log's bytes, so this is no memory beside it.
-pub(crate) fn bulk_queue_bytes(limits: &Limits, groups: usize, fragment_bytes: usize) -> usize {
-    /// More than the head of an entry and of a message.
-    const HEADS: usize = 4 << 10;
-    let message = usize::try_from(limits.message_bytes).unwrap_or(usize::MAX).max(fragment_bytes).saturating_add(HEADS);
-    let window = groups.saturating_mul(limits.in_flight_messages).saturating_mul(message);
-    window.max(TransportLimits::default().bulk_queue_bytes_max)
+/// Twice the largest window, which may be exceeded by a message or two: a message that is dropped for lack of space costs a
+/// second or more. The messages share the log's bytes, so this is no memory beside it.
+fn bulk_queue_bytes(limits: &Limits) -> usize {
+    limits.window_max().saturating_mul(2).max(TransportLimits::default().bulk_queue_bytes_max)
 }
 
 fn transport_config(config: &RuntimeConfig) -> TransportConfig {
@@ -763,7 +764,7 @@ fn transport_config(config: &RuntimeConfig) -> TransportConfig {
         listen_on: config.listen_on.clone(),
         peers: config.peers.clone(),
         limits: TransportLimits {
-            bulk_queue_bytes_max: bulk_queue_bytes(&config.limits, config.groups.len(), config.fragment_bytes),
+            bulk_queue_bytes_max: bulk_queue_bytes(&config.limits),
             ..TransportLimits::default()
         },
         seed: config.seed,
@@ -777,6 +778,7 @@ fn open_groups(
     callbacks: &Callbacks,
     wakeup: &Arc<Wakeup>,
     failure: &Arc<Failure>,
+    offload: &OffloadThreads,
 ) -> Result<Vec<OpenGroup>, StartError> {
     let mut groups = Vec::with_capacity(config.groups.len());
     let mut logs = storage.logs.into_iter();
@@ -802,7 +804,7 @@ fn open_groups(
         let spill = spill_dir.clone().map(|directory| Box::new(SpillFile::new(directory, spill_bytes)) as Box<dyn Spill>);
         let replica = Replica::new(replica_config(config, layout, older, spill), recovered)
             .map_err(|reason| StartError::of_replica(layout.id, reason))?;
-        let buffers = Arc::new(Buffers::new(config.fragment_bytes, config.groups.len()));
+        let buffers = Arc::new(Buffers::new(config.fragment_bytes, offload.prefaulter()));
         let (inbox, jobs) = (Arc::new(Inbox::new(wakeup.clone())), Arc::new(ActiveJobs::default()));
         let port = |&partition| {
             let (intake, ledger, worker) = open_port(config, callbacks, &buffers, wakeup, partition);
@@ -818,7 +820,7 @@ fn open_groups(
         let votes = layout.voters.contains(&config.me);
         let writer = disk.map(|disk| Arc::new(LogWriter::new(layout.id, disk)));
         let run = GroupRun::new(replica, peers, ports, view, votes, writer, (executor, profile));
-        groups.push(OpenGroup { run, buffers, inbox, store_thread });
+        groups.push(OpenGroup { run, inbox, store_thread });
     }
     Ok(groups)
 }

@@ -12,7 +12,7 @@ use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
 use crate::types::snapshot::RefusalKind;
 
-use super::submissions::buffers::Buffers;
+use super::offload::OffloadThreads;
 use super::host::callbacks::locked;
 use super::host::election::Election;
 use super::threads::failure::Failure;
@@ -303,8 +303,7 @@ pub(super) enum Command {
 pub(super) struct Shared {
     /// In ascending order of partition.
     pub(super) ports: Vec<Arc<Port>>,
-    /// Of each group.
-    pub(super) buffers: Vec<Arc<Buffers>>,
+    pub(super) offload: OffloadThreads,
     pub(super) wakeup: Arc<Wakeup>,
     pub(super) failure: Arc<Failure>,
     pub(super) chain: Arc<WakeChain>,
@@ -320,14 +319,14 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn new(
         ports: Vec<Arc<Port>>,
-        buffers: Vec<Arc<Buffers>>,
+        offload: OffloadThreads,
         wakeup: Arc<Wakeup>,
         failure: Arc<Failure>,
         election: Election,
     ) -> Self {
         Self {
             ports,
-            buffers,
+            offload,
             wakeup,
             failure,
             chain: Arc::default(),

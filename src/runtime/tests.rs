@@ -55,6 +55,7 @@ fn config(data: &Path) -> RuntimeConfig {
         disk: Some((data.into(), Durability::Fsync)),
         busy_poll: Duration::ZERO,
         election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
+        compression: Default::default(),
         snapshots: SnapshotConfig::default(),
     }
 }

@@ -8,10 +8,12 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
 use super::disk::DiskError;
+use super::overflow::Overflow;
 use super::OlderEntries;
 use crate::ids::LogIndex;
 use crate::types::log_start::LogStart;
 use crate::types::durable::NotResumed;
+use crate::types::snapshot::Spill;
 
 /// What an entry costs in memory beside its payload: the `Entry` itself (104), as much again where the window has just
 /// grown, and what sharing and allocating a payload take.
@@ -35,6 +37,8 @@ pub struct MemoryLog {
     start: (u64, u64),
     bytes: usize,
     older: Option<Box<dyn OlderEntries>>,
+    /// Of a leader without `older`. Only raft-rs reads it, for followers.
+    overflow: Option<Overflow>,
     reads: Reads,
     /// What could not be read for followers. They ask again with each message, the disk is not asked again before
     /// [`MemoryLog::take_unread`].
@@ -87,7 +91,8 @@ enum ReadBy {
     OwnDecision,
 }
 
-fn cost(entry: &Entry) -> usize {
+/// What an entry takes in memory.
+pub fn cost(entry: &Entry) -> usize {
     entry.data.len() + entry.context.len() + ENTRY_OVERHEAD_BYTES
 }
 
@@ -133,6 +138,7 @@ impl MemoryLog {
             start: (0, 0),
             bytes: 0,
             older,
+            overflow: None,
             reads: Reads::default(),
             unread: RefCell::default(),
             put_off: RefCell::default(),
@@ -333,11 +339,26 @@ impl MemoryLog {
         self.entries.extend(entries.iter().cloned());
     }
 
+    /// Spills the entries after `index` when they leave memory, so that they can still be sent to a follower; `None` frees
+    /// them. Nothing is kept if some of them are gone already, or if there is no spill.
+    pub fn keep_after(&mut self, index: Option<u64>, new_spill: impl FnOnce() -> Option<Box<dyn Spill>>) {
+        let kept = index.filter(|_| self.older.is_none()).and_then(|index| Some((index, self.term(index).ok()?)));
+        if kept.is_some() && self.overflow.is_none() {
+            self.overflow = new_spill().map(Overflow::new);
+        }
+        match (&mut self.overflow, kept) {
+            (Some(overflow), Some((index, term))) => overflow.keep_after(index, term),
+            (Some(overflow), None) => overflow.clear(),
+            (None, _) => {}
+        }
+    }
+
     /// Drops entries through `index` from memory. Returns the bytes freed.
     pub fn drop_through(&mut self, index: u64) -> usize {
         let before = self.bytes;
         while self.first <= index {
             let Some(entry) = self.entries.pop_front() else { break };
+            self.overflow.iter_mut().for_each(|overflow| overflow.push(&entry));
             self.bytes -= cost(&entry);
             self.first = entry.index + 1;
             self.term_before_first = entry.term;
@@ -398,6 +419,13 @@ impl Storage for MemoryLog {
         if low >= self.first {
             return Ok(self.slice(low, high, max_bytes.unwrap_or(u64::MAX)));
         }
+        if let Some(overflow) = self.overflow.as_ref().filter(|it| it.after().is_some_and(|after| low > after)) {
+            if context.can_async() && !self.reads.take() {
+                return Err(Error::Store(StorageError::LogTemporarilyUnavailable));
+            }
+            let read = overflow.read(low, high, max_bytes.unwrap_or(u64::MAX));
+            return read.ok_or(Error::Store(StorageError::Compacted));
+        }
         let Some(older) = self.older.as_ref().filter(|_| low >= self.first_kept()) else {
             return Err(Error::Store(StorageError::Compacted));
         };
@@ -433,7 +461,7 @@ impl Storage for MemoryLog {
             return match &self.older {
                 Some(_) if index == self.start.0 => Ok(self.start.1),
                 Some(older) if index > self.start.0 => older.term(index).map_err(|_| Error::Store(StorageError::Compacted)),
-                _ => Err(Error::Store(StorageError::Compacted)),
+                _ => self.overflow.as_ref().and_then(|it| it.term(index)).ok_or(Error::Store(StorageError::Compacted)),
             };
         }
         match self.entries.get((index - self.first) as usize) {
@@ -443,7 +471,8 @@ impl Storage for MemoryLog {
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(self.first_kept())
+        let spilled = self.overflow.as_ref().and_then(Overflow::after).map_or(u64::MAX, |after| after + 1);
+        Ok(self.first_kept().min(spilled))
     }
 
     fn last_index(&self) -> raft::Result<u64> {

@@ -4,6 +4,7 @@
 
 pub mod disk;
 pub mod memory;
+mod overflow;
 pub mod snapshot;
 
 pub use crate::types::durable::OlderEntries;

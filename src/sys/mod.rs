@@ -6,7 +6,9 @@
 //! - `exit.rs`: being the first to run when the process exits
 //! - `joining.rs`: waiting for a thread's very end, but not for ever
 //! - `limits.rs`: the process's limits
+//! - `pages.rs`: taking page faults ahead of time
 //! - `signals.rs`: the host's signal handlers, which run on the host's threads
+//! - `tcp.rs`: the kernel's view of a connection
 
 #![allow(unsafe_code)]
 
@@ -16,6 +18,8 @@ pub mod descriptors;
 pub mod exit;
 pub mod joining;
 pub mod limits;
+pub mod pages;
 #[cfg(test)]
 pub mod seccomp;
 pub mod signals;
+pub mod tcp;

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 
 use crate::ids::Time;
 
+use super::endpoint::{Socket, Transport};
 use super::notices::Kind;
 use super::resolve::Resolved;
-use super::room::{Socket, Transport};
 use super::settings::PeerAddress;
 use super::NoticeLevel;
 
-/// Between two look-ups of a name.
-const LOOK_UP_AGAIN_MS: u64 = 5_000;
+/// Between two look-ups of a name. A process that restarts at a new address is found after this time.
+const LOOK_UP_AGAIN_MS: u64 = 750;
 
 /// The addresses of one peer's host.
 #[derive(Debug, Default)]
@@ -77,13 +77,11 @@ impl Transport {
     /// since it may have moved before: its port is asked when the connection ends.
     fn needs_addresses(&self, who: usize) -> bool {
         let peer = &self.peers[who];
-        match peer.up.and_then(|place| self.sockets[place].as_ref()) {
-            Some(Socket::Up(connection)) => {
-                let is_new = peer.addresses.answered.is_none_or(|then| then < connection.since);
-                peer.dialling.is_none() && is_new
-            }
-            _ => peer.dialling.is_some() && peer.half_open.is_none(),
+        if peer.dialling.is_some() {
+            return self.needs_a_link(who);
         }
+        let is_new = |since: Time| peer.addresses.answered.is_none_or(|then| then < since);
+        self.link(who).is_some_and(|link| is_new(link.control().since))
     }
 
     pub(super) fn looked_up(&mut self, who: usize, answer: Resolved) {
@@ -91,6 +89,14 @@ impl Transport {
         let kind = Kind::Unresolved(peer.address.id);
         match answer {
             Ok(addresses) => {
+                // An attempt at an address that the name no longer has would hold up the next one.
+                let is_outdated = |place: &mut usize| {
+                    matches!(&self.sockets[*place], Some(Socket::HalfOpen(half))
+                        if half.is_connecting() && !addresses.contains(&half.address))
+                };
+                if let Some(place) = peer.half_open.take_if(is_outdated) {
+                    self.sockets[place] = None;
+                }
                 peer.addresses.found(Some(addresses), self.now);
                 self.notices.forget(kind);
             }

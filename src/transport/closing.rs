@@ -6,8 +6,11 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
 
-use super::connection::{Connection, Progress};
-use super::room::{Socket, Transport};
+use crate::ids::Time;
+
+use super::connection::Progress;
+use super::link::Link;
+use super::endpoint::{Socket, Transport};
 use super::settings::TransportCounters;
 
 /// Discarded in one go while a peer has not noticed yet.
@@ -15,7 +18,7 @@ const DISCARD_BYTES: usize = 64 << 10;
 
 /// How far a connection is on its way out.
 struct Leaving {
-    connection: Box<Connection>,
+    link: Box<Link>,
     /// Everything was sent, and our side is shut.
     shut: bool,
 }
@@ -31,8 +34,8 @@ impl Transport {
         let deadline = Instant::now() + Duration::from_millis(self.limits.close_ms);
         let mut leaving = Vec::new();
         for socket in self.sockets.drain(..) {
-            if let Some(Socket::Up(connection)) = socket {
-                leaving.push(Leaving { connection, shut: false });
+            if let Some(Socket::Up(link)) = socket {
+                leaving.push(Leaving { link, shut: false });
             }
         }
         for peer in &mut self.peers {
@@ -40,8 +43,10 @@ impl Transport {
         }
         self.pending.clear();
         let mut discarded = vec![0; DISCARD_BYTES];
+        let begun = Instant::now();
         loop {
-            leaving.retain_mut(|one| !leave(one, &mut discarded, &mut self.counters));
+            let now = Time(self.now.0 + begun.elapsed().as_micros() as u64);
+            leaving.retain_mut(|one| !leave(one, now, &mut discarded, &mut self.counters));
             let left = deadline.saturating_duration_since(Instant::now());
             if leaving.is_empty() || left.is_zero() {
                 return;
@@ -53,16 +58,16 @@ impl Transport {
 
 /// Moves one connection on; true when it can be closed. It is closed only after the other side has, or
 /// unread bytes would reset it and take what is still on its way with them.
-fn leave(one: &mut Leaving, discarded: &mut [u8], counters: &mut TransportCounters) -> bool {
-    let connection = &mut one.connection;
+fn leave(one: &mut Leaving, now: Time, discarded: &mut [u8], counters: &mut TransportCounters) -> bool {
+    let link = &mut one.link;
     if !one.shut {
-        connection.writable = true;
-        match connection.write(connection.last_sent, counters) {
+        link.control_mut().writable = true;
+        match link.write(now, counters) {
             Err(_) => return true,
             Ok(Progress::More) => {}
-            Ok(Progress::Waiting) if connection.outbox.is_empty() => {
+            Ok(Progress::Waiting) if link.is_flushed() => {
                 one.shut = true;
-                if connection.stream.shutdown(Shutdown::Write).is_err() {
+                if link.control().stream.shutdown(Shutdown::Write).is_err() {
                     return true;
                 }
             }
@@ -70,7 +75,7 @@ fn leave(one: &mut Leaving, discarded: &mut [u8], counters: &mut TransportCounte
         }
     }
     // Once per turn: a peer that never stops sending must not hold us.
-    match connection.stream.read(discarded) {
+    match link.control_mut().stream.read(discarded) {
         Ok(0) => true,
         Ok(_) => false,
         Err(error) => !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
@@ -81,7 +86,7 @@ fn leave(one: &mut Leaving, discarded: &mut [u8], counters: &mut TransportCounte
 fn wait(leaving: &[Leaving], at_most: Duration) {
     let wanted = |one: &Leaving| if one.shut { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT };
     let mut sockets: Vec<_> =
-        leaving.iter().map(|one| PollFd::new(&one.connection.stream, wanted(one))).collect();
+        leaving.iter().map(|one| PollFd::new(&one.link.control().stream, wanted(one))).collect();
     let at_most = Timespec { tv_sec: at_most.as_secs() as i64, tv_nsec: i64::from(at_most.subsec_nanos()) };
     // Interrupted or not: the caller looks again, and its deadline stands.
     let _ = poll(&mut sockets, Some(&at_most));

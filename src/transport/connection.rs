@@ -1,14 +1,15 @@
 //! A connection after its handshake: reads frames, writes frames.
 
 use std::io::{ErrorKind, IoSlice};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use mio::net::TcpStream;
-use rustix::buffer::spare_capacity;
-use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags};
 
 use crate::ids::{Levels, ProcessId, RunId, Time};
+use crate::memory::Slabs;
+use crate::sys::tcp;
 
 use super::frame::Decoder;
 use super::handshake::Greeting;
@@ -31,6 +32,9 @@ const WRITE_BYTES_PER_TURN: usize = 2 << 20;
 /// Slices per system call. The kernel takes 1024; more than 64 save nothing measurable.
 const SLICES_PER_CALL: usize = 64;
 
+/// Why a link is down when one of its connections has reached its end.
+pub const CLOSED: &str = "the other side closed the connection";
+
 /// Whether a socket has more to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
@@ -38,6 +42,13 @@ pub enum Progress {
     Waiting,
     /// The turn is over, the work is not: no event will come.
     More,
+}
+
+impl Progress {
+    /// [`Self::More`] if work is left.
+    pub fn more_if(is_work_left: bool) -> Self {
+        if is_work_left { Self::More } else { Self::Waiting }
+    }
 }
 
 /// One peer's connection.
@@ -89,6 +100,17 @@ impl Connection {
         }
     }
 
+    /// The peer supports bulk connections. The entries that it sends here go into `slabs`.
+    pub fn enable_link_frames(&mut self, slabs: Option<Arc<Slabs>>) {
+        self.decoder.enable_link_frames(slabs);
+        self.outbox.enable_link_frames();
+    }
+
+    /// The link messages that have been read since the last call.
+    pub fn take_link_messages(&mut self) -> impl Iterator<Item = Vec<u8>> + '_ {
+        self.decoder.take_link_messages()
+    }
+
     /// Reads one turn's worth and hands out the bodies. `Err`: the connection is over, and why.
     pub fn read(
         &mut self,
@@ -104,7 +126,7 @@ impl Connection {
             }
             counters.receive_calls += 1;
             match self.read_once(pool, bodies)? {
-                Some(0) => return Err("the other side closed the connection".into()),
+                Some(0) => return Err(CLOSED.into()),
                 Some(count) => {
                     turn += count;
                     counters.bytes_in += count as u64;
@@ -121,11 +143,11 @@ impl Connection {
         let received = if let Some(buffer) = self.decoder.large_buffer() {
             self.read_bytes = READ_BYTES_MIN;
             let room = buffer.capacity() - buffer.len();
-            let received = rustix::net::recv(&self.stream, spare_capacity(buffer), RecvFlags::empty());
-            received.map(|(count, _)| (count, count < room, self.decoder.large_received(bodies)))
+            let received = tcp::receive(&self.stream, buffer, &mut []);
+            received.map(|count| (count, count < room, self.decoder.large_received(bodies)))
         } else {
             let room = self.read_bytes;
-            rustix::net::recv(&self.stream, &mut pool[..room], RecvFlags::empty()).map(|(count, _)| {
+            rustix::net::recv(&self.stream, &mut pool[..room], RecvFlags::empty()).map_err(Into::into).map(|(count, _)| {
                 if count == room {
                     self.read_bytes = (self.read_bytes * 4).min(POOL_BYTES);
                 }
@@ -140,11 +162,11 @@ impl Connection {
                 Ok(Some(count))
             }
             Ok((_, _, Err(error))) => Err(error.to_string()),
-            Err(Errno::WOULDBLOCK) => Ok(None),
-            Err(Errno::INTR) => self.read_once(pool, bodies),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(None),
+            Err(error) if error.kind() == ErrorKind::Interrupted => self.read_once(pool, bodies),
             Err(error) => {
                 self.ending = true;
-                Err(std::io::Error::from(error).to_string())
+                Err(error.to_string())
             }
         }
     }

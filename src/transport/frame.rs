@@ -5,14 +5,19 @@
 //! With pieces a table of them is between header and body, and it is the XXH3 of that: for each piece its length (u32)
 //! and the XXH3 of its bytes (u64). Together they are the body. So whoever sends a payload to many sums it once.
 //!
+//! Two flags are used only between processes that both support bulk connections. One marks a message about the link itself.
+//! The other says that the receiver's log will retain the body, which then goes into a slab.
+//!
 //! Copies: small bodies that arrived together are copied once, into one shared chunk. A large body is
 //! received straight into its own buffer; only the part that arrived together with its header is copied.
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
+use crate::memory::Slabs;
 use crate::types::checksum::{xxh3, Xxh3};
 
 /// Length, flags, number of pieces, checksum.
@@ -42,6 +47,21 @@ const LOOKAHEAD_BYTES: usize = 256;
 
 const FLAG_CHECKSUM: u16 = 1;
 const FLAG_KEEP_ALIVE: u16 = 2;
+const FLAG_LINK_MESSAGE: u16 = 4;
+const FLAG_RETAINED: u16 = 8;
+
+/// What a frame is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// A message for the transport's owner.
+    Message,
+    /// The same, with entries that the receiver's log retains.
+    Retained,
+    /// No message: only shows that the sender is alive.
+    KeepAlive,
+    /// A message about the link. It is never large.
+    Link,
+}
 
 /// What precedes a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +72,8 @@ pub struct Header {
     pub checksum: Option<u64>,
     /// How many pieces the table has that follows; 0: there is none. Only large bodies have pieces.
     pub pieces: u16,
-    /// No message: only shows that the sender is alive.
-    pub keep_alive: bool,
+    /// What the frame is for.
+    pub purpose: Purpose,
 }
 
 /// Bytes that no sender of ours produces. The connection must be closed: its frame boundaries are lost.
@@ -90,29 +110,31 @@ impl fmt::Display for FrameError {
 impl Header {
     /// An ordinary frame's.
     pub fn of_body(length: usize, checksum: Option<u64>) -> Self {
-        Self { length, checksum, pieces: 0, keep_alive: false }
+        Self { length, checksum, pieces: 0, purpose: Purpose::Message }
     }
 
     /// That of a body of `length` bytes in pieces, of which `table` follows.
     pub fn of_pieces(length: usize, table: &[u8]) -> Self {
         let pieces = u16::try_from(table.len() / PIECE_BYTES).expect("the sender bounds them");
-        Self { length, checksum: Some(xxh3(table)), pieces, keep_alive: false }
+        Self { length, checksum: Some(xxh3(table)), pieces, purpose: Purpose::Message }
     }
 
     /// A keep-alive's; no body follows.
     pub fn of_keep_alive() -> Self {
-        Self { length: 0, checksum: None, pieces: 0, keep_alive: true }
+        Self { length: 0, checksum: None, pieces: 0, purpose: Purpose::KeepAlive }
     }
 
     /// Its bytes. The length must be below 4 GiB; the room's frame limit sees to that.
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
         let length = u32::try_from(self.length).expect("the frame limit is below 4 GiB");
-        let mut flags = 0;
+        let mut flags = match self.purpose {
+            Purpose::Message => 0,
+            Purpose::Retained => FLAG_RETAINED,
+            Purpose::KeepAlive => FLAG_KEEP_ALIVE,
+            Purpose::Link => FLAG_LINK_MESSAGE,
+        };
         if self.checksum.is_some() {
             flags |= FLAG_CHECKSUM;
-        }
-        if self.keep_alive {
-            flags |= FLAG_KEEP_ALIVE;
         }
         let mut bytes = [0; HEADER_BYTES];
         bytes[0..4].copy_from_slice(&length.to_le_bytes());
@@ -132,22 +154,22 @@ impl Header {
         self.length > SMALL_BODY_MAX
     }
 
-    fn decode(bytes: &[u8], limit: usize) -> Result<Self, FrameError> {
+    fn decode(bytes: &[u8], limit: usize, has_link_frames: bool) -> Result<Self, FrameError> {
         let length = u32_at(bytes, 0) as usize;
         let half = |at: usize| u16::from_le_bytes([bytes[at], bytes[at + 1]]);
         let (flags, pieces) = (half(4), half(6));
-        if flags & !(FLAG_CHECKSUM | FLAG_KEEP_ALIVE) != 0 {
-            return Err(FrameError::Header);
-        }
-        let keep_alive = flags & FLAG_KEEP_ALIVE != 0;
-        if keep_alive && length != 0 {
-            return Err(FrameError::Header);
-        }
+        let purpose = match flags & !FLAG_CHECKSUM {
+            0 => Purpose::Message,
+            FLAG_KEEP_ALIVE if length == 0 => Purpose::KeepAlive,
+            FLAG_RETAINED if has_link_frames => Purpose::Retained,
+            FLAG_LINK_MESSAGE if has_link_frames && length <= SMALL_BODY_MAX => Purpose::Link,
+            _ => return Err(FrameError::Header),
+        };
         if length > limit {
             return Err(FrameError::TooLong { length, limit });
         }
         let checksum = (flags & FLAG_CHECKSUM != 0).then(|| u64_at(bytes, 8));
-        let header = Self { length, checksum, pieces, keep_alive };
+        let header = Self { length, checksum, pieces, purpose };
         let has_table = checksum.is_some() && header.is_large() && usize::from(pieces) <= PIECES_MAX;
         if pieces > 0 && !has_table {
             return Err(FrameError::Header);
@@ -201,7 +223,7 @@ fn read_table(header: Header, table: &[u8]) -> Result<VecDeque<Piece>, FrameErro
 struct Large {
     length: usize,
     /// What arrived; after a direct read possibly with bytes of later frames behind it.
-    body: Vec<u8>,
+    body: BytesMut,
     /// Pieces that are not checked to their end.
     pieces: VecDeque<Piece>,
     /// Of the first piece's bytes up to `checked`. Computed as they arrive, while the cache still holds them.
@@ -211,14 +233,16 @@ struct Large {
 
 impl Large {
     /// `table` is what the header says of the pieces.
-    fn new(header: Header, table: &[u8]) -> Result<Self, FrameError> {
+    fn new(header: Header, table: &[u8], slabs: Option<&Slabs>) -> Result<Self, FrameError> {
         let pieces = if header.pieces > 0 {
             read_table(header, table)?
         } else {
             header.checksum.map(|checksum| Piece { end: header.length, checksum }).into_iter().collect()
         };
         let capacity = header.length.min(LARGE_STEP_BYTES) + LOOKAHEAD_BYTES;
-        Ok(Self { length: header.length, body: Vec::with_capacity(capacity), pieces, sum: Xxh3::new(), checked: 0 })
+        let slabs = slabs.filter(|_| header.purpose == Purpose::Retained && header.length <= LARGE_STEP_BYTES);
+        let body = slabs.map_or_else(|| BytesMut::with_capacity(capacity), |slabs| slabs.piece(capacity));
+        Ok(Self { length: header.length, body, pieces, sum: Xxh3::new(), checked: 0 })
     }
 
     fn missing(&self) -> usize {
@@ -228,7 +252,9 @@ impl Large {
     /// Makes room for more of the body, at most as much again as has arrived.
     fn grow(&mut self) {
         if self.body.len() == self.body.capacity() {
-            self.body.reserve_exact((self.missing() + LOOKAHEAD_BYTES).min(self.body.len()));
+            let mut body = Vec::from(std::mem::take(&mut self.body));
+            body.reserve_exact((self.length.saturating_sub(body.len()) + LOOKAHEAD_BYTES).min(body.len()));
+            self.body = Bytes::from(body).into();
         }
     }
 
@@ -258,17 +284,30 @@ pub struct Decoder {
     large: Option<Large>,
     /// Bodies of the chunk that is being cut: start and length.
     spans: Vec<(usize, usize)>,
+    has_link_frames: bool,
+    link_messages: Vec<Vec<u8>>,
+    slabs: Option<Arc<Slabs>>,
 }
 
 impl Decoder {
     /// For bodies of at most `limit` bytes.
     pub fn new(limit: usize) -> Self {
-        Self { limit, carry: Vec::new(), large: None, spans: Vec::new() }
+        Self { limit, carry: Vec::new(), large: None, spans: Vec::new(), has_link_frames: false, link_messages: Vec::new(), slabs: None }
+    }
+
+    /// Accepts the frames of a peer that supports bulk connections, and puts retained bodies into `slabs`.
+    pub fn enable_link_frames(&mut self, slabs: Option<Arc<Slabs>>) {
+        (self.has_link_frames, self.slabs) = (true, slabs);
+    }
+
+    /// The bodies of the link messages that have arrived since the last call.
+    pub fn take_link_messages(&mut self) -> impl Iterator<Item = Vec<u8>> + '_ {
+        self.link_messages.drain(..)
     }
 
     /// Where to receive next, when a large body is arriving: read into its spare capacity, then call
     /// [`Decoder::large_received`].
-    pub fn large_buffer(&mut self) -> Option<&mut Vec<u8>> {
+    pub fn large_buffer(&mut self) -> Option<&mut BytesMut> {
         let large = self.large.as_mut()?;
         large.grow();
         Some(&mut large.body)
@@ -326,7 +365,7 @@ impl Decoder {
     ) -> Result<&'a [u8], FrameError> {
         let wanted = match self.carry.get(..HEADER_BYTES) {
             None => HEADER_BYTES,
-            Some(header) => match Header::decode(header, self.limit)? {
+            Some(header) => match Header::decode(header, self.limit, self.has_link_frames)? {
                 header if header.is_large() => HEADER_BYTES + header.table_bytes(),
                 header => HEADER_BYTES + header.length,
             },
@@ -362,7 +401,7 @@ impl Decoder {
                 incomplete = true;
                 break;
             };
-            let header = match Header::decode(head, self.limit) {
+            let header = match Header::decode(head, self.limit, self.has_link_frames) {
                 Ok(header) => header,
                 Err(error) => {
                     failure = Some(error);
@@ -388,8 +427,10 @@ impl Decoder {
                 failure = Some(FrameError::Checksum { length: header.length });
                 break;
             }
-            if !header.keep_alive {
-                self.spans.push((end + HEADER_BYTES, header.length));
+            match header.purpose {
+                Purpose::Message | Purpose::Retained => self.spans.push((end + HEADER_BYTES, header.length)),
+                Purpose::Link => self.link_messages.push(body.to_vec()),
+                Purpose::KeepAlive => {}
             }
             end = next;
         }
@@ -408,7 +449,7 @@ impl Decoder {
             return Err(error);
         }
         if let Some((header, table)) = large {
-            self.large = Some(Large::new(header, table)?);
+            self.large = Some(Large::new(header, table, self.slabs.as_deref())?);
             return Ok(&input[end + HEADER_BYTES + table.len()..]);
         }
         if incomplete {

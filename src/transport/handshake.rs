@@ -49,6 +49,19 @@ impl Refusal {
     }
 }
 
+/// What a connection is for. The number travels in two bits that earlier releases leave at 0 and ignore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// The only connection of its link.
+    Single = 0,
+    /// The control connection of a link that bulk connections may join.
+    Control = 1,
+    /// A bulk connection on which the dialling side sends.
+    BulkFromDialler = 2,
+    /// A bulk connection on which the accepting side sends.
+    BulkToDialler = 3,
+}
+
 /// Who this process is, in its greetings.
 #[derive(Debug, Clone, Copy)]
 pub struct Identity {
@@ -77,7 +90,7 @@ pub struct Greeting {
     pub sender: ProcessId,
     /// To whom. In a refusal of something unreadable: 65535.
     pub receiver: ProcessId,
-    /// Of the sender's topology and groups.
+    /// Of the sender's topology and groups. On a bulk connection: the token of its link.
     pub fingerprint: u64,
     /// The sender's run.
     pub run: RunId,
@@ -86,6 +99,8 @@ pub struct Greeting {
     pub holder: u64,
     /// What the sender speaks. Versions that know no levels say 0 to 0.
     pub levels: Levels,
+    /// What the connection is for.
+    pub role: Role,
 }
 
 impl Greeting {
@@ -100,7 +115,13 @@ impl Greeting {
             run: identity.run,
             holder: identity.former.map_or(0, |_| identity.fingerprint),
             levels: identity.levels,
+            role: Role::Single,
         }
+    }
+
+    /// What either side of a bulk connection says, to join the link with this token.
+    pub fn join(identity: Identity, receiver: ProcessId, role: Role, token: u64) -> Self {
+        Self { role, fingerprint: token, holder: 0, ..Self::hello(identity, receiver) }
     }
 
     /// `identity`'s answer to a hello that it has judged: with the fingerprint that the other side knows.
@@ -130,6 +151,7 @@ impl Greeting {
         bytes[0..8].copy_from_slice(&MAGIC);
         bytes[8..10].copy_from_slice(&self.version.to_le_bytes());
         bytes[10] = self.refusal.map_or(0, |refusal| refusal as u8);
+        bytes[11] = self.role as u8;
         bytes[12..14].copy_from_slice(&self.sender.0.to_le_bytes());
         bytes[14..16].copy_from_slice(&self.receiver.0.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.fingerprint.to_le_bytes());
@@ -169,6 +191,7 @@ impl Greeting {
             run: RunId(u64::from_le_bytes(field(bytes, 24))),
             holder: u64::from_le_bytes(field(bytes, 32)),
             levels,
+            role: [Role::Single, Role::Control, Role::BulkFromDialler, Role::BulkToDialler][usize::from(bytes[11] & 3)],
         })
     }
 

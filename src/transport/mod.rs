@@ -1,9 +1,9 @@
 //! Listening, dialling, the handshake, frames, and back-pressure per peer, on mio.
 //!
 //! Knows processes, runs and frames, and nothing of Raft beyond "bytes for process X". Once
-//! bound it never blocks, and reads no clock, until it is closed: the event-loop thread that owns it hands in the time. Open `room.rs`
+//! bound it never blocks, and reads no clock, until it is closed: the event-loop thread that owns it hands in the time. Open `endpoint.rs`
 //! first: it is the facade; `handshake.rs` says who may connect to whom, `frame.rs` what the bytes look
-//! like, `outbox.rs` in which order they leave.
+//! like, `outbox.rs` in which order they leave, `link/` how one peer gets several connections.
 //!
 //! One turn of the owner's loop:
 //!
@@ -17,18 +17,21 @@ mod addresses;
 mod closing;
 mod connection;
 mod dialling;
+mod endpoint;
 // Hidden, as `handshake` is: only the runtime and the fuzz targets call them.
 #[doc(hidden)]
 pub mod frame;
 mod half_open;
 #[doc(hidden)]
 pub mod handshake;
+mod joining;
+#[doc(hidden)]
+pub mod link;
 mod listening;
 mod notices;
 mod outbox;
 mod probing;
 mod resolve;
-mod room;
 mod settings;
 mod shaking;
 mod ticking;
@@ -37,8 +40,9 @@ mod ticking;
 mod tests;
 
 pub(crate) use listening::{listen, own_addresses};
-pub use room::Transport;
-pub use settings::{FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits};
+pub use endpoint::Transport;
+pub use link::compressor::Workers as CompressionWorkers;
+pub use settings::{FormerFiles, Offload, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits};
 
 use bytes::Bytes;
 

@@ -24,6 +24,8 @@ pub enum Kind {
     Flood,
     /// The system does not give us connections.
     Accepting,
+    /// A bulk connection to this peer could not be opened.
+    Joining(ProcessId),
     /// Frames for this peer were dropped.
     Dropping(ProcessId),
 }
@@ -32,7 +34,7 @@ impl Kind {
     fn pause_ms(self) -> u64 {
         match self {
             // A peer that is down, or a process out of descriptors, is a state and not an event: a reminder now and then.
-            Kind::Unreachable(_) | Kind::Unresolved(_) | Kind::Accepting => 30_000,
+            Kind::Unreachable(_) | Kind::Unresolved(_) | Kind::Joining(_) | Kind::Accepting => 30_000,
             _ => NEWS_PAUSE_MS,
         }
     }

@@ -10,9 +10,10 @@ use std::io::IoSlice;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::types::checksum::{xxh3, Xxh3};
+use crate::types::link::Lane as FrameLane;
 use crate::types::wire::{Frame, Part};
 
-use super::frame::{put_piece, Header, HEADER_BYTES, PIECES_MAX};
+use super::frame::{put_piece, Header, Purpose, HEADER_BYTES, PIECES_MAX};
 
 /// Parts below this are copied: a copy of 2 KiB costs less than a slice of its own in the kernel.
 const SHARED_PART_MIN: usize = 2 << 10;
@@ -151,12 +152,20 @@ pub struct Outbox {
     limits: OutboxLimits,
     /// The table of the frame that is being queued; kept for the next.
     table: Vec<u8>,
+    /// How frames with entries are marked.
+    entries_purpose: Purpose,
+    pushed_frames: u64,
 }
 
 impl Outbox {
     /// Empty.
     pub fn new(limits: OutboxLimits) -> Self {
-        Self { urgent: Lane::default(), bulk: Lane::default(), inside: None, limits, table: Vec::new() }
+        Self { urgent: Lane::default(), bulk: Lane::default(), inside: None, limits, table: Vec::new(), entries_purpose: Purpose::Message, pushed_frames: 0 }
+    }
+
+    /// The peer supports bulk connections, and so the flags that came with them.
+    pub fn enable_link_frames(&mut self) {
+        self.entries_purpose = Purpose::Retained;
     }
 
     /// Queues `frame`; false when its lane is at the bound. A lane that is empty takes any frame, so
@@ -164,19 +173,45 @@ impl Outbox {
     pub fn push(&mut self, frame: &Frame) -> bool {
         debug_assert_eq!(frame.len, frame.parts.iter().map(|part| part.bytes.len()).sum::<usize>());
         let urgent_full = self.urgent.frames >= self.limits.urgent_frames_max;
-        let lane = if frame.urgent { &mut self.urgent } else { &mut self.bulk };
+        let is_urgent = frame.lane == FrameLane::Control;
+        let lane = if is_urgent { &self.urgent } else { &self.bulk };
         let bytes_full = lane.bytes > 0 && lane.bytes + frame.len > self.limits.lane_bytes_max;
-        if bytes_full || (frame.urgent && urgent_full) {
+        if bytes_full || (is_urgent && urgent_full) {
             return false;
         }
+        self.push_unbounded(frame);
+        true
+    }
+
+    /// Queues a frame that has been admitted by another queue.
+    pub fn push_unbounded(&mut self, frame: &Frame) {
         self.table.clear();
-        let header = if self.limits.checksum {
+        let mut header = if self.limits.checksum {
             checked_header(frame, &mut self.table)
         } else {
             Header::of_body(frame.len, None)
         };
+        if frame.lane == FrameLane::Entries {
+            header.purpose = self.entries_purpose;
+        }
+        let lane = if frame.lane == FrameLane::Control { &mut self.urgent } else { &mut self.bulk };
         lane.push(header, &self.table, &frame.parts);
-        true
+        self.pushed_frames += 1;
+    }
+
+    /// The frames queued so far, without keep-alives and link messages.
+    pub fn pushed_frames(&self) -> u64 {
+        self.pushed_frames
+    }
+
+    /// Queues a message about the link; false when the urgent lane is at its bound.
+    pub fn push_link_message(&mut self, body: Vec<u8>) -> bool {
+        let has_space = self.urgent.frames < self.limits.urgent_frames_max;
+        if has_space {
+            let header = Header { purpose: Purpose::Link, ..Header::of_body(body.len(), Some(xxh3(&body))) };
+            self.urgent.push(header, &[], &[Bytes::from(body).into()]);
+        }
+        has_space
     }
 
     /// Queues a keep-alive.
@@ -271,7 +306,7 @@ mod tests {
             Part { bytes, checksum }
         };
         let len = parts.iter().sum();
-        Frame { len, parts: parts.iter().enumerate().map(part).collect(), urgent }
+        Frame { len, parts: parts.iter().enumerate().map(part).collect(), lane: if urgent { FrameLane::Control } else { FrameLane::Entries } }
     }
 
     /// Lets at most `count` bytes leave, and returns them.
@@ -339,7 +374,7 @@ mod tests {
         let decode = |parts: Vec<Part>| {
             let mut outbox = Outbox::new(limits());
             let body: Vec<u8> = parts.iter().flat_map(|part| part.bytes.to_vec()).collect();
-            assert!(outbox.push(&Frame { len: body.len(), parts, urgent: false }));
+            assert!(outbox.push(&Frame { len: body.len(), parts, lane: FrameLane::Entries }));
             let wire = leave(&mut outbox, usize::MAX);
             let mut got = Vec::new();
             Decoder::new(1 << 20).feed(&wire, &mut |body| got.push(body)).map(|()| assert!(got == [body]))

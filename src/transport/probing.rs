@@ -12,8 +12,8 @@ use rustix::io::Errno;
 
 use crate::ids::Time;
 
+use super::endpoint::{Socket, Transport};
 use super::half_open::{dial_unseen, is_connected};
-use super::room::{Socket, Transport};
 use super::TransportEvent;
 
 /// A port that takes connections is asked again after these pauses: the sockets of a killed process close one after the other.
@@ -44,8 +44,8 @@ pub struct Probe {
 }
 
 impl Transport {
-    /// When [`Transport::poll_io`] has something to do although no socket is ready.
-    pub fn due(&self) -> Option<Time> {
+    /// When the next probe is to be sent.
+    pub(super) fn probe_due(&self) -> Option<Time> {
         let waits = |probing: &Probing| match probing.stage {
             Stage::Waiting(until) => Some(until),
             Stage::Asking { .. } => None,

@@ -1,8 +1,11 @@
 //! What a transport is told when it is bound, what it counts, and how binding fails.
 
 use std::fmt;
+use std::sync::Arc;
 
+use super::CompressionWorkers;
 use crate::ids::{Levels, ProcessId, RunId};
+use crate::memory::Slabs;
 
 /// Who this process is, where it listens, and where the others are.
 #[derive(Debug, Clone)]
@@ -27,6 +30,15 @@ pub struct TransportConfig {
     pub limits: TransportLimits,
     /// Seeds the jitter of redialling.
     pub seed: u64,
+}
+
+/// What the transport shares with threads that its owner runs.
+#[derive(Debug, Clone, Default)]
+pub struct Offload {
+    /// The memory for received entries.
+    pub slabs: Option<Arc<Slabs>>,
+    /// Compresses entries and snapshots. A worker must wake the owner's poll after each job.
+    pub compression: Option<Arc<CompressionWorkers>>,
 }
 
 /// What the files said before the shard's hosts, ports or processes changed. Processes that have them still belong to it.
@@ -58,7 +70,8 @@ pub struct PeerAddress {
 pub struct TransportLimits {
     /// Longest body of a frame, both ways. A longer one that arrives ends the connection.
     pub frame_bytes_max: usize,
-    /// Bytes of ordinary frames waiting for one peer; beyond, frames are dropped.
+    /// Bytes of entries, and of snapshots, waiting for one peer; beyond, frames are dropped. Also the most that a peer may
+    /// have on its bulk connections to this process.
     pub bulk_queue_bytes_max: usize,
     /// Urgent frames waiting for one peer; beyond, frames are dropped.
     pub urgent_queue_frames_max: usize,
@@ -81,6 +94,14 @@ pub struct TransportLimits {
     pub close_ms: u64,
     /// Whether the bodies of sent frames carry an XXH3. A receiver checks every one that is there.
     pub checksum: bool,
+    /// Bulk connections to one peer. With 0, every link is a single connection, as in earlier releases.
+    pub bulk_connections_max: usize,
+    /// Bulk connections are used on a local network too.
+    pub always_stripes: bool,
+    /// A bulk connection that was not used for so long is closed.
+    pub retire_ms: u64,
+    /// A link is reset if its receiver waits so long for a segment.
+    pub stall_ms: u64,
 }
 
 impl Default for TransportLimits {
@@ -98,6 +119,10 @@ impl Default for TransportLimits {
             redial_max_ms: 200,
             close_ms: 100,
             checksum: true,
+            bulk_connections_max: 32,
+            always_stripes: false,
+            retire_ms: 10_000,
+            stall_ms: 3_000,
         }
     }
 }

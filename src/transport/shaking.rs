@@ -9,10 +9,11 @@ use super::connection::Connection;
 use super::dialling::{Dialling, Ended};
 use super::half_open::{HalfOpen, Step};
 use super::handshake::{
-    compare_files, explain_levels, explain_refused, explain_refusing, judge, Greeting, Refusal, Refused,
+    compare_files, explain_levels, explain_refused, explain_refusing, judge, Greeting, Refusal, Refused, Role,
 };
+use super::link::Link;
 use super::notices::Kind;
-use super::room::{Socket, Transport};
+use super::endpoint::{Socket, Transport};
 use super::{NoticeLevel, TransportEvent};
 use crate::ids::{Files, Level, ProcessId, RunId};
 use crate::sys::descriptors;
@@ -28,8 +29,8 @@ impl Transport {
     pub fn require_level(&mut self, level: Level) {
         self.identity.required = Some(level);
         for place in 0..self.sockets.len() {
-            let Some(Socket::Up(connection)) = &self.sockets[place] else { continue };
-            let theirs = connection.levels;
+            let Some(Socket::Up(link)) = &self.sockets[place] else { continue };
+            let theirs = link.control().levels;
             if !theirs.contains(level) {
                 self.lose(place, explain_levels(self.identity.levels, theirs, level));
             }
@@ -110,11 +111,15 @@ impl Transport {
     pub(super) fn shake_hands(&mut self) -> bool {
         let mut promoted = false;
         for place in 0..self.sockets.len() {
+            promoted |= self.continue_joining(place);
             while let Some(Socket::HalfOpen(half)) = &mut self.sockets[place] {
                 match half.step() {
                     Step::Waiting => break,
                     Step::Connected => self.greet(place),
                     Step::Greeted(Ok(greeting)) => match greeting.refusal {
+                        None if half.dialled.is_none() && matches!(greeting.role, Role::BulkFromDialler | Role::BulkToDialler) => {
+                            promoted |= self.attach(place, &greeting, true);
+                        }
                         None => promoted |= self.heard_hello(place, greeting),
                         Some(reason) => self.heard_refusal(place, reason, greeting),
                     },
@@ -141,11 +146,23 @@ impl Transport {
         if self.peer_index(peer).is_some_and(|index| self.peers[index].compares_present_files) {
             identity.former = None;
         }
+        let index = self.peer_index(peer).expect("only peers are dialled");
+        if self.link(index).is_some_and(|link| !link.seems_dead(self.now)) {
+            // The link that this connection was to replace has recovered.
+            self.sockets[place] = None;
+            return self.dialling_ended(peer, Ended::Attempt);
+        }
+        let hello = Greeting { role: self.role(), ..Greeting::hello(identity, peer) };
         let half = self.half_open(place);
         half.deadline = deadline;
-        if let Err(error) = half.say(&Greeting::hello(identity, peer)) {
+        if let Err(error) = half.say(&hello) {
             self.give_up(place, Some(error.to_string()));
         }
+    }
+
+    /// What this process offers for the first connection of a link.
+    fn role(&self) -> Role {
+        if self.limits.bulk_connections_max > 0 { Role::Control } else { Role::Single }
     }
 
     /// Judges a hello; true when the connection is up.
@@ -167,7 +184,8 @@ impl Transport {
             return false;
         }
         if dialled.is_none() {
-            if let Err(error) = self.half_open(place).say(&Greeting::answer(identity, &hello)) {
+            let role = if hello.role == Role::Control { self.role() } else { Role::Single };
+            if let Err(error) = self.half_open(place).say(&Greeting { role, ..Greeting::answer(identity, &hello) }) {
                 self.give_up(place, Some(error.to_string()));
                 return false;
             }
@@ -178,14 +196,9 @@ impl Transport {
 
     /// The run that keeps another run of `process` from connecting: connected, and heard a moment ago.
     fn holder_of(&self, process: ProcessId, claimant: RunId) -> Option<RunId> {
-        let up = self.peers[self.peer_index(process)?].up?;
-        match &self.sockets[up] {
-            Some(Socket::Up(present)) => {
-                let alive = self.now.millis_since(present.last_heard) < self.limits.claim_ms;
-                (present.run != claimant && alive).then_some(present.run)
-            }
-            _ => None,
-        }
+        let present = self.link(self.peer_index(process)?)?.control();
+        let alive = self.now.millis_since(present.last_heard) < self.limits.claim_ms;
+        (present.run != claimant && alive).then_some(present.run)
     }
 
     fn promote(&mut self, place: usize, hello: &Greeting) {
@@ -201,7 +214,13 @@ impl Transport {
         let outbox = self.new_outbox();
         let limit = self.limits.frame_bytes_max;
         let connection = Connection::new(half.stream, hello, outbox, limit, self.now);
-        self.sockets[place] = Some(Socket::Up(Box::new(connection)));
+        let link = if (hello.role, self.role()) == (Role::Control, Role::Control) {
+            // Serials differ within a run, and the handshake of a bulk connection names the run too.
+            Link::striped(connection, self.link_config(), half.dialled.is_none().then_some(half.serial))
+        } else {
+            Link::single(connection)
+        };
+        self.sockets[place] = Some(Socket::Up(Box::new(link)));
         let peer = &mut self.peers[index];
         peer.up = Some(place);
         if half.dialled.is_some() {
@@ -287,9 +306,11 @@ impl Transport {
     pub(super) fn unreachable(&mut self, process: ProcessId, address: SocketAddr, reason: String) {
         let index = self.peer_index(process).expect("only peers are dialled");
         let peer = self.peers[index].describe();
-        self.notices.say(&mut self.pending, self.now, Kind::Unreachable(process), NoticeLevel::Info, || {
-            format!("no connection to {peer} yet: {reason} (at {address}); trying again")
-        });
+        if self.peers[index].up.is_none() {
+            self.notices.say(&mut self.pending, self.now, Kind::Unreachable(process), NoticeLevel::Info, || {
+                format!("no connection to {peer} yet: {reason} (at {address}); trying again")
+            });
+        }
         self.dialling_ended(process, Ended::Attempt);
     }
 

@@ -3,7 +3,7 @@
 use crate::ids::Time;
 
 use super::half_open::{dial, HalfOpen};
-use super::room::{Socket, Transport};
+use super::endpoint::{Socket, Transport};
 
 /// A tick that comes so much after the last one means that this process did not run: silence in that time
 /// says nothing about the others.
@@ -28,6 +28,7 @@ impl Transport {
             }
             self.check_time(place);
         }
+        self.compressor.iter_mut().for_each(|compressor| compressor.evict(now));
         self.look_peers_up();
         self.dial_due();
     }
@@ -35,23 +36,18 @@ impl Transport {
     /// This process did not run for a while: deadlines start again.
     fn pardon(&mut self, place: usize) {
         match &mut self.sockets[place] {
-            Some(Socket::Up(connection)) => connection.last_heard = self.now,
+            Some(Socket::Up(link)) => link.control_mut().last_heard = self.now,
             Some(Socket::HalfOpen(half)) => half.deadline = self.now.plus_millis(self.limits.handshake_ms),
-            Some(Socket::Probe(_)) | None => {}
+            Some(Socket::Joining(..) | Socket::Probe(_)) | None => {}
         }
     }
 
     fn check_time(&mut self, place: usize) {
         let (now, limits) = (self.now, &self.limits);
         match &mut self.sockets[place] {
-            Some(Socket::Up(connection)) => {
-                if now.millis_since(connection.last_heard) >= limits.idle_ms {
-                    let reason = format!("nothing was heard from it for {} ms", limits.idle_ms);
+            Some(Socket::Up(link)) => {
+                if let Err(reason) = link.tick(limits, now, &mut self.counters) {
                     self.lose(place, reason);
-                } else if connection.outbox.is_empty()
-                    && now.millis_since(connection.last_sent) >= limits.keep_alive_ms
-                {
-                    connection.outbox.push_keep_alive();
                 }
             }
             Some(Socket::HalfOpen(half)) if now >= half.deadline => {
@@ -66,10 +62,15 @@ impl Transport {
         }
     }
 
+    /// A link that seems dead stays up until a new one replaces it, since it may yet recover.
+    pub(super) fn needs_a_link(&self, index: usize) -> bool {
+        self.link(index).is_none_or(|link| link.seems_dead(self.now))
+    }
+
     fn dial_due(&mut self) {
         for index in 0..self.peers.len() {
+            let idle = self.peers[index].half_open.is_none() && self.needs_a_link(index);
             let peer = &mut self.peers[index];
-            let idle = peer.up.is_none() && peer.half_open.is_none();
             let Some(dialling) = peer.dialling.as_mut().filter(|_| idle) else { continue };
             let Some(address) = dialling.due(self.now, peer.addresses.known()) else { continue };
             let id = peer.address.id;

@@ -50,7 +50,7 @@ impl Level {
     pub const LOG_STARTS: Level = Level(1);
     /// Host state, from one process to another.
     pub const HOST_STATE: Level = Level(2);
-    /// Snapshot adverts, manifests and resumable transfers. It concerns single links, and is never committed.
+    /// Snapshot adverts, manifests, resumable transfers and credit. It concerns single links, and is never committed.
     pub const SNAPSHOTS: Level = Level(3);
     /// The entry that records an adopted database.
     pub const ADOPTION: Level = Level(4);

@@ -6,6 +6,7 @@ use super::ids::{LogIndex, MemberId, Term};
 
 use super::control::Preference;
 use super::lineage::Lineage;
+use super::link::Lane;
 use super::snapshot::SnapshotMessage;
 
 pub use super::host_state::StateMessage;
@@ -60,6 +61,17 @@ pub struct Report {
     pub start: LogIndex,
     /// The sender's database misses some of the log.
     pub is_witness: bool,
+    /// From a member, to a leader of level 3 or later.
+    pub credit: Option<Credit>,
+}
+
+/// How much a follower can take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Credit {
+    /// The bytes of entries that may be unacknowledged.
+    pub bytes: u64,
+    /// Its last entry, whether or not that is on its disk.
+    pub received: LogIndex,
 }
 
 impl PeerMessage {
@@ -116,16 +128,16 @@ pub enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// True when the message must not wait behind payload: all but appends. An append without entries
-    /// is payload too: overtaking the entries before it would make it look like a gap.
-    pub fn is_urgent(&self) -> bool {
+    /// An append without entries stays among the entries: if it overtook them, it would look like
+    /// a gap.
+    pub fn lane(&self) -> Lane {
         match self {
-            PeerMessage::Raft(_, message) => {
-                message.get_msg_type() != raft::eraftpb::MessageType::MsgAppend
+            PeerMessage::Raft(_, message) if message.get_msg_type() == MessageType::MsgAppend => {
+                Lane::Entries
             }
-            PeerMessage::State(_, step) => !step.keeps_its_place(),
-            PeerMessage::Entries(..) => false,
-            _ => true,
+            PeerMessage::State(_, step) if step.keeps_its_place() => Lane::Snapshot,
+            PeerMessage::Entries(..) => Lane::Snapshot,
+            _ => Lane::Control,
         }
     }
 }

@@ -16,6 +16,7 @@ pub mod histogram;
 pub mod host_state;
 pub mod ids;
 pub mod lineage;
+pub mod link;
 pub mod log_start;
 pub mod message;
 pub mod payload;

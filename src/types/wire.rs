@@ -12,8 +12,9 @@ use super::ids::{GroupId, LogIndex, PartitionId, ProcessId, RunId, Term};
 
 use super::control::Preference;
 use super::lineage::{Lineage, Member, ANCESTORS_MAX};
+use super::link::Lane;
 use super::log_start::LogStart;
-use super::message::{Ballot, Fitness, PeerMessage, Report, Standing, StateMessage};
+use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
 use super::reader::{Malformed, Reader};
 use super::snapshot::SnapshotMessage;
 
@@ -70,6 +71,7 @@ const STATE_REFUSED: u8 = 8;
 const LOST_ACCEPTED: u8 = 1;
 const HAS_A_START: u8 = 2;
 const IS_WITNESS: u8 = 4;
+const HAS_CREDIT: u8 = 8;
 
 /// A message's bytes, ready for one gathering write. Large payloads are shared, not copied.
 #[derive(Debug, Clone, Default)]
@@ -78,8 +80,8 @@ pub struct Frame {
     pub parts: Vec<Part>,
     /// Their total length.
     pub len: usize,
-    /// Goes ahead of payload frames that are still queued.
-    pub urgent: bool,
+    /// The sequence in which it travels.
+    pub lane: Lane,
 }
 
 impl Frame {
@@ -348,10 +350,15 @@ impl Encoder {
                     (report.lost_accepted, LOST_ACCEPTED),
                     (has_a_start, HAS_A_START),
                     (report.is_witness, IS_WITNESS),
+                    (report.credit.is_some(), HAS_CREDIT),
                 ];
                 w.tail.put_u8(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum());
                 if has_a_start {
                     w.tail.put_u64_le(report.start.0);
+                }
+                if let Some(credit) = report.credit {
+                    w.tail.put_u64_le(credit.bytes);
+                    w.tail.put_u64_le(credit.received.0);
                 }
             }
             PeerMessage::Prefer(wish) => {
@@ -382,7 +389,7 @@ impl Encoder {
             }
         }
         w.flush();
-        self.frame.urgent = message.is_urgent();
+        self.frame.lane = message.lane();
         &self.frame
     }
 
@@ -582,7 +589,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         RAFT => r.raft()?,
         REPORT => {
             let (delivered, droppable, flags) = (LogIndex(r.u64()?), LogIndex(r.u64()?), r.u8()?);
-            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS) != 0 {
+            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT) != 0 {
                 return Err(WireError("a report with a flag that there is not"));
             }
             let start = LogIndex(if flags & HAS_A_START != 0 { r.u64()? } else { 0 });
@@ -590,7 +597,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
                 return Err(WireError("a log start at entry 0"));
             }
             let (lost_accepted, is_witness) = (flags & LOST_ACCEPTED != 0, flags & IS_WITNESS != 0);
-            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness })
+            let credit = if flags & HAS_CREDIT != 0 { Some(Credit { bytes: r.u64()?, received: LogIndex(r.u64()?) }) } else { None };
+            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit })
         }
         STATE => PeerMessage::State(r.u64()?, r.state()?),
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),
@@ -671,6 +679,7 @@ mod tests {
             PeerMessage::Fitness(Fitness { has_accepted: true, ..Fitness::default() }),
             PeerMessage::Report(Report { delivered: LogIndex(1), lost_accepted: true, droppable: LogIndex(2), ..Report::default() }),
             PeerMessage::Report(Report { start: LogIndex(7), is_witness: true, ..Report::default() }),
+            PeerMessage::Report(Report { credit: Some(Credit { bytes: 9, received: LogIndex(8) }), ..Report::default() }),
             log_start(),
             PeerMessage::Prefer(Preference { origin, number: 1, preferred: None }),
             PeerMessage::State(7, StateMessage::Ask(LogIndex(9))),
@@ -748,7 +757,7 @@ mod tests {
     fn heartbeats_are_urgent_and_appends_are_not() {
         let mut heartbeat = Message::default();
         heartbeat.set_msg_type(MessageType::MsgHeartbeat);
-        assert!(encode(GroupId(0), &PeerMessage::Raft(1, Box::new(heartbeat))).urgent);
-        assert!(!encode(GroupId(0), &append(0)).urgent);
+        assert_eq!(encode(GroupId(0), &PeerMessage::Raft(1, Box::new(heartbeat))).lane, Lane::Control);
+        assert_eq!(encode(GroupId(0), &append(0)).lane, Lane::Entries);
     }
 }

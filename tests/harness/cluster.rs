@@ -211,6 +211,7 @@ impl Shard {
             disk: self.disk.as_ref().map(data),
             busy_poll: Duration::from_micros(60),
             election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
+            compression: Default::default(),
             snapshots: SnapshotConfig::default(),
         };
         (self.adjust)(&mut config);

@@ -72,7 +72,7 @@ fn a_peer_that_sends_what_can_not_be_understood_is_disconnected() {
     let mut stranger = transport(shard.config(1), &poll);
     turn_until(&mut stranger, &mut poll, |event| matches!(event, TransportEvent::Up { .. }));
     let garbage =
-        Frame { parts: vec![bytes::Bytes::from("no message").into()], len: 10, urgent: false };
+        Frame { parts: vec![bytes::Bytes::from("no message").into()], len: 10, ..Frame::default() };
     assert_eq!(stranger.send(ProcessId(0), &garbage), SendOutcome::Queued);
     turn_until(&mut stranger, &mut poll, |event| matches!(event, TransportEvent::Down { .. }));
     turn_until(&mut stranger, &mut poll, |event| matches!(event, TransportEvent::Up { .. }));

@@ -62,7 +62,7 @@ finds! {
     a_commit_of_an_older_term_by_count_is_found: CommitOlderTermByCount, Memory, 2..50;
     an_announcement_before_earlier_logs_were_delivered_is_found: AnnounceBeforeDelivered, Memory, 1..30;
     a_callback_chosen_by_role_is_found: CallbackByRole, Memory, 1..10;
-    a_member_id_used_again_is_found: ReuseMemberId, Memory, 475..505;
+    a_member_id_used_again_is_found: ReuseMemberId, Memory, 545..575;
     a_newcomer_that_votes_before_it_caught_up_is_found: NewcomerVotesAtOnce, Memory, 12..60;
     a_skipped_slot_is_found: SkipSlotAtNewTerm, Memory, 0..10;
     a_dropped_fragment_is_found: DropFragment, Memory, 0..20;
@@ -92,8 +92,8 @@ finds! {
     a_slot_delivered_twice_without_reload_is_found: ReloadUndoHost, Snapshots, 0..1_000;
     a_late_pause_without_a_resume_is_found: NoResumeIfLate, Snapshots, 0..500;
     a_restarted_member_that_is_asked_from_the_logs_start_is_found: AskFromTheStart, Snapshots, 949..6_000;
-    a_shard_formed_by_some_while_its_numbers_change_is_found: FormWithSome, Moving, 202..212;
-    a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 99..109;
+    a_shard_formed_by_some_while_its_numbers_change_is_found: FormWithSome, Moving, 78..88;
+    a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 119..129;
 }
 
 /// Two campaigns meet in one term only where messages take long, which few seeds have.

@@ -67,7 +67,7 @@ scenarios! {
     a_leader_that_speaks_before_its_term_is_written: SpeakBeforeTermIsWritten, "55-", "a term is on disk before anything is said in it";
     a_change_that_is_not_asked_for_again: AskOnce, "56-", "in vain";
     a_leader_that_is_not_known_by_its_own_word: NameNoLeader, "57-", "p4  refuses: Closed { leader: None }";
-    a_report_that_is_believed_before_the_acknowledgement: BelieveDelivered, "58-", "first in memory 33";
+    a_report_that_is_believed_before_the_acknowledgement: BelieveDelivered, "58-", "p2  witness";
     an_acknowledgement_of_what_was_never_written: AcknowledgeReplaced, "60-", "only what is on disk is acknowledged";
     a_dead_leader_that_a_learner_remembers: RememberDeadLeader, "74-", "in vain";
     a_survivor_that_does_not_know_the_members_of_now: MissLaterMember, "76-", "a member is in reach that was admitted after what this one has";

@@ -104,7 +104,7 @@ fn a_follower_behind_a_slow_line_catches_up_at_the_pace_of_the_line() {
 #[test]
 fn a_window_that_was_dropped_whole_is_not_waited_for() {
     let mut cluster = Cluster::formed_within(Limits {
-        in_flight_messages: 4,
+        window_min_bytes: 4_000,
         message_bytes: 1_000,
         ..Limits::default()
     });

@@ -101,6 +101,7 @@ impl Replicas {
             let mut config = shard.config(me);
             config.timing.commit_wait_us = commit_wait.as_micros() as u64;
             config.fragment_bytes = 512 << 10;
+            config.limits.log_memory_bytes = 64 << 20;
             config.busy_poll = Duration::ZERO;
             (run(config, &delivered.callbacks()), delivered)
         };
@@ -177,7 +178,8 @@ fn a_log_costs_no_more_memory_and_system_calls_than_it_did() {
         let mut replicas = Replicas::start(Duration::ZERO);
         let one = replicas.cost(3, 400, 1, 100);
         let many = replicas.cost(3, 40, 1_000, 100);
-        let long = replicas.cost(3, 100, 1, 256 << 10);
+        replicas.submit(3, 300, 1, 256 << 10);
+        let long = replicas.cost(3, 800, 1, 256 << 10);
         replicas.stop();
         let mut replicas = Replicas::start(Duration::from_secs(1));
         let close = replicas.cost(1, 400, 1, 100);
@@ -195,8 +197,7 @@ fn a_log_costs_no_more_memory_and_system_calls_than_it_did() {
         // A thousand logs travel in a few entries of up to 64 KiB.
         assert!(many.socket_calls <= 0.5, "{many:?}");
         assert!(many.allocations <= 1.0, "nothing is allocated per log: {many:?}");
-        // Once on submission, once on receipt in each of two followers, and room for what comes
-        // behind.
-        assert!(long.allocated_per_byte <= 3.5, "{long:?}");
+        // The log is at its bound, so the leader and the followers reuse their slabs.
+        assert!(long.allocated_per_byte <= 0.9, "{long:?}");
     });
 }

@@ -15,7 +15,8 @@ fn shard(way_ms: u64, election_ms: u64, detail: Detail) -> World {
     let mut plan = Plan::new(Request::new(1, Profile::Calm));
     (plan.voters, plan.learners, plan.partitions, plan.durable) = (3, 0, 1, false);
     (plan.designated, plan.preferred) = (Some(ProcessId(0)), Some(ProcessId(0)));
-    (plan.timing, plan.limits) = (Timing { election_ms, ..Timing::default() }, Limits::default());
+    (plan.timing, plan.limits) =
+        (Timing { election_ms, adapts_election: false, ..Timing::default() }, Limits::default());
     plan.latency_us = (way_ms * 1_000, way_ms * 1_000 + 500);
     plan.load.gap_us = 100_000;
     (plan.load.burst, plan.load.log_bytes, plan.load.long_permille) = (2, 100, 0);

@@ -1,6 +1,7 @@
 //! The simulator as tests: a few hundred seeds, and proof that it is deterministic.
 
 mod long_ways;
+mod loaded_links;
 mod regressions;
 mod sim;
 

@@ -73,7 +73,7 @@ pub fn worst_fail_over_ms(voters: u16, way_us: u64, deaths: u64) -> u64 {
     let mut plan = Plan::new(Request::new(1, Profile::Calm));
     (plan.voters, plan.learners, plan.partitions, plan.durable) = (voters, 0, 1, false);
     (plan.designated, plan.preferred) = (Some(ProcessId(0)), None);
-    (plan.timing, plan.limits) = (Timing::default(), Limits::default());
+    (plan.timing, plan.limits) = (Timing { adapts_election: false, ..Timing::default() }, Limits::default());
     plan.latency_us = (way_us, way_us);
     plan.single_input_permille = 0;
     plan.sleeps = false;

@@ -32,6 +32,8 @@ pub(super) enum Kind {
     OnStepDown,
     Directory { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     Durability,
+    Compression,
+    Switch { field: fn(&mut Settings) -> &mut bool },
     Listen,
     StatusListen,
     ControlPort,
@@ -67,8 +69,24 @@ pub const KEYS: &[Key] = &[
         name: "election_ms",
         default: "300",
         about: "How long a replica hears no leader before it campaigns; randomised up to twice that. At least \
-                `heartbeat_ms` and two ticks; three heartbeats or more, or one lost heartbeat ends a leadership.",
+                `heartbeat_ms` and two ticks; three heartbeats or more, or one lost heartbeat ends a leadership. Unless it is set, \
+                it grows to ten times the measured round trip.",
         kind: Kind::Time { min: 3, max: 10 * MINUTE_MS, field: |settings| &mut settings.election_ms },
+    },
+    Key {
+        name: "fast_failover",
+        default: "true",
+        about: "Whether a refused connection to the leader's port starts an election at once. Turn it off if a firewall or a load \
+                balancer may refuse connections to a live replica: see [networking](networking.md#failure-detection). Versions \
+                without this key or the next one refuse a file that has them, and ignore their variables.",
+        kind: Kind::Switch { field: |settings| &mut settings.fast_failover },
+    },
+    Key {
+        name: "compression",
+        default: "off",
+        about: "How this process compresses the entries and snapshots that it sends. Replicas may differ in it. A peer of an \
+                earlier release gets uncompressed data.",
+        kind: Kind::Compression,
     },
     Key {
         name: "form_wait_ms",
@@ -292,6 +310,8 @@ impl Key {
             Kind::OnStepDown => "unknown, undo, reload or saves_as_leader".to_owned(),
             Kind::Directory { .. } => "the path of a directory".to_owned(),
             Kind::Durability => "fsync or os".to_owned(),
+            Kind::Compression => "off, lz4 or zstd".to_owned(),
+            Kind::Switch { .. } => "true or false".to_owned(),
             Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port (several \
                              with commas or as a list)"
                 .to_owned(),

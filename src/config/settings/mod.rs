@@ -20,6 +20,7 @@ use super::topology::Topology;
 use super::yaml;
 use super::{Arguments, ConfigError, Place};
 use crate::ids::{Level, ProcessId, SiteId};
+pub use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
 use keys::Kind;
 
@@ -43,6 +44,12 @@ pub struct Settings {
     pub heartbeat_ms: u64,
     /// Shortest time without a leader before a replica campaigns; randomised up to twice that.
     pub election_ms: u64,
+    /// `election_ms` was not given, so it grows with the measured round trip.
+    pub adapts_election: bool,
+    /// A refused connection to the leader's port starts an election at once.
+    pub fast_failover: bool,
+    /// How entries and snapshots are compressed for peers.
+    pub compression: Compression,
     /// How long others leave the designated process the first move.
     pub form_wait_ms: u64,
     /// A member not heard for so long is said to be missing, and the log in memory is not kept for it.
@@ -185,6 +192,9 @@ impl Default for Settings {
             tick_ms: 0,
             heartbeat_ms: 0,
             election_ms: 0,
+            adapts_election: true,
+            fast_failover: true,
+            compression: Compression::Off,
             form_wait_ms: 0,
             absent_ms: 0,
             slow_member_ms: 0,
@@ -269,6 +279,7 @@ impl Settings {
         warnings.extend(asking.map(|asking| {
             format!("{asking} has no effect: all partitions share one Raft group now, and the setting can be taken out")
         }));
+        settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;
         if settings.election_ms < 3 * settings.heartbeat_ms {
             warnings.push(format!(

@@ -24,6 +24,9 @@ fn the_defaults_are_those_of_the_contract() {
         tick_ms: 10,
         heartbeat_ms: 50,
         election_ms: 300,
+        adapts_election: true,
+        fast_failover: true,
+        compression: super::Compression::Off,
         form_wait_ms: 5_000,
         absent_ms: 30_000,
         slow_member_ms: 5_000,
@@ -59,7 +62,7 @@ fn the_defaults_are_those_of_the_contract() {
 
 #[test]
 fn every_key_of_the_table_can_be_given_in_the_file() {
-    let text = "  tick_ms: 5\n  heartbeat_ms: 25\n  election_ms: 150\n  form_wait_ms: 0\n  absent_ms: 10000\n  \
+    let text = "  tick_ms: 5\n  heartbeat_ms: 25\n  election_ms: 150\n  fast_failover: off\n  compression: ZSTD\n  form_wait_ms: 0\n  absent_ms: 10000\n  \
                 slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  busy_poll_us: 0\n  preferred_leader: s202\n  grouping: partition\n  \
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
@@ -73,6 +76,9 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         tick_ms: 5,
         heartbeat_ms: 25,
         election_ms: 150,
+        adapts_election: false,
+        fast_failover: false,
+        compression: super::Compression::Zstd,
         form_wait_ms: 0,
         absent_ms: 10_000,
         slow_member_ms: 100,

@@ -11,6 +11,7 @@ use crate::config::nearest::nearest;
 use crate::config::topology::{Role, Topology};
 use crate::config::yaml::{Node, Value};
 use crate::ids::{Level, Levels};
+use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
 
 /// Only a shell knows whose home it is.
@@ -87,6 +88,22 @@ pub(super) fn set(
             settings.durability = match word(node).as_deref() {
                 Some("fsync") => Durability::Fsync,
                 Some("os") => Durability::Os,
+                _ => return Err(refused()),
+            }
+        }
+        Kind::Compression => {
+            settings.compression = match word(node).as_deref() {
+                // YAML tools turn an unquoted `off` into `false`.
+                Some("off" | "none" | "false") => Compression::Off,
+                Some("lz4") => Compression::Lz4,
+                Some("zstd") => Compression::Zstd,
+                _ => return Err(refused()),
+            }
+        }
+        Kind::Switch { field } => {
+            *field(settings) = match word(node).as_deref() {
+                Some("true" | "on" | "yes" | "1") => true,
+                Some("false" | "off" | "no" | "0") => false,
                 _ => return Err(refused()),
             }
         }

@@ -7,6 +7,7 @@ use crate::ids::ProcessId;
 use crate::replica::output::PeerView;
 use crate::runtime::Port;
 
+use super::links;
 use super::moment::Moment;
 use super::page::Page;
 use super::snapshot;
@@ -54,6 +55,7 @@ fn replica(moment: &Moment<'_>) -> Option<Value> {
         "role": status.role,
         "term": status.term.0,
         "leader": status.leader.map(|leader| moment.name(leader)),
+        "election_timeout_seconds": status.election_ms as f64 / 1e3,
         "leader_changes": status.leader_changes,
         "waits_for": status.waits_for.to_string(),
         "lineage": lineage,
@@ -80,6 +82,7 @@ fn process(moment: &Moment<'_>, peer: &PeerView) -> Value {
         "acknowledged_index": peer.acknowledged.map(|index| index.0),
         "delivered_index": peer.delivered.map(|index| index.0),
         "median_answer_seconds": peer.round_trips.percentile(50).map(|took| took.as_secs_f64()),
+        "link": links::json(peer),
     })
 }
 

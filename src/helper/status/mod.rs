@@ -11,6 +11,7 @@ mod curves;
 pub mod endpoint;
 mod history;
 mod json;
+mod links;
 mod metrics;
 mod moment;
 mod orders;

@@ -31,6 +31,7 @@ const SOON_MS: std::ops::Range<u64> = 20..80;
 /// The election timer of one member.
 #[derive(Debug)]
 pub struct Campaigns {
+    /// The time between two ticks that count (`timeout.rs`).
     tick_ms: u64,
     election_ticks: usize,
     timeout_ticks: usize,
@@ -50,6 +51,8 @@ pub struct Campaigns {
     pub(in crate::replica) question: Option<Question>,
     /// The commit index when this member gave way to a better one.
     gave_way_at: Option<LogIndex>,
+    /// The timeout starts no campaign before this.
+    held_until: Time,
 }
 
 /// What a member lacks that would serve well as a leader. It campaigns later.
@@ -99,7 +102,19 @@ impl Campaigns {
             due_at: None,
             question: None,
             gave_way_at: None,
+            held_until: Time(0),
         }
+    }
+
+    /// The election timeout has this length now, in the same number of ticks that count.
+    pub fn set_timeout_ms(&mut self, election_ms: u64) {
+        self.tick_ms = (election_ms / self.election_ticks as u64).max(1);
+    }
+
+    /// The timeout starts no campaign before `time`. Afterwards members still campaign in the order of their timeouts.
+    pub fn hold_until(&mut self, time: Time) {
+        let spread_ticks = self.timeout_ticks.saturating_sub(self.election_ticks) as u64;
+        self.held_until = time.plus_millis(spread_ticks * self.tick_ms);
     }
 
     /// A leader is known: from now on only the election timeout counts.
@@ -134,8 +149,9 @@ impl Campaigns {
         !self.heard_leader && !self.made_first_move && now < self.first_move_after
     }
 
-    /// This member campaigns.
-    pub fn asked(&mut self, term: Term) {
+    /// This member campaigns. Another campaign before `answered_by` would discard the answers.
+    pub fn asked(&mut self, term: Term, answered_by: Time) {
+        self.held_until = answered_by;
         (self.asked_in, self.due_at) = (Some(term), None);
     }
 
@@ -227,6 +243,6 @@ impl Campaigns {
         }
         let overdue_ticks = node.election_elapsed_ticks().saturating_sub(self.timeout_ticks_in(node.term()));
         let is_due = self.ticks_left(node) == 0 && overdue_ticks >= lacks.delay() * self.election_ticks;
-        is_due && self.anothers_turn_until(now).is_none()
+        is_due && now >= self.held_until && self.anothers_turn_until(now).is_none()
     }
 }

@@ -7,10 +7,12 @@
 
 pub(super) mod asking;
 pub(super) mod campaigns;
+pub(super) mod timeout;
 
 use crate::ids::ProcessId;
 
 use super::group::{Phase, Replica};
+use super::membership::peers::Peer;
 use super::node::Node;
 use campaigns::Lack;
 
@@ -100,8 +102,10 @@ impl Replica {
             }
             Some(_) => return,
         }
+        // One round trip for the pre-votes, and one for the votes.
+        let answered_by = self.clock.now.plus_millis(2 * self.round_trip_ms());
         let Phase::Member(node) = &mut self.phase else { return };
-        self.campaigns.asked(node.term());
+        self.campaigns.asked(node.term(), answered_by);
         node.campaign();
         self.draw_timeout();
         self.observe();
@@ -118,6 +122,21 @@ impl Replica {
     pub(super) fn draw_timeout(&mut self) {
         let preferred = self.preferred() == Some(self.config.me) && self.lacks() == Lack::Nothing;
         self.campaigns.draw(preferred, &mut self.rng);
+    }
+
+    /// A link has come back. If all links had failed, as when a NAT loses its table, the one to the
+    /// leader may be a moment behind. Electing another leader now would lose its accepted logs.
+    pub(super) fn wait_for_other_links(&mut self) {
+        let (now, election_ms, voters) =
+            (self.clock.now, self.clock.election.ms(), &self.config.voters);
+        let is_heard = |(process, peer): &(ProcessId, &Peer)| {
+            voters.contains(process)
+                && peer.heard.is_some_and(|at| now.millis_since(at) < election_ms / 2)
+        };
+        let was_cut_off = self.peers.all().filter(is_heard).count() < voters.len() / 2;
+        if was_cut_off && !self.leads() && !self.leadership.is_suspended() {
+            self.campaigns.hold_until(now.plus_millis(election_ms));
+        }
     }
 
     /// The process that leads has ended: its lease ends with it.

@@ -174,6 +174,11 @@ impl Backlog {
         }
     }
 
+    /// An empty spill for another purpose; `None` if spilling is off.
+    pub fn another_spill(&self) -> Option<Box<dyn Spill>> {
+        self.spill.as_ref().map(|spill| spill.another())
+    }
+
     pub fn is_blocked(&self) -> bool {
         self.is_blocked
     }

@@ -1,6 +1,8 @@
 //! The log in memory and its bound, `raft.log_memory_bytes`: what counts, what may be dropped, and when. `retention.rs` has the rule
 //! by which a leader decides for all members.
 
+use raft::Storage as _;
+
 use crate::ids::{Level, LogIndex};
 
 use super::retention::Rule;
@@ -130,6 +132,36 @@ impl Replica {
             node.drop_through(index);
         }
         Ok(())
+    }
+
+    /// Of a leader: spills what leaves memory and is needed by members whose port has refused
+    /// connections (`storage/overflow.rs`), until they catch up or are silent for `slow_member_ms`.
+    pub(in crate::replica) fn keep_entries_for_refused(&mut self) {
+        let Phase::Member(node) = &mut self.phase else { return };
+        let (now, grace_ms) = (self.clock.now, self.config.timing.slow_member_ms);
+        let mut needs = Vec::new();
+        if let Some(leading) = &mut self.leading {
+            let conf = node.log().conf_state();
+            let members = conf.voters.iter().chain(&conf.learners);
+            for member in members.filter_map(|&id| node.members().get(id)) {
+                let Some(peer) = self.peers.get(member.process) else { continue };
+                let matched = LogIndex(node.progress(member.id).map_or(0, |it| it.matched));
+                let has = peer.report.map_or(LogIndex(0), |report| report.delivered);
+                let is_behind = has < self.retention.droppable();
+                let is_refused =
+                    peer.has_ended || is_behind && leading.refused.contains(&member.id);
+                if is_refused
+                    && !peer.is_leaving()
+                    && peer.was_heard_before_refusing(member, now, grace_ms)
+                    && node.log().term(matched.0).is_ok()
+                {
+                    needs.push((member.id, matched));
+                }
+            }
+            leading.refused = needs.iter().map(|&(member, _)| member).collect();
+        }
+        let after = needs.iter().map(|&(_, matched)| matched).min();
+        node.keep_after(after, || self.backlog.another_spill());
     }
 
     /// Of a leader: how far the log may be cut, by what the other databases have.

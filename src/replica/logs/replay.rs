@@ -9,12 +9,12 @@ use crate::replica::group::Replica;
 use crate::replica::message::PeerMessage;
 use crate::replica::output::{Severity, WorkItem};
 use crate::replica::payload::Payload;
+use crate::replica::snapshot::batches_per_request;
 use crate::storage::disk::DiskError;
 
 use super::streams::Streams;
 
-/// A peer gets this many batches of this size for each request.
-const BATCHES_PER_REQUEST: usize = 4;
+/// The size of a batch of entries for a peer.
 const BATCH_BYTES: u64 = 1 << 20;
 
 impl Replica {
@@ -145,7 +145,7 @@ impl Replica {
     pub(in crate::replica) fn send_entries(&mut self, to: ProcessId, mut after: LogIndex) {
         let Some(lineage) = self.node().map(|node| node.lineage().id) else { return };
         let available = self.entries_after()..self.head().applied();
-        for _ in 0..BATCHES_PER_REQUEST {
+        for _ in 0..batches_per_request(self.round_trip_ms()) {
             let Some(node) = self.node().filter(|_| available.contains(&after)) else { break };
             match self.backlog.read(node.log(), (after, available.end), BATCH_BYTES) {
                 Ok(entries) => {

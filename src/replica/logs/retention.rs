@@ -1,11 +1,12 @@
 //! How much of the log stays in memory (contract section 8, `log_memory_bytes`).
 //!
 //! The log is kept from its beginning, so that a replica that returns without memory gets all of it. Beyond the bound it is
-//! cut, and only complete databases decide where: what each of them has delivered may go. A process that is gone has lost its
-//! memory with its database, so nobody waits for it. One that is silent or slow holds submitters up for `slow_member_ms`; then
+//! cut, and only complete databases decide where: what each of them has delivered may go. A process whose port refuses
+//! connections has probably died, so nobody waits for it; its entries are spilled for a while in case it has not. One that is silent or slow holds submitters up for `slow_member_ms`; then
 //! the log is cut behind it and it becomes a witness. That is done only while another complete database is in reach beside the
 //! leader's: the last but one is waited for as long as it is heard. Who is silent for `absent_ms` is waited for no longer, whatever
-//! it has: a lost machine must not stop the shard.
+//! it has: a lost machine must not stop the shard. A distant member that takes the log as fast as its network allows is
+//! not slow, as long as it gets through a quarter of the log in memory within `slow_member_ms`.
 
 use crate::ids::{LogIndex, MemberId, Time};
 
@@ -20,6 +21,8 @@ pub struct Standpoint {
     pub is_awaited: bool,
     /// It could lead in this one's place: it is connected, votes, and its database is complete.
     pub could_lead: bool,
+    /// The network limits how fast it takes entries.
+    pub is_network_bound: bool,
 }
 
 /// Where the log may be cut, and who holds it.
@@ -36,8 +39,8 @@ pub struct Holding {
     pub member: MemberId,
     /// Without it the leader's database would be the only complete one in reach.
     pub is_needed: bool,
-    /// The log has been full since then, and could not be cut.
-    full_since: Option<Time>,
+    /// The log has been full since then, and the member had this much at that time.
+    full_since: Option<(Time, LogIndex)>,
 }
 
 /// When the log is cut behind a member that still needs it.
@@ -100,12 +103,16 @@ impl Retention {
         complete.sort_unstable_by(|a, b| b.cmp(a));
         let without_it =
             complete.get(rule.companions.max(1) - 1).copied().filter(|&has| has > slowest.has);
-        let full_since =
-            is_full.then(|| self.holding.and_then(|before| before.full_since).unwrap_or(now));
+        let stride = (own_delivered.0.saturating_sub(gone.0) / 4).max(1);
+        let has_kept_going =
+            |had: LogIndex| slowest.is_network_bound && slowest.has.0 >= had.0 + stride;
+        let before = self.holding.and_then(|before| before.full_since);
+        let before = before.filter(|&(_, had)| !has_kept_going(had));
+        let full_since = is_full.then(|| before.unwrap_or((now, slowest.has)));
         self.holding =
             Some(Holding { member: slowest.member, is_needed: without_it.is_none(), full_since });
         let is_overdue =
-            full_since.is_some_and(|since| now.millis_since(since) >= rule.patience_ms);
+            full_since.is_some_and(|(since, _)| now.millis_since(since) >= rule.patience_ms);
         let cut = without_it.filter(|_| is_overdue)?;
         self.droppable = self.droppable.max(cut);
         self.holding = None;
@@ -119,7 +126,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), is_awaited: true, could_lead: true }
+        Standpoint { member, has: LogIndex(has), is_awaited: true, could_lead: true, is_network_bound: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -167,6 +174,20 @@ mod tests {
         assert_eq!(r.droppable(), LogIndex(50));
         r.decide(LogIndex(60), &[at(2, 20), at(3, 60)], LogIndex(50), true, RULE, ms(6_010));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), None), "it is behind the cut");
+    }
+
+    #[test]
+    fn a_distant_member_is_waited_for_while_it_gets_through_the_log_fast_enough() {
+        let first_given_up = |entries_per_s: u64| {
+            let mut r = Retention::default();
+            (0..100).find(|step| {
+                let gone = step * entries_per_s / 10;
+                let far = Standpoint { is_network_bound: true, ..at(2, gone) };
+                let (own, others) = (LogIndex(gone + 400), [far, at(3, gone + 400)]);
+                r.decide(own, &others, LogIndex(gone), true, RULE, ms(step * 100)).is_some()
+            })
+        };
+        assert_eq!((first_given_up(120), first_given_up(80)), (None, Some(10)));
     }
 
     #[test]

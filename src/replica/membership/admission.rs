@@ -269,7 +269,7 @@ impl Replica {
             let run: RunId = peer.run.filter(|_| needs_a_word(node, peer))?;
             let quiet = peer
                 .former_heard
-                .is_none_or(|at| self.clock.now.millis_since(at) >= self.config.timing.election_ms);
+                .is_none_or(|at| self.clock.now.millis_since(at) >= self.clock.election.ms());
             let new = seat_of(node, process, run).is_none();
             (quiet && new).then_some(Change::Admit(Member { process, run, id: node.members().next_id() }))
         })

@@ -6,9 +6,11 @@ use raft::eraftpb::MessageType;
 
 use crate::ids::{Files, Levels, LogIndex, MemberId, ProcessId, RunId, Term, Time};
 
+use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
 use crate::replica::message::{PeerMessage, Report, Standing};
 use crate::replica::timing::round_trips::RoundTrips;
+use crate::types::link::LinkStatus;
 use crate::types::snapshot::SnapshotMessage;
 
 /// Who acknowledges nothing for so long may have lost what it was sent.
@@ -40,8 +42,12 @@ pub struct Peer {
     pub departed: bool,
     /// Its connection is gone, and its port refuses others: the run has ended.
     pub has_ended: bool,
-    /// What it was sent waits for the network to take it.
-    pub backlog: bool,
+    /// What the transport has measured. The round trip outlasts the connection.
+    pub link: LinkStatus,
+    /// What may be on its way to it.
+    pub flow: FlowController,
+    /// The commit index in the last append to it.
+    pub commit_sent: LogIndex,
     /// What it acknowledged to this leader, when last looked at, and since when that is so.
     pub acknowledged: (LogIndex, Time),
     /// How long its answers take.
@@ -55,6 +61,10 @@ impl Peer {
     pub fn member_in(&self, lineage: u64) -> Option<MemberId> {
         let (its, id) = self.standing.as_ref()?.member.as_ref()?;
         (its.id == lineage).then_some(*id)
+    }
+
+    fn link_without_connection(&self) -> LinkStatus {
+        LinkStatus { round_trip_us: self.link.round_trip_us, ..LinkStatus::default() }
     }
 
     /// Connected, and it said that it belongs to no lineage.
@@ -91,13 +101,13 @@ impl Peer {
         }
     }
 
-    /// It has acknowledged through `matched`. True: it goes on, and what is queued for it is on its way.
+    /// It has acknowledged through `matched`. True: it goes on, and what it lacks is on its way or waits for its credit.
     pub fn takes_what_is_sent(&mut self, matched: LogIndex, now: Time) -> bool {
         if matched != self.acknowledged.0 {
             self.acknowledged = (matched, now);
         }
         let stands_still_ms = STANDS_STILL_MS.max(2 * self.round_trips.ms().unwrap_or(0));
-        self.backlog && now.millis_since(self.acknowledged.1) < stands_still_ms
+        (self.link.has_backlog || self.flow.is_paused()) && now.millis_since(self.acknowledged.1) < stands_still_ms
     }
 
     /// Whether to tell it again what it seems not to have heard. True counts as told.
@@ -111,9 +121,14 @@ impl Peer {
 
     /// A word of this very member came within the last `ms`, and its run has not ended since.
     pub fn was_heard_as(&self, member: &Member, now: Time, ms: u64) -> bool {
+        !self.has_ended && self.was_heard_before_refusing(member, now, ms)
+    }
+
+    /// The same, even if its port has refused a connection since.
+    pub fn was_heard_before_refusing(&self, member: &Member, now: Time, ms: u64) -> bool {
         let is_it = self.last_run == Some(member.run)
             || self.standing.as_ref().and_then(|its| its.member.as_ref()).is_some_and(|(_, id)| *id == member.id);
-        is_it && !self.has_ended && self.heard.is_some_and(|at| now.millis_since(at) < ms)
+        is_it && self.heard.is_some_and(|at| now.millis_since(at) < ms)
     }
 }
 
@@ -155,6 +170,7 @@ impl Peers {
                 heard: Some(now),
                 former_heard,
                 round_trips: peer.round_trips.on_a_new_connection(),
+                link: peer.link_without_connection(),
                 ..Peer::default()
             };
         }
@@ -171,6 +187,7 @@ impl Peers {
                 former_heard: peer.former_heard,
                 departed: peer.is_leaving(),
                 round_trips: peer.round_trips.on_a_new_connection(),
+                link: peer.link_without_connection(),
                 ..Peer::default()
             };
         }
@@ -199,6 +216,11 @@ impl Peers {
     /// One connected process.
     pub fn connected_mut(&mut self, process: ProcessId) -> Option<&mut Peer> {
         self.peers.get_mut(&process).filter(|p| p.run.is_some())
+    }
+
+    /// The connected processes.
+    pub fn all_connected_mut(&mut self) -> impl Iterator<Item = (ProcessId, &mut Peer)> {
+        self.peers.iter_mut().filter(|(_, p)| p.run.is_some()).map(|(&id, p)| (id, p))
     }
 
     /// The process whose connected run is member `id` of the lineage.

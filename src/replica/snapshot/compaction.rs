@@ -6,9 +6,12 @@
 //! not used, so that a follower that was briefly away can still catch up from the log.
 
 use crate::ids::LogIndex;
+use crate::replica::config::WINDOW_BYTES_MAX;
 
-/// The most that a checkpoint rewrites. It is postponed until the end of the log is closer.
-const REWRITE_BYTES_MAX: u64 = 64 << 20;
+/// The most that a checkpoint rewrites. It is postponed until the end of the log is closer. Under
+/// full load the log ends a window after the last applied entry, so a smaller limit would postpone
+/// it for ever.
+const REWRITE_BYTES_MAX: u64 = 2 * WINDOW_BYTES_MAX as u64;
 
 /// The checkpoints of the log on disk.
 #[derive(Debug, Default)]

@@ -293,6 +293,11 @@ impl Snapshots {
         }
     }
 
+    /// Takes the share of the flow controller's window that a transfer to this peer has.
+    pub fn set_send_window(&mut self, to: ProcessId, bytes: usize) {
+        self.sender.set_window(to, bytes as u64);
+    }
+
     pub fn handle_step(&mut self, from: ProcessId, number: u64, step: StateMessage, view: &View) {
         let is_sending = self.sender.is_sending(from, number);
         match step {

@@ -45,3 +45,4 @@ pub(super) use host_files::HostFiles;
 pub(super) use policy::Retained;
 pub(super) use status::report;
 pub use status::StateTransfer;
+pub use transfer::entry_fetcher::batches_per_request;

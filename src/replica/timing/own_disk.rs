@@ -96,6 +96,6 @@ impl Replica {
     /// This disk has held this member up for so many election timeouts: it stands still.
     pub(in crate::replica) fn disk_stands_for(&self, elections: u64) -> bool {
         let timing = &self.config.timing;
-        self.disk.holds_up_at.is_some_and(|(_, ticks)| ticks * timing.tick_ms >= elections * timing.election_ms)
+        self.disk.holds_up_at.is_some_and(|(_, ticks)| ticks * timing.tick_ms >= elections * self.clock.election.ms())
     }
 }

@@ -18,6 +18,7 @@ use raft::eraftpb::{Message, MessageType};
 use crate::ids::{ProcessId, Time};
 
 use crate::replica::group::Replica;
+use crate::replica::membership::peers::Peer;
 use crate::replica::message::{Ballot, PeerMessage};
 use crate::replica::output::Severity;
 use crate::types::histogram::Durations;
@@ -130,7 +131,8 @@ fn returned(answer: &mut Message) -> Option<Time> {
 impl Replica {
     /// How long an exchange takes with the slowest of the connected processes.
     pub(in crate::replica) fn round_trip_ms(&self) -> u64 {
-        self.peers.connected().filter_map(|(_, peer)| peer.round_trips.ms()).max().unwrap_or(0)
+        let ms = |peer: &Peer| peer.round_trips.ms().unwrap_or(peer.link.round_trip_us / 1_000);
+        self.peers.connected().map(|(_, peer)| ms(peer)).max().unwrap_or(0)
     }
 
     /// `ms`, or the time that so many exchanges take one behind the other, where that is longer.
@@ -158,7 +160,7 @@ impl Replica {
         if !self.leads() && self.leader_process().is_some() {
             return;
         }
-        let election_ms = self.config.timing.election_ms;
+        let election_ms = self.clock.election.ms();
         let Some((took_ms, process)) =
             self.slowest_needed().filter(|&(took_ms, _)| took_ms >= election_ms)
         else {

@@ -43,11 +43,15 @@ impl Replica {
         }
         let Some(node) = self.node() else { return };
         let term = node.term();
+        if let Some(target) = self.transfer.target().and_then(|(_, id)| node.progress(id)) {
+            let index = node.commit_index().min(LogIndex(target.matched));
+            self.transfer.drained_through(index, self.clock.now);
+        }
         let step = self.transfer.advance(
             self.clock.now,
             term,
             self.is_settled(),
-            self.config.timing.election_ms,
+            self.clock.election.ms(),
         );
         let Phase::Member(node) = &mut self.phase else { return };
         let late = match step {
@@ -122,8 +126,8 @@ impl Replica {
 
     /// This replica was elected for its log, but its database awaits a reload or is far behind.
     fn needs_substitute(&self) -> bool {
-        let is_held_up = self.backlog.is_active()
-            && self.unannounced_ms() >= Some(self.config.timing.election_ms);
+        let is_held_up =
+            self.backlog.is_active() && self.unannounced_ms() >= Some(self.clock.election.ms());
         self.snapshots.database().needs_reload() || is_held_up
     }
 
@@ -201,7 +205,7 @@ impl Replica {
 
     /// Heard within an election timeout, and not about to end.
     fn voters_in_reach(&self) -> impl Iterator<Item = (ProcessId, &Peer, MemberId)> + '_ {
-        let election_ms = self.config.timing.election_ms;
+        let election_ms = self.clock.election.ms();
         self.peers.connected().filter_map(move |(process, peer)| {
             let node = self.node()?;
             let member = peer.member_in(node.lineage().id)?;

@@ -9,16 +9,19 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{MemberId, ProcessId, Term, Time};
+use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
 
 mod leader;
 mod wishes;
 
 pub use wishes::{Applied, Wishes};
 
-/// What was accepted must commit within this time, or the hand-over is given up and submitters go on.
+/// A drain that makes no progress for this time is given up, and submitters go on.
 const DRAIN_MS: u64 = 2_000;
-/// And within so many exchanges: what is queued follows what is on its way, and the target says that it has it.
+/// So is one that takes this long in total. Full queues drain in seconds even between regions, and
+/// a submitter that waits for `raft.submit_wait_ms` has its log refused.
+const DRAIN_MS_MAX: u64 = 20_000;
+/// A drain also has this many exchanges: what is queued follows what is on its way, and the target says that it has it.
 const DRAIN_EXCHANGES: u64 = 6;
 /// First wait after a hand-over that failed; doubled each time.
 const RETRY_MS: u64 = 500;
@@ -77,6 +80,8 @@ pub struct Transfer {
     given: Option<Given>,
     /// A message and its answer take so long.
     exchange_ms: u64,
+    /// How far the drain has come, and since when.
+    progress: (LogIndex, Time),
 }
 
 /// Who was given leadership last.
@@ -125,7 +130,15 @@ impl Transfer {
             return false;
         }
         self.stage = Stage::Draining { to, member, since: now, intakes_empty: false };
+        self.progress = (LogIndex(0), now);
         true
+    }
+
+    /// The log is committed through `index`, and the target has that much.
+    pub fn drained_through(&mut self, index: LogIndex, now: Time) {
+        if index > self.progress.0 {
+            self.progress = (index, now);
+        }
     }
 
     /// Who is to lead, and has not been called yet.
@@ -189,7 +202,9 @@ impl Transfer {
                 Step::Transfer(member)
             }
             Stage::Draining { to, member, since, .. }
-                if now.millis_since(since) >= DRAIN_MS.max(DRAIN_EXCHANGES * self.exchange_ms) =>
+                if now.millis_since(self.progress.1)
+                    >= DRAIN_MS.max(DRAIN_EXCHANGES * self.exchange_ms)
+                    || now.millis_since(since) >= DRAIN_MS_MAX =>
             {
                 self.stage = Stage::Idle;
                 self.note_failure(member, now);
@@ -346,5 +361,18 @@ mod tests {
         let mut h = called();
         h.call_off(ms(1));
         assert!(h.is_active());
+    }
+
+    #[test]
+    fn a_drain_goes_on_while_it_makes_progress_but_not_for_ever() {
+        let given_up_after = |progress_ends_ms: u64| {
+            let mut h = Transfer::default();
+            assert!(h.start(ProcessId(1), member(2), ms(0)));
+            (0..60_000).step_by(100).find(|&now| {
+                h.drained_through(LogIndex(now.min(progress_ends_ms)), ms(now));
+                h.advance(ms(now), TERM, false, T_MS) == Step::GiveUp(ProcessId(1))
+            })
+        };
+        assert_eq!([0, 9_000, 60_000].map(given_up_after), [2_000, 11_000, 20_000].map(Some));
     }
 }

@@ -20,7 +20,8 @@ use crate::replica::payload::{fragments_within, Chunk, ChunkWriter, Origin, PER_
 use crate::types::snapshot::RefusalKind;
 
 use crate::runtime::host::callbacks::{in_callback, locked};
-use super::buffers::{Buffers, Slabs};
+use crate::memory::Slabs;
+use super::buffers::Buffers;
 use super::ledger::Ledger;
 use crate::runtime::threads::wakeup::Wakeup;
 
@@ -519,7 +520,7 @@ mod tests {
         let poll = mio::Poll::new().unwrap();
         let wakeup = Arc::new(Wakeup::new(poll.registry(), mio::Token(0)).unwrap());
         let origin = Origin { process: ProcessId(1), run: RunId(2) };
-        let intake = Intake::new(PartitionId(3), origin, limits, Arc::new(Buffers::new(limits.fragment_bytes, 1)), Arc::default(), wakeup);
+        let intake = Intake::new(PartitionId(3), origin, limits, Arc::new(Buffers::new(limits.fragment_bytes, &Arc::default())), Arc::default(), wakeup);
         intake.set_gate(gate);
         (Arc::new(intake), poll)
     }

@@ -59,7 +59,8 @@ impl Wakeup {
         }
     }
 
-    fn wake(&self) {
+    /// Makes the loop take another turn, whether or not it sleeps.
+    pub fn wake(&self) {
         // A submitter that is cancelled meanwhile: the write is a cancellation point.
         let _held_off = crate::sys::cancel::hold_off();
         // An eventfd write fails only when the counter is full (then it is readable already, and mio

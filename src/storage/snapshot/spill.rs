@@ -171,6 +171,10 @@ impl Spill for SpillFile {
     fn bytes(&self) -> u64 {
         self.bytes
     }
+
+    fn another(&self) -> Box<dyn Spill> {
+        Box::new(Self::new(self.directory.clone(), self.max_bytes))
+    }
 }
 
 impl Drop for SpillFile {

@@ -10,6 +10,7 @@ mod levels;
 mod lost;
 mod moving;
 mod sending;
+mod striping;
 
 use std::process;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -20,6 +21,7 @@ use mio::{Events, Poll};
 
 use super::*;
 use crate::ids::{Levels, Time};
+use crate::types::link::Lane;
 use crate::types::wire::Frame;
 
 /// Nothing that is awaited here takes a second; a loaded machine may make it ten.
@@ -176,7 +178,8 @@ impl Node {
 }
 
 fn frame(body: &[u8], urgent: bool) -> Frame {
-    Frame { parts: vec![Bytes::copy_from_slice(body).into()], len: body.len(), urgent }
+    let lane = if urgent { Lane::Control } else { Lane::Entries };
+    Frame { parts: vec![Bytes::copy_from_slice(body).into()], len: body.len(), lane }
 }
 
 /// Gives every node turns until `done` says so, then checks that each saw a proper sequence of events.

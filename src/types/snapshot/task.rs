@@ -135,4 +135,6 @@ pub trait Spill: Send {
     fn release_through(&mut self, index: u64);
     /// The size of the entries held.
     fn bytes(&self) -> u64;
+    /// An empty spill in the same place, with the same limit.
+    fn another(&self) -> Box<dyn Spill>;
 }

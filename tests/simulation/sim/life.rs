@@ -465,10 +465,10 @@ fn is_of_descendant(message: &PeerMessage, lineage: Option<u64>) -> bool {
     lineage.is_some_and(|ours| theirs.ancestors.contains(&ours))
 }
 
-/// A message as the wire carries it: one frame, and whether it may overtake payload.
-pub fn frame(message: &PeerMessage) -> (Bytes, bool) {
+/// A message as the wire carries it: one frame, and its lane.
+pub fn frame(message: &PeerMessage) -> (Bytes, mako_raft::types::link::Lane) {
     let frame = wire::encode(mako_raft::ids::GroupId(0), message);
     let bytes = frame.joined();
     assert_eq!(bytes.len(), frame.len, "a frame's length is that of its parts");
-    (Bytes::from(bytes), frame.urgent)
+    (Bytes::from(bytes), frame.lane)
 }

@@ -1,13 +1,15 @@
 //! Connections between lives, as TCP gives them, and worse.
 //!
-//! A connection has two directions. In each, payload frames keep their order and so do urgent frames,
-//! but urgent ones may overtake payload. A break loses what is in flight, and the two sides learn of it
+//! A connection has two directions. In each, the frames of one lane keep their order, and control frames may
+//! overtake the others. A line has a capacity: bulk frames queue for it, and control frames wait behind as much of
+//! that queue as they share with them. A break loses what is in flight, and the two sides learn of it
 //! at different times. A blocked direction holds its frames; when it is free again they arrive. The
 //! datagram mode also loses, doubles and reorders frames inside a connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use mako_raft::types::link::{Lane, LinkStatus};
 
 use super::plan::Datagram;
 use super::random::Random;
@@ -41,8 +43,10 @@ pub struct Conn {
 struct Direction {
     frames: BTreeMap<(u64, u64), Bytes>,
     bytes: usize,
-    last_urgent: u64,
-    last_bulk: u64,
+    /// By lane: when its last frame arrives.
+    last: [u64; 3],
+    /// When the line has carried all bulk frames, in nanoseconds.
+    free_at_ns: u64,
 }
 
 /// How a process's line behaves.
@@ -52,7 +56,7 @@ pub struct Line {
     pub latency_low_us: u64,
     /// and at most this.
     pub latency_high_us: u64,
-    /// Nanoseconds per byte.
+    /// The capacity, in nanoseconds per byte.
     pub nanos_per_byte: u64,
 }
 
@@ -75,6 +79,11 @@ pub struct Network {
     random: Random,
     /// Frames that the bound dropped.
     pub dropped: u64,
+    /// The bulk bytes that wait in one direction before more are dropped.
+    pub backlog_bytes_max: usize,
+    /// The bulk bytes that a control frame may have to wait for: a router's queue if it has a connection of its own, and
+    /// the socket's buffer as well if it has not.
+    pub shared_queue_bytes: u64,
 }
 
 /// What a side's view of a peer becomes.
@@ -101,6 +110,8 @@ impl Network {
             order: 0,
             random,
             dropped: 0,
+            backlog_bytes_max: BACKLOG_BYTES_MAX,
+            shared_queue_bytes: 0,
         }
     }
 
@@ -213,7 +224,7 @@ impl Network {
     }
 
     /// Puts a frame into `from`'s connection to `to`, where it has one.
-    pub fn send(&mut self, from: LifeId, to: u16, frame: Bytes, urgent: bool, schedule: &mut Schedule) {
+    pub fn send(&mut self, from: LifeId, to: u16, frame: Bytes, lane: Lane, schedule: &mut Schedule) {
         let Some(conn) = self.seen[from][to as usize] else { return };
         let c = &mut self.conns[conn];
         if !c.open {
@@ -225,7 +236,7 @@ impl Network {
         let high = lines[0].latency_high_us.max(lines[1].latency_high_us);
         let pace = lines[0].nanos_per_byte.max(lines[1].nanos_per_byte);
         let Datagram { loss, duplication, reordering } = self.datagram;
-        if !urgent && c.inbound[side].bytes + frame.len() > BACKLOG_BYTES_MAX {
+        if lane != Lane::Control && c.inbound[side].bytes + frame.len() > self.backlog_bytes_max {
             self.dropped += 1;
             return;
         }
@@ -235,8 +246,15 @@ impl Network {
         let copies = 1 + usize::from(self.random.chance(duplication));
         for _ in 0..copies {
             let direction = &mut c.inbound[side];
-            let travel = self.random.within(low, high) + frame.len() as u64 * pace / 1_000;
-            let last = if urgent { &mut direction.last_urgent } else { &mut direction.last_bulk };
+            let mut queued_ns = direction.free_at_ns.saturating_sub(schedule.now * 1_000);
+            let sending_ns = frame.len() as u64 * pace;
+            if lane == Lane::Control {
+                queued_ns = queued_ns.min(self.shared_queue_bytes * pace);
+            } else {
+                direction.free_at_ns = schedule.now * 1_000 + queued_ns + sending_ns;
+            }
+            let travel = self.random.within(low, high) + (queued_ns + sending_ns) / 1_000;
+            let last = &mut direction.last[lane as usize];
             let at = if self.random.chance(reordering) {
                 schedule.now + travel + self.random.within(0, 3 * high)
             } else {
@@ -248,6 +266,18 @@ impl Network {
             direction.frames.insert((at, self.order), frame.clone());
             schedule.after(at - schedule.now, Event::Arrive(conn, side));
         }
+    }
+
+    /// What the transport of `life` would have measured on its links.
+    pub fn links(&self, life: LifeId, now: u64) -> impl Iterator<Item = (u16, LinkStatus)> + '_ {
+        self.seen[life].iter().flatten().map(move |&conn| {
+            let c = &self.conns[conn];
+            let side = usize::from(c.ends[0] == life);
+            let [a, b] = c.processes.map(|process| self.lines[process as usize].latency_low_us);
+            let has_backlog = c.inbound[side].free_at_ns / 1_000 > now;
+            let (round_trip_us, min_round_trip_us) = (2 * a.max(b), 2 * a.max(b));
+            (c.processes[side], LinkStatus { round_trip_us, min_round_trip_us, connections: 1, sent_bytes: 0, has_backlog })
+        })
     }
 
     /// Takes the frames that are due at `side`; none while the way is blocked or the side does not know
@@ -281,8 +311,7 @@ impl Network {
                 for ((at, order), frame) in frames {
                     direction.frames.insert((at.min(soon), order), frame);
                 }
-                direction.last_urgent = direction.last_urgent.min(soon);
-                direction.last_bulk = direction.last_bulk.min(soon);
+                (direction.last, direction.free_at_ns) = (direction.last.map(|last| last.min(soon)), 0);
             }
             for side in 0..2 {
                 schedule.after(soon - schedule.now, Event::Arrive(id, side));

@@ -690,6 +690,8 @@ fn choose_timing(seed: u64, random: &mut Random) -> Timing {
         // Not drawn, so that what a seed drew before this was there stays.
         commit_wait_us: [0, 1_000, 10_000, 50_000][seed as usize / 2 % 4],
         slow_member_ms: [500, 1_000, 5_000][seed as usize / 3 % 3],
+        adapts_election: seed % 5 < 2,
+        fast_failover: !seed.is_multiple_of(7),
         pause_timeout_ms: 500,
         tick_ms: 10,
         heartbeat_ms: random.pick(&[30, 50, 50, 100]),
@@ -706,7 +708,7 @@ fn choose_limits(random: &mut Random, faults: FaultSet) -> Limits {
         } else {
             1 << 30
         },
-        in_flight_bytes: random.scale(1 << 10, 256 << 10) as usize,
+        window_min_bytes: random.scale(1 << 10, 256 << 10) as usize,
         outbox_bytes: random.scale(256, 64 << 10) as usize,
         message_bytes: if faults.has(Fault::SmallMessages) {
             1

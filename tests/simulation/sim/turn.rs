@@ -268,12 +268,12 @@ impl World {
             self.check_is_on_disk(id, message)?;
         }
         self.check_known_checksums(id, message)?;
-        let (bytes, urgent) = frame(message);
+        let (bytes, lane) = frame(message);
         match wire::decode(bytes.clone()) {
             Ok((_, back)) if back == *message => {}
             other => return Violation::new("every frame decodes to its message", format!("{message:?}, {other:?}")),
         }
-        self.network.send(id, to, bytes, urgent, &mut self.schedule);
+        self.network.send(id, to, bytes, lane, &mut self.schedule);
         Ok(())
     }
 
@@ -287,7 +287,8 @@ impl World {
             PeerMessage::Raft(_, message) => message.get_msg_type() == MessageType::MsgSnapshot,
             _ => false,
         };
-        let needs_level_3 = matches!(message, PeerMessage::Snapshot(..) | PeerMessage::Entries(..));
+        let needs_level_3 = matches!(message, PeerMessage::Snapshot(..) | PeerMessage::Entries(..))
+            || matches!(message, PeerMessage::Report(report) if report.credit.is_some());
         let is_unknown = |levels: Levels| (is_new && levels == Levels::default()) || (needs_level_3 && !levels.know(Level::SNAPSHOTS));
         if receiver.is_some_and(|life| is_unknown(life.levels)) {
             return Violation::new("an earlier version gets what it knows", format!("p{to}: {message:?}"));

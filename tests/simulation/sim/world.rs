@@ -495,6 +495,9 @@ impl World {
         self.schedule.after(tick_us, Event::Tick(life));
         if self.lives[life].pulse == Pulse::Running {
             self.ticks += 1;
+            for (peer, link) in self.network.links(life, self.schedule.now) {
+                self.lives[life].replica.set_link(mako_raft::ids::ProcessId(peer), link);
+            }
             // A timer that fires is seen before or after the sockets of that turn.
             let is_seen_first = self.random.chance(500);
             if self.plan.sleeps && self.lives[life].sleeps_through_tick() {

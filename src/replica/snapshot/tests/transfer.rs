@@ -7,7 +7,7 @@ use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
 use crate::replica::snapshot::transfer::receiver::{Receiver, Wanted};
-use crate::replica::snapshot::transfer::sender::{Sender, WINDOW_BYTES};
+use crate::replica::snapshot::transfer::sender::{Sender, LEVEL_2_WINDOW_BYTES};
 use crate::types::snapshot::{Manifest, Part, SnapshotMessage, SnapshotTask, StoreTask};
 
 use super::{at, drain, log_start, Action, Actions, View, FIRST, LEADER, SECOND};
@@ -50,7 +50,7 @@ fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
 
 #[test]
 fn the_sender_starts_at_the_offset_and_obeys_the_window_and_the_rate() {
-    for (bytes_per_s, allowed) in [(1 << 40, WINDOW_BYTES), (10_000, 1_000)] {
+    for (bytes_per_s, allowed) in [(1 << 40, LEVEL_2_WINDOW_BYTES), (10_000, 1_000)] {
         let (mut sender, mut out) = (Sender::new(bytes_per_s), Actions::default());
         let offsets = BTreeMap::from([(PART, 77)]);
         sender.start((FIRST, 1), &snapshot(1 << 30), &offsets, &at(1_000), &mut out);

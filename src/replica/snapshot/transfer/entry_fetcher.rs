@@ -12,12 +12,18 @@ use crate::types::snapshot::SnapshotMessage;
 use crate::replica::snapshot::context::{Actions, View};
 use crate::replica::snapshot::sources::Sources;
 
-/// No more is requested while this many batches wait for the host.
-const PREFETCH_BATCHES: usize = 8;
+/// The bounds of the number of batches in one answer. They are read in one turn of the event loop.
+const BATCHES_MIN: usize = 4;
+const BATCHES_MAX: usize = 16;
 /// Another peer is asked after this time, plus two round trips.
 const RETRY_MS: u64 = 1_000;
 /// The entries count as gone after this time.
 const GIVE_UP_MS: u64 = 10_000;
+
+/// One request is outstanding at a time, so the answer grows with the round trip.
+pub fn batches_per_request(round_trip_ms: u64) -> usize {
+    (round_trip_ms as usize / 3).clamp(BATCHES_MIN, BATCHES_MAX)
+}
 
 /// The entries that have arrived and the outstanding request.
 #[derive(Debug)]
@@ -44,7 +50,8 @@ impl EntryFetcher {
     /// Returns false if no peer provides the entries.
     pub fn poll(&mut self, sources: &Sources, view: &View, out: &mut Actions) -> bool {
         let after = self.received_through;
-        if after >= view.entries_after || self.batches.len() >= PREFETCH_BATCHES {
+        let has_enough = self.batches.len() >= 2 * batches_per_request(view.round_trip_ms);
+        if after >= view.entries_after || has_enough {
             self.last_progress = view.now;
             return true;
         }
@@ -72,7 +79,7 @@ impl EntryFetcher {
         let missing = self.received_through.0 + 1..=view.entries_after.0;
         batch.retain(|entry| missing.contains(&entry.index));
         let is_next = batch.iter().map(|entry| entry.index).eq(missing.take(batch.len()));
-        let is_wanted = is_next && self.batches.len() < 2 * PREFETCH_BATCHES;
+        let is_wanted = is_next && self.batches.len() < 3 * BATCHES_MAX;
         if let Some(last) = batch.last().filter(|_| is_wanted) {
             (self.received_through, self.last_progress) = (LogIndex(last.index), view.now);
             self.batches.push_back(batch);

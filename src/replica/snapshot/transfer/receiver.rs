@@ -12,7 +12,7 @@ use crate::types::snapshot::{
     StoreTask,
 };
 
-use super::sender::WINDOW_BYTES;
+use super::sender::WINDOW_BYTES_MAX;
 use crate::replica::snapshot::backoff::Backoff;
 use crate::replica::snapshot::context::{Actions, View};
 use crate::replica::snapshot::scheduler::STALLED_SAVE_MS;
@@ -223,7 +223,7 @@ impl Receiver {
         let flow = download.flows.get_mut(&part).filter(|flow| flow.received == at)?;
         if let StateMessage::Piece(_, _, bytes) = step {
             // After a resume, the windows of two sources may be waiting for the disk.
-            if flow.is_complete || flow.received - flow.written > 2 * WINDOW_BYTES {
+            if flow.is_complete || flow.received - flow.written > 2 * WINDOW_BYTES_MAX {
                 return None;
             }
             flow.received += bytes.len() as u64;

@@ -11,9 +11,10 @@ use crate::types::snapshot::{Activity, Job, Progress, StoreTask};
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::{Actions, View};
 
-/// The unacknowledged bytes of one transfer. Each unfinished part has its own share, because a
-/// receiver of level 2 passes the parts to host callbacks that may wait for each other.
-pub const WINDOW_BYTES: u64 = 4 << 20;
+/// The window that a receiver of level 2 allows. Any other transfer starts with it too.
+pub const LEVEL_2_WINDOW_BYTES: u64 = 4 << 20;
+/// The credit of any other receiver: it holds this much while its disk writes.
+pub const WINDOW_BYTES_MAX: u64 = 96 << 20;
 const PART_WINDOW_BYTES_MIN: u64 = 16 << 10;
 const PIECE_BYTES: u64 = 256 << 10;
 /// After an idle period, the rate limit allows a burst of this duration.
@@ -37,6 +38,9 @@ struct Upload {
     job: Job,
     /// The parts that have not been sent completely.
     flows: BTreeMap<PartitionId, Flow>,
+    /// The limit for unacknowledged bytes. Each unfinished part has its own share, because a
+    /// receiver of level 2 passes the parts to host callbacks that may wait for each other.
+    window: u64,
     total_bytes: u64,
     since: Time,
     heard: Time,
@@ -80,8 +84,16 @@ impl Sender {
         let (job, flows, total_bytes) = (out.new_job(), flows.collect(), stored.manifest.bytes());
         out.store(StoreTask::Open(job, stored.id));
         out.info(format!("sending the snapshot at entry {} to {to}", stored.id.index));
-        let upload = Upload { number, job, flows, total_bytes, since: view.now, heard: view.now };
+        let (window, since) = (LEVEL_2_WINDOW_BYTES, view.now);
+        let upload = Upload { number, job, flows, window, total_bytes, since, heard: since };
         self.uploads.insert(to, upload);
+    }
+
+    /// Sets the window of the transfer to this peer, if there is one.
+    pub fn set_window(&mut self, to: ProcessId, bytes: u64) {
+        if let Some(upload) = self.uploads.get_mut(&to) {
+            upload.window = bytes.min(WINDOW_BYTES_MAX);
+        }
     }
 
     /// Ends complete parts, and reads as much as the windows and the rate limit allow.
@@ -180,7 +192,7 @@ impl Upload {
     /// Requests at most `budget` bytes from the store, and returns how many. Only whole pieces
     /// are read: using up every few bytes of budget or window would flood the link with tiny ones.
     fn read(&mut self, budget: u64, piece_bytes: u64, out: &mut Actions) -> u64 {
-        let window = (WINDOW_BYTES / self.flows.len() as u64).max(PART_WINDOW_BYTES_MIN);
+        let window = (self.window / self.flows.len() as u64).max(PART_WINDOW_BYTES_MIN);
         let mut left = budget;
         for (&partition, flow) in &mut self.flows {
             while flow.requested < flow.length {

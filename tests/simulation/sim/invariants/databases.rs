@@ -216,7 +216,11 @@ impl World {
                 let speaks =
                     |&(since, last): &(u64, u64)| was_there(since) && now - last < HEARD_US;
                 // Of a process that runs twice the leader hears only one.
-                let is_alone = self.processes[life.process as usize].twin.is_none();
+                let is_twin = |other: &Life| {
+                    (other.process == life.process && other.id != life.id)
+                        && other.holdings.ended_us.is_none_or(|ended| !was_there(ended))
+                };
+                let is_alone = !self.lives.iter().any(is_twin);
                 let has_stayed = was_there(life.holdings.started_us);
                 is_other
                     && is_alone

@@ -69,4 +69,8 @@ impl Spill for MemorySpill {
     fn bytes(&self) -> u64 {
         self.bytes
     }
+
+    fn another(&self) -> Box<dyn Spill> {
+        Box::new(Self::new(self.max_bytes, self.random.clone()))
+    }
 }

@@ -1,6 +1,7 @@
 //! The facade: owns every socket, and moves bytes when the event loop says that they can move.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mio::event::Event;
@@ -8,19 +9,26 @@ use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
 
 use crate::ids::{ProcessId, Time};
+use crate::memory::Slabs;
+use crate::types::link::LinkStatus;
 use crate::types::wire::Frame;
 
 use super::addresses::Addresses;
-use super::connection::{Connection, Progress, POOL_BYTES};
+use super::connection::{Progress, POOL_BYTES};
 use super::dialling::{Dialling, Ended};
 use super::half_open::HalfOpen;
 use super::handshake::Identity;
+use super::joining::Join;
+use super::link::compressor::Compressor;
+use super::link::{Link, LinkConfig, SLOTS};
 use super::listening::{choose, listen, listen_also, own_places, Choice, Line};
 use super::notices::{Kind, Notices};
 use super::outbox::{Outbox, OutboxLimits};
 use super::probing::{Probe, Probing};
 use super::resolve::Resolver;
-use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits};
+use super::settings::{
+    Offload, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
+};
 use super::{NoticeLevel, SendOutcome, TransportEvent};
 
 /// [`Transport::bind`] waits so long for the peers' names; later answers are taken in ticks.
@@ -42,12 +50,14 @@ pub struct Transport {
     pub(super) accepting_failed: bool,
     /// Sorted by id.
     pub(super) peers: Vec<Peer>,
-    /// A socket's token is its place here, behind the one that the listeners have in common.
+    /// See [`Transport::token_of`].
     pub(super) sockets: Vec<Option<Socket>>,
     pub(super) resolver: Resolver,
     pub(super) notices: Notices,
     pub(super) pending: Vec<TransportEvent>,
     pool: Vec<u8>,
+    slabs: Option<Arc<Slabs>>,
+    pub(super) compressor: Option<Compressor>,
     pub(super) counters: TransportCounters,
     pub(super) now: Time,
     pub(super) serial: u64,
@@ -64,7 +74,7 @@ pub(super) struct Peer {
     pub(super) dialling: Option<Dialling>,
     /// The socket with which it is being dialled.
     pub(super) half_open: Option<usize>,
-    /// The socket with which it is connected.
+    /// The place of its link.
     pub(super) up: Option<usize>,
     /// What its host's name stands for.
     pub(super) addresses: Addresses,
@@ -83,15 +93,16 @@ impl Peer {
 /// A socket before and after its handshake, and one that will have none.
 pub(super) enum Socket {
     HalfOpen(Box<HalfOpen>),
-    Up(Box<Connection>),
+    Joining(Box<HalfOpen>, Join),
+    Up(Box<Link>),
     Probe(Probe),
 }
 
 impl Socket {
     fn stream(&mut self) -> &mut TcpStream {
         match self {
-            Self::HalfOpen(half) => &mut half.stream,
-            Self::Up(connection) => &mut connection.stream,
+            Self::HalfOpen(half) | Self::Joining(half, _) => &mut half.stream,
+            Self::Up(link) => &mut link.control_mut().stream,
             Self::Probe(probe) => &mut probe.stream,
         }
     }
@@ -99,7 +110,7 @@ impl Socket {
 
 impl Transport {
     /// Tokens used, from `first_token` up: keep others out of this range.
-    pub const TOKENS: usize = 1 << 16;
+    pub const TOKENS: usize = 1 << 24;
 
     /// Listens, and looks the peers' names up, waiting at most 2 s for them. Dialling starts with the
     /// first tick. `registry` is a clone of the owner's, and its poll must be the one whose events are
@@ -109,27 +120,56 @@ impl Transport {
         registry: Registry,
         first_token: usize,
     ) -> Result<Transport, TransportError> {
-        let TransportConfig { me, run, fingerprint, former, levels, listen: place, listen_on, peers, mut limits, seed } = config;
+        let TransportConfig {
+            me,
+            run,
+            fingerprint,
+            former,
+            levels,
+            listen: place,
+            listen_on,
+            peers,
+            mut limits,
+            seed,
+        } = config;
         limits.frame_bytes_max = limits.frame_bytes_max.min(u32::MAX as usize);
         let mut peers = check_peers(me, peers, &limits, seed)?;
         for (id, host, port) in former.iter().flat_map(|former| &former.peers) {
-            let has_moved = |peer: &&mut Peer| peer.address.id == *id && (&peer.address.host, peer.address.port) != (host, *port);
-            peers.iter_mut().find(has_moved).into_iter().for_each(|peer| peer.former = Some((host.clone(), *port)));
+            let has_moved = |peer: &&mut Peer| {
+                peer.address.id == *id && (&peer.address.host, peer.address.port) != (host, *port)
+            };
+            peers
+                .iter_mut()
+                .find(has_moved)
+                .into_iter()
+                .for_each(|peer| peer.former = Some((host.clone(), *port)));
         }
         let others: Vec<&PeerAddress> = peers.iter().map(|peer| &peer.address).collect();
-        let former_place = former.as_ref().and_then(|former| former.listen.clone()).filter(|_| listen_on.is_empty());
+        let former_place = former
+            .as_ref()
+            .and_then(|former| former.listen.clone())
+            .filter(|_| listen_on.is_empty());
         let ((host, port), also_at) = own_places(place, former_place);
         let (Choice { addresses, line }, waited) = choose(&host, port, &listen_on, &others)?;
         let mut listeners = listen(&addresses)?;
         let mut lines: Vec<Line> = line.into_iter().collect();
-        listeners.extend(also_at.map_or_else(Vec::new, |place| listen_also(place, &addresses, &mut lines)));
+        listeners.extend(
+            also_at.map_or_else(Vec::new, |place| listen_also(place, &addresses, &mut lines)),
+        );
         for listener in &mut listeners {
-            registry
-                .register(listener, Token(first_token), Interest::READABLE)
-                .map_err(|cause| TransportError::Listen { address: format!("{host}:{port}"), cause })?;
+            registry.register(listener, Token(first_token), Interest::READABLE).map_err(
+                |cause| TransportError::Listen { address: format!("{host}:{port}"), cause },
+            )?;
         }
         let mut transport = Transport {
-            identity: Identity { me, run, fingerprint, former: former.map(|former| former.fingerprint), levels, required: None },
+            identity: Identity {
+                me,
+                run,
+                fingerprint,
+                former: former.map(|former| former.fingerprint),
+                levels,
+                required: None,
+            },
             limits,
             registry,
             first_token,
@@ -140,20 +180,37 @@ impl Transport {
             sockets: Vec::new(),
             resolver: Resolver::new(),
             notices: Notices::default(),
-            pending: lines.into_iter().map(|(level, text)| TransportEvent::Notice(level, text)).collect(),
+            pending: lines
+                .into_iter()
+                .map(|(level, text)| TransportEvent::Notice(level, text))
+                .collect(),
             pool: vec![0; POOL_BYTES],
+            slabs: None,
+            compressor: None,
             counters: TransportCounters::default(),
             now: Time(0),
             serial: 0,
         };
         transport.look_peers_up();
-        let deadline = Instant::now() + Duration::from_millis(BIND_LOOK_UP_MS).saturating_sub(waited);
+        let deadline =
+            Instant::now() + Duration::from_millis(BIND_LOOK_UP_MS).saturating_sub(waited);
         while transport.peers.iter().any(|peer| peer.addresses.is_looking_up()) {
             let left = deadline.saturating_duration_since(Instant::now());
             let Some((who, answer)) = transport.resolver.wait(left) else { break };
             transport.looked_up(who, answer);
         }
         Ok(transport)
+    }
+
+    /// Uses the owner's threads and memory for the links that come up from now on.
+    pub fn set_offload(&mut self, offload: Offload) {
+        (self.slabs, self.compressor) = (offload.slabs, offload.compression.map(Compressor::new));
+    }
+
+    /// The listeners share the first token. Each place then has one for its own socket, followed
+    /// by one for each slot of a bulk connection.
+    pub(super) fn token_of(&self, place: usize, slot: Option<usize>) -> Token {
+        Token(self.first_token + 1 + place * (1 + SLOTS) + slot.map_or(0, |slot| 1 + slot))
     }
 
     /// Where it listens.
@@ -168,26 +225,37 @@ impl Transport {
 
     /// Notes what is ready. Does no I/O. Events of sockets that are closed by now do no harm.
     pub fn handle(&mut self, event: &Event) {
-        let Some(place) = event.token().0.checked_sub(self.first_token) else { return };
-        if place == 0 {
+        let Some(number) = event.token().0.checked_sub(self.first_token) else { return };
+        let Some(number) = number.checked_sub(1) else {
             self.accepting = true;
             return;
-        }
+        };
+        let (place, slot) = (number / (1 + SLOTS), (number % (1 + SLOTS)).checked_sub(1));
         let readable = event.is_readable() || event.is_read_closed() || event.is_error();
         let writable = event.is_writable() || event.is_write_closed() || event.is_error();
-        match self.sockets.get_mut(place - 1) {
-            Some(Some(Socket::HalfOpen(half))) => {
+        match (self.sockets.get_mut(place).and_then(Option::as_mut), slot) {
+            (Some(Socket::Up(link)), Some(slot)) => {
+                link.bulk_mut().into_iter().for_each(|bulk| bulk.handle(slot, event));
+            }
+            (Some(Socket::Up(link)), None) => {
+                let control = link.control_mut();
+                control.readable |= readable;
+                control.writable |= writable;
+                control.ending |= event.is_read_closed() || event.is_error();
+            }
+            (Some(Socket::HalfOpen(half) | Socket::Joining(half, _)), None) => {
                 half.readable |= readable;
                 half.writable |= writable;
             }
-            Some(Some(Socket::Up(connection))) => {
-                connection.readable |= readable;
-                connection.writable |= writable;
-                connection.ending |= event.is_read_closed() || event.is_error();
-            }
-            Some(Some(Socket::Probe(probe))) => probe.ready = true,
+            (Some(Socket::Probe(probe)), None) => probe.ready = true,
             _ => {}
         }
+    }
+
+    /// When the transport has something to do although no socket is ready.
+    pub fn due(&self) -> Option<Time> {
+        let links = (0..self.peers.len()).filter_map(|index| self.link(index)?.due(self.now));
+        links.chain(self.probe_due()).min()
     }
 
     /// Accepts, shakes hands and reads what is ready, a bounded amount per connection, and appends
@@ -209,15 +277,17 @@ impl Transport {
         let Some(place) = self.peer_index(to).and_then(|index| self.peers[index].up) else {
             return SendOutcome::NoConnection;
         };
-        let Some(Socket::Up(connection)) = &mut self.sockets[place] else {
-            unreachable!("a peer that is up has a connection")
+        let Some(Socket::Up(link)) = &mut self.sockets[place] else {
+            unreachable!("a peer that is up has a link")
         };
-        if frame.len <= self.limits.frame_bytes_max && connection.outbox.push(frame) {
+        if frame.len <= self.limits.frame_bytes_max
+            && link.push(frame, self.compressor.as_mut(), self.now)
+        {
             self.counters.frames_out += 1;
             return SendOutcome::Queued;
         }
         self.counters.frames_dropped += 1;
-        let (queued, limit, length) = (connection.outbox.bytes(), self.limits.frame_bytes_max, frame.len);
+        let (queued, limit, length) = (link.queued().1, self.limits.frame_bytes_max, frame.len);
         self.notices.say(&mut self.pending, self.now, Kind::Dropping(to), NoticeLevel::Warning, || {
             if length > limit {
                 return format!("a frame of {length} bytes for {to} was dropped: the limit is {limit}");
@@ -241,20 +311,38 @@ impl Transport {
     pub fn flush(&mut self) -> bool {
         let mut more = false;
         for place in 0..self.sockets.len() {
-            let Some(Socket::Up(connection)) = &mut self.sockets[place] else { continue };
-            match connection.write(self.now, &mut self.counters) {
+            let Some(Socket::Up(link)) = &mut self.sockets[place] else { continue };
+            match link.write(self.now, &mut self.counters) {
                 Ok(progress) => more |= progress == Progress::More,
                 Err(reason) => self.lose(place, reason),
             }
+            self.dial_bulk_connections(place);
         }
         more || !self.pending.is_empty()
     }
 
-    /// Payload is queued for `to` that its connection has not taken.
+    /// Entries or snapshot data are queued for `to` that no connection has taken.
     pub fn has_backlog(&self, to: ProcessId) -> bool {
-        let place = self.peer_index(to).and_then(|index| self.peers[index].up);
-        let connection = place.and_then(|place| self.sockets[place].as_ref());
-        matches!(connection, Some(Socket::Up(connection)) if connection.outbox.has_backlog())
+        self.peer_index(to).and_then(|index| self.link(index)).is_some_and(Link::has_backlog)
+    }
+
+    /// The links that are up.
+    pub fn links(&self) -> impl Iterator<Item = (ProcessId, LinkStatus)> + '_ {
+        let links = (0..self.peers.len()).filter_map(|index| self.link(index));
+        links.map(|link| (link.control().peer, link.status()))
+    }
+
+    /// The link to the peer with this index, if it is up.
+    pub(super) fn link(&self, index: usize) -> Option<&Link> {
+        match &self.sockets[self.peers[index].up?] {
+            Some(Socket::Up(link)) => Some(link),
+            _ => None,
+        }
+    }
+
+    pub(super) fn link_config(&self) -> LinkConfig {
+        let (limits, slabs) = (self.limits.clone(), self.slabs.clone());
+        LinkConfig { limits, compresses: self.compressor.is_some(), slabs }
     }
 
     /// Totals since the transport was bound.
@@ -265,11 +353,11 @@ impl Transport {
     fn read_connections(&mut self) -> bool {
         let mut more = false;
         for place in 0..self.sockets.len() {
-            let Some(Socket::Up(connection)) = &mut self.sockets[place] else { continue };
-            let (from, pending) = (connection.peer, &mut self.pending);
+            let Some(Socket::Up(link)) = &mut self.sockets[place] else { continue };
+            let (from, pending) = (link.control().peer, &mut self.pending);
             let before = pending.len();
             let mut hand_out = |body| pending.push(TransportEvent::Frame { from, body });
-            let progress = connection.read(&mut self.pool, self.now, &mut self.counters, &mut hand_out);
+            let progress = link.read(&mut self.pool, self.now, &mut self.counters, &mut hand_out);
             self.counters.frames_in += (self.pending.len() - before) as u64;
             match progress {
                 Ok(progress) => more |= progress == Progress::More,
@@ -279,12 +367,14 @@ impl Transport {
         more
     }
 
-    /// The connection at `place` is over.
+    /// Ends the link at `place`, and closes all its connections.
     pub(super) fn lose(&mut self, place: usize, reason: String) {
-        let Some(Socket::Up(mut connection)) = self.sockets[place].take() else { return };
+        let Some(Socket::Up(mut link)) = self.sockets[place].take() else { return };
         // Closing the socket takes it out of the poll as well; this only does it sooner.
-        let _ = self.registry.deregister(&mut connection.stream);
-        self.counters.frames_lost += connection.outbox.frames() as u64;
+        let _ = self.registry.deregister(&mut link.control_mut().stream);
+        self.counters.frames_lost += link.queued().0 as u64;
+        let connection = link.control();
+        self.cancel_joins(connection.peer);
         let index = self.peer_index(connection.peer).expect("only peers get connections");
         let peer = &mut self.peers[index];
         peer.up = None;
@@ -293,7 +383,7 @@ impl Transport {
             dialling.ended(if worked { Ended::Connection } else { Ended::Attempt }, self.now);
         }
         self.pending.push(TransportEvent::Down { peer: connection.peer, reason });
-        if connection.ending {
+        if link.was_ended_by_peer() {
             self.begin_probing(index);
         }
     }
@@ -314,7 +404,7 @@ impl Transport {
     pub(super) fn place(&mut self, mut socket: Socket) -> std::io::Result<usize> {
         let free = self.sockets.iter().position(Option::is_none);
         let place = free.unwrap_or(self.sockets.len());
-        let token = Token(self.first_token + 1 + place);
+        let token = self.token_of(place, None);
         self.registry.register(socket.stream(), token, Interest::READABLE | Interest::WRITABLE)?;
         match free {
             Some(place) => self.sockets[place] = Some(socket),
@@ -333,7 +423,10 @@ fn check_peers(
 ) -> Result<Vec<Peer>, TransportError> {
     addresses.sort_by_key(|address| address.id);
     if let Some(own) = addresses.iter().find(|address| address.id == me) {
-        return Err(TransportError::Peers(format!("{me} ({}) is listed as its own peer", own.name)));
+        return Err(TransportError::Peers(format!(
+            "{me} ({}) is listed as its own peer",
+            own.name
+        )));
     }
     if let Some(pair) = addresses.windows(2).find(|pair| pair[0].id == pair[1].id) {
         let (id, one, two) = (pair[0].id, &pair[0].name, &pair[1].name);
@@ -343,17 +436,15 @@ fn check_peers(
         let salt = seed ^ u64::from(id.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         (id < me).then(|| Dialling::new(limits.redial_min_ms, limits.redial_max_ms, salt))
     };
-    let peer = |address: PeerAddress| {
-        Peer {
-            dialling: dialling(address.id),
-            address,
-            former: None,
-            compares_present_files: false,
-            half_open: None,
-            up: None,
-            addresses: Addresses::default(),
-            probing: None,
-        }
+    let peer = |address: PeerAddress| Peer {
+        dialling: dialling(address.id),
+        address,
+        former: None,
+        compares_present_files: false,
+        half_open: None,
+        up: None,
+        addresses: Addresses::default(),
+        probing: None,
     };
     Ok(addresses.into_iter().map(peer).collect())
 }

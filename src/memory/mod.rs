@@ -1,0 +1,10 @@
+//! The memory that holds the entries of the Raft log, on leaders and followers.
+//!
+//! - `slabs.rs`: large allocations that are cut into pieces and reused. Read this first
+//! - `prefault.rs`: the thread that takes their page faults while the log grows
+
+mod prefault;
+mod slabs;
+
+pub use prefault::Prefaulter;
+pub use slabs::Slabs;

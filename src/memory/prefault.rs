@@ -1,0 +1,63 @@
+//! Takes the page faults of a growing log on a thread of its own.
+//!
+//! Fresh memory costs up to a second of CPU time per gigabyte. At Mako's rates the event loop
+//! cannot pay that and keep up with its sockets.
+
+use std::sync::{Arc, Weak};
+
+use parking_lot::{Condvar, Mutex};
+
+use super::Slabs;
+
+/// Fills the reserves of all [`Slabs`] that were made with it.
+#[derive(Debug, Default)]
+pub struct Prefaulter {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    pools: Vec<Weak<Slabs>>,
+    has_work: bool,
+    is_stopped: bool,
+}
+
+impl Prefaulter {
+    pub(super) fn add(&self, slabs: &Arc<Slabs>) {
+        self.state.lock().pools.push(Arc::downgrade(slabs));
+    }
+
+    pub(super) fn wake(&self) {
+        self.state.lock().has_work = true;
+        self.changed.notify_one();
+    }
+
+    /// The pools that were made with it and still exist.
+    pub fn pools(&self) -> Vec<Arc<Slabs>> {
+        self.state.lock().pools.iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// The body of the thread. It returns after [`Self::stop`].
+    pub fn run(&self) {
+        while self.wait_for_work() {
+            // One slab each, so that the pools take turns.
+            if self.pools().iter().filter(|slabs| slabs.extend_reserve()).count() > 0 {
+                self.wake();
+            }
+        }
+    }
+
+    fn wait_for_work(&self) -> bool {
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, |state| !state.has_work && !state.is_stopped);
+        state.has_work = false;
+        !state.is_stopped
+    }
+
+    /// Ends [`Self::run`].
+    pub fn stop(&self) {
+        self.state.lock().is_stopped = true;
+        self.changed.notify_one();
+    }
+}

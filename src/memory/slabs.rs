@@ -1,0 +1,322 @@
+//! Slabs that are cut from front to back and then reused.
+//!
+//! The log drops its entries in the order in which they were made, so slabs become free in the
+//! order in which they were filled, and reusing one takes a look at the oldest only. The allocator
+//! is asked only while the log grows. Otherwise an allocator that returns freed pages to the
+//! kernel, as jemalloc does, would cause a page fault for every page of the log.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use parking_lot::Mutex;
+
+use super::Prefaulter;
+use crate::sys::pages;
+
+/// The limit of the reserve. It lasts 50 ms at Mako's highest rate.
+const RESERVE_BYTES: usize = 32 << 20;
+
+/// Slabs of one size, for any thread.
+#[derive(Debug)]
+pub struct Slabs {
+    slab_bytes: usize,
+    piece_bytes_max: usize,
+    shelf: Mutex<Shelf>,
+    prefaulter: Arc<Prefaulter>,
+}
+
+#[derive(Debug, Default)]
+struct Shelf {
+    /// The slab from which [`Slabs::piece`] cuts.
+    open: BytesMut,
+    /// The empty ends of the filled slabs, oldest first. A slab is free once only its end is left.
+    retired: VecDeque<BytesMut>,
+    /// New slabs whose pages exist already.
+    reserve: VecDeque<BytesMut>,
+    /// The slabs taken since the last trim.
+    wanted: usize,
+    /// How many of those had to be new, and the same for the period before.
+    grown: usize,
+    grown_before: usize,
+}
+
+impl Slabs {
+    /// Allocates nothing yet. [`Self::piece`] cuts pieces of up to `piece_bytes_max` from slabs.
+    pub fn new(
+        slab_bytes: usize,
+        piece_bytes_max: usize,
+        prefaulter: &Arc<Prefaulter>,
+    ) -> Arc<Self> {
+        let shelf = Mutex::default();
+        let slabs =
+            Arc::new(Self { slab_bytes, piece_bytes_max, shelf, prefaulter: prefaulter.clone() });
+        prefaulter.add(&slabs);
+        slabs
+    }
+
+    /// A whole, empty slab for the caller alone.
+    pub fn take(&self) -> BytesMut {
+        self.take_from(&mut self.shelf.lock())
+    }
+
+    fn take_from(&self, shelf: &mut Shelf) -> BytesMut {
+        shelf.wanted += 1;
+        if let Some(mut oldest) = shelf.retired.pop_front() {
+            if oldest.try_reclaim(self.slab_bytes) {
+                return oldest;
+            }
+            shelf.retired.push_front(oldest);
+        }
+        shelf.grown += 1;
+        let reserved = shelf.reserve.pop_front();
+        if self.lacks_reserve(shelf) {
+            self.prefaulter.wake();
+        }
+        reserved.unwrap_or_else(|| BytesMut::with_capacity(self.slab_bytes))
+    }
+
+    /// Returns the rest of a slab that was taken. It is reused once all its other parts are gone.
+    pub fn retire(&self, rest: BytesMut) {
+        self.shelf.lock().retire(rest);
+    }
+
+    /// An empty buffer with a capacity of exactly `bytes`. A large one is allocated by itself,
+    /// because it would waste much of the end of a slab.
+    pub fn piece(&self, bytes: usize) -> BytesMut {
+        if bytes > self.piece_bytes_max {
+            return BytesMut::with_capacity(bytes);
+        }
+        let mut shelf = self.shelf.lock();
+        // The last byte is never cut off: the slab is reclaimed through it.
+        if shelf.open.capacity() <= bytes {
+            let full = std::mem::take(&mut shelf.open);
+            shelf.retire(full);
+            shelf.open = self.take_from(&mut shelf);
+        }
+        let rest = shelf.open.split_off(bytes);
+        std::mem::replace(&mut shelf.open, rest)
+    }
+
+    /// The reserve follows the recent growth, so an idle replica has none.
+    fn lacks_reserve(&self, shelf: &Shelf) -> bool {
+        let growth = (shelf.grown + shelf.grown_before).saturating_sub(1);
+        shelf.reserve.len() < growth.min(RESERVE_BYTES.div_ceil(self.slab_bytes))
+    }
+
+    /// Adds one slab to the reserve. Returns false if none is needed.
+    pub(super) fn extend_reserve(&self) -> bool {
+        if !self.lacks_reserve(&self.shelf.lock()) {
+            return false;
+        }
+        let mut slab = BytesMut::with_capacity(self.slab_bytes);
+        pages::populate(slab.spare_capacity_mut());
+        let mut shelf = self.shelf.lock();
+        // It may have been trimmed or freed meanwhile.
+        if self.lacks_reserve(&shelf) {
+            shelf.reserve.push_back(slab);
+        }
+        true
+    }
+
+    /// Gives up all slabs. Each is freed together with its last piece.
+    pub fn free(&self) {
+        let former = std::mem::take(&mut *self.shelf.lock());
+        drop(former);
+    }
+
+    /// Frees the slabs that are not needed at the present rate. Call it about once a second.
+    pub fn trim(&self) {
+        let mut shelf = self.shelf.lock();
+        let wanted = std::mem::take(&mut shelf.wanted);
+        shelf.grown_before = std::mem::take(&mut shelf.grown);
+        let mut surplus = VecDeque::new();
+        if shelf.grown_before > 0 {
+            shelf.put_free_first(self.slab_bytes);
+        } else {
+            surplus.append(&mut shelf.reserve);
+        }
+        let is_held = |slab: &mut BytesMut| !slab.try_reclaim(self.slab_bytes);
+        let free = shelf.retired.iter_mut().position(is_held).unwrap_or(shelf.retired.len());
+        surplus.extend(shelf.retired.drain(..free.saturating_sub(wanted)));
+        drop(shelf);
+        drop(surplus);
+    }
+}
+
+impl Shelf {
+    fn retire(&mut self, mut rest: BytesMut) {
+        rest.clear();
+        if rest.capacity() > 0 {
+            self.retired.push_back(rest);
+        }
+    }
+
+    /// A slab that is held for long, by a stalled peer for example, must not block the others.
+    fn put_free_first(&mut self, slab_bytes: usize) {
+        let (mut free, mut held) = (VecDeque::new(), VecDeque::new());
+        for mut slab in self.retired.drain(..) {
+            if slab.try_reclaim(slab_bytes) {
+                free.push_back(slab)
+            } else {
+                held.push_back(slab)
+            }
+        }
+        free.append(&mut held);
+        self.retired = free;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    const SLAB: usize = 64 << 10;
+
+    fn new_slabs() -> Arc<Slabs> {
+        Slabs::new(SLAB, SLAB / 16, &Arc::default())
+    }
+
+    /// Fills a whole slab; what was cut from it.
+    fn filled(slabs: &Slabs) -> Bytes {
+        let mut slab = slabs.take();
+        slab.resize(SLAB - 1, 1);
+        let cut = slab.split().freeze();
+        slabs.retire(slab);
+        cut
+    }
+
+    fn retired(slabs: &Slabs) -> usize {
+        slabs.shelf.lock().retired.len()
+    }
+
+    #[test]
+    fn at_the_end_every_slab_is_let_go_of() {
+        let slabs = new_slabs();
+        let held = filled(&slabs);
+        drop(filled(&slabs));
+        drop(slabs.piece(1_000));
+        slabs.free();
+        assert_eq!((retired(&slabs), slabs.shelf.lock().open.capacity()), (0, 0));
+        assert!(held.iter().all(|&byte| byte == 1), "what is in use stays");
+    }
+
+    #[test]
+    fn a_slab_is_used_again_once_all_that_was_cut_from_it_is_gone() {
+        let slabs = new_slabs();
+        let first = filled(&slabs);
+        let place = first.as_ptr();
+        let part = first.slice(10..20);
+        drop(first);
+        let second = filled(&slabs);
+        assert_ne!(second.as_ptr(), place, "a part of the first is still held");
+        assert_eq!(part[..], [1; 10]);
+        drop(part);
+        let third = slabs.take();
+        assert_eq!((third.as_ptr(), third.len()), (place, 0));
+        assert!(third.capacity() >= SLAB);
+    }
+
+    #[test]
+    fn a_log_that_moves_on_at_its_bound_allocates_nothing() {
+        let slabs = new_slabs();
+        let mut log: VecDeque<Bytes> = (0..20).map(|_| filled(&slabs)).collect();
+        slabs.trim();
+        for round in 0..200 {
+            log.drain(..5);
+            log.extend((0..5).map(|_| filled(&slabs)));
+            assert_eq!(retired(&slabs), 20, "round {round}");
+            if round % 10 == 0 {
+                slabs.trim();
+            }
+        }
+    }
+
+    #[test]
+    fn what_is_not_wanted_again_goes_back_to_the_allocator() {
+        let slabs = new_slabs();
+        let held: Vec<Bytes> = (0..20).map(|_| filled(&slabs)).collect();
+        slabs.trim();
+        assert_eq!(retired(&slabs), 20, "all are held");
+        drop(held);
+        let again = filled(&slabs);
+        slabs.trim();
+        assert_eq!(retired(&slabs), 2, "one was wanted in this time, and one is held");
+        drop(again);
+        slabs.trim();
+        assert_eq!(retired(&slabs), 0);
+    }
+
+    #[test]
+    fn one_that_is_held_for_long_keeps_the_others_from_use_until_the_next_trim_only() {
+        let slabs = new_slabs();
+        let held = filled(&slabs);
+        let places: Vec<*const u8> =
+            (0..3).map(|_| filled(&slabs)).collect::<Vec<_>>().iter().map(|b| b.as_ptr()).collect();
+        assert_eq!(retired(&slabs), 4);
+        slabs.trim();
+        let used: Vec<*const u8> = (0..3).map(|_| slabs.take()).map(|slab| slab.as_ptr()).collect();
+        assert_eq!(used, places);
+        assert_eq!(held[0], 1);
+    }
+
+    #[test]
+    fn pieces_of_one_slab_are_apart_and_keep_what_is_written_into_them() {
+        let slabs = new_slabs();
+        let pieces: Vec<Bytes> = (0..100u8)
+            .map(|i| {
+                let mut piece = slabs.piece(1_000 + usize::from(i));
+                assert_eq!((piece.len(), piece.capacity()), (0, 1_000 + usize::from(i)));
+                piece.resize(1_000 + usize::from(i), i);
+                piece.freeze()
+            })
+            .collect();
+        for (i, piece) in pieces.iter().enumerate() {
+            assert!(
+                piece.len() == 1_000 + i && piece.iter().all(|&byte| usize::from(byte) == i),
+                "piece {i}"
+            );
+        }
+        let wanted = slabs.shelf.lock().wanted;
+        assert_eq!(wanted, 2, "104,950 bytes in slabs of 65,536");
+        assert_eq!(
+            slabs.piece(SLAB).capacity(),
+            SLAB,
+            "one too long to share has a buffer of its own"
+        );
+        assert_eq!(slabs.shelf.lock().wanted, wanted);
+    }
+
+    #[test]
+    fn only_a_log_that_keeps_growing_has_a_reserve() {
+        let slabs = new_slabs();
+        let fill_reserve = || std::iter::repeat(()).take_while(|()| slabs.extend_reserve()).count();
+        let mut log = vec![filled(&slabs)];
+        assert_eq!(fill_reserve(), 0, "one slab is not a trend");
+        log.extend((0..3).map(|_| filled(&slabs)));
+        assert_eq!(fill_reserve(), 3);
+        let reserved = slabs.shelf.lock().reserve[0].as_ptr();
+        assert_eq!(filled(&slabs).as_ptr(), reserved);
+        slabs.trim();
+        assert_eq!(slabs.shelf.lock().reserve.len(), 2, "it grew a moment ago");
+        slabs.trim();
+        assert_eq!(fill_reserve(), 0);
+        assert!(slabs.shelf.lock().reserve.is_empty());
+    }
+
+    #[test]
+    fn a_reserved_slab_causes_no_page_faults() {
+        const BYTES: usize = 40 << 20;
+        let faults = || -> u64 {
+            let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+            stat.rsplit(')').next().unwrap().split_whitespace().nth(7).unwrap().parse().unwrap()
+        };
+        let slabs = Slabs::new(BYTES, BYTES, &Arc::default());
+        let _log = [slabs.take(), slabs.take()];
+        std::thread::scope(|scope| drop(scope.spawn(|| assert!(slabs.extend_reserve()))));
+        let (mut slab, before) = (slabs.take(), faults());
+        slab.resize(BYTES, 1);
+        assert!(faults() - before < 15, "{} faults", faults() - before);
+    }
+}

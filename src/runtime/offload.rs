@@ -1,0 +1,65 @@
+//! The threads that take work off the event loop: page faults and compression.
+
+use std::io;
+use std::sync::Arc;
+
+use super::threads::roster::Roster;
+use super::threads::wakeup::Wakeup;
+use crate::memory::{Prefaulter, Slabs};
+use crate::transport::{CompressionWorkers, Offload};
+use crate::types::link::Compression;
+
+/// Four threads compress Mako's highest rate with zstd.
+const COMPRESSION_THREADS_MAX: usize = 4;
+/// A slab for received entries is this part of the log's memory, within these bounds.
+const SLABS_PER_LOG: usize = 32;
+const SLAB_BYTES: (usize, usize) = (256 << 10, 16 << 20);
+
+/// What those threads of one replica work on.
+#[derive(Clone)]
+pub(super) struct OffloadThreads {
+    prefaulter: Arc<Prefaulter>,
+    compression: Option<Arc<CompressionWorkers>>,
+    received: Arc<Slabs>,
+}
+
+impl OffloadThreads {
+    pub fn new(compression: Compression, log_memory_bytes: usize) -> Self {
+        let prefaulter = Arc::default();
+        let slab_bytes = (log_memory_bytes / SLABS_PER_LOG).clamp(SLAB_BYTES.0, SLAB_BYTES.1);
+        let workers = || Arc::new(CompressionWorkers::new(compression));
+        Self {
+            received: Slabs::new(slab_bytes, slab_bytes / 4, &prefaulter),
+            compression: (compression != Compression::Off).then(workers),
+            prefaulter,
+        }
+    }
+
+    pub fn prefaulter(&self) -> &Arc<Prefaulter> {
+        &self.prefaulter
+    }
+
+    /// The transport's share.
+    pub fn offload(&self) -> Offload {
+        Offload { slabs: Some(self.received.clone()), compression: self.compression.clone() }
+    }
+
+    pub fn start(&self, roster: &Roster, wakeup: &Arc<Wakeup>) -> io::Result<()> {
+        let prefaulter = self.prefaulter.clone();
+        roster.spawn("mako-raft-mem".into(), move || prefaulter.run())?;
+        let Some(workers) = &self.compression else { return Ok(()) };
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        for index in 0..(cores / 2).clamp(1, COMPRESSION_THREADS_MAX) {
+            let (workers, wakeup) = (workers.clone(), wakeup.clone());
+            roster.spawn(format!("mako-raft-zip{index}"), move || workers.run(|| wakeup.wake()))?;
+        }
+        Ok(())
+    }
+
+    /// Ends the threads, and gives up all slabs.
+    pub fn stop(&self) {
+        self.compression.iter().for_each(|workers| workers.stop());
+        self.prefaulter.stop();
+        self.prefaulter.pools().iter().for_each(|slabs| slabs.free());
+    }
+}

@@ -1,0 +1,34 @@
+//! Making the kernel back memory with pages before it is used.
+
+use std::mem::MaybeUninit;
+
+use rustix::param::page_size;
+
+/// The kernel blocks the other threads' `mmap` and `munmap` during one call, so calls stay short.
+const STEP_BYTES: usize = 1 << 20;
+/// Memory of this size contains at least one aligned huge page.
+const HUGE_BYTES_MIN: usize = 4 << 20;
+
+/// Takes the page faults of `memory` on the calling thread.
+pub fn populate(memory: &mut [MaybeUninit<u8>]) {
+    let unaligned = memory.as_ptr().align_offset(page_size()).min(memory.len());
+    let memory = &mut memory[unaligned..];
+    if memory.len() >= HUGE_BYTES_MIN {
+        // Huge pages cost a fifth as much to create. If they are turned off, this has no effect.
+        advise(memory, libc::MADV_HUGEPAGE);
+    }
+    for step in memory.chunks_mut(STEP_BYTES) {
+        // Linux before 5.14 does not know the advice. One fault per page costs twice as much.
+        if !advise(step, libc::MADV_POPULATE_WRITE) {
+            for page in step.chunks_mut(page_size()) {
+                std::hint::black_box(page[0].write(0));
+            }
+        }
+    }
+}
+
+/// `memory` must begin at a page, and `advice` must be one that leaves the contents as they are.
+fn advise(memory: &mut [MaybeUninit<u8>], advice: libc::c_int) -> bool {
+    // SAFETY: every page of the range holds a part of `memory`, and the advice changes no byte.
+    unsafe { libc::madvise(memory.as_mut_ptr().cast(), memory.len(), advice) == 0 }
+}

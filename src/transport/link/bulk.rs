@@ -1,0 +1,190 @@
+//! The bulk connections of a link, in both directions.
+
+use std::collections::BTreeMap;
+
+use mio::event::Event;
+use mio::net::TcpStream;
+
+use super::growth::{Growth, Load};
+use super::inbound::Inbound;
+use super::outbound::{Fill, Outbound};
+use super::reassembly::Reassembly;
+use super::segment::Header;
+use super::sender::Sender;
+use crate::ids::Time;
+use crate::transport::connection::Progress;
+use crate::transport::{TransportCounters, TransportLimits};
+
+/// The bytes that a link moves before the event loop continues with heartbeats and other links.
+const BYTES_PER_TURN: usize = 2 << 20;
+/// The part of them that one connection may receive.
+const READ_BYTES_PER_CONNECTION: usize = 1 << 20;
+/// An inbound connection is closed if it has missed this many keep-alives: its retirement was lost.
+const MISSED_KEEP_ALIVES: u64 = 6;
+/// The number of a connection is below this.
+pub const SLOTS: usize = 256;
+
+/// A bulk connection carries segments in one direction only.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// This process sends.
+    Outbound,
+    /// The peer sends.
+    Inbound,
+}
+
+/// The connections by their slots, which are part of their poll tokens.
+pub struct BulkConnections {
+    /// Oldest first. The first ones are filled first, so that the last ones fall idle.
+    outbound: Vec<(usize, Outbound)>,
+    inbound: BTreeMap<usize, Inbound>,
+    /// Reading continues with this slot, so that all get their turn.
+    next_inbound: usize,
+    growth: Growth,
+    is_starved: bool,
+    retire_ms: u64,
+    /// Found while handling an event, and reported by the next read.
+    failure: Option<String>,
+}
+
+impl BulkConnections {
+    /// None is open yet.
+    pub fn new(limits: &TransportLimits) -> Self {
+        Self {
+            outbound: Vec::new(),
+            inbound: BTreeMap::new(),
+            next_inbound: 0,
+            growth: Growth::new(limits.bulk_connections_max),
+            is_starved: false,
+            retire_ms: limits.retire_ms,
+            failure: None,
+        }
+    }
+
+    /// The number of open connections.
+    pub fn count(&self, direction: Direction) -> usize {
+        match direction {
+            Direction::Outbound => self.outbound.len(),
+            Direction::Inbound => self.inbound.len(),
+        }
+    }
+
+    /// `None` if the link has as many connections as it can have.
+    pub fn free_slot(&self) -> Option<usize> {
+        let is_outbound = |slot: usize| self.outbound.iter().any(|(used, _)| *used == slot);
+        (0..SLOTS).find(|&slot| !self.inbound.contains_key(&slot) && !is_outbound(slot))
+    }
+
+    /// Adds a connection in a free slot.
+    pub fn attach(&mut self, slot: usize, stream: TcpStream, direction: Direction, now: Time) {
+        match direction {
+            Direction::Outbound => {
+                self.outbound.push((slot, Outbound::new(stream, now)));
+                self.growth.arrived();
+            }
+            Direction::Inbound => drop(self.inbound.insert(slot, Inbound::new(stream, now))),
+        }
+    }
+
+    /// Notes a readiness event.
+    pub fn handle(&mut self, slot: usize, event: &Event) {
+        if let Some(connection) = self.inbound.get_mut(&slot) {
+            connection.set_readable(event.is_read_closed() || event.is_error());
+        } else if let Some((_, connection)) = self.outbound.iter_mut().find(|it| it.0 == slot) {
+            self.failure = self.failure.take().or(connection.check_open().err());
+        }
+    }
+
+    /// Receives one turn's worth of segments. An error ends the link.
+    pub fn read(
+        &mut self,
+        reassembly: &mut Reassembly,
+        now: Time,
+        counters: &mut TransportCounters,
+    ) -> Result<Progress, String> {
+        let mut total = 0;
+        let first = self.next_inbound;
+        for range in [first..SLOTS, 0..first] {
+            for (&slot, connection) in self.inbound.range_mut(range) {
+                if total < BYTES_PER_TURN {
+                    total +=
+                        connection.read(reassembly, READ_BYTES_PER_CONNECTION, now, counters)?;
+                    self.next_inbound = slot + 1;
+                }
+            }
+        }
+        self.inbound.retain(|_, connection| !connection.is_retired());
+        let has_more = self.inbound.values().any(Inbound::is_readable);
+        self.failure.take().map_or(Ok(Progress::more_if(has_more)), Err)
+    }
+
+    /// Receives what has already arrived on a link that has failed.
+    pub fn drain(&mut self, into: &mut Reassembly, now: Time, counters: &mut TransportCounters) {
+        for connection in self.inbound.values_mut() {
+            connection.set_readable(true);
+            // The first error has been reported.
+            let _ = connection.read(into, READ_BYTES_PER_CONNECTION, now, counters);
+        }
+    }
+
+    /// Sends one turn's worth of segments. An error ends the link.
+    pub fn write(
+        &mut self,
+        (sender, barrier): (&mut Sender, Option<u64>),
+        round_trip_ms: u64,
+        now: Time,
+        counters: &mut TransportCounters,
+    ) -> Result<Progress, String> {
+        let is_overloaded = self.growth.starved_ms(now) > round_trip_ms / 4;
+        let fill = if is_overloaded { Fill::Overloaded } else { Fill::Window };
+        let mut budget = BYTES_PER_TURN;
+        for (_, connection) in &mut self.outbound {
+            let sent = connection.send((sender, barrier), (fill, budget), now, counters)?;
+            budget = budget.saturating_sub(sent);
+        }
+        let has_more = sender.can_cut(barrier);
+        self.is_starved = has_more && budget > 0 && !self.outbound.is_empty();
+        Ok(Progress::more_if(has_more && budget == 0))
+    }
+
+    /// Data waits for TCP's window to open, which raises no event.
+    pub fn waits_for_space(&self) -> bool {
+        self.is_starved || !self.is_flushed()
+    }
+
+    /// The sockets have taken everything that was cut.
+    pub fn is_flushed(&self) -> bool {
+        self.outbound.iter().all(|(_, connection)| connection.is_flushed())
+    }
+
+    /// Returns how many more outbound connections the load needs.
+    pub fn grow(&mut self, round_trip_ms: u64, now: Time) -> usize {
+        let connections = self.outbound.len();
+        let congested = self.outbound.iter().filter(|(_, it)| it.is_congested()).count();
+        let (is_starved, is_congested) = (self.is_starved, 2 * congested > connections);
+        self.growth.request(Load { connections, is_starved, is_congested, round_trip_ms }, now)
+    }
+
+    /// Retires the connections that the load does not need, down to `keep` outbound ones.
+    pub fn shrink(
+        &mut self,
+        keep: usize,
+        now: Time,
+        counters: &mut TransportCounters,
+    ) -> Result<(), String> {
+        let silent_ms_max = MISSED_KEEP_ALIVES * self.retire_ms;
+        self.inbound.retain(|_, it| it.is_readable() || it.silent_ms(now) < silent_ms_max);
+        for index in (0..self.outbound.len()).rev() {
+            let (is_spare, connection) = (index >= keep, &mut self.outbound[index].1);
+            if connection.unused_ms(now) < self.retire_ms || connection.has_queued() {
+                continue;
+            }
+            let header = if is_spare { Header::Retire } else { Header::KeepAlive };
+            connection.signal(header, now, counters)?;
+            if is_spare {
+                self.outbound.remove(index);
+            }
+        }
+        Ok(())
+    }
+}

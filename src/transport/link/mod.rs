@@ -1,0 +1,245 @@
+//! A peer link: one control connection, and as many bulk connections as the load needs.
+//!
+//! The control connection carries heartbeats, votes and acknowledgements. On a local network, and
+//! to a peer of an earlier release, it carries everything else too. On a far link, entries and
+//! snapshots are cut into segments and spread over bulk connections, because one TCP connection
+//! carries at most its send buffer per round trip. The failure of any socket ends the whole link.
+//!
+//! | file | job |
+//! |---|---|
+//! | `striping.rs` | which connection a frame takes. Read this first |
+//! | `sender.rs`, `reassembly.rs` | from frames to segments, and back in order |
+//! | `bulk.rs`, `outbound.rs`, `inbound.rs`, `growth.rs` | the sockets, and how many there are |
+//! | `segment.rs`, `payload.rs`, `feedback.rs` | the formats |
+//! | `round_trip.rs`, `compressor.rs` | the round trip; the compression threads |
+
+mod bulk;
+pub mod compressor;
+pub mod feedback;
+mod growth;
+pub mod inbound;
+mod outbound;
+pub mod payload;
+pub mod reassembly;
+mod round_trip;
+pub mod segment;
+pub mod sender;
+mod striping;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::connection::{Connection, Progress};
+use super::{TransportCounters, TransportLimits};
+use crate::ids::Time;
+use crate::memory::Slabs;
+use crate::sys::tcp;
+use crate::types::link::{Lane, LinkStatus};
+use crate::types::wire::Frame;
+
+pub(super) use bulk::{Direction, SLOTS};
+use compressor::Compressor;
+use segment::Stream;
+use striping::Striping;
+
+/// A link may be dead if it has been silent for this long, and for this many round trips.
+const SUSPECT_MS: u64 = 250;
+const SUSPECT_ROUND_TRIPS: u64 = 4;
+
+/// What all links of a process have in common.
+#[derive(Clone)]
+pub(super) struct LinkConfig {
+    pub limits: TransportLimits,
+    pub compresses: bool,
+    pub slabs: Option<Arc<Slabs>>,
+}
+
+/// All connections to one peer.
+pub(super) struct Link {
+    control: Connection,
+    /// `None` for a peer of an earlier release.
+    striping: Option<Striping>,
+    /// The frames that have arrived on the control connection.
+    control_frames: u64,
+    sent_bytes: u64,
+    /// A bulk connection has failed, which may mean that the peer has died.
+    has_bulk_failure: bool,
+}
+
+impl Link {
+    /// A link that consists of its control connection only.
+    pub fn single(control: Connection) -> Self {
+        Self { control, striping: None, control_frames: 0, sent_bytes: 0, has_bulk_failure: false }
+    }
+
+    /// A link that can have bulk connections. The accepting side chooses the `token`.
+    pub fn striped(mut control: Connection, config: LinkConfig, token: Option<u64>) -> Self {
+        control.enable_link_frames(config.slabs.clone());
+        let striping = Some(Striping::new(config, token, &control));
+        Self { striping, ..Self::single(control) }
+    }
+
+    pub fn control(&self) -> &Connection {
+        &self.control
+    }
+
+    pub fn control_mut(&mut self) -> &mut Connection {
+        &mut self.control
+    }
+
+    /// Identifies the link in the handshake of a bulk connection.
+    pub fn token(&self) -> Option<u64> {
+        self.striping.as_ref()?.token()
+    }
+
+    /// `None` for a peer of an earlier release.
+    pub fn bulk_mut(&mut self) -> Option<&mut bulk::BulkConnections> {
+        self.striping.as_mut().map(Striping::connections_mut)
+    }
+
+    /// On the dialling side: the next bulk connection to dial.
+    pub fn next_dial(&mut self) -> Option<Direction> {
+        self.striping.as_mut()?.next_dial()
+    }
+
+    /// Queues a frame. Returns false if its queue is full.
+    pub fn push(&mut self, frame: &Frame, compressor: Option<&mut Compressor>, now: Time) -> bool {
+        let (striping, stream) = match (&mut self.striping, frame.lane) {
+            (Some(striping), Lane::Entries) => (striping, Stream::Entries),
+            (Some(striping), Lane::Snapshot) => (striping, Stream::Snapshot),
+            _ => return self.control.outbox.push(frame),
+        };
+        striping.push((stream, frame), &mut self.control, compressor, now)
+    }
+
+    /// Reads one turn's worth and hands out the bodies. An error ends the link.
+    pub fn read(
+        &mut self,
+        pool: &mut [u8],
+        now: Time,
+        counters: &mut TransportCounters,
+        bodies: &mut impl FnMut(Bytes),
+    ) -> Result<Progress, String> {
+        // Bulk first: the control frames that were sent before its frames have then arrived too.
+        let bulk =
+            self.striping.as_mut().map_or(Ok(Progress::Waiting), |it| it.read(now, counters));
+        self.has_bulk_failure = bulk.is_err();
+        self.control.readable |= bulk.is_err();
+        let control = self.control.read(pool, now, counters, &mut |body| {
+            self.control_frames += 1;
+            bodies(body);
+        });
+        let Some(striping) = &mut self.striping else { return control };
+        if control.is_err() {
+            striping.drain(now, counters);
+        }
+        let delivery = striping.deliver(self.control_frames, bodies);
+        let progress = [control?, bulk?, delivery?];
+        for message in self.control.take_link_messages() {
+            striping.receive_feedback(&message, now)?;
+        }
+        Ok(Progress::more_if(progress.contains(&Progress::More)))
+    }
+
+    /// Writes one turn's worth. An error ends the link.
+    pub fn write(
+        &mut self,
+        now: Time,
+        counters: &mut TransportCounters,
+    ) -> Result<Progress, String> {
+        let before = counters.bytes_out;
+        let result = match &mut self.striping {
+            Some(striping) => striping.write(&mut self.control, now, counters),
+            None => self.control.write(now, counters),
+        };
+        self.sent_bytes += counters.bytes_out - before;
+        self.has_bulk_failure |= result.is_err();
+        result
+    }
+
+    /// Keeps the link alive. An error ends it.
+    pub fn tick(
+        &mut self,
+        limits: &TransportLimits,
+        now: Time,
+        counters: &mut TransportCounters,
+    ) -> Result<(), String> {
+        if now.millis_since(self.control.last_heard) >= limits.idle_ms {
+            return Err(format!("nothing was heard from it for {} ms", limits.idle_ms));
+        }
+        let control = &mut self.control;
+        if let Some(striping) = &mut self.striping {
+            return striping.tick(control, now, counters);
+        }
+        if control.outbox.is_empty() && now.millis_since(control.last_sent) >= limits.keep_alive_ms
+        {
+            control.outbox.push_keep_alive();
+        }
+        Ok(())
+    }
+
+    /// When [`Self::write`] should be called again even without an event.
+    pub fn due(&self, now: Time) -> Option<Time> {
+        let waits = self.striping.as_ref()?.connections().waits_for_space();
+        waits.then_some(Time(now.0 + outbound::REFRESH_US))
+    }
+
+    /// The peer is silent, and its kernel does not acknowledge either. A stopped process looks
+    /// different: this is a dead machine, a partition, or a NAT that has lost the connection.
+    pub fn seems_dead(&self, now: Time) -> bool {
+        let silent_ms = now.millis_since(self.control.last_heard);
+        silent_ms >= SUSPECT_MS
+            && tcp::state(&self.control.stream).is_some_and(|state| {
+                state.has_timed_out
+                    && silent_ms >= SUSPECT_ROUND_TRIPS * state.round_trip_us / 1_000
+            })
+    }
+
+    /// A socket has failed or was closed by the peer, as opposed to a decision of this process.
+    pub fn was_ended_by_peer(&self) -> bool {
+        self.control.ending || self.has_bulk_failure
+    }
+
+    /// Entries or snapshot data are queued that no connection has taken.
+    pub fn has_backlog(&self) -> bool {
+        let waits = |striping: &Striping| {
+            Stream::ALL.into_iter().any(|stream| striping.sender().has_backlog(stream))
+        };
+        self.control.outbox.has_backlog() || self.striping.as_ref().is_some_and(waits)
+    }
+
+    /// The sockets have taken everything.
+    pub fn is_flushed(&self) -> bool {
+        let is_flushed = |striping: &Striping| striping.connections().is_flushed();
+        self.control.outbox.is_empty()
+            && !self.has_backlog()
+            && self.striping.as_ref().is_none_or(is_flushed)
+    }
+
+    /// The number and the length of the frames that have not left.
+    pub fn queued(&self) -> (usize, usize) {
+        let (frames, bytes) = self.striping.as_ref().map_or((0, 0), |it| it.sender().waiting());
+        (frames + self.control.outbox.frames(), bytes + self.control.outbox.bytes())
+    }
+
+    pub fn status(&self) -> LinkStatus {
+        let (round_trip_us, min_round_trip_us, bulk) = match &self.striping {
+            Some(striping) => {
+                let count = |direction| striping.connections().count(direction);
+                let bulk = count(Direction::Outbound) + count(Direction::Inbound);
+                (striping.round_trip().us(), striping.round_trip().min_us(), bulk)
+            }
+            None => {
+                let us = tcp::state(&self.control.stream).map_or(0, |it| it.min_round_trip_us);
+                (us, us, 0)
+            }
+        };
+        let (connections, sent_bytes, has_backlog) =
+            (1 + bulk, self.sent_bytes, self.has_backlog());
+        LinkStatus { round_trip_us, min_round_trip_us, connections, sent_bytes, has_backlog }
+    }
+}

@@ -1,0 +1,167 @@
+//! The form in which a frame crosses bulk connections: a table of blocks, and then the blocks.
+//!
+//! Each part of the frame is one block, so that an entry is checksummed and compressed once for all
+//! followers. The table is the number of blocks (u32), and for each its codec (u8), its stored and
+//! original lengths (u32) and the XXH3 of its stored bytes (u64), all little-endian.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use crate::types::checksum::xxh3;
+use crate::types::link::Compression;
+use crate::types::wire::Part;
+
+const ZSTD_LEVEL: i32 = 1;
+const COUNT_BYTES: usize = 4;
+const ROW_BYTES: usize = 17;
+const CODECS: [Compression; 3] = [Compression::Off, Compression::Lz4, Compression::Zstd];
+const MALFORMED: &str = "the block table of a frame is malformed";
+
+/// One part of a frame, as it is sent.
+#[derive(Debug, Clone)]
+pub struct Block {
+    codec: Compression,
+    stored: Bytes,
+    original_bytes: usize,
+    checksum: u64,
+}
+
+impl Block {
+    /// The part without compression.
+    pub fn plain(part: &Part) -> Self {
+        Self {
+            codec: Compression::Off,
+            stored: part.bytes.clone(),
+            original_bytes: part.bytes.len(),
+            checksum: part.checksum.unwrap_or_else(|| xxh3(&part.bytes)),
+        }
+    }
+
+    /// Whether the receiver has to decompress it.
+    pub fn is_compressed(&self) -> bool {
+        self.codec != Compression::Off
+    }
+}
+
+/// Compresses blocks, on one thread.
+pub struct Packer {
+    codec: Compression,
+    zstd: Option<zstd::bulk::Compressor<'static>>,
+}
+
+impl Packer {
+    /// For this codec.
+    pub fn new(codec: Compression) -> Self {
+        let zstd = (codec == Compression::Zstd).then(|| zstd::bulk::Compressor::new(ZSTD_LEVEL));
+        Self { codec, zstd: zstd.and_then(Result::ok) }
+    }
+
+    /// The compressed part, or the plain one if compression saves less than a sixteenth.
+    pub fn pack(&mut self, part: &Part) -> Block {
+        let (codec, original_bytes) = (self.codec, part.bytes.len());
+        let stored = match codec {
+            Compression::Off => None,
+            Compression::Lz4 => Some(lz4_flex::block::compress(&part.bytes)),
+            Compression::Zstd => self.zstd.as_mut().and_then(|it| it.compress(&part.bytes).ok()),
+        };
+        match stored.filter(|stored| stored.len() < original_bytes - original_bytes / 16) {
+            Some(mut stored) => {
+                stored.shrink_to_fit();
+                Block { codec, checksum: xxh3(&stored), stored: stored.into(), original_bytes }
+            }
+            None => Block::plain(part),
+        }
+    }
+}
+
+/// The payload as a series of buffers. The blocks are shared, not copied.
+pub fn encode(blocks: Vec<Block>) -> impl Iterator<Item = Bytes> {
+    let mut table = Vec::with_capacity(COUNT_BYTES + blocks.len() * ROW_BYTES);
+    table.put_u32_le(blocks.len() as u32);
+    for block in &blocks {
+        table.put_u8(block.codec as u8);
+        table.put_u32_le(block.stored.len() as u32);
+        table.put_u32_le(block.original_bytes as u32);
+        table.put_u64_le(block.checksum);
+    }
+    std::iter::once(table.into()).chain(blocks.into_iter().map(|block| block.stored))
+}
+
+/// The longest payload of a frame of up to `frame_bytes`, whose parts are rarely tiny.
+pub fn bytes_max(frame_bytes: usize) -> usize {
+    frame_bytes + frame_bytes / 16 + 1_024
+}
+
+/// Verifies payloads and restores their frames.
+#[derive(Default)]
+pub struct Unpacker {
+    zstd: Option<zstd::bulk::Decompressor<'static>>,
+}
+
+impl Unpacker {
+    /// Returns the body of the frame, which is at most `limit` bytes long. A payload without
+    /// compressed blocks is not copied. For any other, `allocate` provides an empty buffer.
+    pub fn unpack(
+        &mut self,
+        payload: Bytes,
+        limit: usize,
+        allocate: impl FnOnce(usize) -> BytesMut,
+    ) -> Result<Bytes, &'static str> {
+        let (blocks, data) = read_table(payload)?;
+        let length: usize = blocks.iter().map(|block| block.original_bytes).sum();
+        if length > limit {
+            return Err("a frame would exceed the size limit after decompression");
+        }
+        if blocks.iter().any(|block| xxh3(&block.stored) != block.checksum) {
+            return Err("a frame was damaged on the way (checksum)");
+        }
+        if !blocks.iter().any(Block::is_compressed) {
+            return Ok(data);
+        }
+        let mut body = allocate(length);
+        for block in &blocks {
+            let start = body.len();
+            body.resize(start + block.original_bytes, 0);
+            if self.restore(block, &mut body[start..]) != Some(block.original_bytes) {
+                return Err("a frame cannot be decompressed");
+            }
+        }
+        Ok(body.freeze())
+    }
+
+    fn restore(&mut self, block: &Block, output: &mut [u8]) -> Option<usize> {
+        match block.codec {
+            Compression::Off => {
+                output.copy_from_slice(&block.stored);
+                Some(output.len())
+            }
+            Compression::Lz4 => lz4_flex::block::decompress_into(&block.stored, output).ok(),
+            Compression::Zstd => {
+                let zstd = self.zstd.get_or_insert_with(Default::default);
+                zstd.decompress_to_buffer(&block.stored, output).ok()
+            }
+        }
+    }
+}
+
+/// The blocks, and their stored bytes as one buffer.
+fn read_table(mut payload: Bytes) -> Result<(Vec<Block>, Bytes), &'static str> {
+    let count = payload.try_get_u32_le().map_err(|_| MALFORMED)? as usize;
+    if count > payload.len() / ROW_BYTES {
+        return Err(MALFORMED);
+    }
+    let mut table = payload.split_to(count * ROW_BYTES);
+    let mut rest = payload.clone();
+    let mut read_row = || {
+        let codec = *CODECS.get(usize::from(table.get_u8()))?;
+        let [stored_bytes, original_bytes] = [(); 2].map(|()| table.get_u32_le() as usize);
+        let is_consistent = codec != Compression::Off || stored_bytes == original_bytes;
+        (is_consistent && stored_bytes <= rest.len()).then(|| Block {
+            codec,
+            stored: rest.split_to(stored_bytes),
+            original_bytes,
+            checksum: table.get_u64_le(),
+        })
+    };
+    let blocks: Option<Vec<Block>> = (0..count).map(|_| read_row()).collect();
+    Ok((blocks.filter(|_| rest.is_empty()).ok_or(MALFORMED)?, payload))
+}

@@ -1,0 +1,41 @@
+//! What the transport and the layers above it both need to know about a peer link.
+
+/// The sequence in which a frame travels. Frames of one lane arrive in order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Lane {
+    /// Heartbeats, votes and acknowledgements. They may overtake the other lanes, and are never
+    /// overtaken by them.
+    Control,
+    /// Appends, including those without entries.
+    #[default]
+    Entries,
+    /// Snapshots, and the entries that belong with them.
+    Snapshot,
+}
+
+/// How entries and snapshots are compressed on their way to a peer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Compression {
+    /// They are sent as they are.
+    #[default]
+    Off,
+    /// LZ4, which is the faster one.
+    Lz4,
+    /// Zstandard at level 1, which compresses better.
+    Zstd,
+}
+
+/// What the transport has measured on the link to one peer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LinkStatus {
+    /// The round trip without occasional delays, in microseconds.
+    pub round_trip_us: u64,
+    /// The same without the queues that load causes.
+    pub min_round_trip_us: u64,
+    /// The TCP connections of the link, including the control connection.
+    pub connections: usize,
+    /// The bytes written to those connections, after compression.
+    pub sent_bytes: u64,
+    /// Entries or snapshot data are queued that no connection has taken yet.
+    pub has_backlog: bool,
+}
