@@ -6,6 +6,8 @@ set -uo pipefail
 . "$(dirname "$0")/tools.sh"
 no_arguments "$@"
 need_tools chromium chromedriver=chromium-driver
+# The network tests report themselves as skipped without these, or without the right to use them.
+[ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
 cd "$root_dir"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -68,7 +70,10 @@ for part in ctest release; do
   # "97% tests passed, 1 tests failed out of 40"
   read -r part_failed part_total < <(sed -n 's/^[0-9]*% tests passed, \([0-9]*\) tests failed out of \([0-9]*\)$/\1 \2/p' "$work/$part.txt")
   if [ -z "${part_total:-}" ]; then part_failed=1 part_total=1; fi
-  passed=$((passed + part_total - part_failed))
+  # ctest counts a skipped test as passed.
+  part_skipped=$(grep -c '(Skipped)$' "$work/$part.txt")
+  [ "$part_skipped" -eq 0 ] || echo "$part_skipped skipped"
+  passed=$((passed + part_total - part_failed - part_skipped))
   failed=$((failed + part_failed))
 done
 echo "$passed passed, $failed failed"

@@ -18,7 +18,7 @@ all_cells=(saturated-50 saturated-100 loss latency-full latency-growing latency-
 run_cell() {
   case $1 in
     saturated-50) throughput_cell "50 0 0" 80 ;;
-    saturated-100) throughput_cell "100 0 0" 80 ;;
+    saturated-100) throughput_cell "100 0 0" 80 192 ;;
     loss) throughput_cell "50 0 0.1" 75 ;;
     latency-full) full_log_cell ;;
     latency-growing) growing_log_cell ;;
@@ -202,11 +202,17 @@ report() {
 
 # --- cells --------------------------------------------------------------------------------------
 
-# throughput_cell LINK PERCENT_OF_BASELINE
+# throughput_cell LINK PERCENT_OF_BASELINE [OUTSTANDING_MB]
 throughput_cell() {
+  local outstanding=${3:-96}
   measure_baseline "$1"
   start_cell "$1"
-  measure_saturated
+  # While the log grows, the price of fresh memory decides the rate. A lossy link is too slow for that to matter.
+  if [[ $1 == *" 0" ]]; then
+    start_load 0 "$outstanding"
+    wait_for_full_log || fail "the log was not full after 40 s"
+  fi
+  measure_saturated "$outstanding"
   report "$slowest_rate MB/s ($(calculate "100 * $slowest_rate / $baseline" 0) %)" "$2 % of the baseline" \
     "$slowest_rate >= $2 / 100 * $baseline"
 }
@@ -221,13 +227,24 @@ has_delivered_or_stepped_down() {
   ((state[1.delivered_bytes] >= $1 || state[1.step_downs] > 0))
 }
 
+wait_for_full_log() {
+  wait_until 40 has_delivered_or_stepped_down $(($(bytes_of "${MAKO_RAFT_LOG_MEMORY_BYTES:-1GiB}") * 11 / 10))
+}
+
+has_caught_up() {
+  ask_all state
+  (($(calculate "${state[1.delivered_bytes]} - min(${state[2.delivered_bytes]}, ${state[3.delivered_bytes]})" 0) < 40000000))
+}
+
 full_log_cell() {
-  local bound is_full=1
-  bound=$(bytes_of "${MAKO_RAFT_LOG_MEMORY_BYTES:-1GiB}")
+  local is_full=1
   measure_baseline "50 0 0"
   start_cell "50 0 0"
   start_load "$(latency_rate)"
-  wait_until 40 has_delivered_or_stepped_down $((bound * 11 / 10)) || is_full=0
+  wait_for_full_log || is_full=0
+  # A follower that fell behind while the log grew would take CPU time from the measurement.
+  start_load "$(latency_rate)"
+  wait_until 10 has_caught_up || true
   measure_latency "$(latency_rate)" "$seconds / 2"
   ((is_full)) || figure+=", but the log was not full after 40 s"
   report_latency "$is_full"

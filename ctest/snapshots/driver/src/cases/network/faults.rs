@@ -58,21 +58,17 @@ fn connections(network: &Network) -> Vec<Connection> {
 
 /// Starts 43 MB/s of large logs on 50 ms links. Also returns the control connections.
 fn start_with_bulk_connections(plan: Plan, network: &Network) -> (Shard, Vec<Connection>) {
-    network.set_links(50, 0);
     let plan = plan.storage(Storage::Memory).unset(&["election_ms"]);
     let plan = plan.set("log_memory_bytes", "64MiB").set("queue_bytes", "8MiB");
-    // Small logs need no bulk connections.
+    // Links without a delay have no bulk connections.
     let shard = plan.rate(50).knobs("log_bytes=100").start();
     let control = shard.wait_for("one connection for each pair of replicas", || {
         Some(connections(network)).filter(|all| all.len() == 3)
     });
+    network.set_links(50, 0);
+    shard.wait("a bulk connection in each direction", || connections(network).len() >= 9);
     shard.tell_all("log_bytes=286000");
     shard.await_commits(32 * MIB);
-    let [_, followers @ ..] = shard.roles();
-    shard.wait("bulk connections to both followers", || {
-        // Two connections of a follower are control connections.
-        followers.iter().all(|&i| network.host(i).connections().len() > 2)
-    });
     (shard, control)
 }
 
