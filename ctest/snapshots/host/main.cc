@@ -159,6 +159,7 @@ class Host {
 #ifndef EARLIER_LIBRARY
         require(saving_ + loading_ == 0, "a log is delivered during a save or a load");
 #endif
+        knobs_.wait_until_zero("hold_apply");
         database_.deliver(partition, slot, log, length, is_own);
         if (is_own) gaps_.committed();
         return 0;

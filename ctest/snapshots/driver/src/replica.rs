@@ -134,19 +134,22 @@ impl Replica {
 
     /// The value at a JSON pointer into `/status`, or null if there is no answer.
     pub fn status(&self, pointer: &str) -> Value {
-        let fetch = || {
-            let stream = match &self.host {
-                Some(host) => host.connect(self.status_address),
-                None => TcpStream::connect(self.status_address),
-            };
-            let mut stream = stream.ok()?;
-            stream.set_read_timeout(ANSWER_TIMEOUT).ok()?;
-            stream.write_all(b"GET /status HTTP/1.0\r\n\r\n").ok()?;
-            let response = std::io::read_to_string(stream).ok()?;
-            let status: Value = serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()?;
-            status.pointer(pointer).cloned()
+        let status =
+            self.page("/status").and_then(|text| serde_json::from_str::<Value>(&text).ok());
+        status.and_then(|status| status.pointer(pointer).cloned()).unwrap_or_default()
+    }
+
+    /// The body of a page on the status port.
+    pub fn page(&self, path: &str) -> Option<String> {
+        let stream = match &self.host {
+            Some(host) => host.connect(self.status_address),
+            None => TcpStream::connect(self.status_address),
         };
-        fetch().unwrap_or_default()
+        let mut stream = stream.ok()?;
+        stream.set_read_timeout(ANSWER_TIMEOUT).ok()?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
+        let response = std::io::read_to_string(stream).ok()?;
+        Some(response.split_once("\r\n\r\n")?.1.to_owned())
     }
 
     /// A number from `/status`. Asks again if the event loop was too busy to answer.

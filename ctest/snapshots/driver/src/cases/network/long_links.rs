@@ -10,6 +10,7 @@ cases! {
     a_transfer_with_pause_refuses_nothing_on_a_saturated_link,
     logs_on_disk_are_compacted_on_a_saturated_link,
     overload_on_a_lossy_link_keeps_the_leader,
+    the_status_shows_a_compressed_link_and_what_limits_it,
 }
 
 /// Logs of the size that Mako writes, as fast as they are accepted.
@@ -68,5 +69,37 @@ fn overload_on_a_lossy_link_keeps_the_leader(plan: Plan) {
     watch.end(&shard);
     assert_eq!(shard[leader].number("/replica/term"), term, "there was an election");
     assert!(committed > 0, "nothing was committed while packets were lost");
+    shard.converge();
+}
+
+fn the_status_shows_a_compressed_link_and_what_limits_it(plan: Plan) {
+    network().set_links(50, 0);
+    let plan = saturating(plan).storage(Storage::Memory).set("queue_bytes", "8MiB");
+    let mut shard = plan.set("compression", "lz4").unset(&["election_ms"]).start();
+    shard.await_commits(64 * MIB);
+    let [leader, follower, _] = shard.roles();
+    let link = shard.wait_for("the rate of a link", || {
+        let link = shard[leader].status("/processes/0/link");
+        (link["bytes_per_second"].as_u64() > Some(0)).then_some(link)
+    });
+    let number = |field: &str| link[field].as_f64().expect(field);
+    assert!(number("round_trip_seconds") >= 0.05 && number("connections") >= 3.0, "{link}");
+    assert!(number("sent_bytes") < shard[leader].get("log_bytes") as f64 / 10.0, "{link}");
+
+    shard.say("blocking the log callbacks of a follower");
+    shard[follower].tell("hold_apply=1");
+    let name = shard[follower].name();
+    let limit =
+        format!("mako_raft_peer_limited_by{{to=\"{name}\",limit=\"follower_callbacks\"}} 1");
+    let metrics = shard.wait_for("the limit", || {
+        shard[leader].page("/metrics").filter(|metrics| metrics.contains(&limit))
+    });
+    shard[follower].tell("hold_apply=0");
+    let value = |name: &str| {
+        let line = metrics.lines().find_map(|line| line.strip_prefix(name));
+        line.and_then(|value| value.trim().parse::<f64>().ok()).expect(name)
+    };
+    assert!(value("mako_raft_election_timeout_seconds") >= 0.5);
+    assert!(value(&format!("mako_raft_peer_round_trip_seconds{{to=\"{name}\"}}")) >= 0.05);
     shard.converge();
 }
