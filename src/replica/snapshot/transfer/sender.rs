@@ -13,8 +13,9 @@ use crate::replica::snapshot::context::{Actions, View};
 
 /// The window that a receiver of level 2 allows. Any other transfer starts with it too.
 pub const LEVEL_2_WINDOW_BYTES: u64 = 4 << 20;
-/// The credit of any other receiver: it holds this much while its disk writes.
-pub const WINDOW_BYTES_MAX: u64 = 96 << 20;
+/// The credit of any other receiver: it holds this much while its disk writes. That is enough for
+/// the default `raft.state_bytes_per_s` over a round trip of 150 ms.
+pub const WINDOW_BYTES_MAX: u64 = 40 << 20;
 const PART_WINDOW_BYTES_MIN: u64 = 16 << 10;
 const PIECE_BYTES: u64 = 256 << 10;
 /// After an idle period, the rate limit allows a burst of this duration.
