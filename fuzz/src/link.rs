@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use arbitrary::{Arbitrary, Unstructured};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use mako_raft::transport::link::feedback::Feedback;
 use mako_raft::transport::link::inbound::Parser;
 use mako_raft::transport::link::payload::Unpacker;
@@ -37,7 +37,7 @@ fn steps<'a, T: Arbitrary<'a>>(bytes: &'a [u8]) -> Vec<T> {
 
 /// Receives up to `count` bytes from `wire`, as one system call would.
 fn receive(
-    (wire, parser): &mut (VecDeque<u8>, Parser),
+    (wire, parser): &mut (BytesMut, Parser),
     count: usize,
     into: &mut Reassembly,
 ) -> Result<(), &'static str> {
@@ -45,8 +45,8 @@ fn receive(
     let count = count.min(wire.len());
     let for_body = count.min(body.capacity() - body.len());
     let for_header = (count - for_body).min(header.len());
-    body.extend(wire.drain(..for_body));
-    header.iter_mut().zip(wire.drain(..for_header)).for_each(|(to, byte)| *to = byte);
+    body.put_slice(&wire.split_to(for_body));
+    wire.copy_to_slice(&mut header[..for_header]);
     parser.advance(for_header, into)
 }
 
@@ -64,7 +64,7 @@ enum Step {
 fn honest_peer(steps: Vec<Step>) {
     let (mut sender, mut receiver) =
         (Sender::new(usize::MAX), Reassembly::new(LIMIT, CREDIT, None));
-    let mut connections: [(VecDeque<u8>, Parser); CONNECTIONS] = Default::default();
+    let mut connections: [(BytesMut, Parser); CONNECTIONS] = Default::default();
     let mut expected: [VecDeque<(Vec<u8>, u64)>; 2] = Default::default();
     let (mut control_sent, mut control_arrived, mut frames) = (0, 0, 0u8);
     let finish = (0..).flat_map(|connection: u64| {
@@ -82,20 +82,24 @@ fn honest_peer(steps: Vec<Step>) {
             Step::Push { is_snapshot, parts } => {
                 frames = frames.wrapping_add(1);
                 let part = |length: u16| {
-                    let bytes = (0..=length / 4).map(|at| frames ^ at as u8 ^ (at >> 8) as u8);
-                    std::iter::once(is_snapshot.into()).chain(bytes).collect::<Bytes>()
+                    let length = usize::from(length / 4) + 1;
+                    let mut bytes =
+                        [is_snapshot.into(), frames, 2, 3, 4, 5, 6].repeat(length / 7 + 1);
+                    bytes.truncate(length);
+                    Bytes::from(bytes)
                 };
                 let parts = parts.map(part);
-                let len = parts.iter().map(Bytes::len).sum();
+                let joined = parts.concat();
+                let len = joined.len();
                 let frame = Frame { len, parts: parts.map(Into::into).into(), ..Frame::default() };
-                expected[usize::from(is_snapshot)].push_back((frame.joined(), control_sent));
+                expected[usize::from(is_snapshot)].push_back((joined, control_sent));
                 sender.push(Stream::ALL[usize::from(is_snapshot)], frame, Vec::new());
             }
             Step::Cut { connection, bytes } => {
                 let mut output = VecDeque::new();
                 sender.cut(bytes.into(), Some(control_sent), &mut output);
                 let wire = &mut connections[usize::from(connection) % CONNECTIONS].0;
-                output.iter().for_each(|bytes| wire.extend(&bytes[..]));
+                output.iter().for_each(|bytes| wire.put_slice(bytes));
             }
             Step::Receive { connection, bytes } => {
                 let connection = &mut connections[usize::from(connection) % CONNECTIONS];
@@ -128,7 +132,7 @@ struct AnySegment {
 /// Segments that overlap, repeat or exceed the credit end the link, and nothing else happens.
 fn any_segments(segments: Vec<AnySegment>) {
     let mut receiver = Reassembly::new(LIMIT, CREDIT, None);
-    let mut connections: [(VecDeque<u8>, Parser); CONNECTIONS] = Default::default();
+    let mut connections: [(BytesMut, Parser); CONNECTIONS] = Default::default();
     for AnySegment { connection, flags, sequence, sizes } in segments {
         let [total, offset, length] = sizes.map(|units| usize::from(units) * 512);
         let frame = FrameId {
@@ -139,7 +143,7 @@ fn any_segments(segments: Vec<AnySegment>) {
             is_compressed: flags & 2 != 0,
         };
         let connection = &mut connections[usize::from(connection) % CONNECTIONS];
-        connection.0.extend(Header::Segment(Segment { frame, offset, length }).encode());
+        connection.0.put_slice(&Header::Segment(Segment { frame, offset, length }).encode());
         connection.0.resize(connection.0.len() + length, 0);
         // One that is flagged stays incomplete until its connection is used again.
         while connection.0.len() > usize::from(flags & 4) {

@@ -3,7 +3,7 @@
 use arbitrary::{Arbitrary as _, Unstructured};
 use bytes::Bytes;
 use mako_raft::ids::{GroupId, ProcessId};
-use mako_raft::replica::message::PeerMessage;
+use mako_raft::replica::message::{PeerMessage, StateMessage};
 use mako_raft::replica::wire::{decode, encode};
 
 use super::said::{Said, Scene};
@@ -14,7 +14,8 @@ pub fn run(bytes: &[u8]) {
     if mode & 1 == 0 {
         let Ok((group, message)) = decode(Bytes::copy_from_slice(rest)) else { return };
         // A text is shown, not compared: what is not UTF-8 in it is replaced.
-        if !matches!(message, PeerMessage::CutOff { .. }) {
+        let is_refusal = matches!(message, PeerMessage::State(_, StateMessage::Refused(_) | StateMessage::Over(Some(_))));
+        if !is_refusal && !matches!(message, PeerMessage::CutOff { .. }) {
             assert_eq!(encode(group, &message).joined(), rest);
         }
         return;
