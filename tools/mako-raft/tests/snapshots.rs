@@ -35,12 +35,16 @@ fn snapshot(shard: &Shard, status: i32, options: &[&str], part: &str) {
 
 /// Waits until the host of `process` has noticed that it leads.
 fn wait_for_submission(shard: &Shard, process: &str) {
+    wait_for_status(shard, process, |it| it["partitions"][0]["submitted"].as_u64() > Some(0));
+}
+
+fn wait_for_status(shard: &Shard, process: &str, holds: impl Fn(&Value) -> bool) {
     let deadline = Instant::now() + SOON;
     loop {
         let output = shard.command(&["status", "--json", "-f", &shard.file()]);
         let answers: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
         let answer = answers.iter().find(|answer| answer["process"] == process).unwrap();
-        if answer["partitions"][0]["submitted"].as_u64() > Some(0) {
+        if holds(answer) {
             return;
         }
         assert!(Instant::now() < deadline, "{answer}");
@@ -111,8 +115,12 @@ fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_le
     shard.until(3, &["snapshot", "--adopt", "-P", "p2"], &["repeat the command with --yes"]);
 
     snapshot(&shard, 0, &adopt, "Its database is adopted.");
-    drop((first, second));
-    let _restarted = ["localhost", "p1"].map(|process| shard.start(process));
+    // One at a time: without a majority, p2 could be replaced and lose the logs that it accepts.
+    drop(first);
+    let _first = shard.start("localhost");
+    wait_for_status(&shard, "localhost", |answer| answer["snapshot"]["counters"]["loads"] == 1);
+    drop(second);
+    let _second = shard.start("p1");
     shard.until(0, &["status", "--json"], &[r#""loads":1"#]);
     let data = shard.data("p2").display().to_string();
     expect(&shard, 0, &["log", "show", &data, "--count", "100000"], "is adopted");
