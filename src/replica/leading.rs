@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{LogIndex, MemberId, Term, Time};
 
-use super::flow::FlowLimit;
 use super::group::{Phase, Replica};
 use super::lineage::Member;
 use super::logs::retention::Standpoint;
@@ -154,6 +153,8 @@ impl Replica {
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
             Some(report) => report.delivered.max(backlogged).min(matched),
         };
+        let flows = self.peers.connected().map(|(_, peer)| &peer.flow);
+        let fastest = flows.max_by_key(|flow| flow.capacity());
         Some(Standpoint {
             member: member.id,
             has,
@@ -164,7 +165,8 @@ impl Replica {
                 && report.is_some()
                 && !is_witness
                 && matched > LogIndex(0),
-            is_network_bound: peer.flow.limit(self.clock.now) == FlowLimit::Network,
+            is_close_behind: fastest
+                .is_some_and(|it| peer.flow.is_close_behind(it, self.clock.now)),
         })
     }
 

@@ -243,6 +243,16 @@ impl FlowController {
         self.limit = Some((limit, now));
     }
 
+    /// The network is the limit, and it carries at least a quarter of what `fastest` does.
+    pub fn is_close_behind(&self, fastest: &Self, now: Time) -> bool {
+        self.limit(now) == FlowLimit::Network && 4 * self.capacity() >= fastest.capacity()
+    }
+
+    /// The estimated rate of the path in bytes per second. A light load does not lower it.
+    pub fn capacity(&self) -> u64 {
+        self.rate.bytes_per_s()
+    }
+
     /// What has limited the flow in the last second.
     pub fn limit(&self, now: Time) -> FlowLimit {
         let recent = self.limit.filter(|&(_, at)| now.millis_since(at) < STATUS_MS);

@@ -6,7 +6,7 @@
 //! the log is cut behind it and it becomes a witness. That is done only while another complete database is in reach beside the
 //! leader's: the last but one is waited for as long as it is heard. Who is silent for `absent_ms` is waited for no longer, whatever
 //! it has: a lost machine must not stop the shard. A distant member that takes the log as fast as its network allows is
-//! not slow, as long as it gets through a quarter of the log in memory within `slow_member_ms`.
+//! not slow, unless that network is far slower than the best one: overload must slow submitters down, not cost a database.
 
 use crate::ids::{LogIndex, MemberId, Time};
 
@@ -21,8 +21,8 @@ pub struct Standpoint {
     pub is_awaited: bool,
     /// It could lead in this one's place: it is connected, votes, and its database is complete.
     pub could_lead: bool,
-    /// The network limits how fast it takes entries.
-    pub is_network_bound: bool,
+    /// Its network is the limit, and is not far slower than the fastest follower's.
+    pub is_close_behind: bool,
 }
 
 /// Where the log may be cut, and who holds it.
@@ -103,9 +103,7 @@ impl Retention {
         complete.sort_unstable_by(|a, b| b.cmp(a));
         let without_it =
             complete.get(rule.companions.max(1) - 1).copied().filter(|&has| has > slowest.has);
-        let stride = (own_delivered.0.saturating_sub(gone.0) / 4).max(1);
-        let has_kept_going =
-            |had: LogIndex| slowest.is_network_bound && slowest.has.0 >= had.0 + stride;
+        let has_kept_going = |had: LogIndex| slowest.is_close_behind && slowest.has > had;
         let before = self.holding.and_then(|before| before.full_since);
         let before = before.filter(|&(_, had)| !has_kept_going(had));
         let full_since = is_full.then(|| before.unwrap_or((now, slowest.has)));
@@ -126,7 +124,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), is_awaited: true, could_lead: true, is_network_bound: false }
+        Standpoint { member, has: LogIndex(has), is_awaited: true, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -177,17 +175,18 @@ mod tests {
     }
 
     #[test]
-    fn a_distant_member_is_waited_for_while_it_gets_through_the_log_fast_enough() {
-        let first_given_up = |entries_per_s: u64| {
+    fn a_distant_member_is_waited_for_while_it_is_close_behind_and_makes_progress() {
+        let first_given_up = |entries_per_s: u64, is_close_behind| {
             let mut r = Retention::default();
             (0..100).find(|step| {
                 let gone = step * entries_per_s / 10;
-                let far = Standpoint { is_network_bound: true, ..at(2, gone) };
+                let far = Standpoint { is_close_behind, ..at(2, gone) };
                 let (own, others) = (LogIndex(gone + 400), [far, at(3, gone + 400)]);
                 r.decide(own, &others, LogIndex(gone), true, RULE, ms(step * 100)).is_some()
             })
         };
-        assert_eq!((first_given_up(120), first_given_up(80)), (None, Some(10)));
+        assert_eq!(first_given_up(5, true), None);
+        assert_eq!((first_given_up(0, true), first_given_up(500, false)), (Some(10), Some(10)));
     }
 
     #[test]

@@ -25,7 +25,7 @@ const DIRECT_BYTES_MAX: usize = 64 << 10;
 const FIRST_CONNECTION_MS: u64 = 200;
 const FIRST_CONNECTION_ROUND_TRIPS: u64 = 5;
 /// A segment that is missing for this long, and for this many round trips, ends the link.
-const STALL_ROUND_TRIPS: u64 = 10;
+const STALL_ROUND_TRIPS: u64 = 20;
 /// The bytes delivered in one turn. Compressed frames can yield much more than was read.
 const DELIVERED_BYTES_PER_TURN: usize = 8 << 20;
 
