@@ -12,7 +12,8 @@ use crate::storage::memory::cost;
 use crate::types::link::LinkStatus;
 
 impl Replica {
-    /// Takes what the transport has measured on the link to `peer`. Call it regularly.
+    /// Takes what the transport has measured on the link to `peer`. Call it regularly, and before
+    /// each heartbeat response, which is handled differently while the link has a backlog.
     pub fn set_link(&mut self, peer: ProcessId, link: LinkStatus) {
         if let Some(peer) = self.peers.connected_mut(peer) {
             peer.link = link;

@@ -478,13 +478,6 @@ impl Replica {
         self.leadership.observe(RaftView::Following { leader: Some(by) }, self.clock.now);
     }
 
-    /// Whether something is queued for `peer` that the network has not taken. To be told before each answer to a heartbeat.
-    pub fn set_backlog(&mut self, peer: ProcessId, backlog: bool) {
-        if let Some(peer) = self.peers.connected_mut(peer) {
-            peer.link.has_backlog = backlog;
-        }
-    }
-
     /// The transport had no room for this message, which is lost. Raft learns of it at once, not from a follower that waits
     /// for what is missing while more is sent behind it.
     pub fn not_sent(&mut self, to: ProcessId, message: &PeerMessage) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{LogIndex, MemberId, Term, Time};
 
+use super::flow::FlowController;
 use super::group::{Phase, Replica};
 use super::lineage::Member;
 use super::logs::retention::Standpoint;
@@ -110,7 +111,9 @@ impl Replica {
         let ids = conf.voters.iter().chain(only_outgoing).chain(&conf.learners);
         let others =
             ids.filter_map(|&id| node.members().get(id)).filter(|member| member.id != node.id());
-        others.filter_map(|member| self.standpoint(node, member)).collect()
+        let flows = self.peers.connected().map(|(_, peer)| &peer.flow);
+        let fastest = flows.max_by_key(|flow| flow.capacity());
+        others.filter_map(|member| self.standpoint(node, member, fastest)).collect()
     }
 
     /// Without this, a member whose backlog has just ended would seem to be behind the start of
@@ -128,7 +131,7 @@ impl Replica {
         }
     }
 
-    fn standpoint(&self, node: &Node, member: &Member) -> Option<Standpoint> {
+    fn standpoint(&self, node: &Node, member: &Member, fastest: Option<&FlowController>) -> Option<Standpoint> {
         let peer = self.peers.get(member.process)?;
         let is_here = peer.member_in(node.lineage().id) == Some(member.id);
         // What it reports may overtake its acknowledgement, or the latter be lost with a connection: Raft would then go on from
@@ -153,8 +156,6 @@ impl Replica {
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
             Some(report) => report.delivered.max(backlogged).min(matched),
         };
-        let flows = self.peers.connected().map(|(_, peer)| &peer.flow);
-        let fastest = flows.max_by_key(|flow| flow.capacity());
         Some(Standpoint {
             member: member.id,
             has,

@@ -374,7 +374,7 @@ impl EventLoop {
         match self.groups.iter_mut().find(|group| group.id == id && group.peers.contains(&from)) {
             Some(group) => {
                 if message.answers_a_heartbeat() {
-                    group.replica.set_backlog(from, self.transport.has_backlog(from));
+                    self.transport.link_status(from).into_iter().for_each(|link| group.replica.set_link(from, link));
                 }
                 group.replica.receive(from, message);
             }

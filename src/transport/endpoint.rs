@@ -321,9 +321,9 @@ impl Transport {
         more || !self.pending.is_empty()
     }
 
-    /// Entries or snapshot data are queued for `to` that no connection has taken.
-    pub fn has_backlog(&self, to: ProcessId) -> bool {
-        self.peer_index(to).and_then(|index| self.link(index)).is_some_and(Link::has_backlog)
+    /// `None` while the link to `peer` is down.
+    pub fn link_status(&self, peer: ProcessId) -> Option<LinkStatus> {
+        self.link(self.peer_index(peer)?).map(Link::status)
     }
 
     /// The links that are up.

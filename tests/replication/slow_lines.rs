@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use mako_raft::types::link::LinkStatus;
 use mako_raft::ids::{GroupId, ProcessId};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::{wire, Limits};
@@ -85,7 +86,7 @@ fn a_follower_behind_a_slow_line_catches_up_at_the_pace_of_the_line() {
             }
             let host = cluster.host(to);
             if message.answers_a_heartbeat() {
-                host.replica.set_backlog(ProcessId(from), from == 2 && !line.queue.is_empty());
+                host.replica.set_link(ProcessId(from), LinkStatus { has_backlog: from == 2 && !line.queue.is_empty(), ..LinkStatus::default() });
             }
             host.replica.receive(ProcessId(from), message);
         }
@@ -127,7 +128,7 @@ fn a_window_that_was_dropped_whole_is_not_waited_for() {
             let host = cluster.host(to);
             if message.answers_a_heartbeat() {
                 // The other groups go on using the line.
-                host.replica.set_backlog(ProcessId(from), from == 2);
+                host.replica.set_link(ProcessId(from), LinkStatus { has_backlog: from == 2, ..LinkStatus::default() });
             }
             host.replica.receive(ProcessId(from), message);
         }

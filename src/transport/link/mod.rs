@@ -205,7 +205,7 @@ impl Link {
     }
 
     /// Entries or snapshot data are queued that no connection has taken.
-    pub fn has_backlog(&self) -> bool {
+    fn has_backlog(&self) -> bool {
         let waits = |striping: &Striping| {
             Stream::ALL.into_iter().any(|stream| striping.sender().has_backlog(stream))
         };
