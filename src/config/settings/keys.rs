@@ -210,8 +210,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "spill_dir",
         default: "",
-        about: "Without `data_dir`, the directory for the unlinked files that hold snapshots, and the entries that arrive during a \
-                save or a load. It must be writable and not on tmpfs. The default is the first such directory among `$TMPDIR`, \
+        about: "Without `data_dir`, the directory for the unlinked files that hold snapshots, the entries that arrive during a \
+                save or a load, and those that a leader keeps for a follower whose port refuses connections. It must be writable and not on tmpfs. The default is the first such directory among `$TMPDIR`, \
                 `/var/tmp` and `/tmp`.",
         kind: Kind::Directory { field: |settings| &mut settings.spill_dir },
     },
