@@ -90,3 +90,23 @@ fn frequent_polls_at_the_rate_limit_do_not_produce_tiny_pieces() {
     (1..=1_000).for_each(|ms| sender.poll(&at(ms), &mut out));
     assert_eq!(drain(&mut out).len(), 20);
 }
+
+#[test]
+fn a_transfer_makes_up_for_a_slow_start_but_not_for_the_time_before_it() {
+    let (mut sender, mut out) = (Sender::new(1_000_000), Actions::default());
+    let mut read_at = |sender: &mut Sender, ms, window| {
+        sender.set_window(FIRST, window);
+        sender.poll(&at(ms), &mut out);
+        let length = |action| match action {
+            Action::Task(SnapshotTask::Store(StoreTask::Read { length, .. })) => length,
+            _ => 0,
+        };
+        drain(&mut out).into_iter().map(length).sum::<usize>()
+    };
+    (1..=100).for_each(|step| assert_eq!(read_at(&mut sender, 100 * step, 0), 0));
+    let (stored, start) = (snapshot(1 << 30), at(10_000));
+    sender.start((FIRST, 1), &stored, &BTreeMap::new(), &start, &mut Actions::default());
+    assert_eq!(read_at(&mut sender, 10_000, 40 << 20), 100_000);
+    (1..=50).for_each(|step| assert_eq!(read_at(&mut sender, 10_000 + 100 * step, 0), 0));
+    assert_eq!(read_at(&mut sender, 15_000, 40 << 20), 2_000_000);
+}

@@ -20,6 +20,9 @@ const PART_WINDOW_BYTES_MIN: u64 = 16 << 10;
 const PIECE_BYTES: u64 = 256 << 10;
 /// After an idle period, the rate limit allows a burst of this duration.
 const BURST_US: u64 = 100_000;
+/// A running transfer may make up for this much time in which it stayed below the rate limit.
+/// That covers TCP's slow start between regions.
+const CATCH_UP_US: u64 = 2_000_000;
 /// A receiver that acknowledges nothing for this long no longer keeps the snapshot open.
 const IDLE_MS_MAX: u64 = 120_000;
 
@@ -75,6 +78,9 @@ impl Sender {
         out: &mut Actions,
     ) {
         self.stop(to, out);
+        if self.is_idle() {
+            (self.budget, self.refilled) = (self.earned_in(BURST_US), view.now);
+        }
         let flows = stored.manifest.parts.iter().map(|part| {
             let at = offsets.get(&part.partition).map_or(0, |&at| at.min(part.length));
             (
@@ -125,7 +131,7 @@ impl Sender {
         let earned = self.earned_in(now.0.saturating_sub(self.refilled.0).min(BURST_US));
         if earned > 0 {
             (self.budget, self.refilled) =
-                ((self.budget + earned).min(self.earned_in(BURST_US)), now);
+                ((self.budget + earned).min(self.earned_in(CATCH_UP_US)), now);
         }
     }
 
