@@ -243,9 +243,10 @@ impl FlowController {
         self.limit = Some((limit, now));
     }
 
-    /// The network is the limit, and it carries at least a quarter of what `fastest` does.
+    /// The network is the limit, and it carries at least a sixteenth of what `fastest` does.
+    /// Packet loss alone makes TCP's rates on two equal links differ by a factor of four and more.
     pub fn is_close_behind(&self, fastest: &Self, now: Time) -> bool {
-        self.limit(now) == FlowLimit::Network && 4 * self.capacity() >= fastest.capacity()
+        self.limit(now) == FlowLimit::Network && 16 * self.capacity() >= fastest.capacity()
     }
 
     /// The estimated rate of the path in bytes per second. A light load does not lower it.

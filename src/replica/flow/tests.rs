@@ -184,7 +184,7 @@ fn a_snapshot_gets_the_rest_of_the_window_and_makes_it_grow() {
 }
 
 #[test]
-fn a_saturated_path_is_close_behind_one_that_is_up_to_four_times_as_fast() {
+fn a_saturated_path_is_close_behind_one_that_is_up_to_sixteen_times_as_fast() {
     let saturated = |bytes_per_s| {
         let mut path = Path { bytes_per_s, ..Path::new(&mut SmallRng::seed_from_u64(1)) };
         path.saturate(30);
@@ -193,7 +193,7 @@ fn a_saturated_path_is_close_behind_one_that_is_up_to_four_times_as_fast() {
     };
     let fastest = saturated(100_000_000);
     let is_close = |path: Path| path.flow.is_close_behind(&fastest.flow, Time(path.now));
-    assert_eq!([35_000_000, 15_000_000].map(saturated).map(is_close), [true, false]);
+    assert_eq!([9_000_000, 4_000_000].map(saturated).map(is_close), [true, false]);
 }
 
 #[test]
