@@ -99,6 +99,7 @@ on_host() {
 }
 
 # start_on_host HOST COMMAND...: unlike after `on_host ... &`, $! is the command itself and not a subshell.
+# The command runs at a lower priority than the emulator. A real link does not wait for a CPU, and a starved emulator would add delay and loss.
 start_on_host() {
-  nsenter --net="${network_namespaces[$1 - 1]}" "${@:2}" <&0 &
+  nice -n 10 nsenter --net="${network_namespaces[$1 - 1]}" "${@:2}" <&0 &
 }
