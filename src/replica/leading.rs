@@ -131,7 +131,12 @@ impl Replica {
         }
     }
 
-    fn standpoint(&self, node: &Node, member: &Member, fastest: Option<&FlowController>) -> Option<Standpoint> {
+    fn standpoint(
+        &self,
+        node: &Node,
+        member: &Member,
+        fastest: Option<&FlowController>,
+    ) -> Option<Standpoint> {
         let peer = self.peers.get(member.process)?;
         let is_here = peer.member_in(node.lineage().id) == Some(member.id);
         // What it reports may overtake its acknowledgement, or the latter be lost with a connection: Raft would then go on from

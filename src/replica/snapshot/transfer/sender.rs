@@ -79,7 +79,8 @@ impl Sender {
     ) {
         self.stop(to, out);
         if self.is_idle() {
-            (self.budget, self.refilled) = (self.earned_in(BURST_US), view.now);
+            self.refill(view.now);
+            self.budget = self.budget.min(self.earned_in(BURST_US));
         }
         let flows = stored.manifest.parts.iter().map(|part| {
             let at = offsets.get(&part.partition).map_or(0, |&at| at.min(part.length));
