@@ -8,6 +8,7 @@
 #
 # Options:
 #   MAKO_USE_RAFT         ON when this is the top project, OFF otherwise; with OFF nothing is defined here.
+#   MAKO_RAFT_TLS         ON by default; with OFF, TLS is left out and the raft.tls settings are an error.
 #   MAKO_RAFT_TESTS       ON: our own tests and examples, under ctest.
 #   MAKO_RAFT_CARGO       the cargo to call; found on PATH and in ~/.cargo/bin otherwise.
 #   MAKO_RAFT_CARGO_TARGET_DIR
@@ -34,6 +35,7 @@ if(NOT MAKO_USE_RAFT)
   endif()
   return()
 endif()
+option(MAKO_RAFT_TLS "Build mako-raft with TLS" ON)
 option(MAKO_RAFT_TESTS "Build mako-raft's own tests" OFF)
 
 set(MAKO_RAFT_ROOT "${CMAKE_CURRENT_SOURCE_DIR}")

@@ -53,6 +53,9 @@ set(MAKO_RAFT_COMMAND "${CMAKE_CURRENT_BINARY_DIR}/bin/mako-raft")
 # compile them anew.
 function(mako_raft_run_cargo variable what)
   string(REPLACE ";" "|" copies "${ARGN}")
+  if(NOT MAKO_RAFT_TLS)
+    string(APPEND what " --no-default-features")
+  endif()
   set(${variable} "${CMAKE_COMMAND}" -D "CARGO=${MAKO_RAFT_CARGO}" -D "ROOT=${MAKO_RAFT_ROOT}"
     -D "TARGET_DIR=${MAKO_RAFT_CARGO_TARGET_DIR}" -D "PROFILE=${mako_raft_profile}" -D "WHAT=build --workspace ${what}"
     -D "COPIES=${copies}" -P "${MAKO_RAFT_ROOT}/cmake/cargo_build.cmake" PARENT_SCOPE)

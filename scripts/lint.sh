@@ -55,6 +55,7 @@ done < <(linted '*.cc')
 mapfile -t scripts < <(linted '*.sh' .ci/run)
 shellcheck -x "${scripts[@]}" || failed=1
 cargo clippy --quiet --locked --workspace --all-targets -- -D warnings || failed=1
+cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1
 
 [ "$failed" -eq 0 ] || echo "scripts/lint.sh --fix mends the format; the rest is for you" >&2
 exit "$failed"

@@ -15,6 +15,7 @@
 //! | [`replica`] | one Raft group as a state machine without I/O |
 //! | [`storage`] | the Raft log, in memory and on disk |
 //! | [`transport`] | sockets, the handshake, frames |
+//! | `tls` | certificates and TLS sessions |
 //! | `memory` | the slabs that hold the log's entries |
 //! | `sys` | what is asked of the operating system beside them |
 //! | [`config`] | arguments, YAML and environment to a checked topology |
@@ -32,6 +33,8 @@ pub mod replica;
 pub mod runtime;
 pub mod storage;
 mod sys;
+#[doc(hidden)]
+pub mod tls;
 pub mod transport;
 pub mod types;
 

@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
-const LAYERS: [(&str, &[&str]); 10] = [
+const LAYERS: [(&str, &[&str]); 11] = [
     ("types", &[]),
     ("sys", &[]),
     ("memory", &["sys"]),
     ("storage", &["types", "sys"]),
-    ("transport", &["types", "sys", "memory"]),
+    ("tls", &["types", "sys"]),
+    ("transport", &["types", "sys", "memory", "tls"]),
     ("config", &["types"]),
     ("replica", &["types", "storage"]),
-    ("runtime", &["types", "sys", "memory", "storage", "transport", "replica"]),
-    ("helper", &["types", "sys", "storage", "transport", "replica", "runtime", "config"]),
+    ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
+    ("helper", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
     ("ffi", &["types", "sys", "helper"]),
 ];
 

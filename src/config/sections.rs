@@ -84,6 +84,8 @@ impl Sections {
                 "host" => merge(&mut self.host, &file, &entry)?,
                 "mode" => merge(&mut self.mode, &file, &entry)?,
                 "raft" => merge(&mut self.raft, &file, &entry)?,
+                // Ignoring it would leave the shard in plaintext.
+                "tls" => return Err(ConfigError::new(Place::line(&file, entry.line), "tls", "a top-level section", "it indented below raft")),
                 ignored if IGNORED.contains(&ignored) => {}
                 unknown => self.unknown(&file, entry.line, unknown, "", &[&READ[..], &IGNORED[..]].concat()),
             }

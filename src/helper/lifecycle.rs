@@ -15,7 +15,7 @@ use crate::runtime::{Bound, Runtime, RuntimeConfig, StartError, Storage, SHUTDOW
 
 use super::registration::Forgotten;
 use super::status::{self, endpoint::StatusEndpoint};
-use super::{directory, epoch, network_client, refuse_in_callback, registration, run_id, runtime_config, HelperError};
+use super::{certificates, directory, epoch, network_client, refuse_in_callback, registration, run_id, runtime_config, HelperError};
 
 /// `action` of `setup2` for a process that leaves forming and the first campaign to others.
 const ACTION_DO_NOT_CAMPAIGN: i32 = 1;
@@ -198,7 +198,9 @@ fn prepare(arguments: &[String]) -> Result<Prepared, HelperError> {
     config::mistyped_variables(variables).for_each(|warning| log::warn!("{warning}"));
     let topology = &configuration.topology;
     name_processes(topology.processes.iter().chain(&topology.taken_out).map(|process| process.name.clone()).collect());
-    let config = runtime_config::runtime_config(&configuration, run_id::new_run());
+    let tls = certificates::load(&configuration).map_err(|error| HelperError::Invalid(error.to_string()))?;
+    certificates::plaintext_warning(&configuration).iter().for_each(|warning| log::warn!("{warning}"));
+    let config = RuntimeConfig { tls, ..runtime_config::runtime_config(&configuration, run_id::new_run()) };
     let storage = Storage::open(&config).map_err(|error| start_error(&error))?;
     log_what_is_set_up(&configuration, &config);
     Ok(Prepared { configuration, config, storage: Some(storage) })

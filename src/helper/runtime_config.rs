@@ -72,6 +72,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         busy_poll: Duration::from_micros(settings.busy_poll_us),
         election_codes: ElectionCodes { first: codes.first, gained: codes.gained, lost: codes.lost },
         compression: settings.compression,
+        tls: None,
         snapshots: SnapshotConfig {
             on_step_down: settings.on_step_down,
             spill_dir: settings.spill_dir.as_deref().map(absolute),

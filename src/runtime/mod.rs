@@ -21,6 +21,7 @@ mod group_run;
 mod host;
 mod log_writer;
 mod offload;
+mod tls_threads;
 mod replica_process;
 mod shared;
 mod snapshot;
@@ -46,3 +47,4 @@ pub use replica_process::{
     Threads, Unfinished, SHUTDOWN_PATIENCE,
 };
 pub use shared::Port;
+pub use tls_threads::TlsConfig;

@@ -1,10 +1,12 @@
-//! The threads that take work off the event loop: page faults and compression.
+//! The threads that take work off the event loop: page faults, compression and TLS.
 
 use std::io;
 use std::sync::Arc;
 
+use super::threads::failure::Failure;
 use super::threads::roster::Roster;
 use super::threads::wakeup::Wakeup;
+use super::tls_threads::TlsThreads;
 use crate::memory::{Prefaulter, Slabs};
 use crate::transport::{CompressionWorkers, Offload};
 use crate::types::link::Compression;
@@ -21,10 +23,11 @@ pub(super) struct OffloadThreads {
     prefaulter: Arc<Prefaulter>,
     compression: Option<Arc<CompressionWorkers>>,
     received: Arc<Slabs>,
+    tls: Option<Arc<TlsThreads>>,
 }
 
 impl OffloadThreads {
-    pub fn new(compression: Compression, log_memory_bytes: usize) -> Self {
+    pub fn new(compression: Compression, log_memory_bytes: usize, tls: Option<TlsThreads>) -> Self {
         let prefaulter = Arc::default();
         let slab_bytes = (log_memory_bytes / SLABS_PER_LOG).clamp(SLAB_BYTES.0, SLAB_BYTES.1);
         let workers = || Arc::new(CompressionWorkers::new(compression));
@@ -32,6 +35,7 @@ impl OffloadThreads {
             received: Slabs::new(slab_bytes, slab_bytes / 4, &prefaulter),
             compression: (compression != Compression::Off).then(workers),
             prefaulter,
+            tls: tls.map(Arc::new),
         }
     }
 
@@ -44,7 +48,13 @@ impl OffloadThreads {
         Offload { slabs: Some(self.received.clone()), compression: self.compression.clone() }
     }
 
-    pub fn start(&self, roster: &Roster, wakeup: &Arc<Wakeup>) -> io::Result<()> {
+    pub fn start(
+        &self,
+        roster: &Roster,
+        wakeup: &Arc<Wakeup>,
+        failure: &Arc<Failure>,
+    ) -> io::Result<()> {
+        self.tls.iter().try_for_each(|tls| tls.start(roster, failure))?;
         let prefaulter = self.prefaulter.clone();
         roster.spawn("mako-raft-mem".into(), move || prefaulter.run())?;
         let Some(workers) = &self.compression else { return Ok(()) };
@@ -59,6 +69,7 @@ impl OffloadThreads {
     /// Ends the threads, and gives up all slabs.
     pub fn stop(&self) {
         self.compression.iter().for_each(|workers| workers.stop());
+        self.tls.iter().for_each(|tls| tls.stop());
         self.prefaulter.stop();
         self.prefaulter.pools().iter().for_each(|slabs| slabs.free());
     }

@@ -19,12 +19,14 @@ use crate::storage::disk::{
 use crate::storage::snapshot::{spill_directory, SnapshotStore, SpillFile};
 use crate::storage::OlderEntries;
 use crate::sys::descriptors;
+use crate::tls::Tls;
 use crate::transport::{FormerFiles, PeerAddress, Transport, TransportConfig, TransportCounters, TransportError, TransportLimits};
 use crate::types::histogram::Durations;
 use crate::types::snapshot::Spill;
 
 use crate::types::link::Compression;
 use super::offload::OffloadThreads;
+use super::tls_threads::{TlsConfig, TlsThreads};
 use super::submissions::buffers::Buffers;
 use super::host::callbacks::{ElectionSlot, OutcomeSlot, PartitionCallbacks};
 use super::host::election::{Election, ElectionCodes};
@@ -142,6 +144,8 @@ pub struct RuntimeConfig {
     pub snapshots: SnapshotConfig,
     /// How entries and snapshots are compressed for peers.
     pub compression: Compression,
+    /// `None` without certificates.
+    pub tls: Option<TlsConfig>,
 }
 
 /// The host's callbacks. They outlive the replica process and may be registered at any time.
@@ -227,6 +231,8 @@ pub struct Runtime {
     writers: Vec<Arc<LogWriter>>,
     /// Where it listens.
     pub addresses: Vec<SocketAddr>,
+    /// `None` without TLS.
+    pub certificates: Option<Arc<Tls>>,
 }
 
 /// The durable logs of a process's groups, opened and recovered; empty for memory only.
@@ -368,7 +374,9 @@ impl Bound {
         let registry = poll.registry().try_clone().map_err(StartError::System)?;
         let mut transport = Transport::bind(transport_config(&config), registry, FIRST_TRANSPORT_TOKEN)
             .map_err(StartError::Transport)?;
-        let offload = OffloadThreads::new(config.compression, config.limits.log_memory_bytes);
+        let tls = config.tls.as_ref().map(|tls| TlsThreads::new(tls, &mut transport, &wakeup));
+        let tls = tls.transpose().map_err(StartError::System)?;
+        let offload = OffloadThreads::new(config.compression, config.limits.log_memory_bytes, tls);
         transport.set_offload(offload.offload());
 
         let failure = Arc::new(Failure::new(wakeup.clone()));
@@ -386,7 +394,8 @@ impl Bound {
         let clock = Clock { origin, tick, busy_poll: config.busy_poll };
         let addresses = transport.addresses();
         let event_loop = EventLoop::new(poll, transport, config.me, groups, shared.clone(), clock);
-        let runtime = Runtime { shared, roster, drain_wait: config.drain_wait, writers, addresses };
+        let certificates = config.tls.map(|tls| tls.certificates);
+        let runtime = Runtime { shared, roster, drain_wait: config.drain_wait, writers, addresses, certificates };
         let threads = Threads { event_loop, outcome: callbacks.outcome.clone(), store_threads, election_inbox };
         Ok(Bound { runtime, threads })
     }
@@ -450,7 +459,7 @@ impl Runtime {
             let body = move || writer.run(&wakeup, &failure);
             self.roster.spawn(format!("mako-raft-log{index}"), body)?;
         }
-        shared.offload.start(&self.roster, &shared.wakeup)?;
+        shared.offload.start(&self.roster, &shared.wakeup, &shared.failure)?;
         let electing = shared.clone();
         self.roster.spawn_for_host("mako-raft-elect".into(), move || {
             host.take_on();

@@ -56,6 +56,7 @@ fn config(data: &Path) -> RuntimeConfig {
         busy_poll: Duration::ZERO,
         election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
         compression: Default::default(),
+        tls: None,
         snapshots: SnapshotConfig::default(),
     }
 }

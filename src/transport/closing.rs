@@ -1,7 +1,6 @@
 //! The room's end: what is queued leaves, within a bound, and the port is free.
 
 use std::io::{ErrorKind, Read};
-use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
@@ -67,7 +66,7 @@ fn leave(one: &mut Leaving, now: Time, discarded: &mut [u8], counters: &mut Tran
             Ok(Progress::More) => {}
             Ok(Progress::Waiting) if link.is_flushed() => {
                 one.shut = true;
-                if link.control().stream.shutdown(Shutdown::Write).is_err() {
+                if link.control_mut().channel.shut_down().is_err() {
                     return true;
                 }
             }
@@ -75,7 +74,7 @@ fn leave(one: &mut Leaving, now: Time, discarded: &mut [u8], counters: &mut Tran
         }
     }
     // Once per turn: a peer that never stops sending must not hold us.
-    match link.control_mut().stream.read(discarded) {
+    match link.control_mut().channel.socket_mut().read(discarded) {
         Ok(0) => true,
         Ok(_) => false,
         Err(error) => !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted),
@@ -86,7 +85,7 @@ fn leave(one: &mut Leaving, now: Time, discarded: &mut [u8], counters: &mut Tran
 fn wait(leaving: &[Leaving], at_most: Duration) {
     let wanted = |one: &Leaving| if one.shut { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT };
     let mut sockets: Vec<_> =
-        leaving.iter().map(|one| PollFd::new(&one.link.control().stream, wanted(one))).collect();
+        leaving.iter().map(|one| PollFd::new(one.link.control().channel.socket(), wanted(one))).collect();
     let at_most = Timespec { tv_sec: at_most.as_secs() as i64, tv_nsec: i64::from(at_most.subsec_nanos()) };
     // Interrupted or not: the caller looks again, and its deadline stands.
     let _ = poll(&mut sockets, Some(&at_most));

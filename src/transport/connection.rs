@@ -4,13 +4,11 @@ use std::io::{ErrorKind, IoSlice};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mio::net::TcpStream;
-use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags};
 
 use crate::ids::{Levels, ProcessId, RunId, Time};
 use crate::memory::Slabs;
-use crate::sys::tcp;
 
+use super::encryption::Channel;
 use super::frame::Decoder;
 use super::handshake::Greeting;
 use super::outbox::Outbox;
@@ -54,7 +52,7 @@ impl Progress {
 /// One peer's connection.
 pub struct Connection {
     /// Registered for both directions.
-    pub stream: TcpStream,
+    pub channel: Channel,
     /// Who is there.
     pub peer: ProcessId,
     /// Its run.
@@ -82,9 +80,9 @@ pub struct Connection {
 
 impl Connection {
     /// A connection that was just greeted.
-    pub fn new(stream: TcpStream, greeting: &Greeting, outbox: Outbox, frame_bytes_max: usize, now: Time) -> Self {
+    pub fn new(channel: Channel, greeting: &Greeting, outbox: Outbox, frame_bytes_max: usize, now: Time) -> Self {
         Self {
-            stream,
+            channel,
             peer: greeting.sender,
             run: greeting.run,
             levels: greeting.levels,
@@ -143,11 +141,11 @@ impl Connection {
         let received = if let Some(buffer) = self.decoder.large_buffer() {
             self.read_bytes = READ_BYTES_MIN;
             let room = buffer.capacity() - buffer.len();
-            let received = tcp::receive(&self.stream, buffer, &mut []);
+            let received = self.channel.receive(buffer, &mut []);
             received.map(|count| (count, count < room, self.decoder.large_received(bodies)))
         } else {
             let room = self.read_bytes;
-            rustix::net::recv(&self.stream, &mut pool[..room], RecvFlags::empty()).map_err(Into::into).map(|(count, _)| {
+            self.channel.read(&mut pool[..room]).map(|count| {
                 if count == room {
                     self.read_bytes = (self.read_bytes * 4).min(POOL_BYTES);
                 }
@@ -171,10 +169,15 @@ impl Connection {
         }
     }
 
+    /// The socket has taken everything.
+    pub fn is_flushed(&self) -> bool {
+        self.outbox.is_empty() && !self.channel.has_unsent()
+    }
+
     /// Writes one turn's worth of what is queued. `Err`: the connection is over, and why.
     pub fn write(&mut self, now: Time, counters: &mut TransportCounters) -> Result<Progress, String> {
         let mut turn = 0;
-        while self.writable && !self.outbox.is_empty() {
+        while self.writable && !self.is_flushed() {
             if turn >= WRITE_BYTES_PER_TURN {
                 return Ok(Progress::More);
             }
@@ -182,7 +185,8 @@ impl Connection {
             let mut slices = [IoSlice::new(&[]); SLICES_PER_CALL];
             let filled = self.outbox.gather(&mut slices);
             counters.send_calls += 1;
-            match send_gathered(&self.stream, &slices[..filled]) {
+            let sent = if filled > 0 { self.channel.send(&slices[..filled]) } else { self.channel.flush().map(|()| 0) };
+            match sent {
                 Ok(count) => {
                     turn += count;
                     counters.bytes_out += count as u64;
@@ -199,10 +203,4 @@ impl Connection {
         }
         Ok(Progress::Waiting)
     }
-}
-
-/// Writes what the socket takes. Never raises SIGPIPE, which would end the host process.
-pub fn send_gathered(stream: &TcpStream, slices: &[IoSlice<'_>]) -> std::io::Result<usize> {
-    let mut nothing = SendAncillaryBuffer::default();
-    Ok(rustix::net::sendmsg(stream, slices, &mut nothing, SendFlags::NOSIGNAL)?)
 }

@@ -16,6 +16,7 @@ use crate::types::wire::Frame;
 use super::addresses::Addresses;
 use super::connection::{Progress, POOL_BYTES};
 use super::dialling::{Dialling, Ended};
+use super::encryption::Encryption;
 use super::half_open::HalfOpen;
 use super::handshake::Identity;
 use super::joining::Join;
@@ -58,6 +59,10 @@ pub struct Transport {
     pool: Vec<u8>,
     slabs: Option<Arc<Slabs>>,
     pub(super) compressor: Option<Compressor>,
+    pub(super) encryption: Option<Arc<Encryption>>,
+    /// The name of this process, and the version of the CAs against which the links were checked.
+    pub(super) name: String,
+    pub(super) checked_reloads: u64,
     pub(super) counters: TransportCounters,
     pub(super) now: Time,
     pub(super) serial: u64,
@@ -70,6 +75,8 @@ pub(super) struct Peer {
     pub(super) former: Option<(String, u16)>,
     /// It runs an earlier version, and has this process's files: it refuses a greeting with the former ones.
     pub(super) compares_present_files: bool,
+    /// It has answered TLS in plaintext, which is allowed, so the next attempt is plaintext.
+    pub(super) lacks_tls: bool,
     /// `None`: the peer dials us.
     pub(super) dialling: Option<Dialling>,
     /// The socket with which it is being dialled.
@@ -101,8 +108,8 @@ pub(super) enum Socket {
 impl Socket {
     fn stream(&mut self) -> &mut TcpStream {
         match self {
-            Self::HalfOpen(half) | Self::Joining(half, _) => &mut half.stream,
-            Self::Up(link) => &mut link.control_mut().stream,
+            Self::HalfOpen(half) | Self::Joining(half, _) => half.channel.socket_mut(),
+            Self::Up(link) => link.control_mut().channel.socket_mut(),
             Self::Probe(probe) => &mut probe.stream,
         }
     }
@@ -187,6 +194,9 @@ impl Transport {
             pool: vec![0; POOL_BYTES],
             slabs: None,
             compressor: None,
+            encryption: None,
+            name: String::new(),
+            checked_reloads: 0,
             counters: TransportCounters::default(),
             now: Time(0),
             serial: 0,
@@ -205,6 +215,11 @@ impl Transport {
     /// Uses the owner's threads and memory for the links that come up from now on.
     pub fn set_offload(&mut self, offload: Offload) {
         (self.slabs, self.compressor) = (offload.slabs, offload.compression.map(Compressor::new));
+    }
+
+    /// Uses TLS. Call it before the first tick. `name` is the name of this process.
+    pub fn set_encryption(&mut self, encryption: Arc<Encryption>, name: &str) {
+        (self.encryption, self.name) = (Some(encryption), name.to_owned());
     }
 
     /// The listeners share the first token. Each place then has one for its own socket, followed
@@ -340,9 +355,10 @@ impl Transport {
         }
     }
 
-    pub(super) fn link_config(&self) -> LinkConfig {
+    pub(super) fn link_config(&self, is_encrypted: bool) -> LinkConfig {
         let (limits, slabs) = (self.limits.clone(), self.slabs.clone());
-        LinkConfig { limits, compresses: self.compressor.is_some(), slabs }
+        let encryption = self.encryption.clone().filter(|_| is_encrypted);
+        LinkConfig { limits, compresses: self.compressor.is_some(), slabs, encryption }
     }
 
     /// Totals since the transport was bound.
@@ -371,7 +387,7 @@ impl Transport {
     pub(super) fn lose(&mut self, place: usize, reason: String) {
         let Some(Socket::Up(mut link)) = self.sockets[place].take() else { return };
         // Closing the socket takes it out of the poll as well; this only does it sooner.
-        let _ = self.registry.deregister(&mut link.control_mut().stream);
+        let _ = self.registry.deregister(link.control_mut().channel.socket_mut());
         self.counters.frames_lost += link.queued().0 as u64;
         let connection = link.control();
         self.cancel_joins(connection.peer);
@@ -441,6 +457,7 @@ fn check_peers(
         address,
         former: None,
         compares_present_files: false,
+        lacks_tls: false,
         half_open: None,
         up: None,
         addresses: Addresses::default(),

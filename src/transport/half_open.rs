@@ -2,7 +2,7 @@
 //! that was refused and is kept until the other side has read why.
 
 use std::io::{self, ErrorKind, IoSlice, Read};
-use std::net::{Shutdown, SocketAddr, TcpStream as StdStream};
+use std::net::{SocketAddr, TcpStream as StdStream};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -12,8 +12,9 @@ use rustix::net::{sockopt, AddressFamily, SocketFlags, SocketType};
 
 use crate::ids::{ProcessId, Time};
 use crate::sys::descriptors;
+use crate::tls;
 
-use super::connection::send_gathered;
+use super::encryption::{Channel, Outcome, TlsHandshake};
 use super::handshake::{may_become_greeting, Greeting, Refusal, GREETING_BYTES};
 
 /// Discarded from a refused connection before it is closed: enough for whatever a greeting was not.
@@ -24,6 +25,10 @@ const DISCARDED_BYTES_MAX: usize = 64 << 10;
 enum Stage {
     /// The system is connecting.
     Connecting,
+    /// Waiting for the first byte, which shows whether the other side speaks TLS.
+    Detecting,
+    /// In the TLS handshake.
+    Securing,
     /// Waiting for the other side's greeting.
     Greeting,
     /// Refused: waiting for the other side to close. Closing first, with something unread, would reset the
@@ -36,8 +41,16 @@ enum Stage {
 pub enum Step {
     /// Nothing yet.
     Waiting,
-    /// It is connected: send the greeting.
+    /// It is connected: begin TLS, or send the greeting.
     Connected,
+    /// The side that dialled has begun a TLS handshake.
+    OffersTls,
+    /// The side that was dialled has answered our TLS handshake in plaintext.
+    LacksTls,
+    /// The TLS handshake is complete. The name in the certificate is not checked yet.
+    Secured,
+    /// One side has refused the other's TLS handshake, for this reason.
+    TlsRefused(String),
     /// Its greeting is here, or is none.
     Greeted(Result<Greeting, Refusal>),
     /// It is over; a reason where there is something to say.
@@ -47,7 +60,7 @@ pub enum Step {
 /// A socket on its way to becoming a connection.
 pub struct HalfOpen {
     /// Registered for both directions.
-    pub stream: TcpStream,
+    pub channel: Channel,
     /// Whom we dialled; `None` for an accepted connection.
     pub dialled: Option<ProcessId>,
     /// The other end.
@@ -61,6 +74,7 @@ pub struct HalfOpen {
     /// The socket may be connected.
     pub writable: bool,
     stage: Stage,
+    tls: Option<TlsHandshake>,
     received: [u8; GREETING_BYTES],
     have: usize,
     discarded: usize,
@@ -70,14 +84,15 @@ impl HalfOpen {
     /// A connection that was accepted.
     pub fn accepted(stream: TcpStream, address: SocketAddr, deadline: Time, serial: u64) -> Self {
         Self {
-            stream,
+            channel: Channel::new(stream),
             dialled: None,
             address,
             deadline,
             serial,
             readable: true,
             writable: true,
-            stage: Stage::Greeting,
+            stage: Stage::Detecting,
+            tls: None,
             received: [0; GREETING_BYTES],
             have: 0,
             discarded: 0,
@@ -115,14 +130,64 @@ impl HalfOpen {
     pub fn step(&mut self) -> Step {
         match self.stage {
             Stage::Connecting if self.writable => self.finish_connecting(),
+            Stage::Detecting if self.readable => self.detect(),
+            Stage::Securing => self.continue_tls(),
             Stage::Greeting if self.readable => self.read_greeting(),
             Stage::Refused if self.readable => self.discard(),
             _ => Step::Waiting,
         }
     }
 
+    /// Follows [`Step::Connected`] or [`Step::OffersTls`].
+    pub fn begin_tls(&mut self, mut handshake: TlsHandshake) {
+        self.stage = Stage::Securing;
+        if self.dialled.is_some() {
+            // This sends the first message. A failure shows in the next read.
+            handshake.step(self.channel.socket(), &mut false);
+            self.stage = Stage::Detecting;
+        }
+        self.tls = Some(handshake);
+    }
+
+    fn detect(&mut self) -> Step {
+        let mut first = [0];
+        let is_tls = match self.channel.socket().peek(&mut first) {
+            Ok(1) => tls::begins_record(first[0]),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                self.readable = false;
+                return Step::Waiting;
+            }
+            Err(error) if error.kind() == ErrorKind::Interrupted => return self.detect(),
+            // Somebody only looked whether a process listens here, as peers do.
+            _ if self.dialled.is_none() => return Step::Over(None),
+            Ok(_) => return Step::Over(Some("it closed the connection during the TLS handshake".into())),
+            Err(error) => return Step::Over(Some(error.to_string())),
+        };
+        self.stage = if is_tls { Stage::Securing } else { Stage::Greeting };
+        match (is_tls, self.dialled.is_some()) {
+            (true, false) => Step::OffersTls,
+            (false, true) => Step::LacksTls,
+            _ => self.step(),
+        }
+    }
+
+    fn continue_tls(&mut self) -> Step {
+        let Some(handshake) = &mut self.tls else { return Step::Waiting };
+        match handshake.step(self.channel.socket(), &mut self.readable) {
+            Outcome::Waiting => Step::Waiting,
+            Outcome::Complete(session) => {
+                self.channel.encrypt(session);
+                // The session may already hold the greeting.
+                (self.stage, self.tls, self.readable) = (Stage::Greeting, None, true);
+                Step::Secured
+            }
+            Outcome::Refused(reason) => Step::TlsRefused(reason),
+            Outcome::Ended(error) => Step::Over(Some(error.to_string())),
+        }
+    }
+
     fn finish_connecting(&mut self) -> Step {
-        match is_connected(&self.stream) {
+        match is_connected(self.channel.socket()) {
             Ok(true) => {
                 self.stage = Stage::Greeting;
                 self.readable = true;
@@ -138,9 +203,9 @@ impl HalfOpen {
 
     fn read_greeting(&mut self) -> Step {
         while self.have < GREETING_BYTES {
-            // Somebody only looked whether a process listens here, as peers do.
+            // A client that only tries the TLS handshake, as `openssl s_client` does.
             let is_bare = self.dialled.is_none() && self.have == 0;
-            match self.stream.read(&mut self.received[self.have..]) {
+            match self.channel.read(&mut self.received[self.have..]) {
                 Ok(0) if is_bare => return Step::Over(None),
                 Err(error) if is_bare && error.kind() == ErrorKind::ConnectionReset => return Step::Over(None),
                 Ok(0) => return Step::Over(Some("it closed the connection before it said who it is".into())),
@@ -150,6 +215,8 @@ impl HalfOpen {
                     break;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                // In TLS 1.3 a client learns only now that its certificate was refused.
+                Err(error) if error.kind() == ErrorKind::Other => return Step::TlsRefused(error.to_string()),
                 Err(error) => return Step::Over(Some(error.to_string())),
             }
             if !may_become_greeting(&self.received[..self.have]) {
@@ -166,7 +233,7 @@ impl HalfOpen {
     /// stopped for a while finds many such in its backlog.
     pub fn dialler_is_gone(&mut self) -> bool {
         let mut byte = [0];
-        match self.stream.peek(&mut byte) {
+        match self.channel.socket().peek(&mut byte) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 self.readable = false;
                 false
@@ -178,17 +245,17 @@ impl HalfOpen {
     /// Sends a greeting. A new socket's buffer takes it whole; one that doesn't is of no use.
     pub fn say(&mut self, greeting: &Greeting) -> io::Result<()> {
         let bytes = greeting.encode();
-        match send_gathered(&self.stream, &[IoSlice::new(&bytes)])? {
-            GREETING_BYTES => Ok(()),
+        match self.channel.send(&[IoSlice::new(&bytes)])? {
+            GREETING_BYTES => self.channel.flush(),
             count => Err(io::Error::other(format!("only {count} bytes of the greeting could be sent"))),
         }
     }
 
-    /// Sends a refusal and waits for the other side to close, until `deadline`.
-    pub fn refuse(&mut self, refusal: &Greeting, deadline: Time) -> io::Result<()> {
-        self.say(refusal)?;
-        self.stream.shutdown(Shutdown::Write)?;
-        self.stage = Stage::Refused;
+    /// Sends a refusal, unless TLS has sent an alert, and waits for the other side to close, until `deadline`.
+    pub fn refuse(&mut self, refusal: Option<&Greeting>, deadline: Time) -> io::Result<()> {
+        refusal.map_or(Ok(()), |refusal| self.say(refusal))?;
+        self.channel.shut_down()?;
+        (self.stage, self.tls) = (Stage::Refused, None);
         self.deadline = deadline;
         self.readable = true;
         Ok(())
@@ -197,7 +264,7 @@ impl HalfOpen {
     fn discard(&mut self) -> Step {
         let mut buffer = [0; 4096];
         loop {
-            match self.stream.read(&mut buffer) {
+            match self.channel.socket_mut().read(&mut buffer) {
                 Ok(count) if count > 0 && self.discarded < DISCARDED_BYTES_MAX => self.discarded += count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     self.readable = false;

@@ -38,12 +38,16 @@ pub enum Refusal {
     WrongDirection = 7,
     /// Another run of the same process is connected and alive.
     Claimed = 8,
+    /// The connection is plaintext, and the receiver requires TLS.
+    Plaintext = 9,
+    /// The sender's certificate is not valid for the process that it claims to be.
+    Certificate = 10,
 }
 
 impl Refusal {
     fn from_number(number: u8) -> Option<Self> {
         use Refusal::*;
-        [NotAGreeting, Damaged, Version, Fingerprint, UnknownProcess, WrongReceiver, WrongDirection, Claimed]
+        [NotAGreeting, Damaged, Version, Fingerprint, UnknownProcess, WrongReceiver, WrongDirection, Claimed, Plaintext, Certificate]
             .into_iter()
             .find(|refusal| *refusal as u8 == number)
     }
@@ -143,6 +147,13 @@ impl Greeting {
         let holder = refused.holder.map_or(0, |run| run.0);
         let fingerprint = identity.fingerprint;
         Self { refusal: Some(refused.reason), fingerprint, holder, ..Self::hello(identity, receiver) }
+    }
+
+    /// A refusal for a sender that has not proved who it is. It reveals nothing about the shard.
+    pub fn anonymous_refusal(reason: Refusal) -> Self {
+        let (nobody, levels) = (ProcessId(u16::MAX), Levels { min: Level(0), max: Level(0) });
+        let blank = Identity { me: nobody, run: RunId(0), fingerprint: 0, former: None, levels, required: None };
+        Self::refusal(blank, nobody, reason.into())
     }
 
     /// Little-endian, with a CRC32C of everything before it at the end.
@@ -318,6 +329,8 @@ pub fn explain_refusing(refused: Refused, ours: Identity, theirs: Option<&Greeti
             refused.holder.map_or_else(|| "unknown".into(), |run| run.to_string())
         ),
         Refusal::NotAGreeting | Refusal::Damaged => "what it sent is not this protocol".into(),
+        Refusal::Plaintext => "it does not use TLS, which is required here".into(),
+        Refusal::Certificate => "its certificate is for another process".into(),
     }
 }
 
@@ -327,6 +340,8 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
         Refusal::NotAGreeting | Refusal::Damaged => {
             "our greeting did not arrive as it was sent: something on the way changes bytes".into()
         }
+        Refusal::Plaintext => "it requires TLS; set raft.tls here".into(),
+        Refusal::Certificate => format!("by its files, our certificate is not valid for {}", ours.me),
         Refusal::Version => explain_versions(ours, theirs),
         Refusal::Fingerprint => fingerprints(ours, theirs),
         Refusal::UnknownProcess if ours.former == Some(theirs.fingerprint) => format!(

@@ -4,8 +4,6 @@
 //! NAT or firewall that lets its first connection pass. Both handshakes name the link by its token.
 //! A failure here only means that the link has one connection fewer.
 
-use mio::Interest;
-
 use super::endpoint::{Socket, Transport};
 use super::half_open::{dial, HalfOpen, Step};
 use super::handshake::{Greeting, Role};
@@ -13,6 +11,7 @@ use super::link::Direction;
 use super::notices::Kind;
 use super::NoticeLevel;
 use crate::ids::ProcessId;
+use crate::tls::Session;
 
 /// The other side sends as soon as it has answered, so giving up earlier would end the link.
 const JOIN_MS: u64 = 10_000;
@@ -23,6 +22,7 @@ pub struct Join {
     peer: ProcessId,
     token: u64,
     role: Role,
+    is_encrypted: bool,
 }
 
 impl Transport {
@@ -37,9 +37,10 @@ impl Transport {
                 Direction::Inbound => Role::BulkToDialler,
             };
             let deadline = self.now.plus_millis(JOIN_MS);
-            let dialled = link.control().stream.peer_addr().and_then(|address| {
+            let join = Join { peer, token, role, is_encrypted: link.is_encrypted() };
+            let dialled = link.control().channel.socket().peer_addr().and_then(|address| {
                 let half = HalfOpen::dialled(dial(address)?, peer, address, deadline, 0);
-                self.place(Socket::Joining(Box::new(half), Join { peer, token, role }))
+                self.place(Socket::Joining(Box::new(half), join))
             });
             if let Err(error) = dialled {
                 self.join_failed(peer, &error.to_string());
@@ -50,18 +51,30 @@ impl Transport {
     /// Continues the handshake of a dialled bulk connection. True if it has joined its link.
     pub(super) fn continue_joining(&mut self, place: usize) -> bool {
         while let Some(Socket::Joining(half, join)) = &mut self.sockets[place] {
-            let Join { peer, token, role } = *join;
+            let Join { peer, token, role, is_encrypted } = *join;
             let failure = match half.step() {
                 Step::Waiting if self.now < half.deadline => break,
                 Step::Waiting => format!("no answer for {JOIN_MS} ms"),
-                Step::Connected => {
-                    match half.say(&Greeting::join(self.identity, peer, role, token)) {
+                Step::Connected if is_encrypted => match self.begin_tls(place) {
+                    Ok(()) => continue,
+                    Err(error) => error.to_string(),
+                },
+                Step::Connected | Step::Secured => {
+                    let greeting = Greeting::join(self.identity, peer, role, token);
+                    let checked = self.check_certificate(place, peer);
+                    let half = self.half_open(place);
+                    match checked.and_then(|()| half.say(&greeting).map_err(|it| it.to_string())) {
                         Ok(()) => continue,
-                        Err(error) => error.to_string(),
+                        Err(reason) => reason,
                     }
                 }
+                Step::OffersTls | Step::LacksTls => "it does not speak TLS".to_owned(),
+                Step::TlsRefused(reason) => reason,
                 Step::Greeted(Ok(answer)) if (answer.sender, answer.role) == (peer, role) => {
-                    return self.attach(place, &answer, false);
+                    match self.check_certificate(place, peer) {
+                        Ok(()) => return self.attach(place, &answer, false),
+                        Err(reason) => reason,
+                    }
                 }
                 Step::Greeted(_) => "it was refused".to_owned(),
                 Step::Over(reason) => reason.unwrap_or_default(),
@@ -72,7 +85,8 @@ impl Transport {
         false
     }
 
-    /// Hands the socket at `place` to the link that the peer's handshake names, or closes it.
+    /// Hands the socket at `place` to the link that the peer's handshake names, or closes it. Its
+    /// certificate, if it has one, has been checked for that peer.
     pub(super) fn attach(&mut self, place: usize, theirs: &Greeting, must_answer: bool) -> bool {
         let (Some(Socket::HalfOpen(mut half)) | Some(Socket::Joining(mut half, _))) =
             self.sockets[place].take()
@@ -85,7 +99,8 @@ impl Transport {
         let Some(Socket::Up(link)) = &mut self.sockets[link_place] else { return false };
         let is_for_this_link = theirs.refusal.is_none()
             && (theirs.receiver, theirs.run) == (self.identity.me, link.control().run)
-            && link.token() == Some(theirs.fingerprint);
+            && link.token() == Some(theirs.fingerprint)
+            && link.is_encrypted() == half.channel.session().is_some();
         let Some(bulk) = link.bulk_mut().filter(|_| is_for_this_link) else { return false };
         let Some(slot) = bulk.free_slot() else { return false };
         let sends = (theirs.role == Role::BulkToDialler) == must_answer;
@@ -93,13 +108,12 @@ impl Transport {
             mio::Token(first_token + slot),
             Greeting::join(self.identity, theirs.sender, theirs.role, theirs.fingerprint),
         );
-        // A sending socket is polled only to learn that it has ended.
-        let is_ready =
-            self.registry.reregister(&mut half.stream, token, Interest::READABLE).is_ok()
-                && (!must_answer || !half.dialler_is_gone() && half.say(&answer).is_ok());
+        let is_ready = !must_answer || !half.dialler_is_gone() && half.say(&answer).is_ok();
         if is_ready {
             let direction = if sends { Direction::Outbound } else { Direction::Inbound };
-            bulk.attach(slot, half.stream, direction, self.now);
+            let certificate = half.channel.session().and_then(Session::peer_certificate);
+            bulk.attach((slot, direction), half.channel, (&self.registry, token), self.now);
+            certificate.into_iter().for_each(|certificate| link.add_certificate(certificate));
         }
         is_ready
     }

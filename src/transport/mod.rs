@@ -3,7 +3,7 @@
 //! Knows processes, runs and frames, and nothing of Raft beyond "bytes for process X". Once
 //! bound it never blocks, and reads no clock, until it is closed: the event-loop thread that owns it hands in the time. Open `endpoint.rs`
 //! first: it is the facade; `handshake.rs` says who may connect to whom, `frame.rs` what the bytes look
-//! like, `outbox.rs` in which order they leave, `link/` how one peer gets several connections.
+//! like, `outbox.rs` in which order they leave, `link/` how one peer gets several connections, `encryption/` how TLS is done.
 //!
 //! One turn of the owner's loop:
 //!
@@ -14,9 +14,11 @@
 //! 4. [`Transport::send`] whatever came out of it, then [`Transport::flush`]; true as above.
 
 mod addresses;
+mod authentication;
 mod closing;
 mod connection;
 mod dialling;
+mod encryption;
 mod endpoint;
 // Hidden, as `handshake` is: only the runtime and the fuzz targets call them.
 #[doc(hidden)]
@@ -40,6 +42,7 @@ mod ticking;
 mod tests;
 
 pub(crate) use listening::{listen, own_addresses};
+pub use encryption::Encryption;
 pub use endpoint::Transport;
 pub use link::compressor::Workers as CompressionWorkers;
 pub use settings::{FormerFiles, Offload, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits};

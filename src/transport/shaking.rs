@@ -1,7 +1,8 @@
 //! The room's part in which connections come to be: accepting, greeting, refusing, promoting.
 
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::cmp::Reverse;
+use std::net::{IpAddr, SocketAddr};
 
 use mio::net::TcpStream;
 
@@ -21,8 +22,11 @@ use crate::sys::descriptors;
 /// Accepted in one turn; then those that have something to say get theirs.
 const ACCEPTS_PER_TURN: usize = 16;
 
+/// One handshake of a stranger counts as more than the bulk connections that a peer opens at once.
+const STRANGER_WEIGHT: usize = 16;
+
 /// A refused connection waits so long for the other side to read why.
-const REFUSED_MS: u64 = 1_000;
+pub(super) const REFUSED_MS: u64 = 1_000;
 
 impl Transport {
     /// The shard is at `level`: from now on a process that does not speak it is refused, and a connection to one is closed.
@@ -86,21 +90,25 @@ impl Transport {
         }
     }
 
-    /// Drops the oldest accepted connection that has not greeted, if there are too many: those who
-    /// greet at once, as peers do, get through any flood of silent ones.
+    /// Drops an unfinished handshake if there are too many. A TLS handshake takes round trips, in which a flood must not
+    /// displace it. So the oldest one goes of the address that has the most, and the addresses of peers may have more.
     fn make_room_for_half_open(&mut self) {
-        let accepted = |socket: &Option<Socket>| match socket {
-            Some(Socket::HalfOpen(half)) if half.dialled.is_none() => Some(half.serial),
+        let accepted = |(place, socket): (usize, &Option<Socket>)| match socket {
+            Some(Socket::HalfOpen(half)) if half.dialled.is_none() => Some((place, half.address.ip(), half.serial)),
             _ => None,
         };
-        let serials = self.sockets.iter().map(accepted).enumerate();
-        let mut ages: Vec<_> = serials.filter_map(|(place, serial)| Some((serial?, place))).collect();
-        if ages.len() < self.limits.handshakes_max {
+        let accepted: Vec<_> = self.sockets.iter().enumerate().filter_map(accepted).collect();
+        if accepted.len() < self.limits.handshakes_max {
             return;
         }
-        ages.sort_unstable();
-        let (_, oldest) = ages[0];
-        self.sockets[oldest] = None;
+        let linked = (0..self.peers.len()).filter_map(|index| self.link(index)?.control().channel.socket().peer_addr().ok());
+        let resolved = self.peers.iter().flat_map(|peer| peer.addresses.known().iter().copied());
+        let known: Vec<IpAddr> = linked.chain(resolved).map(|address| address.ip().to_canonical()).collect();
+        let count = |source: IpAddr| accepted.iter().filter(|(_, other, _)| *other == source).count();
+        let weight = |source: IpAddr| if known.contains(&source.to_canonical()) { 1 } else { STRANGER_WEIGHT };
+        let rank = |&&(_, source, serial): &&(usize, IpAddr, u64)| (Reverse(count(source) * weight(source)), serial);
+        let Some(&(place, ..)) = accepted.iter().min_by_key(rank) else { return };
+        self.sockets[place] = None;
         let limit = self.limits.handshakes_max;
         self.notices.say(&mut self.pending, self.now, Kind::Flood, NoticeLevel::Warning, || {
             format!("more than {limit} connections have not said who they are: the oldest are dropped")
@@ -115,9 +123,14 @@ impl Transport {
             while let Some(Socket::HalfOpen(half)) = &mut self.sockets[place] {
                 match half.step() {
                     Step::Waiting => break,
-                    Step::Connected => self.greet(place),
+                    Step::Connected => self.connected(place),
+                    Step::OffersTls => self.offered_tls(place),
+                    Step::LacksTls => self.answered_in_plaintext(place),
+                    Step::Secured => self.secured(place),
+                    Step::TlsRefused(reason) => self.reject(place, None, &reason),
+                    Step::Greeted(greeting) if !self.admit(place, greeting.as_ref().ok()) => {}
                     Step::Greeted(Ok(greeting)) => match greeting.refusal {
-                        None if half.dialled.is_none() && matches!(greeting.role, Role::BulkFromDialler | Role::BulkToDialler) => {
+                        None if self.half_open(place).dialled.is_none() && matches!(greeting.role, Role::BulkFromDialler | Role::BulkToDialler) => {
                             promoted |= self.attach(place, &greeting, true);
                         }
                         None => promoted |= self.heard_hello(place, greeting),
@@ -131,15 +144,15 @@ impl Transport {
         promoted
     }
 
-    fn half_open(&mut self, place: usize) -> &mut HalfOpen {
+    pub(super) fn half_open(&mut self, place: usize) -> &mut HalfOpen {
         match &mut self.sockets[place] {
-            Some(Socket::HalfOpen(half)) => half,
+            Some(Socket::HalfOpen(half) | Socket::Joining(half, _)) => half,
             _ => unreachable!("called with a half-open connection's place"),
         }
     }
 
     /// Says hello on a dialled connection. The answer takes another exchange, and gets a time of its own.
-    fn greet(&mut self, place: usize) {
+    pub(super) fn greet(&mut self, place: usize) {
         let mut identity = self.identity;
         let deadline = self.now.plus_millis(self.limits.handshake_ms);
         let peer = self.half_open(place).dialled.expect("only dialled connections connect");
@@ -213,10 +226,11 @@ impl Transport {
         };
         let outbox = self.new_outbox();
         let limit = self.limits.frame_bytes_max;
-        let connection = Connection::new(half.stream, hello, outbox, limit, self.now);
+        let config = self.link_config(half.channel.session().is_some());
+        let connection = Connection::new(half.channel, hello, outbox, limit, self.now);
         let link = if (hello.role, self.role()) == (Role::Control, Role::Control) {
             // Serials differ within a run, and the handshake of a bulk connection names the run too.
-            Link::striped(connection, self.link_config(), half.dialled.is_none().then_some(half.serial))
+            Link::striped(connection, config, half.dialled.is_none().then_some(half.serial))
         } else {
             Link::single(connection)
         };
@@ -244,7 +258,7 @@ impl Transport {
         let half = self.half_open(place);
         let (address, dialled) = (half.address, half.dialled.take());
         let receiver = theirs.map_or(ProcessId(u16::MAX), |theirs| theirs.sender);
-        let said = half.refuse(&Greeting::refusal(identity, receiver, refused), deadline);
+        let said = half.refuse(Some(&Greeting::refusal(identity, receiver, refused)), deadline);
         if said.is_err() {
             self.sockets[place] = None;
         }
@@ -306,6 +320,8 @@ impl Transport {
     pub(super) fn unreachable(&mut self, process: ProcessId, address: SocketAddr, reason: String) {
         let index = self.peer_index(process).expect("only peers are dialled");
         let peer = self.peers[index].describe();
+        // It may come back with TLS.
+        self.peers[index].lacks_tls = false;
         if self.peers[index].up.is_none() {
             self.notices.say(&mut self.pending, self.now, Kind::Unreachable(process), NoticeLevel::Info, || {
                 format!("no connection to {peer} yet: {reason} (at {address}); trying again")
@@ -314,7 +330,7 @@ impl Transport {
         self.dialling_ended(process, Ended::Attempt);
     }
 
-    fn dialling_ended(&mut self, process: ProcessId, how: Ended) {
+    pub(super) fn dialling_ended(&mut self, process: ProcessId, how: Ended) {
         let index = self.peer_index(process).expect("only peers are dialled");
         let peer = &mut self.peers[index];
         peer.half_open = None;

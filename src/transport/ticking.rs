@@ -29,6 +29,7 @@ impl Transport {
             self.check_time(place);
         }
         self.compressor.iter_mut().for_each(|compressor| compressor.evict(now));
+        self.close_untrusted_links();
         self.look_peers_up();
         self.dial_due();
     }

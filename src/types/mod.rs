@@ -6,6 +6,7 @@
 //! - [`message`], [`host_state`], [`wire`]: what processes say to each other, and its bytes
 //! - [`durable`]: what the log on disk is given, and gives back
 //! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
+//! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
 //! - [`histogram`]: how long things took
 //! - `checksum.rs`, `reader.rs`, `repeats.rs`: checksums; reading bytes; when a line about something that lasts is due again
 
@@ -23,6 +24,7 @@ pub mod payload;
 pub(crate) mod reader;
 pub(crate) mod repeats;
 pub mod snapshot;
+pub mod tls;
 // Hidden: only the runtime, the simulator and the tools encode messages.
 #[doc(hidden)]
 pub mod wire;

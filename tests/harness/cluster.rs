@@ -212,6 +212,7 @@ impl Shard {
             busy_poll: Duration::from_micros(60),
             election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
             compression: Default::default(),
+            tls: None,
             snapshots: SnapshotConfig::default(),
         };
         (self.adjust)(&mut config);

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use mako_raft::types::link::LinkStatus;
 use mako_raft::ids::{GroupId, ProcessId};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::{wire, Limits};
+use mako_raft::types::link::LinkStatus;
 
 use crate::harness::replicas::{Cluster, Host, P0};
 
@@ -86,7 +86,13 @@ fn a_follower_behind_a_slow_line_catches_up_at_the_pace_of_the_line() {
             }
             let host = cluster.host(to);
             if message.answers_a_heartbeat() {
-                host.replica.set_link(ProcessId(from), LinkStatus { has_backlog: from == 2 && !line.queue.is_empty(), ..LinkStatus::default() });
+                host.replica.set_link(
+                    ProcessId(from),
+                    LinkStatus {
+                        has_backlog: from == 2 && !line.queue.is_empty(),
+                        ..LinkStatus::default()
+                    },
+                );
             }
             host.replica.receive(ProcessId(from), message);
         }
@@ -128,7 +134,10 @@ fn a_window_that_was_dropped_whole_is_not_waited_for() {
             let host = cluster.host(to);
             if message.answers_a_heartbeat() {
                 // The other groups go on using the line.
-                host.replica.set_link(ProcessId(from), LinkStatus { has_backlog: from == 2, ..LinkStatus::default() });
+                host.replica.set_link(
+                    ProcessId(from),
+                    LinkStatus { has_backlog: from == 2, ..LinkStatus::default() },
+                );
             }
             host.replica.receive(ProcessId(from), message);
         }

@@ -33,6 +33,9 @@ pub(super) enum Kind {
     Directory { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     Durability,
     Compression,
+    File { field: fn(&mut Settings) -> &mut Option<PathBuf> },
+    TlsMode,
+    StatusTls,
     Switch { field: fn(&mut Settings) -> &mut bool },
     Listen,
     StatusListen,
@@ -263,6 +266,38 @@ pub const KEYS: &[Key] = &[
         kind: Kind::ControlSocket,
     },
     Key {
+        name: "tls.ca",
+        default: "",
+        about: "The PEM file with the CAs that issue the replicas' certificates: see [security](security.md). The keys that begin \
+                with `tls.` are written in a map `tls`. Versions without them refuse a file that has them, and ignore their variables.",
+        kind: Kind::File { field: |settings| &mut settings.tls.ca },
+    },
+    Key {
+        name: "tls.cert",
+        default: "",
+        about: "The PEM file with this process's certificate and any intermediate certificates.",
+        kind: Kind::File { field: |settings| &mut settings.tls.cert },
+    },
+    Key {
+        name: "tls.key",
+        default: "",
+        about: "The PEM file with this process's private key, which must not be encrypted.",
+        kind: Kind::File { field: |settings| &mut settings.tls.key },
+    },
+    Key {
+        name: "tls.mode",
+        default: "required",
+        about: "Whether links between replicas use TLS once the three files are given. `optional` also accepts plaintext, so that a \
+                running shard can migrate.",
+        kind: Kind::TlsMode,
+    },
+    Key {
+        name: "tls.status",
+        default: "off",
+        about: "Whether the status port speaks HTTPS. `mutual` also requires a client certificate from one of the CAs.",
+        kind: Kind::StatusTls,
+    },
+    Key {
         name: "restore",
         default: "",
         about: "The operator's act after more replicas were lost than the shard tolerates: given to a process that is started \
@@ -293,7 +328,7 @@ pub const KEYS: &[Key] = &[
 impl Key {
     /// Its environment variable, which wins over the files: `MAKO_RAFT_TICK_MS`.
     pub fn variable(&self) -> String {
-        format!("MAKO_RAFT_{}", self.name.to_ascii_uppercase())
+        format!("MAKO_RAFT_{}", self.name.to_ascii_uppercase().replace('.', "_"))
     }
 
     /// What its value may be: type, unit and range, as messages and the page say it.
@@ -311,6 +346,9 @@ impl Key {
             Kind::Directory { .. } => "the path of a directory".to_owned(),
             Kind::Durability => "fsync or os".to_owned(),
             Kind::Compression => "off, lz4 or zstd".to_owned(),
+            Kind::File { .. } => "the path of a file, in which {process} stands for the process name".to_owned(),
+            Kind::TlsMode => "required, optional or off".to_owned(),
+            Kind::StatusTls => "off, on or mutual".to_owned(),
             Kind::Switch { .. } => "true or false".to_owned(),
             Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port (several \
                              with commas or as a list)"

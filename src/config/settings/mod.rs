@@ -4,6 +4,7 @@
 mod keys;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod values;
 
 use std::collections::HashMap;
@@ -11,6 +12,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 pub use keys::{markdown_table, Key, KEYS};
+pub use tls::TlsSettings;
 pub(super) use values::NO_TILDE;
 
 use super::error::quoted;
@@ -22,6 +24,7 @@ use super::{Arguments, ConfigError, Place};
 use crate::ids::{Level, ProcessId, SiteId};
 pub use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
+pub use crate::types::tls::{StatusTls, TlsFiles, TlsMode};
 use keys::Kind;
 
 /// The default of `log_memory_bytes`, and of `queue_bytes`, where the process may use enough memory.
@@ -100,6 +103,8 @@ pub struct Settings {
     pub control_port: Option<u16>,
     /// Where the process takes orders; `None`: in the user's run directory.
     pub control_socket: Option<ControlPlace>,
+    /// The certificates, and what uses them.
+    pub tls: TlsSettings,
     /// The operator's act: whom this process lets begin the next generation.
     pub restore: Option<RestoreOrder>,
     /// The operator's order: what the shard was before hosts, ports or processes changed.
@@ -220,6 +225,7 @@ impl Default for Settings {
             status_listen: None,
             control_port: None,
             control_socket: None,
+            tls: TlsSettings::default(),
             restore: None,
             moved_from: None,
             level_max: Level(0),
@@ -258,7 +264,7 @@ impl Settings {
     ) -> Result<(Self, Vec<String>), ConfigError> {
         let mut settings = Self::default();
         let mut given = Given::default();
-        settings.read_section(section, topology, &mut given)?;
+        settings.read_section(&tls::flatten(section)?, topology, &mut given)?;
         settings.read_environment(environment, topology, &mut given)?;
         let mut warnings = Vec::new();
         if let Some(directory) = &arguments.data_dir {
@@ -281,6 +287,7 @@ impl Settings {
         }));
         settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;
+        settings.tls.check(&given)?;
         if settings.election_ms < 3 * settings.heartbeat_ms {
             warnings.push(format!(
                 "raft.election_ms: {} is less than three times heartbeat_ms {}: one late heartbeat can end a leadership",
@@ -307,6 +314,9 @@ impl Settings {
             })?;
             if matches!(key.kind, Kind::MovedFrom) {
                 self.moved_from.iter_mut().for_each(|order| order.seen_from(&value.file));
+            }
+            if let Kind::File { field } = key.kind {
+                tls::resolve(field(self), &value.file);
             }
             given.insert(key.name, (value.place(), path));
         }

@@ -48,6 +48,7 @@ fn the_defaults_are_those_of_the_contract() {
         spill_bytes: 16 << 30,
         data_dir: None,
         durability: Durability::Fsync,
+        tls: super::TlsSettings::default(),
         listen: Vec::new(),
         status_listen: None,
         control_port: None,
@@ -68,9 +69,10 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
                 on_step_down: reload\n  pause_timeout_ms: 70\n  spill_dir: /scratch\n  spill_bytes: 0\n  \
+                tls:\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n  \
                 moved_from: 0000000000000123\n  level_max: 0\n";
     for key in KEYS {
-        assert!(text.contains(&format!("  {}: ", key.name)), "{} is in the text", key.name);
+        assert!(text.contains(&format!("  {}: ", key.name.trim_start_matches("tls."))), "{} is in the text", key.name);
     }
     let expected = Settings {
         tick_ms: 5,
@@ -100,6 +102,13 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         spill_bytes: 0,
         data_dir: Some(PathBuf::from("/var/lib/a shard")),
         durability: Durability::Os,
+        tls: super::TlsSettings {
+            ca: Some("/ca".into()),
+            cert: Some("/cert".into()),
+            key: Some("/key".into()),
+            mode: super::TlsMode::Optional,
+            status: super::StatusTls::Mutual,
+        },
         listen: vec![("10.0.0.7".into(), None), ("*".into(), Some(7))],
         status_listen: Some(vec![("localhost".into(), None), ("127.0.0.9".into(), Some(80))]),
         control_port: Some(9_100),

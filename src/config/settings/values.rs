@@ -13,6 +13,7 @@ use crate::config::yaml::{Node, Value};
 use crate::ids::{Level, Levels};
 use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
+use crate::types::tls::{StatusTls, TlsMode};
 
 /// Only a shell knows whose home it is.
 pub(in crate::config) const NO_TILDE: &str = "the path in full, or ./~ for a directory of that name";
@@ -74,7 +75,7 @@ pub(super) fn set(
                 _ => return Err(refused()),
             }
         }
-        Kind::Directory { field } => {
+        Kind::Directory { field } | Kind::File { field } => {
             *field(settings) = match &node.value {
                 Value::Null => None,
                 Value::Scalar(path) if path.starts_with('~') => {
@@ -97,6 +98,22 @@ pub(super) fn set(
                 Some("off" | "none" | "false") => Compression::Off,
                 Some("lz4") => Compression::Lz4,
                 Some("zstd") => Compression::Zstd,
+                _ => return Err(refused()),
+            }
+        }
+        Kind::TlsMode => {
+            settings.tls.mode = match word(node).as_deref() {
+                Some("required") => TlsMode::Required,
+                Some("optional") => TlsMode::Optional,
+                Some("off" | "false") => TlsMode::Off,
+                _ => return Err(refused()),
+            }
+        }
+        Kind::StatusTls => {
+            settings.tls.status = match word(node).as_deref() {
+                Some("off" | "false") => StatusTls::Off,
+                Some("on" | "true") => StatusTls::On,
+                Some("mutual") => StatusTls::Mutual,
                 _ => return Err(refused()),
             }
         }

@@ -30,7 +30,7 @@ enum State {
     Asks { heard: Vec<u8>, since: Instant },
     /// Closing with unread input would reset the connection and could destroy the answer on its way: a client
     /// stays until it has closed its side.
-    Gets { answer: Vec<u8>, sent_bytes: usize, ignored_bytes: usize },
+    Gets { answer: Vec<u8>, sent_bytes: usize, is_sent: bool, ignored_bytes: usize },
 }
 
 impl Client {
@@ -43,18 +43,18 @@ impl Client {
     pub fn goes_on(&mut self, informant: &mut dyn Informant) -> io::Result<bool> {
         if let Some(asked) = self.listen()? {
             let answer = informant.answer(asked);
-            self.state = State::Gets { answer, sent_bytes: 0, ignored_bytes: 0 };
+            self.state = State::Gets { answer, sent_bytes: 0, is_sent: false, ignored_bytes: 0 };
         }
-        let State::Gets { answer, sent_bytes, ignored_bytes } = &mut self.state else {
+        let State::Gets { answer, sent_bytes, is_sent, ignored_bytes } = &mut self.state else {
             return Ok(true);
         };
         // As much as the connection takes now. With many partitions that is not all of it.
         while *sent_bytes < answer.len() {
             let Some(count) = self.connection.give(&answer[*sent_bytes..])? else { break };
             *sent_bytes += count;
-            if *sent_bytes == answer.len() {
-                self.connection.end()?;
-            }
+        }
+        if *sent_bytes == answer.len() && !*is_sent {
+            *is_sent = self.connection.end()?;
         }
         let mut ignored = [0; 512];
         while !self.has_ended {
@@ -67,7 +67,7 @@ impl Client {
                 return Ok(false);
             }
         }
-        Ok(*sent_bytes < answer.len())
+        Ok(!*is_sent)
     }
 
     /// It makes room for others. Who has not asked yet is answered first, as much as its connection takes at once.
@@ -81,7 +81,7 @@ impl Client {
     /// By then it is answered, whatever it has asked.
     pub fn asks_until(&self) -> Option<Instant> {
         let State::Asks { heard, since } = &self.state else { return None };
-        Some(*since + if request::is_http(heard) { PATIENCE } else { SILENCE })
+        Some(*since + if self.speaks_http(heard) { PATIENCE } else { SILENCE })
     }
 
     /// What it asks for, once that is known.
@@ -100,9 +100,13 @@ impl Client {
         Ok(asked.or_else(|| self.unasked().filter(|_| is_late)))
     }
 
+    fn speaks_http(&self, heard: &[u8]) -> bool {
+        !self.connection.may_be_silent() || request::is_http(heard)
+    }
+
     /// What it gets without having asked.
     fn unasked(&self) -> Option<Asked> {
         let State::Asks { heard, .. } = &self.state else { return None };
-        Some(if request::is_http(heard) { Asked::Wrong(408) } else { Asked::Text })
+        Some(if self.speaks_http(heard) { Asked::Wrong(408) } else { Asked::Text })
     }
 }

@@ -8,24 +8,29 @@ use mio::net::{TcpListener, TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 
 use super::control_socket::ControlSocket;
+use super::https::{Https, HttpsStream};
 use crate::sys::descriptors;
 
 pub(super) enum Listener {
-    Port(TcpListener),
+    Port(TcpListener, Option<Https>),
     Control(ControlSocket),
 }
 
 impl Listener {
     pub fn accept(&self) -> io::Result<Connection> {
         match self {
-            Self::Port(listener) => Ok(Connection::Port(descriptors::accept(listener)?.0)),
+            Self::Port(listener, None) => Ok(Connection::Port(descriptors::accept(listener)?.0)),
+            Self::Port(listener, Some(https)) => {
+                let stream = HttpsStream::new(descriptors::accept(listener)?.0, https)?;
+                Ok(Connection::Https(Box::new(stream)))
+            }
             Self::Control(socket) => Ok(Connection::Control(socket.accept()?)),
         }
     }
 
     pub fn register(&mut self, registry: &Registry, token: Token) -> io::Result<()> {
         match self {
-            Self::Port(listener) => listener.register(registry, token, Interest::READABLE),
+            Self::Port(listener, _) => listener.register(registry, token, Interest::READABLE),
             Self::Control(socket) => {
                 socket.listener().register(registry, token, Interest::READABLE)
             }
@@ -35,6 +40,7 @@ impl Listener {
 
 pub(super) enum Connection {
     Port(TcpStream),
+    Https(Box<HttpsStream>),
     Control(UnixStream),
 }
 
@@ -48,22 +54,31 @@ impl Connection {
         let interest = Interest::READABLE | Interest::WRITABLE;
         match self {
             Self::Port(stream) => stream.register(registry, token, interest),
+            Self::Https(stream) => stream.socket_mut().register(registry, token, interest),
             Self::Control(stream) => stream.register(registry, token, interest),
         }
     }
 
-    /// Nothing more is written.
-    pub fn end(&self) -> io::Result<()> {
-        match self {
+    /// A silent client may be `nc`, which expects plain text.
+    pub fn may_be_silent(&self) -> bool {
+        !matches!(self, Self::Https(_))
+    }
+
+    /// Nothing more is written. False: TLS still has bytes to send, so call it again later.
+    pub fn end(&mut self) -> io::Result<bool> {
+        let ended = without_waiting(|| match self {
             Self::Port(stream) => stream.shutdown(Shutdown::Write),
+            Self::Https(stream) => stream.end(),
             Self::Control(stream) => stream.shutdown(Shutdown::Write),
-        }
+        });
+        Ok(ended?.is_some())
     }
 
     /// `None`: nothing is there now.
     pub fn take(&mut self, bytes: &mut [u8]) -> io::Result<Option<usize>> {
         without_waiting(|| match self {
             Self::Port(stream) => stream.read(bytes),
+            Self::Https(stream) => stream.read(bytes),
             Self::Control(stream) => stream.read(bytes),
         })
     }
@@ -72,15 +87,16 @@ impl Connection {
     pub fn give(&mut self, bytes: &[u8]) -> io::Result<Option<usize>> {
         without_waiting(|| match self {
             Self::Port(stream) => stream.write(bytes),
+            Self::Https(stream) => stream.write(bytes),
             Self::Control(stream) => stream.write(bytes),
         })
     }
 }
 
-fn without_waiting(mut attempt: impl FnMut() -> io::Result<usize>) -> io::Result<Option<usize>> {
+fn without_waiting<T>(mut attempt: impl FnMut() -> io::Result<T>) -> io::Result<Option<T>> {
     loop {
         match attempt() {
-            Ok(count) => return Ok(Some(count)),
+            Ok(result) => return Ok(Some(result)),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),

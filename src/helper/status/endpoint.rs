@@ -15,6 +15,7 @@ use super::client::Client;
 use super::connection::{Connection, Listener};
 use super::control_socket::ControlSocket;
 use super::history::LOOK_EVERY;
+use super::https::Https;
 use super::request::Asked;
 use crate::sys::{affinity, descriptors};
 use crate::transport::listen;
@@ -58,7 +59,21 @@ impl StatusEndpoint {
         control: Option<ControlSocket>,
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
-        let ports = listen(addresses).map_err(io::Error::other)?.into_iter().map(Listener::Port);
+        Self::open_with(addresses, None, control, informant)
+    }
+
+    /// The same with HTTPS at the addresses, if `https` is given.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with(
+        addresses: &[SocketAddr],
+        https: Option<Https>,
+        control: Option<ControlSocket>,
+        informant: impl Informant + 'static,
+    ) -> io::Result<Self> {
+        let ports = listen(addresses).map_err(io::Error::other)?.into_iter();
+        let ports = ports.map(|listener| Listener::Port(listener, https.clone()));
         let mut listeners: Vec<Listener> = ports.chain(control.map(Listener::Control)).collect();
         let poll = descriptors::with_standard_taken(Poll::new)?;
         for listener in &mut listeners {
@@ -262,7 +277,7 @@ mod tests {
         let mut client = Client::connect((host.as_str(), port)).unwrap();
         let server = Server {
             poll,
-            listeners: vec![Listener::Port(listener)],
+            listeners: vec![Listener::Port(listener, None)],
             informant: Box::new(short),
             stopping: stopping.clone(),
             clients: VecDeque::new(),

@@ -38,6 +38,7 @@ fn document(moment: &Moment<'_>) -> Value {
         })),
         "database_state": report.as_ref().map(snapshot::json::database_state),
         "snapshot": report.as_ref().map(snapshot::json::snapshot),
+        "tls": super::tls::json(moment),
         "stalls": report.as_ref().map(snapshot::json::stalls),
     })
 }

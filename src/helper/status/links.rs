@@ -16,6 +16,7 @@ pub(super) fn json(peer: &PeerView) -> Option<Value> {
         json!({
             "round_trip_seconds": round_trip_seconds(peer),
             "connections": peer.link.connections,
+            "encrypted": peer.link.is_encrypted,
             "sent_bytes": peer.link.sent_bytes,
             "window_bytes": peer.flow.window_bytes,
             "in_flight_bytes": peer.flow.in_flight_bytes,
@@ -38,6 +39,9 @@ pub(super) fn write(metrics: &mut Metrics, moment: &Moment<'_>) {
     });
     each("peer_connections", "The TCP connections of the link.", |peer| {
         Some(peer.link.connections as f64)
+    });
+    each("peer_encrypted", "1 if the link uses TLS.", |peer| {
+        Some(f64::from(peer.link.is_encrypted))
     });
     each("peer_sent_bytes_total", "Bytes sent on the present link, after compression.", |peer| {
         Some(peer.link.sent_bytes as f64)

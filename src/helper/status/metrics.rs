@@ -135,6 +135,7 @@ pub(super) fn page(moment: &Moment<'_>) -> Page {
     of_partitions(&mut metrics, moment);
     durations(&mut metrics, moment);
     super::links::write(&mut metrics, moment);
+    super::tls::write(&mut metrics, moment);
     if let Some(report) = moment.snapshot_report() {
         snapshot::metrics::write(&mut metrics, &report);
     }

@@ -10,6 +10,7 @@ pub mod control_socket;
 mod curves;
 pub mod endpoint;
 mod history;
+mod https;
 mod json;
 mod links;
 mod metrics;
@@ -19,6 +20,7 @@ mod overview;
 mod page;
 pub mod request;
 pub(super) mod snapshot;
+mod tls;
 
 pub use snapshot::{human_age, human_size};
 
@@ -27,12 +29,14 @@ use std::sync::Arc;
 
 use crate::config::Configuration;
 use crate::transport::own_addresses;
+use crate::types::tls::StatusTls;
 
 use super::lifecycle::Instance;
 use super::stats;
 use control_socket::ControlSocket;
 use endpoint::{Informant, StatusEndpoint};
 use history::History;
+pub use https::Https;
 use moment::Moment;
 use page::Page;
 use request::Asked;
@@ -57,10 +61,15 @@ pub(super) fn open(instance: Arc<Instance>) -> Option<StatusEndpoint> {
         return None;
     }
     let place = place(configuration, &addresses);
+    let mode = configuration.settings.tls.status;
+    let certificates = instance.runtime.certificates.clone().filter(|_| mode != StatusTls::Off);
+    let requires_certificate = mode == StatusTls::Mutual;
+    let https = certificates.map(|certificates| Https { certificates, requires_certificate });
+    let (scheme, or_nc) = if https.is_some() { ("https", "") } else { ("http", " or nc") };
     let pages = Pages { instance, history: History::default() };
-    match StatusEndpoint::open(&addresses, control, pages) {
+    match StatusEndpoint::open_with(&addresses, https, control, pages) {
         Ok(endpoint) => {
-            place.into_iter().for_each(|place| log::info!("status: http://{place}/ or nc"));
+            place.into_iter().for_each(|place| log::info!("status: {scheme}://{place}/{or_nc}"));
             Some(endpoint)
         }
         Err(error) => {

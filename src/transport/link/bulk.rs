@@ -1,9 +1,11 @@
 //! The bulk connections of a link, in both directions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use mio::event::Event;
-use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
+use parking_lot::Mutex;
 
 use super::growth::{Growth, Load};
 use super::inbound::Inbound;
@@ -11,9 +13,11 @@ use super::outbound::{Fill, Outbound};
 use super::reassembly::Reassembly;
 use super::segment::Header;
 use super::sender::Sender;
-use crate::ids::Time;
+use super::LinkConfig;
+use crate::ids::{ProcessId, Time};
 use crate::transport::connection::Progress;
-use crate::transport::{TransportCounters, TransportLimits};
+use crate::transport::encryption::Channel;
+use crate::transport::{Encryption, TransportCounters};
 
 /// The bytes that a link moves before the event loop continues with heartbeats and other links.
 const BYTES_PER_TURN: usize = 2 << 20;
@@ -40,6 +44,10 @@ pub struct BulkConnections {
     inbound: BTreeMap<usize, Inbound>,
     /// Reading continues with this slot, so that all get their turn.
     next_inbound: usize,
+    reassembly: Arc<Mutex<Reassembly>>,
+    /// `None` on a plaintext link.
+    encryption: Option<Arc<Encryption>>,
+    peer: ProcessId,
     growth: Growth,
     is_starved: bool,
     retire_ms: u64,
@@ -49,8 +57,12 @@ pub struct BulkConnections {
 
 impl BulkConnections {
     /// None is open yet.
-    pub fn new(limits: &TransportLimits) -> Self {
+    pub fn new(config: &LinkConfig, peer: ProcessId, reassembly: Arc<Mutex<Reassembly>>) -> Self {
+        let limits = &config.limits;
         Self {
+            reassembly,
+            encryption: config.encryption.clone(),
+            peer,
             outbound: Vec::new(),
             inbound: BTreeMap::new(),
             next_inbound: 0,
@@ -75,15 +87,63 @@ impl BulkConnections {
         (0..SLOTS).find(|&slot| !self.inbound.contains_key(&slot) && !is_outbound(slot))
     }
 
-    /// Adds a connection in a free slot.
-    pub fn attach(&mut self, slot: usize, stream: TcpStream, direction: Direction, now: Time) {
-        match direction {
-            Direction::Outbound => {
-                self.outbound.push((slot, Outbound::new(stream, now)));
-                self.growth.arrived();
+    /// Adds a connection in a free slot, with its `token` in the event loop's `registry`. The peer
+    /// already counts on it, so a failure ends the link.
+    pub fn attach(
+        &mut self,
+        (slot, direction): (usize, Direction),
+        channel: Channel,
+        poll: (&Registry, Token),
+        now: Time,
+    ) {
+        let attached = match direction {
+            Direction::Outbound => self.attach_outbound(slot, channel, poll, now),
+            Direction::Inbound => self.attach_inbound(slot, channel, poll, now),
+        };
+        let error = attached.err().map(|error| format!("cannot poll a bulk connection: {error}"));
+        self.failure = self.failure.take().or(error);
+    }
+
+    fn attach_outbound(
+        &mut self,
+        slot: usize,
+        channel: Channel,
+        (registry, token): (&Registry, Token),
+        now: Time,
+    ) -> std::io::Result<()> {
+        let (mut socket, session) = channel.into_parts();
+        // The event loop polls it only to learn that it has ended.
+        registry.reregister(&mut socket, token, Interest::READABLE)?;
+        let connection = match (session, &self.encryption) {
+            (Some(session), Some(encryption)) => {
+                let thread = encryption.bulk_thread(self.peer.0.into(), self.outbound.len());
+                Outbound::encrypted((socket, session), (thread, encryption.wake()), now)?
             }
-            Direction::Inbound => drop(self.inbound.insert(slot, Inbound::new(stream, now))),
-        }
+            (None, None) => Outbound::plain(socket, now),
+            _ => unreachable!("all connections of a link have TLS, or none has"),
+        };
+        self.outbound.push((slot, connection));
+        self.growth.arrived();
+        Ok(())
+    }
+
+    fn attach_inbound(
+        &mut self,
+        slot: usize,
+        mut channel: Channel,
+        (registry, token): (&Registry, Token),
+        now: Time,
+    ) -> std::io::Result<()> {
+        let connection = if let Some(encryption) = &self.encryption {
+            registry.deregister(channel.socket_mut())?;
+            let thread = encryption.bulk_thread(self.peer.0.into(), self.inbound.len());
+            Inbound::encrypted(channel, self.reassembly.clone(), (thread, encryption.wake()), now)?
+        } else {
+            registry.reregister(channel.socket_mut(), token, Interest::READABLE)?;
+            Inbound::plain(channel, now)
+        };
+        self.inbound.insert(slot, connection);
+        Ok(())
     }
 
     /// Notes a readiness event.
@@ -98,7 +158,6 @@ impl BulkConnections {
     /// Receives one turn's worth of segments. An error ends the link.
     pub fn read(
         &mut self,
-        reassembly: &mut Reassembly,
         now: Time,
         counters: &mut TransportCounters,
     ) -> Result<Progress, String> {
@@ -107,8 +166,12 @@ impl BulkConnections {
         for range in [first..SLOTS, 0..first] {
             for (&slot, connection) in self.inbound.range_mut(range) {
                 if total < BYTES_PER_TURN {
-                    total +=
-                        connection.read(reassembly, READ_BYTES_PER_CONNECTION, now, counters)?;
+                    total += connection.read(
+                        &self.reassembly,
+                        READ_BYTES_PER_CONNECTION,
+                        now,
+                        counters,
+                    )?;
                     self.next_inbound = slot + 1;
                 }
             }
@@ -119,11 +182,11 @@ impl BulkConnections {
     }
 
     /// Receives what has already arrived on a link that has failed.
-    pub fn drain(&mut self, into: &mut Reassembly, now: Time, counters: &mut TransportCounters) {
+    pub fn drain(&mut self, now: Time, counters: &mut TransportCounters) {
         for connection in self.inbound.values_mut() {
-            connection.set_readable(true);
+            connection.prepare_to_drain();
             // The first error has been reported.
-            let _ = connection.read(into, READ_BYTES_PER_CONNECTION, now, counters);
+            let _ = connection.read(&self.reassembly, READ_BYTES_PER_CONNECTION, now, counters);
         }
     }
 
@@ -149,7 +212,7 @@ impl BulkConnections {
 
     /// Data waits for TCP's window to open, which raises no event.
     pub fn waits_for_space(&self) -> bool {
-        self.is_starved || !self.is_flushed()
+        self.is_starved || self.outbound.iter().any(|(_, connection)| connection.has_unwritten())
     }
 
     /// The sockets have taken everything that was cut.

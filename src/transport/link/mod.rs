@@ -3,18 +3,22 @@
 //! The control connection carries heartbeats, votes and acknowledgements. On a local network, and
 //! to a peer of an earlier release, it carries everything else too. On a far link, entries and
 //! snapshots are cut into segments and spread over bulk connections, because one TCP connection
-//! carries at most its send buffer per round trip. The failure of any socket ends the whole link.
+//! carries at most its send buffer per round trip. With TLS they take bulk connections on any
+//! network, because those are encrypted on other threads. The failure of any socket ends the link.
 //!
 //! | file | job |
 //! |---|---|
 //! | `striping.rs` | which connection a frame takes. Read this first |
 //! | `sender.rs`, `reassembly.rs` | from frames to segments, and back in order |
 //! | `bulk.rs`, `outbound.rs`, `inbound.rs`, `growth.rs` | the sockets, and how many there are |
+//! | `encrypter.rs`, `decrypter.rs` | a socket with TLS, on an I/O thread |
 //! | `segment.rs`, `payload.rs`, `feedback.rs` | the formats |
 //! | `round_trip.rs`, `compressor.rs` | the round trip; the compression threads |
 
 mod bulk;
 pub mod compressor;
+mod decrypter;
+mod encrypter;
 pub mod feedback;
 mod growth;
 pub mod inbound;
@@ -34,10 +38,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::connection::{Connection, Progress};
-use super::{TransportCounters, TransportLimits};
+use super::{Encryption, TransportCounters, TransportLimits};
 use crate::ids::Time;
 use crate::memory::Slabs;
 use crate::sys::tcp;
+use crate::tls::{PeerCertificate, Session};
 use crate::types::link::{Lane, LinkStatus};
 use crate::types::wire::Frame;
 
@@ -56,11 +61,15 @@ pub(super) struct LinkConfig {
     pub limits: TransportLimits,
     pub compresses: bool,
     pub slabs: Option<Arc<Slabs>>,
+    /// `None` for a plaintext link.
+    pub encryption: Option<Arc<Encryption>>,
 }
 
 /// All connections to one peer.
 pub(super) struct Link {
     control: Connection,
+    /// The different certificates that the peer has presented on any connection of this link.
+    certificates: Vec<PeerCertificate>,
     /// `None` for a peer of an earlier release.
     striping: Option<Striping>,
     /// The frames that have arrived on the control connection.
@@ -73,7 +82,16 @@ pub(super) struct Link {
 impl Link {
     /// A link that consists of its control connection only.
     pub fn single(control: Connection) -> Self {
-        Self { control, striping: None, control_frames: 0, sent_bytes: 0, has_bulk_failure: false }
+        let certificates =
+            Vec::from_iter(control.channel.session().and_then(Session::peer_certificate));
+        Self {
+            control,
+            certificates,
+            striping: None,
+            control_frames: 0,
+            sent_bytes: 0,
+            has_bulk_failure: false,
+        }
     }
 
     /// A link that can have bulk connections. The accepting side chooses the `token`.
@@ -85,6 +103,21 @@ impl Link {
 
     pub fn control(&self) -> &Connection {
         &self.control
+    }
+
+    pub fn is_encrypted(&self) -> bool {
+        !self.certificates.is_empty()
+    }
+
+    pub fn certificates(&self) -> &[PeerCertificate] {
+        &self.certificates
+    }
+
+    /// Notes the certificate of a bulk connection that has joined.
+    pub fn add_certificate(&mut self, certificate: PeerCertificate) {
+        if !self.certificates.iter().any(|known| known.is_same(&certificate)) {
+            self.certificates.push(certificate);
+        }
     }
 
     pub fn control_mut(&mut self) -> &mut Connection {
@@ -99,6 +132,12 @@ impl Link {
     /// `None` for a peer of an earlier release.
     pub fn bulk_mut(&mut self) -> Option<&mut bulk::BulkConnections> {
         self.striping.as_mut().map(Striping::connections_mut)
+    }
+
+    /// A test holds its lock to stop the I/O threads.
+    #[cfg(all(test, feature = "tls"))]
+    pub fn reassembly(&self) -> Arc<parking_lot::Mutex<reassembly::Reassembly>> {
+        self.striping.as_ref().expect("the link has bulk connections").reassembly.clone()
     }
 
     /// On the dialling side: the next bulk connection to dial.
@@ -193,7 +232,7 @@ impl Link {
     pub fn seems_dead(&self, now: Time) -> bool {
         let silent_ms = now.millis_since(self.control.last_heard);
         silent_ms >= SUSPECT_MS
-            && tcp::state(&self.control.stream).is_some_and(|state| {
+            && tcp::state(self.control.channel.socket()).is_some_and(|state| {
                 state.has_timed_out
                     && silent_ms >= SUSPECT_ROUND_TRIPS * state.round_trip_us / 1_000
             })
@@ -215,7 +254,7 @@ impl Link {
     /// The sockets have taken everything.
     pub fn is_flushed(&self) -> bool {
         let is_flushed = |striping: &Striping| striping.connections().is_flushed();
-        self.control.outbox.is_empty()
+        self.control.is_flushed()
             && !self.has_backlog()
             && self.striping.as_ref().is_none_or(is_flushed)
     }
@@ -234,12 +273,18 @@ impl Link {
                 (striping.round_trip().us(), striping.round_trip().min_us(), bulk)
             }
             None => {
-                let us = tcp::state(&self.control.stream).map_or(0, |it| it.min_round_trip_us);
+                let us =
+                    tcp::state(self.control.channel.socket()).map_or(0, |it| it.min_round_trip_us);
                 (us, us, 0)
             }
         };
-        let (connections, sent_bytes, has_backlog) =
-            (1 + bulk, self.sent_bytes, self.has_backlog());
-        LinkStatus { round_trip_us, min_round_trip_us, connections, sent_bytes, has_backlog }
+        LinkStatus {
+            round_trip_us,
+            min_round_trip_us,
+            connections: 1 + bulk,
+            sent_bytes: self.sent_bytes,
+            is_encrypted: self.is_encrypted(),
+            has_backlog: self.has_backlog(),
+        }
     }
 }

@@ -1,16 +1,21 @@
 //! The sending end of a bulk connection.
 
 use std::collections::VecDeque;
-use std::io::{ErrorKind, IoSlice, Read};
+use std::io::{self, ErrorKind, IoSlice, Read};
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use mio::net::TcpStream;
+use mio::Interest;
 
+use super::encrypter::Encrypter;
 use super::segment::Header;
 use super::sender::Sender;
 use crate::ids::Time;
 use crate::sys::tcp;
-use crate::transport::connection::send_gathered;
+use crate::tls::Session;
+use crate::transport::encryption::{send_gathered, Assignment, IoThread, Job, Wake};
 use crate::transport::TransportCounters;
 
 /// A longer segment would save few system calls, and delay the other stream.
@@ -31,10 +36,16 @@ pub enum Fill {
     Overloaded,
 }
 
+/// Who writes to the socket.
+enum Sink {
+    EventLoop(TcpStream),
+    IoThread(Assignment<Encrypter>),
+}
+
 /// A connection on which this process sends segments.
 pub struct Outbound {
-    stream: TcpStream,
-    /// Cut, and not yet taken by the socket.
+    sink: Sink,
+    /// Cut, and not yet taken by the sink.
     unwritten: VecDeque<Bytes>,
     /// The kernel's figures at `refreshed_at`, adjusted for what was written since.
     window: usize,
@@ -46,10 +57,25 @@ pub struct Outbound {
 }
 
 impl Outbound {
-    /// A connection that has finished its handshake.
-    pub fn new(stream: TcpStream, now: Time) -> Self {
+    /// A connection to which the event loop writes.
+    pub fn plain(socket: TcpStream, now: Time) -> Self {
+        Self::new(Sink::EventLoop(socket), now)
+    }
+
+    /// A connection to which `thread` writes.
+    pub fn encrypted(
+        (socket, session): (TcpStream, Box<Session>),
+        (thread, wake): (&Arc<IoThread>, Wake),
+        now: Time,
+    ) -> io::Result<Self> {
+        let job = Assignment::new(Encrypter::new(socket, session, wake), thread);
+        job.watch(job.job().socket().as_raw_fd(), Interest::WRITABLE)?;
+        Ok(Self::new(Sink::IoThread(job), now))
+    }
+
+    fn new(sink: Sink, now: Time) -> Self {
         Self {
-            stream,
+            sink,
             unwritten: VecDeque::new(),
             window: 0,
             queued: 0,
@@ -57,6 +83,21 @@ impl Outbound {
             refreshed_at: None,
             is_congested: false,
             used_at: now,
+        }
+    }
+
+    fn socket(&self) -> &TcpStream {
+        match &self.sink {
+            Sink::EventLoop(socket) => socket,
+            Sink::IoThread(encrypter) => encrypter.job().socket(),
+        }
+    }
+
+    /// The bytes that wait for the I/O thread.
+    fn pending_bytes(&self) -> usize {
+        match &self.sink {
+            Sink::EventLoop(_) => 0,
+            Sink::IoThread(encrypter) => encrypter.job().pending_bytes(),
         }
     }
 
@@ -84,7 +125,7 @@ impl Outbound {
         }
         self.flush(counters)?;
         if sent > 0 && self.free_buffer < self.queued / 2 {
-            tcp::request_send_buffer(&self.stream);
+            tcp::request_send_buffer(self.socket());
         }
         Ok(sent)
     }
@@ -94,41 +135,45 @@ impl Outbound {
             return;
         }
         self.refreshed_at = Some(now);
+        // This comes first, so that bytes on their way into the socket are not missed.
+        let pending = self.pending_bytes();
         // Without the kernel's figures, a full socket is the only limit.
-        let state = tcp::state(&self.stream);
+        let state = tcp::state(self.socket());
         (self.window, self.queued) = state.map_or((4 << 20, 0), |it| (it.window, it.queued));
+        self.queued += pending;
         if self.queued == 0 {
             // TCP probes a closed receive window only if it has something to send.
             self.window = self.window.max(SPACE_BYTES_MIN);
         }
         self.is_congested =
             state.is_some_and(|it| it.round_trip_us > it.min_round_trip_us * 3 / 2 + 2_000);
-        let free = tcp::free_send_buffer(&self.stream);
-        self.free_buffer = free.map_or(usize::MAX, |bytes| bytes - bytes / 16);
+        let free = tcp::free_send_buffer(self.socket());
+        self.free_buffer =
+            free.map_or(usize::MAX, |bytes| (bytes - bytes / 16).saturating_sub(pending));
     }
 
     fn flush(&mut self, counters: &mut TransportCounters) -> Result<(), String> {
         while !self.unwritten.is_empty() {
-            let slices = self.unwritten.iter().take(SLICES_PER_CALL);
-            let slices: Vec<IoSlice> = slices.map(|bytes| IoSlice::new(bytes)).collect();
             counters.send_calls += 1;
-            let mut count = match send_gathered(&self.stream, &slices) {
-                Ok(count) => count,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
-                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) => return Err(error.to_string()),
-            };
-            counters.bytes_out += count as u64;
-            while let Some(front) = self.unwritten.front_mut().filter(|_| count > 0) {
-                let written = count.min(front.len());
-                front.advance(written);
-                count -= written;
-                if front.is_empty() {
-                    self.unwritten.pop_front();
+            let written = match &self.sink {
+                Sink::EventLoop(socket) => {
+                    write_front(&mut self.unwritten, |slices| send_gathered(socket, slices))
                 }
+                Sink::IoThread(encrypter) => {
+                    Ok(encrypter.job().push(&mut self.unwritten)).inspect(|_| encrypter.schedule())
+                }
+            };
+            match written {
+                Ok(count) => counters.bytes_out += count as u64,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return Err(error.to_string()),
             }
         }
-        Ok(())
+        match &self.sink {
+            Sink::EventLoop(_) => Ok(()),
+            Sink::IoThread(encrypter) => encrypter.job().check(),
+        }
     }
 
     /// Sends a header that has no segment.
@@ -140,12 +185,17 @@ impl Outbound {
     ) -> Result<(), String> {
         self.used_at = now;
         self.unwritten.push_back(Bytes::copy_from_slice(&header.encode()));
-        self.flush(counters)
+        self.flush(counters)?;
+        // A retired connection is closed next, so this cannot be left to the other thread.
+        if let Sink::IoThread(encrypter) = &self.sink {
+            encrypter.job().run(false);
+        }
+        Ok(())
     }
 
     /// The peer never writes to this connection, so anything to read means that it has ended.
     pub fn check_open(&mut self) -> Result<(), String> {
-        match self.stream.read(&mut [0]) {
+        match self.socket().read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
             Err(error) => Err(error.to_string()),
             Ok(_) => Err(crate::transport::connection::CLOSED.to_owned()),
@@ -154,7 +204,12 @@ impl Outbound {
 
     /// The socket has taken everything that was cut.
     pub fn is_flushed(&self) -> bool {
-        self.unwritten.is_empty()
+        self.unwritten.is_empty() && self.pending_bytes() == 0
+    }
+
+    /// The event loop has to write again when the socket has space.
+    pub fn has_unwritten(&self) -> bool {
+        !self.unwritten.is_empty()
     }
 
     /// TCP's round trip was well above its minimum when the kernel was last asked.
@@ -169,6 +224,25 @@ impl Outbound {
 
     /// TCP still has unacknowledged bytes. Closing the socket would hide their loss.
     pub fn has_queued(&self) -> bool {
-        !self.is_flushed() || tcp::state(&self.stream).is_some_and(|state| state.queued > 0)
+        !self.is_flushed() || tcp::state(self.socket()).is_some_and(|state| state.queued > 0)
     }
+}
+
+/// Offers the first buffers to `write`, removes what it took, and returns that length.
+pub fn write_front(
+    buffers: &mut VecDeque<Bytes>,
+    write: impl FnOnce(&[IoSlice<'_>]) -> io::Result<usize>,
+) -> io::Result<usize> {
+    let slices = buffers.iter().take(SLICES_PER_CALL).map(|bytes| IoSlice::new(bytes));
+    let total = write(&slices.collect::<Vec<_>>())?;
+    let mut left = total;
+    while let Some(front) = buffers.front_mut().filter(|_| left > 0) {
+        let written = left.min(front.len());
+        front.advance(written);
+        left -= written;
+        if front.is_empty() {
+            buffers.pop_front();
+        }
+    }
+    Ok(total)
 }

@@ -112,6 +112,12 @@ impl Reassembly {
         Ok(None)
     }
 
+    /// The next frame of a stream has arrived completely.
+    pub fn has_complete_frame(&self) -> bool {
+        let mut next = self.sequences.iter().filter_map(|it| it.frames.get(&it.delivered));
+        next.any(|frame| frame.received_bytes == frame.id.length)
+    }
+
     /// What the sender is told: the delivered frames, and how much of the next one is here.
     pub fn received(&self) -> [Position; 2] {
         self.sequences.each_ref().map(|sequence| {

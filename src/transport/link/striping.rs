@@ -1,6 +1,9 @@
 //! The part of a link that exists if both processes support bulk connections.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::bulk::{BulkConnections, Direction};
 use super::compressor::{Compressor, PART_BYTES_MIN};
@@ -33,7 +36,8 @@ const DELIVERED_BYTES_PER_TURN: usize = 8 << 20;
 pub struct Striping {
     config: LinkConfig,
     sender: Sender,
-    reassembly: Reassembly,
+    /// Shared with the I/O threads of an encrypted link.
+    pub(super) reassembly: Arc<Mutex<Reassembly>>,
     connections: BulkConnections,
     round_trip: RoundTrip,
     /// Chosen by the accepting side. The dialling side learns it from the first feedback.
@@ -55,10 +59,12 @@ impl Striping {
     pub fn new(config: LinkConfig, token: Option<u64>, control: &Connection) -> Self {
         let limits = &config.limits;
         let (frame_bytes_max, slabs) = (limits.frame_bytes_max, config.slabs.clone());
+        let reassembly = Reassembly::new(frame_bytes_max, limits.bulk_queue_bytes_max, slabs);
+        let reassembly = Arc::new(Mutex::new(reassembly));
         let mut striping = Self {
             sender: Sender::new(limits.bulk_queue_bytes_max),
-            reassembly: Reassembly::new(frame_bytes_max, limits.bulk_queue_bytes_max, slabs),
-            connections: BulkConnections::new(limits),
+            connections: BulkConnections::new(&config, control.peer, reassembly.clone()),
+            reassembly,
             round_trip: RoundTrip::default(),
             token,
             requested: 0,
@@ -74,7 +80,7 @@ impl Striping {
     }
 
     fn measure(&mut self, control: &Connection) {
-        if let Some(state) = tcp::state(&control.stream) {
+        if let Some(state) = tcp::state(control.channel.socket()) {
             self.round_trip.set_tcp_minimum(state.min_round_trip_us);
         }
     }
@@ -104,9 +110,11 @@ impl Striping {
         &self.sender
     }
 
-    /// On a local network the control connection carries everything, unless it is compressed.
+    /// On a local network the control connection carries everything, unless that would put
+    /// compression or encryption on the event loop.
     fn needs_connections(&self) -> bool {
-        self.round_trip.is_far() || self.config.compresses || self.config.limits.always_stripes
+        let LinkConfig { limits, compresses, encryption, .. } = &self.config;
+        self.round_trip.is_far() || *compresses || encryption.is_some() || limits.always_stripes
     }
 
     /// Queues a bulk frame. Returns false if its queue is full.
@@ -190,7 +198,7 @@ impl Striping {
 
     /// Queues feedback when a frame has been delivered, and otherwise as the keep-alive.
     fn report(&mut self, control: &mut Connection, now: Time) {
-        let received = self.reassembly.received();
+        let received = self.reassembly.lock().received();
         let frames = |positions: [Position; 2]| positions.map(|position| position.frames);
         let is_current = self.reported.is_some_and(|(at, reported)| {
             frames(reported) == frames(received)
@@ -235,12 +243,12 @@ impl Striping {
         now: Time,
         counters: &mut TransportCounters,
     ) -> Result<Progress, String> {
-        self.connections.read(&mut self.reassembly, now, counters)
+        self.connections.read(now, counters)
     }
 
     /// Receives what has already arrived on a link that has failed.
     pub fn drain(&mut self, now: Time, counters: &mut TransportCounters) {
-        self.connections.drain(&mut self.reassembly, now, counters);
+        self.connections.drain(now, counters);
     }
 
     /// Hands out the frames that are complete and in order. An error ends the link.
@@ -251,7 +259,7 @@ impl Striping {
     ) -> Result<Progress, String> {
         let mut delivered = 0;
         while delivered < DELIVERED_BYTES_PER_TURN {
-            let Some(body) = self.reassembly.deliver(control_frames)? else { break };
+            let Some(body) = self.reassembly.lock().deliver(control_frames)? else { break };
             delivered += body.len();
             bodies(body);
         }
@@ -294,6 +302,6 @@ impl Striping {
 
 /// The bytes that the control connection can send at once without delaying a heartbeat.
 fn direct_space(control: &Connection) -> usize {
-    let state = tcp::state(&control.stream);
+    let state = tcp::state(control.channel.socket());
     state.map_or(0, |state| state.window.min(DIRECT_BYTES_MAX).saturating_sub(state.queued))
 }

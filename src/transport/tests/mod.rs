@@ -4,6 +4,8 @@
 //! takes local ports, so that tests which run at the same time can't meet.
 
 mod connecting;
+#[cfg(feature = "tls")]
+mod encryption;
 mod gone;
 mod hostile;
 mod levels;

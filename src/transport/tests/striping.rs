@@ -12,19 +12,19 @@ fn node(shard: &Shard, me: u16, change: impl FnOnce(&mut TransportLimits)) -> No
     Node::start(config)
 }
 
-fn link(node: &Node) -> LinkStatus {
+pub(super) fn link(node: &Node) -> LinkStatus {
     node.transport.links().next().map(|(_, link)| link).unwrap_or_default()
 }
 
 /// Connects them, and waits for one bulk connection in each direction.
-fn connect_bulk(zero: &mut Node, one: &mut Node) {
+pub(super) fn connect_bulk(zero: &mut Node, one: &mut Node) {
     until("bulk connections", &mut [zero, one], |nodes| {
         nodes.iter().all(|node| link(node).connections >= 3)
     });
 }
 
 /// Sends numbered frames of all lanes and many sizes, and checks their order on arrival.
-fn send_mixed(sender: &mut Node, receiver: &mut Node, (from, to): (u16, u16)) {
+pub(super) fn send_mixed(sender: &mut Node, receiver: &mut Node, (from, to): (u16, u16)) {
     const LANES: [Lane; 3] = [Lane::Control, Lane::Entries, Lane::Snapshot];
     let body = |number: usize| {
         let length =

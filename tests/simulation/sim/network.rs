@@ -276,7 +276,7 @@ impl Network {
             let [a, b] = c.processes.map(|process| self.lines[process as usize].latency_low_us);
             let has_backlog = c.inbound[side].free_at_ns / 1_000 > now;
             let (round_trip_us, min_round_trip_us) = (2 * a.max(b), 2 * a.max(b));
-            (c.processes[side], LinkStatus { round_trip_us, min_round_trip_us, connections: 1, sent_bytes: 0, has_backlog })
+            (c.processes[side], LinkStatus { round_trip_us, min_round_trip_us, connections: 1, has_backlog, ..LinkStatus::default() })
         })
     }
 

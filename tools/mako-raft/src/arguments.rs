@@ -33,6 +33,8 @@ pub enum Command {
     /// Says what the library understands of a shard's files
     #[command(subcommand, after_help = "Example:  mako-raft config check shard.yml")]
     Config(Config),
+    /// Creates a CA and a TLS certificate for each process
+    Certs(Certs),
     /// Makes a data directory of today from one with several Raft groups (raft.grouping: partition)
     #[command(disable_help_flag = true)]
     Convert {
@@ -153,11 +155,33 @@ pub enum Log {
 #[derive(Subcommand)]
 pub enum Config {
     /// Reads the files as a process does, and prints the shard as understood, or the first mistake
-    Check {
-        /// All files of the shard, in the order in which its processes get them
-        #[arg(value_name = "FILE.yml", required = true)]
-        files: Vec<String>,
-    },
+    Check(Check),
+}
+
+#[derive(Args)]
+pub struct Check {
+    /// All files of the shard, in the order in which its processes get them
+    #[arg(value_name = "FILE.yml", required = true)]
+    pub files: Vec<String>,
+    /// Checks the TLS files of this process; by default, all that are on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft certs -f shard.yml\n\n\
+    Writes ca.pem and ca.key, PROCESS.pem and PROCESS.key for each process, and client.pem and client.key for clients of \
+    the status port. Existing files are never changed. If the directory already has a CA, that CA issues the missing \
+    certificates, so to renew a certificate, move its two files away and run the command again.")]
+pub struct Certs {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// The directory for the files; by default, certs beside the first file of the shard
+    #[arg(short, long, value_name = "DIRECTORY")]
+    pub out: Option<PathBuf>,
+    /// How long the certificates are valid; a new CA is valid for at least ten years
+    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36_500))]
+    pub days: u32,
 }
 
 #[derive(Subcommand)]

@@ -4,12 +4,17 @@ use std::fmt::Write as _;
 
 use mako_raft::config::topology::{Process, Role, Topology};
 use mako_raft::config::{self, settings::PreferredLeader};
+use mako_raft::helper::certificates;
 
-use crate::Unfinished;
+use crate::arguments::Check;
+use crate::replicas::Replicas;
+use crate::{certificate_check, Unfinished};
 
-pub fn run(files: &[String]) -> Result<String, Unfinished> {
-    let loaded = config::load_shard(files, &|name| std::env::var_os(name));
-    let configuration = loaded.map_err(|error| Unfinished::Failed(error.to_string()))?;
+pub fn run(arguments: &Check) -> Result<String, Unfinished> {
+    let loaded = config::load_shard(&arguments.files, &|name| std::env::var_os(name));
+    let replicas = Replicas::new(loaded.map_err(|error| Unfinished::Failed(error.to_string()))?);
+    let configuration = &replicas.configuration;
+    let only = arguments.process.as_ref().map(|name| replicas.process(name)).transpose()?;
     let (topology, settings) = (&configuration.topology, &configuration.settings);
     let mut text = String::new();
     for process in &topology.processes {
@@ -48,7 +53,9 @@ pub fn run(files: &[String]) -> Result<String, Unfinished> {
     let _ = writeln!(text, "logs: {}", place.as_deref().unwrap_or("in memory only"));
     let _ = writeln!(text, "fingerprint: {:016x}", topology.fingerprint);
     configuration.former.iter().for_each(|former| text += &changes(former, topology));
-    configuration.warnings.iter().for_each(|warning| {
+    text += &certificate_check::run(configuration, only)?;
+    let warnings = configuration.warnings.iter().map(String::as_str);
+    warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");
     });
     Ok(text)

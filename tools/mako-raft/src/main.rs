@@ -4,6 +4,9 @@
 
 mod arguments;
 mod ask;
+mod certificate_check;
+#[cfg(feature = "tls")]
+mod certs;
 mod config_check;
 mod convert;
 mod force_new_cluster;
@@ -49,7 +52,11 @@ fn main() -> ExitCode {
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
         Command::Log(wish) => log_files::run(&wish),
-        Command::Config(Config::Check { files }) => config_check::run(&files),
+        Command::Config(Config::Check(arguments)) => config_check::run(&arguments),
+        #[cfg(feature = "tls")]
+        Command::Certs(arguments) => certs::run(&arguments),
+        #[cfg(not(feature = "tls"))]
+        Command::Certs(_) => Err("this build has no TLS (-DMAKO_RAFT_TLS=OFF)".to_owned().into()),
         Command::Convert { words } => convert::run(&words),
         Command::Generate(wish) => generate::run(&wish),
     };

@@ -1,18 +1,26 @@
 //! The replicas of a shard, found by the files that its processes get.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use mako_raft::config::topology::{Process, Role};
 use mako_raft::config::{self, Configuration};
+use mako_raft::helper::certificates;
 use mako_raft::helper::status::control_socket;
+use mako_raft::tls::StatusClient;
+use mako_raft::types::tls::StatusTls;
 use serde_json::Value;
 
 use crate::arguments::Shard;
 use crate::{ask, Unfinished};
 
+/// In the paths of `raft.tls`, this name selects the certificate for clients of the status port.
+pub const CLIENT_CERTIFICATE: &str = "client";
+
 /// A shard as its files have it.
 pub struct Replicas {
     pub configuration: Configuration,
+    https: OnceLock<Result<Option<StatusClient>, String>>,
 }
 
 impl Replicas {
@@ -20,7 +28,32 @@ impl Replicas {
     pub fn of(shard: &Shard) -> Result<Self, Unfinished> {
         let loaded = config::load_shard(&shard.files, &|name| std::env::var_os(name));
         let configuration = loaded.map_err(|error| Unfinished::Arguments(error.to_string()))?;
-        Ok(Self { configuration })
+        Ok(Self::new(configuration))
+    }
+
+    pub fn new(configuration: Configuration) -> Self {
+        Self { configuration, https: OnceLock::new() }
+    }
+
+    /// `None` if the status ports speak HTTP. Any certificate on this machine serves as the client's.
+    fn load_https(&self) -> Result<Option<StatusClient>, String> {
+        let mode = self.configuration.settings.tls.status;
+        let processes = self.processes().iter().map(|process| process.name.as_str());
+        let names = [CLIENT_CERTIFICATE].into_iter().chain(processes);
+        let files = names.filter_map(|name| certificates::files(&self.configuration, name));
+        let files = files.filter(|_| mode != StatusTls::Off);
+        let clients = files.map(|files| StatusClient::load(&files, mode == StatusTls::Mutual));
+        clients
+            .reduce(|first, next| first.or_else(|error| next.or(Err(error))))
+            .transpose()
+            .map_err(|error| error.to_string())
+    }
+
+    fn status_at(&self, process: &Process, host: &str, port: u16) -> Result<Value, String> {
+        let client =
+            self.https.get_or_init(|| self.load_https()).as_ref().map_err(String::clone)?;
+        let subject = certificates::subject(&self.configuration, process);
+        ask::status_at(host, port, client.as_ref().map(|client| (client, &subject)))
     }
 
     pub fn processes(&self) -> &[Process] {
@@ -57,7 +90,7 @@ impl Replicas {
     /// What `process` says of itself, or why that is not known.
     pub fn status(&self, process: &Process) -> Result<Value, String> {
         let asked = match self.status_port(process) {
-            Some(port) => ask::status_at(&process.host, port),
+            Some(port) => self.status_at(process, &process.host, port),
             None => Err("it has no status port".to_owned()),
         };
         let asked = asked.or_else(|why| self.status_before_its_move(process).ok_or(why));
@@ -75,7 +108,7 @@ impl Replicas {
         let has_moved = (&former.host, former.listen_port) != (&process.host, process.listen_port);
         let ports = [self.status_port(former), self.status_port(process)].into_iter().flatten();
         let mut ports = ports.filter(|_| has_moved);
-        ports.find_map(|port| ask::status_at(&former.host, port).ok())
+        ports.find_map(|port| self.status_at(process, &former.host, port).ok())
     }
 
     fn status_port(&self, process: &Process) -> Option<u16> {

@@ -124,9 +124,23 @@ fn notes(answers: &Answers<'_>) -> String {
             let (process, reason) = (word(&stall["process"]), word(&stall["reason"]));
             text += &format!("Commits have stalled: {process} {reason}.\n");
         }
-        text.extend(snapshot_notes(answer).iter().map(|note| format!("{name}: {note}\n")));
+        let notes = snapshot_notes(answer).into_iter().chain(tls_notes(answer));
+        text.extend(notes.map(|note| format!("{name}: {note}\n")));
     }
     text
+}
+
+/// One replica's certificate problems, and the links that have not migrated to TLS yet.
+fn tls_notes(answer: &Value) -> Vec<String> {
+    let tls = &answer["tls"];
+    let mut notes: Vec<String> =
+        tls["warnings"].as_array().into_iter().flatten().map(word).collect();
+    let error = tls["reload_error"].as_str();
+    notes.extend(error.map(|error| format!("keeps its previous TLS files: {}", printable(error))));
+    let peers = answer["processes"].as_array().into_iter().flatten();
+    let plain = peers.filter(|it| tls["mode"] == "optional" && it["link"]["encrypted"] == false);
+    notes.extend(plain.map(|peer| format!("the link to {} is plaintext", word(&peer["process"]))));
+    notes
 }
 
 /// One replica's snapshot operations, backlog and advice.

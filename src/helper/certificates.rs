@@ -1,0 +1,63 @@
+//! The TLS files of a shard's processes, as `setup` and the command line load them.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::config::topology::Process;
+use crate::config::Configuration;
+use crate::runtime::TlsConfig;
+use crate::tls::{Tls, TlsError};
+use crate::types::tls::{Subject, TlsFiles, TlsMode};
+
+/// The files for this name, or `None` if the shard uses no TLS. The paths are absolute, because
+/// the host may change its working directory before they are read again.
+pub fn files(configuration: &Configuration, name: &str) -> Option<TlsFiles> {
+    let TlsFiles { ca, cert, key } = configuration.settings.tls.files()?.for_process(name);
+    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| PathBuf::from(path));
+    Some(TlsFiles { ca: absolute(&ca), cert: absolute(&cert), key: absolute(&key) })
+}
+
+/// What the certificate of `process` must be valid for.
+pub fn subject(configuration: &Configuration, process: &Process) -> Subject {
+    let topology = &configuration.topology;
+    let former = configuration.former.iter().flat_map(|former| &former.processes);
+    let moved = former.filter(|former| former.id == process.id && former.host != process.host);
+    let all = topology.processes.iter().chain(&topology.taken_out);
+    Subject {
+        process: process.name.clone(),
+        hosts: [process].into_iter().chain(moved).map(|it| it.host.clone()).collect(),
+        others: all.filter(|other| other.id != process.id).map(|it| it.name.clone()).collect(),
+    }
+}
+
+/// Loads and checks the files of this process.
+pub(super) fn load(configuration: &Configuration) -> Result<Option<TlsConfig>, TlsError> {
+    let me = configuration.topology.process(configuration.topology.me);
+    let Some(files) = files(configuration, &me.name) else { return Ok(None) };
+    let certificates = Arc::new(Tls::load(files, subject(configuration, me))?);
+    let (mode, process) = (configuration.settings.tls.peer_mode(), me.name.clone());
+    Ok(Some(TlsConfig { certificates, mode, process }))
+}
+
+/// A warning if other machines can connect as a replica without a certificate.
+pub fn plaintext_warning(configuration: &Configuration) -> Option<&'static str> {
+    let processes = &configuration.topology.processes;
+    let is_exposed = processes.len() > 1 && !processes.iter().all(|it| is_loopback(&it.host));
+    match configuration.settings.tls.peer_mode() {
+        TlsMode::Off if is_exposed => Some(
+            "replication is neither authenticated nor encrypted: anyone who can reach this port can \
+             act as a replica. Run `mako-raft certs` and set raft.tls; see docs/security.md",
+        ),
+        TlsMode::Optional => Some(
+            "raft.tls.mode is optional, so peers without a certificate are still accepted; set it \
+             to required when all replicas have TLS",
+        ),
+        _ => None,
+    }
+}
+
+fn is_loopback(host: &str) -> bool {
+    let by_name = |_| host.eq_ignore_ascii_case("localhost");
+    host.parse::<IpAddr>().map_or_else(by_name, |address| address.to_canonical().is_loopback())
+}

@@ -1,0 +1,67 @@
+//! A blocking TLS client, with which the command line asks a replica's status port.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+
+use rustls::sign::SingleCertAndKey;
+use rustls::{ClientConfig, ClientConnection, Error, StreamOwned};
+
+use super::credentials::{certified_key, client_config};
+use super::pem::PemFile;
+use super::verifier::ChainVerifier;
+use super::{explain, identity, PeerCertificate, TlsError};
+use crate::types::tls::{Subject, TlsFiles};
+
+/// The trusted CAs, and optionally a client certificate.
+pub struct StatusClient {
+    config: Arc<ClientConfig>,
+}
+
+impl StatusClient {
+    /// Reads only the CA file unless `presents_certificate` is set.
+    pub fn load(files: &TlsFiles, presents_certificate: bool) -> Result<Self, TlsError> {
+        let verifier = ChainVerifier::new(&PemFile::read("ca", &files.ca)?)?;
+        let own = presents_certificate.then(|| {
+            certified_key(&PemFile::read("cert", &files.cert)?, &PemFile::read("key", &files.key)?)
+        });
+        let own = own.transpose()?.map(|own| Arc::new(SingleCertAndKey::from(own)));
+        Ok(Self { config: client_config(verifier, own) })
+    }
+
+    /// Checks that the server is `subject`, sends `request`, and returns up to `bytes_max` bytes of
+    /// the response.
+    pub fn exchange(
+        &self,
+        mut socket: TcpStream,
+        subject: &Subject,
+        request: &[u8],
+        bytes_max: u64,
+    ) -> io::Result<Vec<u8>> {
+        let name = subject.hosts.first().and_then(|host| identity::server_name(host));
+        let name = name.unwrap_or(socket.peer_addr()?.ip().into());
+        let connection = ClientConnection::new(self.config.clone(), name);
+        let mut connection = connection.map_err(io::Error::other)?;
+        while connection.is_handshaking() {
+            connection.complete_io(&mut socket).map_err(explained)?;
+        }
+        let server =
+            connection.peer_certificates().and_then(|it| PeerCertificate::verified_now(it, 0));
+        let server = server.ok_or_else(|| io::Error::other("it presented no certificate"))?;
+        server.check_name(subject).map_err(io::Error::other)?;
+        let (mut stream, mut response) = (StreamOwned::new(connection, socket), Vec::new());
+        stream.write_all(request).map_err(explained)?;
+        stream.take(bytes_max).read_to_end(&mut response).map_err(explained)?;
+        Ok(response)
+    }
+}
+
+fn explained(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
+        Some(Error::InvalidMessage(_)) => {
+            io::Error::other("it does not speak TLS; check raft.tls.status there")
+        }
+        Some(inner) => io::Error::other(explain::connection_error(inner)),
+        None => error,
+    }
+}

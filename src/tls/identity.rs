@@ -1,0 +1,98 @@
+//! Which process a certificate is valid for. `docs/security.md` states the same rule for users.
+
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+
+use super::certificate::Certificate;
+use crate::types::tls::Subject;
+
+/// Mako calls its first process this, and many certificates contain the name for other reasons.
+const LOCALHOST: &str = "localhost";
+
+/// The chain that a peer has presented, and that was verified at `verified_at`.
+#[derive(Debug)]
+pub struct PeerCertificate {
+    pub(super) leaf: CertificateDer<'static>,
+    pub(super) intermediates: Vec<CertificateDer<'static>>,
+    pub(super) verified_at: UnixTime,
+    /// The version of the CAs that verified it, as [`super::Tls::reloads`] counts.
+    pub(super) reloads: u64,
+}
+
+impl PeerCertificate {
+    /// `None` if the chain is empty.
+    pub(super) fn verified_now(chain: &[CertificateDer<'static>], reloads: u64) -> Option<Self> {
+        let (leaf, intermediates) = chain.split_first()?;
+        let (leaf, intermediates) = (leaf.clone(), intermediates.to_vec());
+        Some(Self { leaf, intermediates, verified_at: UnixTime::now(), reloads })
+    }
+
+    /// Whether both have the same chain.
+    pub fn is_same(&self, other: &Self) -> bool {
+        (&self.leaf, &self.intermediates) == (&other.leaf, &other.intermediates)
+    }
+
+    /// Says why the certificate is not valid for `subject`, if it is not.
+    pub fn check_name(&self, subject: &Subject) -> Result<(), String> {
+        check_name(&self.leaf, subject)
+    }
+}
+
+pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), String> {
+    let certificate = Certificate::parse(der)?;
+    let Subject { process, hosts, others } = subject;
+    let wanted = || {
+        let kind = |host: &str| match server_name(host) {
+            Some(ServerName::IpAddress(_)) => "IP",
+            _ => "DNS",
+        };
+        let hosts = hosts.iter().map(|host| format!(" or {}:{host}", kind(host)));
+        format!("DNS:{process}{}", hosts.collect::<String>())
+    };
+    let Some(names) = certificate.describe_names() else {
+        return Err(format!(
+            "the certificate has no subject alternative name (SAN), and the common name does not \
+             count; it needs {}",
+            wanted()
+        ));
+    };
+    let has_name =
+        |name: &str| certificate.dns_names.iter().any(|it| it.eq_ignore_ascii_case(name));
+    let has_uris = certificate.uris.iter().any(|uri| uri.starts_with(Subject::URI_PREFIX));
+    let names_another = others.iter().any(|other| other != LOCALHOST && has_name(other));
+    if certificate.uris.contains(&Subject::uri(process)) || !has_uris && has_name(process) {
+        Ok(())
+    } else if has_uris || names_another {
+        Err(format!("the certificate is for another process than {process}: it names {names}"))
+    } else if hosts.iter().any(|host| has_host(der, host)) {
+        Ok(())
+    } else {
+        Err(format!(
+            "the certificate names neither process {process} nor its host: it has {names}, and \
+             needs {}",
+            wanted()
+        ))
+    }
+}
+
+/// A warning if a certificate for another process would also pass for the one named `localhost`.
+pub fn localhost_warning(der: &CertificateDer<'_>, subject: &Subject) -> Option<String> {
+    let process = subject.others.iter().find(|other| *other == LOCALHOST)?.clone();
+    check_name(der, &Subject { process, hosts: Vec::new(), others: Vec::new() }).ok()?;
+    Some(format!(
+        "the certificate of {} contains DNS:localhost, so it is also valid for the process named \
+         localhost; remove that name",
+        subject.process
+    ))
+}
+
+fn has_host(der: &CertificateDer<'_>, host: &str) -> bool {
+    let parsed = ParsedCertificate::try_from(der).ok().zip(server_name(host));
+    parsed.is_some_and(|(certificate, host)| verify_server_name(&certificate, &host).is_ok())
+}
+
+/// A certificate cannot contain the zone of an IPv6 address.
+pub fn server_name(host: &str) -> Option<ServerName<'static>> {
+    ServerName::try_from(host.split('%').next()?.to_owned()).ok()
+}

@@ -1,0 +1,74 @@
+//! Certificates and TLS 1.3 sessions, on rustls. This module does not know the peer protocol.
+//!
+//! | file | job |
+//! |---|---|
+//! | `store.rs` | the credentials in use, and their rotation. Read this first |
+//! | `credentials.rs` | from files to checked rustls configurations |
+//! | `pem.rs`, `certificate.rs` | reading the files, and the fields of a certificate |
+//! | `identity.rs` | which process a certificate is valid for |
+//! | `verifier.rs`, `explain.rs` | checking a chain, and the reasons for a failure in plain words |
+//! | `session.rs` | one connection |
+//! | `client.rs` | a blocking HTTPS client for the command line |
+//! | `disabled.rs` | the same interface for a build without the feature `tls` |
+
+#[cfg(feature = "tls")]
+mod certificate;
+#[cfg(feature = "tls")]
+mod client;
+#[cfg(feature = "tls")]
+mod credentials;
+#[cfg(not(feature = "tls"))]
+mod disabled;
+#[cfg(feature = "tls")]
+mod explain;
+#[cfg(feature = "tls")]
+mod identity;
+#[cfg(feature = "tls")]
+mod pem;
+#[cfg(feature = "tls")]
+mod session;
+#[cfg(feature = "tls")]
+mod store;
+#[cfg(feature = "tls")]
+mod verifier;
+
+#[cfg(all(test, feature = "tls"))]
+pub(crate) mod tests;
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+#[cfg(not(feature = "tls"))]
+pub use disabled::{PeerCertificate, Session, StatusClient, Tls};
+#[cfg(feature = "tls")]
+pub use {client::StatusClient, identity::PeerCertificate, session::Session, store::Tls};
+
+/// Whether this build has TLS.
+pub const IS_BUILT_IN: bool = cfg!(feature = "tls");
+
+/// Whether a connection that begins with this byte speaks TLS: it is a handshake or an alert.
+pub fn begins_record(first_byte: u8) -> bool {
+    matches!(first_byte, 0x15 | 0x16)
+}
+
+/// Why a TLS file cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsError {
+    setting: &'static str,
+    file: PathBuf,
+    cause: String,
+}
+
+impl TlsError {
+    fn new(setting: &'static str, file: &Path, cause: impl Into<String>) -> Self {
+        Self { setting, file: file.to_owned(), cause: cause.into() }
+    }
+}
+
+impl fmt::Display for TlsError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "raft.tls.{}: {}: {}", self.setting, self.file.display(), self.cause)
+    }
+}
+
+impl std::error::Error for TlsError {}

@@ -1,0 +1,104 @@
+//! The TLS settings, and what is reported about the certificates in use.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+/// Stands for the process name in the path of a TLS file.
+pub const PROCESS_PLACEHOLDER: &str = "{process}";
+
+/// Whether the links between replicas use TLS.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum TlsMode {
+    /// Plaintext only.
+    Off,
+    /// TLS with peers that offer it, and plaintext with the others. This is for migrations.
+    Optional,
+    /// TLS only.
+    #[default]
+    Required,
+}
+
+impl fmt::Display for TlsMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Off => "off",
+            Self::Optional => "optional",
+            Self::Required => "required",
+        })
+    }
+}
+
+/// Whether the status port uses TLS.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum StatusTls {
+    /// HTTP, and plain text for `nc`.
+    #[default]
+    Off,
+    /// HTTPS for any client.
+    On,
+    /// HTTPS for clients with a certificate from the shard's CA.
+    Mutual,
+}
+
+/// The PEM files of one process.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The certificates of the trusted CAs.
+    pub ca: PathBuf,
+    /// Its certificate, followed by any intermediate certificates.
+    pub cert: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+}
+
+impl TlsFiles {
+    /// The same paths with [`PROCESS_PLACEHOLDER`] replaced.
+    pub fn for_process(&self, name: &str) -> Self {
+        let expand = |path: &Path| match path.to_str() {
+            Some(text) => text.replace(PROCESS_PLACEHOLDER, name).into(),
+            None => path.to_owned(),
+        };
+        Self { ca: expand(&self.ca), cert: expand(&self.cert), key: expand(&self.key) }
+    }
+}
+
+/// A process for which a certificate must be valid.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Subject {
+    /// Its name.
+    pub process: String,
+    /// Its host, and while it moves its former host too.
+    pub hosts: Vec<String>,
+    /// The names of the shard's other processes.
+    pub others: Vec<String>,
+}
+
+impl Subject {
+    /// The beginning of a URI that names a process.
+    pub const URI_PREFIX: &str = "urn:mako-raft:process:";
+
+    /// The URI that names this process in a certificate. Unlike a DNS name, it suits any process.
+    pub fn uri(process: &str) -> String {
+        let escape = |byte: u8| match byte {
+            b'-' | b'.' | b'_' => char::from(byte).to_string(),
+            _ if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
+            _ => format!("%{byte:02X}"),
+        };
+        Self::URI_PREFIX.to_owned() + &process.bytes().map(escape).collect::<String>()
+    }
+}
+
+/// The state of a process's certificates.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CertificateStatus {
+    /// When its certificate or one of the intermediates expires, in seconds since 1970.
+    pub expires_at: u64,
+    /// The same for the CA that has issued them.
+    pub ca_expires_at: Option<u64>,
+    /// How often changed files have been loaded.
+    pub reloads: u64,
+    /// Why the present files are not in use.
+    pub reload_error: Option<String>,
+    /// What is about to expire, or is unsafe.
+    pub warnings: Vec<String>,
+}

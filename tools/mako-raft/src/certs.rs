@@ -1,0 +1,201 @@
+//! `mako-raft certs`: creates a CA and the certificates of a shard. It never changes a file.
+
+use std::fmt::Write as _;
+use std::fs::{self, OpenOptions};
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use mako_raft::config::topology::Process;
+use mako_raft::types::tls::{Subject, PROCESS_PLACEHOLDER};
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
+
+use crate::arguments::Certs;
+use crate::replicas::{Replicas, CLIENT_CERTIFICATE};
+use crate::Unfinished;
+
+const CA: &str = "ca";
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const CA_DAYS_MIN: u32 = 3_650;
+/// A certificate is valid from this long ago, in case another machine's clock is behind.
+const CLOCK_MARGIN: Duration = Duration::from_secs(60 * 60);
+
+/// The two files of one certificate.
+struct Pair {
+    cert: PathBuf,
+    key: PathBuf,
+}
+
+impl Pair {
+    fn new(directory: &Path, name: &str) -> Self {
+        let path = |extension| directory.join(format!("{name}.{extension}"));
+        Self { cert: path("pem"), key: path("key") }
+    }
+
+    /// A certificate counts without its key, which may have been moved to its machine.
+    fn exists(&self) -> Result<bool, String> {
+        match [&self.cert, &self.key].map(|path| path.symlink_metadata().is_ok()) {
+            [false, true] => Err(format!(
+                "{} exists without {}; move it away to get a new certificate",
+                self.key.display(),
+                self.cert.display()
+            )),
+            [exists, _] => Ok(exists),
+        }
+    }
+
+    fn write(&self, cert: &str, key: &KeyPair) -> Result<String, String> {
+        create(&self.key, &key.serialize_pem(), 0o600)?;
+        create(&self.cert, cert, 0o644).inspect_err(|_| drop(fs::remove_file(&self.key)))?;
+        Ok(format!("created {} and {}\n", self.cert.display(), self.key.display()))
+    }
+}
+
+pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let beside_file = || Path::new(&arguments.shard.files[0]).with_file_name("certs");
+    let directory = arguments.out.clone().unwrap_or_else(beside_file);
+    let mut wanted = Vec::new();
+    for process in replicas.processes() {
+        wanted.push((Pair::new(&directory, &process.name), replica(process, arguments.days)?));
+    }
+    wanted.push((Pair::new(&directory, CLIENT_CERTIFICATE), client(arguments.days)));
+
+    let (mut text, mut missing) = (String::new(), Vec::new());
+    for (pair, parameters) in wanted {
+        if pair.exists()? {
+            let _ = writeln!(text, "kept {}", pair.cert.display());
+        } else {
+            missing.push((pair, parameters));
+        }
+    }
+    let ca = Pair::new(&directory, CA);
+    if !ca.exists()? {
+        if !text.is_empty() {
+            let (directory, ca) = (directory.display(), ca.cert.display());
+            let cause = format!("{directory} has certificates, but {ca} is missing; use --out");
+            return Err(cause.into());
+        }
+        fs::create_dir_all(&directory).map_err(|error| cannot("create", &directory, &error))?;
+        let key = KeyPair::generate().map_err(failed)?;
+        let certificate = authority(&key, arguments.days).self_signed(&key).map_err(failed)?;
+        text += &ca.write(&certificate.pem(), &key)?;
+    }
+    if !missing.is_empty() {
+        let issuer = load_authority(&ca)?;
+        for (pair, parameters) in missing {
+            let key = KeyPair::generate().map_err(failed)?;
+            text +=
+                &pair.write(&parameters.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)?;
+        }
+    }
+    Ok(text + &instructions(arguments, &directory)?)
+}
+
+fn instructions(arguments: &Certs, directory: &Path) -> Result<String, String> {
+    let place = match &arguments.out {
+        Some(out) => std::path::absolute(out).map_err(|error| cannot("find", out, &error))?,
+        None => PathBuf::from("certs"),
+    };
+    let path = |name: &str| serde_json::Value::from(place.join(name).to_string_lossy());
+    Ok(format!(
+        "\nAdd this to {}:\n\nraft:\n  tls:\n    ca: {}\n    cert: {}\n    key: {}\n\n\
+         Give each machine ca.pem and the two files of its own process. Keep {} off those \
+         machines: it is needed only to issue more certificates.\n",
+        arguments.shard.files[0],
+        path("ca.pem"),
+        path(&format!("{PROCESS_PLACEHOLDER}.pem")),
+        path(&format!("{PROCESS_PLACEHOLDER}.key")),
+        Pair::new(directory, CA).key.display(),
+    ))
+}
+
+fn parameters(name: &str, days: u32) -> CertificateParams {
+    let mut parameters = CertificateParams::default();
+    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let now = rcgen::date_time_ymd(1970, 1, 1) + since_1970;
+    (parameters.not_before, parameters.not_after) = (now - CLOCK_MARGIN, now + DAY * days);
+    parameters.distinguished_name.push(DnType::CommonName, name);
+    parameters
+}
+
+/// The name follows from the key, so the two CAs of a rotation differ, and a later run finds it.
+fn authority(key: &KeyPair, days: u32) -> CertificateParams {
+    let digits = key.public_key_raw().iter().rev().take(8).map(|byte| format!("{byte:02x}"));
+    let name = format!("mako-raft CA {}", digits.collect::<String>());
+    let mut parameters = parameters(&name, days.max(CA_DAYS_MIN));
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    parameters.key_usages = vec![KeyCertSign, CrlSign];
+    parameters
+}
+
+fn client(days: u32) -> CertificateParams {
+    let mut parameters = parameters("mako-raft status client", days);
+    parameters.is_ca = IsCa::ExplicitNoCa;
+    parameters.key_usages = vec![DigitalSignature];
+    parameters.extended_key_usages = vec![ClientAuth];
+    parameters.use_authority_key_identifier_extension = true;
+    parameters
+}
+
+/// Valid for this process alone. The host is there for HTTPS clients.
+fn replica(process: &Process, days: u32) -> Result<CertificateParams, String> {
+    let name = &process.name;
+    if [CA, CLIENT_CERTIFICATE].contains(&name.as_str()) || name.contains(['/', '\0']) {
+        return Err(format!(
+            "the process name {name:?} cannot be the name of its certificate file"
+        ));
+    }
+    let mut parameters = client(days);
+    parameters.distinguished_name.push(DnType::CommonName, format!("{name:.64}"));
+    parameters.extended_key_usages.push(ServerAuth);
+    let host = process.host.split('%').next().unwrap_or_default().trim_end_matches('.');
+    let mut names = vec![host.to_owned()];
+    let is_label = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    names.extend((is_label && name != host).then(|| name.clone()));
+    parameters.subject_alt_names = CertificateParams::new(names).map_err(failed)?.subject_alt_names;
+    parameters.subject_alt_names.push(SanType::URI(Subject::uri(name).try_into().map_err(failed)?));
+    Ok(parameters)
+}
+
+fn load_authority(ca: &Pair) -> Result<Issuer<'static, KeyPair>, String> {
+    let read = |path: &Path| fs::read(path).map_err(|error| cannot("read", path, &error));
+    let (bundle, key) = (read(&ca.cert)?, read(&ca.key)?);
+    let foreign = || {
+        let (cert, key) = (ca.cert.display(), ca.key.display());
+        format!("{cert} and {key} are not a CA made by this command; use --out for a new one")
+    };
+    let key = KeyPair::from_pem(&String::from_utf8_lossy(&key)).map_err(|_| foreign())?;
+    let parameters = authority(&key, 0);
+    let name = match parameters.distinguished_name.get(&DnType::CommonName) {
+        Some(rcgen::DnValue::Utf8String(name)) => name.as_bytes(),
+        _ => return Err(foreign()),
+    };
+    let blocks = pem::parse_many(bundle).map_err(|_| foreign())?;
+    let has_name = |block: &pem::Pem| block.contents().windows(name.len()).any(|it| it == name);
+    if !blocks.iter().any(has_name) {
+        return Err(foreign());
+    }
+    Ok(Issuer::new(parameters, key))
+}
+
+fn create(path: &Path, contents: &str, mode: u32) -> Result<(), String> {
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    let mut file = file.map_err(|error| cannot("create", path, &error))?;
+    file.write_all(contents.as_bytes()).and_then(|()| file.sync_all()).map_err(|error| {
+        // A later run would keep the incomplete file.
+        let _ = fs::remove_file(path);
+        cannot("write", path, &error)
+    })
+}
+
+fn cannot(verb: &str, path: &Path, error: &std::io::Error) -> String {
+    format!("cannot {verb} {}: {error}", path.display())
+}
+
+fn failed(error: rcgen::Error) -> String {
+    format!("cannot create a certificate: {error}")
+}
