@@ -5,7 +5,7 @@
 set -uo pipefail
 . "$(dirname "$0")/tools.sh"
 no_arguments "$@"
-need_tools chromium chromedriver=chromium-driver
+need_tools chromium chromedriver=chromium-driver openssl curl
 # The network tests report themselves as skipped without these, or without the right to use them.
 [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
 cd "$root_dir"

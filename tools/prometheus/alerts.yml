@@ -40,3 +40,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found a damaged snapshot; check its disk"
+  - name: mako-raft-tls
+    rules:
+      - alert: MakoRaftCertificateExpiring
+        expr: mako_raft_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days"
+      - alert: MakoRaftCertificateNotLoaded
+        expr: mako_raft_tls_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The TLS files of {{ $labels.instance }} are broken; it would not start again"

@@ -97,6 +97,12 @@ impl Plan {
         Self { patience, ..self }
     }
 
+    /// Uses TLS with the files in the shard's directory `tls`, which begins as a link to `certs`.
+    pub fn tls(self) -> Self {
+        let plan = self.set("tls_ca", "tls/ca.pem").set("tls_cert", "tls/{process}.pem");
+        plan.set("tls_key", "tls/{process}.key")
+    }
+
     /// Sets a key of the `raft` section.
     pub fn set(mut self, key: &'static str, value: &'static str) -> Self {
         self.settings.insert(key, value);
@@ -117,6 +123,10 @@ impl Plan {
     /// Starts every replica, and starts the load when all are voters.
     pub fn start(self) -> Shard {
         let mut shard = Shard::create(self);
+        if shard.plan.settings.contains_key("tls_ca") {
+            shard.tool(0, "certs -f shard.yml", 0);
+            std::os::unix::fs::symlink("certs", shard.path("tls")).unwrap();
+        }
         shard.all().for_each(|i| shard.start(i));
         shard.await_voters();
         shard.start_load();
@@ -203,6 +213,16 @@ impl Shard {
         self.plan.settings.extend(level_max.map(|level| ("level_max", level)));
     }
 
+    /// Sets a key of the `raft` section for later starts.
+    pub fn set(&mut self, key: &'static str, value: &'static str) {
+        self.plan.settings.insert(key, value);
+    }
+
+    /// A file in the directory in which the replicas and the commands run.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.join(name)
+    }
+
     pub fn start(&mut self, i: usize) {
         self.start_with(i, "");
     }
@@ -216,6 +236,10 @@ impl Shard {
         // Variables, because earlier versions refuse a file with keys that they do not know.
         for (key, value) in &self.plan.settings {
             command.env(format!("MAKO_RAFT_{}", key.to_uppercase()), value);
+        }
+        if self.plan.settings.contains_key("tls_ca") {
+            // As in a host that links OpenSSL, whose symbols must not replace any of ours.
+            command.env("LD_PRELOAD", "libssl.so.3");
         }
         let knobs = format!("{} rate={} {knobs}", self.plan.knobs, self.rate);
         self[i].start(command, &knobs);

@@ -19,10 +19,12 @@ mod leadership;
 mod network;
 mod operator;
 mod stalls;
+mod tls;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
     [stalls::CASES, leadership::CASES, damage::CASES, compaction::CASES, operator::CASES]
         .into_iter()
         .flatten()
+        .chain(tls::CASES)
         .chain(network::all())
 }

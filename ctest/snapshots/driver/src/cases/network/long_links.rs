@@ -10,6 +10,7 @@ cases! {
     a_transfer_with_pause_refuses_nothing_on_a_saturated_link,
     logs_on_disk_are_compacted_on_a_saturated_link,
     overload_on_a_lossy_link_keeps_the_leader,
+    tls_is_rotated_on_a_saturated_link_without_an_election,
     the_status_shows_a_compressed_link_and_what_limits_it,
 }
 
@@ -102,4 +103,10 @@ fn the_status_shows_a_compressed_link_and_what_limits_it(plan: Plan) {
     assert!(value("mako_raft_election_timeout_seconds") >= 0.5);
     assert!(value(&format!("mako_raft_peer_round_trip_seconds{{to=\"{name}\"}}")) >= 0.05);
     shard.converge();
+}
+
+fn tls_is_rotated_on_a_saturated_link_without_an_election(plan: Plan) {
+    network().set_links(50, 0);
+    let plan = saturating(plan).set("queue_bytes", "4MiB").unset(&["election_ms"]);
+    crate::cases::tls::rotating_certificates_and_their_ca_causes_no_election(plan);
 }

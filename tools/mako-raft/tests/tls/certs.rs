@@ -1,0 +1,55 @@
+//! `mako-raft certs`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use crate::openssl::{authority, run};
+use crate::replicas::{said, Shard};
+use crate::{check, path, shard};
+
+#[test]
+fn one_command_and_the_lines_that_it_prints_secure_a_shard() {
+    let shard = Shard::new();
+    let output = said(&shard.command(&["certs", "-f", &shard.file()]));
+    let lines = output.split("\n\n").find(|block| block.starts_with("raft:")).expect(&output);
+    fs::write(shard.file(), fs::read_to_string(shard.file()).unwrap() + lines).unwrap();
+    let text = check(&shard, &[]).unwrap();
+    assert_eq!(text.matches("is valid for another 36").count(), 3, "{text}");
+    assert!(text.contains("TLS between replicas: required") && !text.contains("warning"), "{text}");
+    for name in ["ca", "localhost", "p1", "p2", "client"] {
+        let mode = path(&shard, &format!("{name}.key")).metadata().unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600, "{name}");
+    }
+    run(&shard, "openssl verify -x509_strict -CAfile ca.pem localhost.pem p1.pem client.pem");
+
+    // The processes share a host, and still none can pass for another.
+    for other in ["localhost", "p2", "client"] {
+        run(&shard, &format!("cp {other}.pem p1.pem; cp {other}.key p1.key"));
+        assert!(check(&shard, &["-P", "p1"]).unwrap_err().contains("the certificate"), "{other}");
+    }
+}
+
+#[test]
+fn a_second_run_changes_nothing_and_issues_only_what_is_missing() {
+    let shard = shard("");
+    shard.until(0, &["certs"], &["created"]);
+    run(&shard, "rm p2.pem p2.key localhost.key; sha256sum *.pem *.key > sums");
+    shard.until(0, &["certs"], &["kept", "created", "p2.key"]);
+    run(&shard, "sha256sum -c sums; rm p1.pem");
+    check(&shard, &["-P", "p2"]).unwrap();
+    shard.until(1, &["certs"], &["p1.key exists without"]);
+    run(&shard, "rm p1.key ca.key");
+    shard.until(1, &["certs"], &["cannot read", "ca.key"]);
+    authority(&shard, "ca");
+    shard.until(1, &["certs"], &["not a CA made by this command"]);
+    assert!(!path(&shard, "p1.key").exists());
+}
+
+#[test]
+fn a_process_name_cannot_place_a_file_outside_the_directory() {
+    let shard = shard("");
+    let settings = fs::read_to_string(shard.file()).unwrap();
+    fs::write(shard.file(), settings.replace(" p2", " ../p2")).unwrap();
+    shard.until(1, &["certs"], &["\"../p2\" cannot be the name"]);
+    assert_eq!(fs::read_dir(path(&shard, "")).unwrap().count(), 0);
+}
