@@ -19,7 +19,7 @@
 #   --keep DIRECTORY      keeps the replicas' log files there
 # Cells of --wan (all by default):
 #   saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
-#   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot
+#   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency
 #
 # Figures on the C++ surface are taken where there is a cmake and a C++ compiler, those with Mako's allocator where
 # libjemalloc.so.2 is installed (Debian: libjemalloc2).

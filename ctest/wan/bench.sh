@@ -12,7 +12,7 @@ export LC_ALL=C
 . "$(dirname "$0")/shard.sh"
 
 all_cells=(saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
-  elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot)
+  elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency)
 
 # run_cell NAME. A link is "ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT [ROUND_TRIP_MS_OF_HOST_3]".
 run_cell() {
@@ -31,6 +31,8 @@ run_cell() {
     tpcc-lz4) compression_cell lz4 1.9 ;;
     tpcc-zstd) compression_cell zstd 2.4 ;;
     snapshot) snapshot_cell ;;
+    tls) tls_cell ;;
+    tls-latency) use_tls && full_log_cell ;;
   esac
 }
 
@@ -349,6 +351,61 @@ snapshot_cell() {
   report "$figure" "$goal MB/s" "$rate >= $goal"
 }
 
+# Makes the replicas that start from now on use TLS.
+use_tls() {
+  local names=(localhost p1 p2) name
+  local request=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30)
+  "${request[@]}" -subj /CN=ca -keyout "$directory/ca.key" -out "$directory/ca.pem"
+  for name in "${names[@]}"; do
+    "${request[@]}" -subj "/CN=$name" -keyout "$directory/$name.key" -out "$directory/$name.pem" \
+      -CA "$directory/ca.pem" -CAkey "$directory/ca.key" -addext "subjectAltName=DNS:$name" -addext basicConstraints=CA:FALSE
+  done
+  export MAKO_RAFT_TLS_CA=$directory/ca.pem MAKO_RAFT_TLS_CERT="$directory/{process}.pem" MAKO_RAFT_TLS_KEY="$directory/{process}.key"
+}
+
+# Prints "THREAD_ID NAME CPU_NANOSECONDS" for the library's threads, without those that run the host's callbacks.
+library_threads() {
+  local pid task name nanoseconds
+  for pid in "${replica_pids[@]}"; do
+    for task in /proc/"$pid"/task/*; do
+      read -r name <"$task/comm" && read -r nanoseconds _ <"$task/schedstat"
+      if [[ $name == mako-raft-[!p]* ]]; then echo "${task##*/} $name $nanoseconds"; fi
+    done
+  done
+}
+
+# Sets `slowest_rate`, and `busiest` to the name of the busiest thread and its share of a core at 630 MB/s.
+measure_threads() {
+  local threads delivered
+  start_cell "50 0 0"
+  start_load 0
+  wait_for_full_log || fail "the log was not full after 40 s"
+  run_for "$seconds / 2"
+  threads=$(library_threads) delivered=${state[1.delivered_bytes]}
+  measure "$seconds / 2"
+  busiest=$({ echo "$threads" && library_threads; } | awk -v bytes=$((state[1.delivered_bytes] - delivered)) '
+    $1 in before && $3 - before[$1] > most { most = $3 - before[$1]; name = $2 }
+    { before[$1] = $3 }
+    END { printf "%s %.0f", name, 63 * most / bytes }')
+}
+
+tls_cell() {
+  local share
+  # Its own processes and network end with the subshell.
+  (
+    trap end_jobs EXIT
+    measure_threads
+    echo "$slowest_rate" >"$directory/plaintext-rate"
+  )
+  baseline=$(<"$directory/plaintext-rate")
+  use_tls
+  measure_threads
+  status_of 1 '[.processes[].link.encrypted] | all' >/dev/null
+  share=$(calculate "100 * $slowest_rate / $baseline" 0)
+  report "$slowest_rate MB/s ($share % of plaintext); at 630 MB/s ${busiest% *} would use ${busiest#* } % of a core" \
+    "70 % of plaintext; 75 % of a core" "$slowest_rate >= 0.7 * $baseline && ${busiest#* } <= 75"
+}
+
 # --- main ---------------------------------------------------------------------------------------
 
 usage_error() {
@@ -390,7 +447,7 @@ end_jobs() {
 }
 
 parse_arguments "$@"
-for program in iperf3 curl jq; do
+for program in iperf3 curl jq openssl; do
   command -v "$program" >/dev/null || network_skip "$program is not installed"
 done
 network_isolate "$@"
