@@ -13,6 +13,7 @@
 #   MAKO_RAFT_CARGO       the cargo to call; found on PATH and in ~/.cargo/bin otherwise.
 #   MAKO_RAFT_CARGO_TARGET_DIR
 #                         where cargo builds: its own target folder when this is the top project, else in the build tree.
+#   MAKO_RAFT_MAINTAINER  the Debian package's maintainer, as "NAME <ADDRESS>".
 cmake_minimum_required(VERSION 3.18)
 
 if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)

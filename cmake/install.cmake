@@ -1,5 +1,5 @@
-# cmake --install: the library, headers, the C++ source, the command, examples, and what find_package(MakoRaft) and
-# pkg-config read. Only when this is the top project.
+# cmake --install: the library, headers, the C++ source, the command, the manual, examples, licences, and what
+# find_package(MakoRaft) and pkg-config read. Only when this is the top project.
 
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
@@ -25,36 +25,42 @@ if(MAKO_RAFT_COMMAND_FILES)
   install(FILES "${MAKO_RAFT_COMMAND_FILES}/_mako-raft" DESTINATION "${CMAKE_INSTALL_DATADIR}/zsh/site-functions")
   install(FILES "${MAKO_RAFT_COMMAND_FILES}/mako-raft.fish" DESTINATION "${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d")
 endif()
-install(DIRECTORY "${MAKO_RAFT_ROOT}/examples" DESTINATION "${CMAKE_INSTALL_DATADIR}/mako-raft")
-# Debian's name for it.
-install(FILES "${MAKO_RAFT_ROOT}/LICENSE" DESTINATION "${CMAKE_INSTALL_DATADIR}/doc/mako-raft" RENAME copyright)
 
-# CMake strips what it built itself; `cmake --install --strip` and packages mean these too.
-install(CODE "
-  if(CMAKE_INSTALL_DO_STRIP)
-    foreach(file \"${CMAKE_INSTALL_LIBDIR}/${MAKO_RAFT_SONAME}\" \"${CMAKE_INSTALL_BINDIR}/mako-raft\")
-      execute_process(COMMAND \"${CMAKE_STRIP}\" \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/\${file}\" RESULT_VARIABLE failed)
-      if(failed)
-        message(FATAL_ERROR \"mako-raft: can't strip \${file}\")
-      endif()
-    endforeach()
-  endif()")
+set(mako_raft_data_dir "${CMAKE_INSTALL_DATADIR}/mako-raft")
+set(mako_raft_doc_dir "${CMAKE_INSTALL_DATADIR}/doc/mako-raft")
+set(mako_raft_staging "${CMAKE_CURRENT_BINARY_DIR}/install_files")
+file(MAKE_DIRECTORY "${mako_raft_staging}")
 
-# Written by hand: install(EXPORT) leaves imported targets out.
-configure_package_config_file("${MAKO_RAFT_ROOT}/cmake/MakoRaftConfig.cmake.in"
-  "${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfig.cmake"
-  INSTALL_DESTINATION "${MAKO_RAFT_PACKAGE_DIR}"
-  PATH_VARS CMAKE_INSTALL_INCLUDEDIR CMAKE_INSTALL_LIBDIR)
+install(DIRECTORY "${MAKO_RAFT_ROOT}/examples" "${MAKO_RAFT_ROOT}/configs" DESTINATION "${mako_raft_data_dir}")
+install(DIRECTORY "${MAKO_RAFT_ROOT}/tools/grafana" "${MAKO_RAFT_ROOT}/tools/prometheus"
+  DESTINATION "${mako_raft_data_dir}/tools")
+install(FILES "${MAKO_RAFT_ROOT}/README.md" DESTINATION "${mako_raft_doc_dir}")
+install(DIRECTORY "${MAKO_RAFT_ROOT}/docs" DESTINATION "${mako_raft_doc_dir}")
+# With these, the manual's relative links and paths work as they do in the source tree.
+foreach(folder configs examples tools)
+  file(CREATE_LINK "../../mako-raft/${folder}" "${mako_raft_staging}/${folder}" SYMBOLIC)
+  install(FILES "${mako_raft_staging}/${folder}" DESTINATION "${mako_raft_doc_dir}")
+endforeach()
+file(CREATE_LINK copyright "${mako_raft_staging}/LICENSE" SYMBOLIC)
+install(FILES "${mako_raft_staging}/LICENSE" DESTINATION "${mako_raft_doc_dir}")
+
+# Collected by the build, because the installation may run as a user who has no cargo.
+set(mako_raft_licences "${CMAKE_CURRENT_BINARY_DIR}/licences")
+add_custom_command(OUTPUT "${mako_raft_licences}/copyright"
+  COMMAND "${CMAKE_COMMAND}" -D "CARGO=${MAKO_RAFT_CARGO}" -D "ROOT=${MAKO_RAFT_ROOT}" -D "TLS=${MAKO_RAFT_TLS}"
+          -D "TO=${mako_raft_licences}" -P "${MAKO_RAFT_ROOT}/cmake/licences.cmake"
+  DEPENDS "${MAKO_RAFT_LIBRARY}" "${MAKO_RAFT_COMMAND}" "${MAKO_RAFT_ROOT}/LICENSE" "${MAKO_RAFT_ROOT}/cmake/licences.cmake"
+  VERBATIM
+  COMMENT "mako-raft: collecting third-party licences")
+add_custom_target(mako_raft_licences ALL DEPENDS "${mako_raft_licences}/copyright")
+add_dependencies(mako_raft_licences mako_raft_cargo)
+install(DIRECTORY "${mako_raft_licences}/" DESTINATION "${mako_raft_doc_dir}")
+
 # The SONAME's number is the major version: within it nothing is taken away.
 write_basic_package_version_file("${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfigVersion.cmake"
   VERSION "${MAKO_RAFT_VERSION}" COMPATIBILITY SameMajorVersion)
-install(FILES
-  "${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfig.cmake"
-  "${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfigVersion.cmake"
-  "${MAKO_RAFT_ROOT}/cmake/define_targets.cmake"
+install(FILES "${CMAKE_CURRENT_BINARY_DIR}/MakoRaftConfigVersion.cmake" "${MAKO_RAFT_ROOT}/cmake/define_targets.cmake"
   DESTINATION "${MAKO_RAFT_PACKAGE_DIR}")
 
-file(RELATIVE_PATH MAKO_RAFT_UP_TO_PREFIX "/prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig" /prefix)
-string(REGEX REPLACE "/$" "" MAKO_RAFT_UP_TO_PREFIX "${MAKO_RAFT_UP_TO_PREFIX}")
-configure_file("${MAKO_RAFT_ROOT}/cmake/mako-raft.pc.in" "${CMAKE_CURRENT_BINARY_DIR}/mako-raft.pc" @ONLY)
-install(FILES "${CMAKE_CURRENT_BINARY_DIR}/mako-raft.pc" DESTINATION "${CMAKE_INSTALL_LIBDIR}/pkgconfig")
+configure_file("${MAKO_RAFT_ROOT}/cmake/finish_install.cmake.in" "${mako_raft_staging}/finish_install.cmake" @ONLY)
+install(SCRIPT "${mako_raft_staging}/finish_install.cmake")
