@@ -286,6 +286,18 @@ add_test(NAME foreign.project
           "${CMAKE_GENERATOR}" "${CMAKE_BUILD_TYPE}" "${MAKO_RAFT_CARGO}" "${MAKO_RAFT_CARGO_TARGET_DIR}")
 set_tests_properties(foreign.project PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 
+add_test(NAME foreign.absolute_install_directories
+  COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/foreign/absolute_directories.sh" "${MAKO_RAFT_ROOT}" "${CMAKE_BINARY_DIR}")
+set_tests_properties(foreign.absolute_install_directories PROPERTIES SKIP_RETURN_CODE 77)
+
+foreach(check manual_page systemd_unit debian_package)
+  add_test(NAME foreign.${check}
+    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/foreign/packaging.sh" ${check} "${MAKO_RAFT_ROOT}" "${CMAKE_BINARY_DIR}")
+  set_tests_properties(foreign.${check} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 180)
+endforeach()
+# It runs the build, which rewrites files that other tests use.
+set_tests_properties(foreign.debian_package PROPERTIES RUN_SERIAL ON)
+
 add_test(NAME foreign.which_cargo
   COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/foreign/which_cargo.sh" "${MAKO_RAFT_ROOT}" "${CMAKE_GENERATOR}")
 set_tests_properties(foreign.which_cargo PROPERTIES TIMEOUT 120)

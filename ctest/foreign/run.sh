@@ -67,6 +67,20 @@ for file in man/man1/mako-raft.1 bash-completion/completions/mako-raft zsh/site-
 done
 echo "the command is installed, with its manual page and completions"
 
+doc=$work/prefix/share/doc/mako-raft
+for file in README.md LICENSE docs/linking.md examples/shard.yml configs/occ_raft.yml tools/grafana/mako-raft.json; do
+  [ -s "$doc/$file" ] || { echo "$doc/$file is missing or empty"; exit 1; }
+done
+# A crate of the library, one of the command, one without a licence file, and bundled C code.
+for text in '^Crate: raft ' '^Crate: clap ' '^Crate: raft-proto ' '^--- zstd/LICENSE' 'Meta Platforms'; do
+  grep -q -- "$text" "$doc/third-party-licences.txt" || { echo "the licences lack $text"; exit 1; }
+done
+if grep -E '^Crate: (cbindgen|clap_derive|tempfile|plotters) ' "$doc/third-party-licences.txt"; then
+  echo "the licences list a crate that is not linked"
+  exit 1
+fi
+echo "the manual and the licences are installed"
+
 pc=$(find "$work/prefix" -name mako-raft.pc)
 if command -v pkg-config >/dev/null; then
   export PKG_CONFIG_PATH=${pc%/*}
