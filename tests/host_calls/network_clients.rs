@@ -117,6 +117,27 @@ fn requests_of_each_kind_wait_for_the_host_at_the_partition_of_their_port() {
 }
 
 #[test]
+fn clients_of_october_and_november_2025_are_served() {
+    // The ids in network.h at each commit of the fork angad-singh97/luigi-db.
+    let trees = [
+        ("ca990cca", "4dfdfcb6 1730b76d 41374910 258f2f91 29ef762f 68fdd0bc 297adf69"),
+        ("261415a0", "208fed4a 32836534 681e10af 2e16d939 67678197 41630aa2 35e434a8"),
+        ("d05f8b2e", "257a17fd 5f804ad9 3f4ecdb5 6cdfdfa2 3a682f73 5d3e6cc4 5bc872c2"),
+        ("9b33e360", "669a1fd7 4f41d4b6 6496b84d 10430b25 2777e272 404124e9 6102d27d"),
+        ("b362dc08", "5803e914 55a152ee 2515fa94 5b03a8b7 6eaeb656 3586b330 6765e44d"),
+    ];
+    let _turn = turn();
+    let mut client = Client::of_partition(&serve(1), 0);
+    for (commit, ids) in trees {
+        for (kind, id) in RequestKind::ALL.into_iter().zip(ids.split(' ')) {
+            let id = i32::from_str_radix(id, 16).unwrap();
+            assert_eq!(client.call(1, id, &number(0)), 0, "{kind:?} of {commit}");
+            assert_eq!(take_requests(kind, 0), Ok(vec![vec![]]), "{kind:?} of {commit}");
+        }
+    }
+}
+
+#[test]
 fn a_refused_request_has_an_error_code_and_the_connection_goes_on() {
     let _turn = turn();
     let host = serve(1);

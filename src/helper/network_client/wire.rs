@@ -67,11 +67,18 @@ impl RequestKind {
 }
 
 /// Mako draws its procedures' ids at random whenever it generates `network.h`. These are of its trees from August 2025 on.
-const PROCEDURES: [[i32; RequestKind::ALL.len()]; 4] = [
+const PROCEDURES: [[i32; RequestKind::ALL.len()]; 9] = [
     [0x448bbff4, 0x3fc91b8a, 0x53a42839, 0x628fc628, 0x3bbd3d23, 0x3477fa83, 0x536edfc2],
     [0x363da7b0, 0x398e536e, 0x1b6e0eea, 0x519571cf, 0x1d8d8152, 0x32eef829, 0x57e8e275],
     [0x501a4bd6, 0x29021dfd, 0x56a4f50a, 0x4d46bb07, 0x2d078ab2, 0x6da87d5d, 0x2a79c256],
     [0x21524de9, 0x36078b5a, 0x4da58142, 0x343cf22a, 0x5cf0aaac, 0x5711069e, 0x69916666],
+    // Commits ca990cca, 261415a0, d05f8b2e, 9b33e360 and b362dc08 of the fork
+    // angad-singh97/luigi-db, from October and November 2025.
+    [0x4dfdfcb6, 0x1730b76d, 0x41374910, 0x258f2f91, 0x29ef762f, 0x68fdd0bc, 0x297adf69],
+    [0x208fed4a, 0x32836534, 0x681e10af, 0x2e16d939, 0x67678197, 0x41630aa2, 0x35e434a8],
+    [0x257a17fd, 0x5f804ad9, 0x3f4ecdb5, 0x6cdfdfa2, 0x3a682f73, 0x5d3e6cc4, 0x5bc872c2],
+    [0x669a1fd7, 0x4f41d4b6, 0x6496b84d, 0x10430b25, 0x2777e272, 0x404124e9, 0x6102d27d],
+    [0x5803e914, 0x55a152ee, 0x2515fa94, 0x5b03a8b7, 0x6eaeb656, 0x3586b330, 0x6765e44d],
 ];
 
 /// Those that the host has named, for another tree. The last one for a kind counts, before [`PROCEDURES`].
@@ -208,6 +215,6 @@ mod tests {
         ids.push(HEARTBEAT);
         ids.sort_unstable();
         ids.dedup();
-        assert_eq!(ids.len(), 4 * 7 + 1);
+        assert_eq!(ids.len(), PROCEDURES.len() * RequestKind::ALL.len() + 1);
     }
 }
