@@ -241,7 +241,7 @@ endforeach()
 mako_raft_surface_program(network_clients surface/network_clients.cc MakoRaft::helper)
 add_test(NAME surface.network_clients_reach_the_getters COMMAND network_clients)
 set_tests_properties(surface.network_clients_reach_the_getters PROPERTIES
-  PASS_REGULAR_EXPRESSION "was refused: the procedure 0x11223344 is unknown.*passed")
+  PASS_REGULAR_EXPRESSION "dropping the oldest read requests.*was refused: the procedure 0x11223344 is unknown.*passed")
 
 foreach(standard 11 14 17 20)
   mako_raft_surface_program(header_in_cxx${standard} surface/header_in_cxx.cc MakoRaft::helper)

@@ -748,6 +748,10 @@ void mako_raft_log(int32_t level,
 // of requests of each kind and partition that nobody has taken: then the client gets the error code EAGAIN. What is
 // refused is logged, at a bounded rate.
 //
+// Read and rmw requests are an exception, because Mako never takes them. Until the host first takes that kind for
+// a partition, a full queue drops its oldest requests and the client gets no error. The first drop is logged, and
+// mako_raft_nc_get_dropped counts all of them.
+//
 // Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER where the server runs already;
 // MAKO_RAFT_IO where one of the ports can't be had, which mako_raft_last_error names. No port is then open.
 mako_raft_status mako_raft_nc_setup_server(int32_t nthreads,
@@ -767,6 +771,15 @@ mako_raft_status mako_raft_nc_name_procedure(int32_t kind,
 mako_raft_status mako_raft_nc_take_requests(int32_t kind,
                                             int32_t par_id,
                                             struct mako_raft_nc_requests **requests);
+
+// Stores in `*dropped` how many requests of `kind` (MAKO_RAFT_NC_...) for partition `par_id` were acknowledged and
+// then dropped, since the process started. Only read and rmw requests are ever dropped: see
+// mako_raft_nc_setup_server. This call does not count as taking requests, and also works after mako_raft_shutdown.
+//
+// Errors: MAKO_RAFT_INVALID for a null `dropped`, an unknown kind, or a partition that has never had a port.
+mako_raft_status mako_raft_nc_get_dropped(int32_t kind,
+                                          int32_t par_id,
+                                          uint64_t *dropped);
 
 // How many requests the list holds; 0 for null.
 size_t mako_raft_nc_requests_count(const struct mako_raft_nc_requests *requests);

@@ -23,6 +23,7 @@ typedef std::vector<std::vector<int>> Requests;
 
 constexpr int32_t kNewOrder = 0x53a42839;
 constexpr int32_t kRmw = 0x448bbff4;
+constexpr int32_t kRead = 0x3fc91b8a;
 constexpr int32_t kOwnPayment = 0x11223344;
 
 // An address that no other test has.
@@ -48,13 +49,15 @@ void append(std::string *bytes, Number number) {
   bytes->append(reinterpret_cast<const char *>(&number), sizeof number);
 }
 
-// Sends a request with fewer than 64 values as transaction 5; its error code.
+// Sends a request with fewer than 2^20 values as transaction 5; its error code.
 template <class Value>
 int call(int client, int32_t procedure, const std::vector<Value> &values) {
   std::string body(1, '\5');
   append(&body, procedure);
-  body.push_back(static_cast<char>(values.size()));
-  for (const Value value : values) append(&body, value);
+  // The number of values, in the three-byte form of a variable-length integer.
+  body.push_back(static_cast<char>(0xc0 | (values.size() >> 16)));
+  append(&body, htons(static_cast<uint16_t>(values.size())));
+  body.append(reinterpret_cast<const char *>(values.data()), values.size() * sizeof(Value));
   std::string frame;
   append(&frame, static_cast<uint32_t>(body.size()));
   frame += body;
@@ -65,6 +68,37 @@ int call(int client, int32_t procedure, const std::vector<Value> &values) {
   return answer[5];
 }
 
+uint64_t dropped(int32_t kind, int32_t partition) {
+  uint64_t count = UINT64_MAX;
+  CHECK(mako_raft_nc_get_dropped(kind, partition, &count) == MAKO_RAFT_OK);
+  return count;
+}
+
+// The host has not taken any read request of this partition yet.
+void check_that_the_oldest_reads_are_dropped(int client, int32_t partition) {
+  constexpr size_t kFitting = 67;  // of 4 MB each in 256 MiB
+  constexpr size_t kExcess = 3;
+  CHECK(dropped(MAKO_RAFT_NC_READ, partition) == 0);
+  std::vector<int64_t> values(500000);
+  for (size_t sent = 0; sent < kFitting + kExcess; ++sent) {
+    values[0] = static_cast<int64_t>(sent);
+    CHECK(call(client, kRead, values) == 0);
+  }
+  CHECK(dropped(MAKO_RAFT_NC_READ, partition) == kExcess);
+  CHECK(dropped(MAKO_RAFT_NC_RMW, partition) == 0);
+
+  mako_raft_nc_requests *kept = nullptr;
+  CHECK(mako_raft_nc_take_requests(MAKO_RAFT_NC_READ, partition, &kept) == MAKO_RAFT_OK);
+  CHECK(mako_raft_nc_requests_count(kept) == kFitting);
+  CHECK(*mako_raft_nc_requests_get(kept, 0, nullptr) == static_cast<int64_t>(kExcess));
+  mako_raft_nc_requests_free(kept);
+
+  uint64_t count = 0;
+  CHECK(mako_raft_nc_get_dropped(MAKO_RAFT_NC_READ, partition, nullptr) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_nc_get_dropped(MAKO_RAFT_NC_READ, -1, &count) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_nc_get_dropped(7, partition, &count) == MAKO_RAFT_INVALID);
+}
+
 }  // namespace
 
 int main() {
@@ -73,6 +107,8 @@ int main() {
   nc_setup_server(2, host);
   const int client = connect_to(host, 10011);
   CHECK(client >= 0);
+  check_that_the_oldest_reads_are_dropped(client, 1);
+  CHECK(dropped(MAKO_RAFT_NC_READ, 0) == 0);
 
   CHECK(call<int32_t>(client, kNewOrder, {1, -2, 3}) == 0);
   Requests *orders = nc_get_new_order_requests(1);

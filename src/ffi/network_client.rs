@@ -37,6 +37,10 @@ pub struct mako_raft_nc_requests(Vec<Vec<i64>>);
 /// of requests of each kind and partition that nobody has taken: then the client gets the error code EAGAIN. What is
 /// refused is logged, at a bounded rate.
 ///
+/// Read and rmw requests are an exception, because Mako never takes them. Until the host first takes that kind for
+/// a partition, a full queue drops its oldest requests and the client gets no error. The first drop is logged, and
+/// mako_raft_nc_get_dropped counts all of them.
+///
 /// Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER where the server runs already;
 /// MAKO_RAFT_IO where one of the ports can't be had, which mako_raft_last_error names. No port is then open.
 #[no_mangle]
@@ -80,6 +84,26 @@ pub unsafe extern "C" fn mako_raft_nc_take_requests(
         let list = network_client::take_requests(read_kind(kind)?, par_id)?;
         // SAFETY: not null, so the caller's variable.
         unsafe { *requests = Box::into_raw(Box::new(mako_raft_nc_requests(list))) };
+        Ok(())
+    })
+}
+
+/// Stores in `*dropped` how many requests of `kind` (MAKO_RAFT_NC_...) for partition `par_id` were acknowledged and
+/// then dropped, since the process started. Only read and rmw requests are ever dropped: see
+/// mako_raft_nc_setup_server. This call does not count as taking requests, and also works after mako_raft_shutdown.
+///
+/// Errors: MAKO_RAFT_INVALID for a null `dropped`, an unknown kind, or a partition that has never had a port.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_nc_get_dropped(
+    kind: i32,
+    par_id: i32,
+    dropped: *mut u64,
+) -> mako_raft_status {
+    checked(|| {
+        not_null(dropped, "dropped")?;
+        let count = network_client::dropped_requests(read_kind(kind)?, par_id)?;
+        // SAFETY: not null, so the caller's variable.
+        unsafe { *dropped = count };
         Ok(())
     })
 }

@@ -74,14 +74,25 @@ pub(super) fn is_open() -> bool {
 /// # Errors
 /// `Invalid` for a partition that has had no port.
 pub fn take_requests(kind: RequestKind, partition: i32) -> Result<Vec<Vec<i64>>, HelperError> {
+    Ok(waiting_of(partition)?.take(kind))
+}
+
+/// The number of a partition's requests that were dropped because the host had never taken their kind.
+///
+/// # Errors
+/// `Invalid` for a partition that has had no port.
+pub fn dropped_requests(kind: RequestKind, partition: i32) -> Result<u64, HelperError> {
+    Ok(waiting_of(partition)?.dropped(kind))
+}
+
+fn waiting_of(partition: i32) -> Result<Arc<Waiting>, HelperError> {
     let waiting = locked(&WAITING);
     let ports = waiting.len();
     let found = usize::try_from(partition).ok().and_then(|place| waiting.get(place).cloned());
     drop(waiting);
-    let found = found.ok_or_else(|| {
+    found.ok_or_else(|| {
         HelperError::Invalid(format!(
             "partition {partition} has no port for network clients; nc_setup_server has opened {ports}"
         ))
-    })?;
-    Ok(found.take(kind))
+    })
 }

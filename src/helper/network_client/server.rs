@@ -18,7 +18,7 @@ use crate::runtime::threads::throttle::Throttle;
 use crate::sys::{affinity, descriptors};
 use crate::transport::{listen, own_addresses, TransportError};
 
-use super::waiting::Waiting;
+use super::waiting::{Admission, Waiting};
 use super::wire::{self, Content};
 use crate::helper::HelperError;
 
@@ -299,14 +299,24 @@ impl Client {
         let (code, reason) = match content {
             Content::Heartbeat => return wire::OK,
             Content::Request(kind, values) => {
-                if self.waiting.put(kind, values) {
-                    return wire::OK;
-                }
                 let name = kind.name();
-                (
-                    wire::FULL,
-                    format!("too many wait already; take them with nc_get_{name}_requests"),
-                )
+                match self.waiting.put(kind, values) {
+                    Admission::Queued => return wire::OK,
+                    Admission::BeganDropping => {
+                        // This happens once per queue, so the throttle must not swallow it.
+                        log::warn!(
+                            "network clients: dropping the oldest {name} requests from now on: \
+                             a request from {} found the queue full, and the host has never \
+                             called nc_get_{name}_requests for this partition",
+                            self.name
+                        );
+                        return wire::OK;
+                    }
+                    Admission::Refused => (
+                        wire::FULL,
+                        format!("too many wait already; take them with nc_get_{name}_requests"),
+                    ),
+                }
             }
             Content::Malformed(kind) => {
                 (wire::MALFORMED, format!("{} with arguments that are no list", kind.name()))
