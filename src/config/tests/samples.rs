@@ -10,10 +10,11 @@ use crate::ids::{GroupId, PartitionId, ProcessId};
 use super::Files;
 
 /// Files with a mode and no sites, each with a file of sites that its comment names.
-const MODES: [(&str, &str); 3] = [
+const MODES: [(&str, &str); 4] = [
     ("none_raft.yml", "1c1s3r1p_cluster.yml"),
     ("occ_raft.yml", "raft6_shardidx0.yml"),
     ("mako_micro.yml", "1c1s3r3p_cluster.yml"),
+    ("raft.yml", "raft6_shardidx0.yml"),
 ];
 
 /// Files of sites: partitions, voters, learners.
