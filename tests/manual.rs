@@ -48,9 +48,8 @@ fn fixed_parts(quote: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_operations_page_quotes_lines_and_words_that_the_library_writes() {
-    let (page, source) =
-        (read("docs/operations.md"), text_of("src") + &text_of("tools/mako-raft/src"));
+fn the_troubleshooting_page_quotes_messages_that_the_library_writes() {
+    let (page, source) = (read("docs/troubleshooting.md"), text_of("src"));
     let rows = page.lines().filter(|line| line.starts_with("| `"));
     let first_cells = rows.filter_map(|row| row.split(" | ").next());
     let mut quotes = 0;
@@ -60,12 +59,12 @@ fn the_operations_page_quotes_lines_and_words_that_the_library_writes() {
             assert!(source.contains(&part), "the library never writes {part:?} (of `{quote}`)");
         }
     }
-    assert!(quotes > 80, "found only {quotes}: the test looks for the wrong thing");
+    assert!(quotes > 50, "found only {quotes}: the test looks for the wrong thing");
 }
 
 #[test]
 fn every_word_for_what_a_replica_waits_for_is_explained() {
-    let (page, source) = (read("docs/operations.md"), read("src/replica/output.rs"));
+    let (page, source) = (read("docs/monitoring.md"), read("src/replica/output.rs"));
     let (_, words) = source.split_once("impl fmt::Display for WaitsFor").expect("it has words");
     let (words, _) = words.split_once("\n}\n").expect("it ends");
     let words: Vec<&str> = words.split('"').skip(1).step_by(2).collect();
@@ -73,6 +72,33 @@ fn every_word_for_what_a_replica_waits_for_is_explained() {
     for word in words {
         assert!(page.contains(&format!("\n| `{word}` | ")), "`waits for {word}` has no row");
     }
+}
+
+/// The anchors that GitHub gives to the headings of a page.
+fn anchors(page: &str) -> Vec<String> {
+    let anchor = |heading: &str| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.chars().filter(|&c| c.is_alphanumeric() || c == '-' || c == '_').collect()
+    };
+    page.lines().filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+#[test]
+fn links_in_the_manual_lead_to_existing_files_and_headings() {
+    let mut broken = Vec::new();
+    for page in pages() {
+        let text = read(&page);
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let has_anchor = || anchors(&read(&target)).iter().any(|found| found == anchor);
+            if !(target.exists() && (anchor.is_empty() || has_anchor())) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
 }
 
 #[test]
@@ -112,17 +138,22 @@ fn every_rust_test_that_the_contract_page_names_is_there() {
     assert!(named > 70, "found only {named}: the test looks for the wrong thing");
 }
 
-/// The pages, with the text of each of their blocks of shell commands.
-fn shell_blocks() -> Vec<(PathBuf, String)> {
+/// The README and the pages in `docs/`.
+fn pages() -> impl Iterator<Item = PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let pages = docs.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
+    pages.chain([root.join("README.md")])
+}
+
+/// The pages, with the text of each of their blocks of shell commands.
+fn shell_blocks() -> Vec<(PathBuf, String)> {
     let blocks = |page: PathBuf| {
         let text = read(&page);
         let found = text.split("```sh\n").skip(1).filter_map(|rest| rest.split_once("```"));
         found.map(|(block, _)| (page.clone(), block.to_owned())).collect::<Vec<_>>()
     };
-    pages.chain([root.join("README.md")]).flat_map(blocks).collect()
+    pages().flat_map(blocks).collect()
 }
 
 #[test]
