@@ -74,7 +74,10 @@ impl ConfigError {
         found: impl Into<String>,
         expected: impl Into<String>,
     ) -> Self {
-        Self { place, key: key.into(), found: found.into(), expected: expected.into() }
+        // A hostile file can have a key that would fill the log.
+        const KEY_CHARACTERS_MAX: usize = 300;
+        let key = key.into().chars().take(KEY_CHARACTERS_MAX).collect();
+        Self { place, key, found: found.into(), expected: expected.into() }
     }
 }
 

@@ -11,6 +11,7 @@ mod error;
 mod fingerprint;
 mod former;
 mod host;
+mod misplaced;
 mod mode;
 mod nearest;
 mod sections;
@@ -131,6 +132,7 @@ fn configure(
     let mut sections = Sections::read(&arguments.files)?;
     let mut warnings = std::mem::take(&mut sections.warnings);
     let (mut topology, odd) = shard::topology(&sections, me)?;
+    misplaced::check(&sections, &topology)?;
     warnings.extend(odd);
     warnings.extend(mode::warnings(&sections.mode));
     let (settings, odd) = Settings::read(&sections.raft, environment, &arguments, &topology)?;

@@ -6,6 +6,7 @@ use std::io::Read;
 use std::rc::Rc;
 
 use super::error::quoted;
+use super::misplaced;
 use super::nearest::nearest;
 use super::text;
 use super::yaml::{self, Entry, Node, Value};
@@ -86,7 +87,7 @@ impl Sections {
                 "raft" => merge(&mut self.raft, &file, &entry)?,
                 // Ignoring it would leave the shard in plaintext.
                 "tls" => return Err(ConfigError::new(Place::line(&file, entry.line), "tls", "a top-level section", "it indented below raft")),
-                ignored if IGNORED.contains(&ignored) => {}
+                ignored if IGNORED.contains(&ignored) => self.ignored(&file, &entry),
                 unknown => self.unknown(&file, entry.line, unknown, "", &[&READ[..], &IGNORED[..]].concat()),
             }
         }
@@ -121,8 +122,18 @@ impl Sections {
         Ok(())
     }
 
+    fn ignored(&mut self, file: &str, section: &Entry) {
+        let Value::Mapping(entries) = &section.value.value else { return };
+        let prefix = format!("{}.", section.key);
+        let warning = |entry: &Entry| misplaced::warning(&Place::line(file, entry.line), &prefix, &entry.key);
+        self.warnings.extend(entries.iter().filter_map(warning));
+    }
+
     fn unknown(&mut self, file: &str, line: usize, key: &str, prefix: &str, known: &[&str]) {
         let place = Place::line(file, line);
+        if let Some(warning) = misplaced::warning(&place, prefix, key) {
+            return self.warnings.push(warning);
+        }
         let near = nearest(key, known.iter().copied()).unwrap_or_default();
         let key = quoted(key);
         self.warnings.push(format!("{place}: unknown section {key} is ignored; the nearest known is {prefix}{near}"));

@@ -18,6 +18,11 @@ const DEPTH_MAX: usize = 64;
 /// hundreds; the largest shard that is accepted has about 200,000. A chain of aliases to aliases grows by
 /// the square of its length, so this also keeps the tree's depth, and the recursion of its drop, under 1,000.
 const VALUES_MAX: usize = 500_000;
+/// The text that all aliases and merges of a document stand for. Keys are copied when they are used, so
+/// a few values can take much memory although their number is small.
+const EXPANDED_BYTES_MAX: usize = 16 << 20;
+/// Added for each merged value, since a copied key takes memory however short it is.
+const MERGED_VALUE_BYTES: usize = 16;
 
 /// A value and where it stands.
 #[derive(Debug)]
@@ -27,6 +32,8 @@ pub(super) struct Node {
     pub(super) value: Value,
     /// This value and all values in it, aliases expanded.
     values: usize,
+    /// The length of all text in it, aliases expanded.
+    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -72,7 +79,7 @@ impl Node {
 /// A value that was given as bare text, outside of any file; nothing where it is empty.
 pub(super) fn text(text: &str) -> Rc<Node> {
     let value = if text.is_empty() { Value::Null } else { Value::Scalar(text.to_owned()) };
-    Rc::new(Node { line: 1, value, values: 1 })
+    Rc::new(Node { line: 1, value, values: 1, bytes: text.len() })
 }
 
 /// Reads one document. An empty text is `Null`.
@@ -82,7 +89,7 @@ pub(super) fn parse(text: &str) -> Result<Rc<Node>, Fault> {
         let (event, span) = event.map_err(|error| not_yaml(text, &error))?;
         tree.take(event, span)?;
     }
-    Ok(tree.root.unwrap_or_else(|| Rc::new(Node { line: 1, value: Value::Null, values: 1 })))
+    Ok(tree.root.unwrap_or_else(|| Rc::new(Node { line: 1, value: Value::Null, values: 1, bytes: 0 })))
 }
 
 fn fault(line: usize, found: impl Into<String>, expected: impl Into<String>) -> Fault {
@@ -117,6 +124,8 @@ struct Tree {
     open: Vec<Open>,
     anchors: HashMap<usize, Rc<Node>>,
     root: Option<Rc<Node>>,
+    /// Counted against [`EXPANDED_BYTES_MAX`].
+    expanded_bytes: usize,
 }
 
 struct Open {
@@ -124,6 +133,7 @@ struct Open {
     anchor: usize,
     /// Values so far, aliases expanded; 1 for itself.
     values: usize,
+    bytes: usize,
     content: Content,
 }
 
@@ -154,19 +164,20 @@ impl Tree {
                 if let Some(byte) = stray_byte(&text) {
                     return Err(self.undecoded(byte, line));
                 }
+                let bytes = text.len();
                 let plain = style == ScalarStyle::Plain;
                 let value = match text.as_ref() {
                     "" | "~" | "null" | "Null" | "NULL" if plain => Value::Null,
                     _ => Value::Scalar(text.into_owned()),
                 };
                 let line = if matches!(value, Value::Null) { self.key().map_or(line, |(_, line)| *line) } else { line };
-                self.complete(Node { line, value, values: 1 }, anchor)
+                self.complete(Node { line, value, values: 1, bytes }, anchor)
             }
             Event::SequenceStart(anchor, _) => self.begin(line, anchor, Content::Sequence(Vec::new())),
             Event::MappingStart(anchor, _) => self.begin(line, anchor, Content::Mapping(OpenMapping::default())),
             Event::SequenceEnd | Event::MappingEnd => self.end(),
-            Event::Alias(anchor) => match self.anchors.get(&anchor) {
-                Some(node) => self.place(Rc::clone(node), line),
+            Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
+                Some(node) => self.expand(node.bytes, line).and_then(|()| self.place(node, line)),
                 None => Err(fault(line, "an alias to a value that it is part of", "an alias to a complete value")),
             },
             _ => Ok(()),
@@ -179,6 +190,15 @@ impl Tree {
             Content::Mapping(mapping) => mapping.key.as_ref(),
             Content::Sequence(_) => None,
         }
+    }
+
+    fn expand(&mut self, bytes: usize, line: usize) -> Result<(), Fault> {
+        self.expanded_bytes += bytes;
+        if self.expanded_bytes > EXPANDED_BYTES_MAX {
+            let found = format!("aliases and merges that expand to more than {EXPANDED_BYTES_MAX} bytes");
+            return Err(fault(line, found, "a smaller file"));
+        }
+        Ok(())
     }
 
     fn undecoded(&self, byte: u8, line: usize) -> Fault {
@@ -194,7 +214,7 @@ impl Tree {
         if self.open.len() == DEPTH_MAX {
             return Err(fault(line, format!("values nested more than {DEPTH_MAX} deep"), "a flatter file"));
         }
-        self.open.push(Open { line, anchor, values: 1, content });
+        self.open.push(Open { line, anchor, values: 1, bytes: 0, content });
         Ok(())
     }
 
@@ -204,7 +224,7 @@ impl Tree {
             Content::Sequence(items) => Value::Sequence(items),
             Content::Mapping(mapping) => Value::Mapping(mapping.close()),
         };
-        self.complete(Node { line: open.line, value, values: open.values }, open.anchor)
+        self.complete(Node { line: open.line, value, values: open.values, bytes: open.bytes }, open.anchor)
     }
 
     fn complete(&mut self, node: Node, anchor: usize) -> Result<(), Fault> {
@@ -219,11 +239,15 @@ impl Tree {
 
     /// Puts a complete value where the innermost open one wants it.
     fn place(&mut self, node: Rc<Node>, line: usize) -> Result<(), Fault> {
+        if self.key().is_some_and(|(key, _)| key == "<<") {
+            self.expand(node.bytes + node.values * MERGED_VALUE_BYTES, line)?;
+        }
         let Some(open) = self.open.last_mut() else {
             self.root = Some(node);
             return Ok(());
         };
         open.values += node.values;
+        open.bytes += node.bytes;
         // The bound holds for every open value, so checking the innermost one bounds the whole: a value
         // within the bound is at most once more in each of DEPTH_MAX open ones.
         if open.values > VALUES_MAX {

@@ -253,6 +253,14 @@ pub const KEYS: &[Key] = &[
         kind: Kind::StatusListen,
     },
     Key {
+        name: "status_text",
+        default: "true",
+        about: "Whether a client of the status port that sends no HTTP request, such as `nc`, gets plain text after 900 ms or at the \
+                end of its input. Turn it off if HTTP requests can arrive later than that. Versions without this key refuse a file \
+                that has it, and ignore its variable.",
+        kind: Kind::Switch { field: |settings| &mut settings.status_text },
+    },
+    Key {
         name: "control_port",
         default: "",
         about: "The status endpoint's port; without it, and with `-b`, the process's port + 10000.",
@@ -261,8 +269,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "control_socket",
         default: "",
-        about: "The Unix socket over which `mako-raft` gives orders; only this process's user can open it. Without it: one in the \
-                user's run directory (`$XDG_RUNTIME_DIR` or `/run/user/ID`; of root `/run`). `off`: none.",
+        about: "The Unix socket over which `mako-raft` sends commands. Each process on a machine needs its own. By default it is \
+                [in a run directory](#the-control-socket). `off`: none.",
         kind: Kind::ControlSocket,
     },
     Key {

@@ -45,6 +45,19 @@ fn an_alias_bomb_is_refused_before_it_is_expanded() {
 }
 
 #[test]
+fn long_keys_that_aliases_or_merges_would_copy_are_refused() {
+    let long = "k".repeat(100_000);
+    let as_key = format!("a: &a {long}\nb: [{}]\n", "{*a : 1},".repeat(20_000));
+    let merged = format!("a: &a\n  ? {long}\n  : 1\nb: [{}]\n", "{<<: *a},".repeat(20_000));
+    let nested = format!("a: {}{{? {} : 1}}{}\n", "&m {<<: ".repeat(60), long.repeat(5), "}".repeat(60));
+    for text in [as_key, merged, nested] {
+        let message = refused(&text);
+        assert!(message.contains("aliases and merges that expand to more than"), "{message}");
+    }
+    assert!(refused(&format!("a: &a {long}\nb: {{*a : 1, *a : 2}}\n")).len() < 1_500);
+}
+
+#[test]
 fn a_chain_of_aliases_is_refused_before_its_drop_would_recurse_too_deep() {
     let mut text = String::from("a0: &a0 [x]\n");
     for level in 1..40_000 {
