@@ -18,7 +18,7 @@ voters() { # NAME
   local port=17001 line
   case $1 in p1) port=17002 ;; p2) port=17003 ;; esac
   exec {status}<>"/dev/tcp/$address/$((port + 10000))" || return 0
-  echo >&"$status"
+  echo status >&"$status"
   while read -r -t 5 -u "$status" line; do
     if [[ $line =~ voters\ \[([a-z0-9 ]*)\] ]]; then echo "${BASH_REMATCH[1]}"; fi
   done

@@ -71,7 +71,10 @@ fn connect() -> TcpStream {
 
 fn whole_answer() -> usize {
     let mut answer = Vec::new();
-    connect().read_to_end(&mut answer).expect("it is served");
+    let mut client = connect();
+    // The end of input asks for the text at once.
+    client.shutdown(Shutdown::Write).expect("it is connected");
+    client.read_to_end(&mut answer).expect("it is served");
     answer.len()
 }
 

@@ -109,6 +109,8 @@ impl Shard {
     pub fn status(&self) -> String {
         let mut text = String::new();
         let mut client = TcpStream::connect((self.host.as_str(), STATUS_PORT)).expect("it listens");
+        // The end of input asks for the text at once.
+        client.shutdown(std::net::Shutdown::Write).expect("it is connected");
         client.read_to_string(&mut text).expect("text");
         text
     }

@@ -142,7 +142,7 @@ fn who_speaks_no_http_gets_the_text() {
     let shard = Shard::new(1, SHOWS_STATUS);
     shard.set_up();
     start_and_lead();
-    assert!(shard.status().starts_with("process localhost\n"), "silence");
+    assert!(answer(&shard, "").starts_with("process localhost\n"), "silence");
     assert!(answer(&shard, "status\n").starts_with("process localhost\n"), "another word");
     let mut client = TcpStream::connect((shard.host.as_str(), STATUS_PORT)).unwrap();
     client.shutdown(Shutdown::Write).unwrap();

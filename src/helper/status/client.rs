@@ -3,46 +3,109 @@
 //! No client can hold others up: there is a bound on what is read of it, and a time by which it has asked.
 
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mio::Token;
 
 use super::connection::Connection;
 use super::endpoint::Informant;
+use super::identity::Identity;
+use super::page::Page;
 use super::request::{self, Asked, REQUEST_BYTES_MAX};
 
 /// What is read of one client behind its request before it is dropped.
 const IGNORED_BYTES_MAX: usize = 32 << 10;
-/// Who has not begun to speak HTTP by then is `nc`.
-const SILENCE: Duration = Duration::from_millis(200);
+/// A client that has not begun a request by then gets plain text. This is as long as `nc -w 1` allows.
+const SILENCE: Duration = Duration::from_millis(900);
 /// For the rest of a request.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// A new client is not dropped to make room during this time, so that a burst of clients is served.
+const GRACE: Duration = Duration::from_millis(250);
+
+/// What the endpoint accepts from its clients.
+pub struct Protocol {
+    /// Whether a client that does not speak HTTP gets plain text (`raft.status_text`).
+    pub allows_text: bool,
+    /// Named in every HTTP reply. A request that names another replica is refused.
+    pub identity: Option<Identity>,
+}
+
+impl Default for Protocol {
+    fn default() -> Self {
+        Self { allows_text: true, identity: None }
+    }
+}
+
+impl Protocol {
+    fn answer(&self, asked: Asked, request: &[u8], informant: &mut dyn Informant) -> Vec<u8> {
+        let asked = match asked {
+            Asked::Text if self.allows_text => return informant.answer(asked),
+            Asked::Text => Asked::Wrong(400),
+            asked => asked,
+        };
+        let Some(identity) = &self.identity else { return informant.answer(asked) };
+        identity.label(match identity.check(&String::from_utf8_lossy(request)) {
+            Ok(()) => informant.answer(asked),
+            Err(mismatch) => {
+                let text = format!("refused: the request is addressed to {mismatch}\n");
+                Page::text(409, text).into_bytes(matches!(asked, Asked::Page { is_head: true, .. }))
+            }
+        })
+    }
+}
 
 pub(super) struct Client {
     pub token: Token,
     connection: Connection,
+    protocol: Arc<Protocol>,
+    since: Instant,
     has_ended: bool,
     state: State,
 }
 
 enum State {
     /// It has not asked yet.
-    Asks { heard: Vec<u8>, since: Instant },
+    Asks { heard: Vec<u8> },
     /// Closing with unread input would reset the connection and could destroy the answer on its way: a client
     /// stays until it has closed its side.
     Gets { answer: Vec<u8>, sent_bytes: usize, is_sent: bool, ignored_bytes: usize },
 }
 
 impl Client {
-    pub fn new(token: Token, connection: Connection) -> Self {
-        let state = State::Asks { heard: Vec::new(), since: Instant::now() };
-        Self { token, connection, has_ended: false, state }
+    pub fn new(token: Token, connection: Connection, protocol: Arc<Protocol>) -> Self {
+        let state = State::Asks { heard: Vec::new() };
+        Self { token, connection, protocol, since: Instant::now(), has_ended: false, state }
+    }
+
+    /// Whether it came over the control socket.
+    pub fn is_operator(&self) -> bool {
+        self.connection.may_order()
+    }
+
+    /// Whether it has its whole answer, and only has to close the connection.
+    pub fn is_answered(&self) -> bool {
+        matches!(self.state, State::Gets { is_sent: true, .. })
+    }
+
+    /// Whether it may be dropped to make room for another client.
+    pub fn is_dispensable(&self) -> bool {
+        self.is_answered() || (!self.is_operator() && self.since.elapsed() >= GRACE)
+    }
+
+    /// The memory that its answer occupies.
+    pub fn answer_bytes(&self) -> usize {
+        match &self.state {
+            State::Asks { .. } => 0,
+            State::Gets { answer, .. } => answer.len(),
+        }
     }
 
     /// Reads what came and sends what can go. False when it is served.
     pub fn goes_on(&mut self, informant: &mut dyn Informant) -> io::Result<bool> {
         if let Some(asked) = self.listen()? {
-            let answer = informant.answer(asked);
+            let answer = self.answer(asked, informant);
             self.state = State::Gets { answer, sent_bytes: 0, is_sent: false, ignored_bytes: 0 };
         }
         let State::Gets { answer, sent_bytes, is_sent, ignored_bytes } = &mut self.state else {
@@ -54,6 +117,7 @@ impl Client {
             *sent_bytes += count;
         }
         if *sent_bytes == answer.len() && !*is_sent {
+            (*answer, *sent_bytes) = (Vec::new(), 0);
             *is_sent = self.connection.end()?;
         }
         let mut ignored = [0; 512];
@@ -70,18 +134,25 @@ impl Client {
         Ok(!*is_sent)
     }
 
-    /// It makes room for others. Who has not asked yet is answered first, as much as its connection takes at once.
+    /// Drops it to make room for others. If it has no answer yet, it gets status 503.
     pub fn dismiss(mut self, informant: &mut dyn Informant) {
-        if let Some(asked) = self.unasked() {
-            // It is gone if this fails.
-            let _ = self.connection.give(&informant.answer(asked));
+        if matches!(self.state, State::Asks { .. }) {
+            // Unread input would reset the connection. If either call fails, the client is gone.
+            let _ = self.listen();
+            let answer = self.answer(Asked::Wrong(503), informant);
+            let _ = self.connection.give(&answer);
         }
     }
 
     /// By then it is answered, whatever it has asked.
     pub fn asks_until(&self) -> Option<Instant> {
-        let State::Asks { heard, since } = &self.state else { return None };
-        Some(*since + if self.speaks_http(heard) { PATIENCE } else { SILENCE })
+        let State::Asks { heard } = &self.state else { return None };
+        Some(self.since + if self.speaks_http(heard) { PATIENCE } else { SILENCE })
+    }
+
+    fn answer(&self, asked: Asked, informant: &mut dyn Informant) -> Vec<u8> {
+        let State::Asks { heard } = &self.state else { return Vec::new() };
+        self.protocol.answer(asked, heard, informant)
     }
 
     /// What it asks for, once that is known.
@@ -101,7 +172,9 @@ impl Client {
     }
 
     fn speaks_http(&self, heard: &[u8]) -> bool {
-        !self.connection.may_be_silent() || request::is_http(heard)
+        !self.protocol.allows_text
+            || !self.connection.may_be_silent()
+            || request::begins_http(heard)
     }
 
     /// What it gets without having asked.

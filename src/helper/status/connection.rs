@@ -17,6 +17,10 @@ pub(super) enum Listener {
 }
 
 impl Listener {
+    pub fn is_control(&self) -> bool {
+        matches!(self, Self::Control(_))
+    }
+
     pub fn accept(&self) -> io::Result<Connection> {
         match self {
             Self::Port(listener, None) => Ok(Connection::Port(descriptors::accept(listener)?.0)),

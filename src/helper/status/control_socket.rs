@@ -1,56 +1,66 @@
-//! The Unix socket for orders. Only the user whose process this is can open it.
+//! The Unix socket for commands. Only the replica's user and root can open it.
 
-use std::env;
+pub mod location;
+
+use std::fs::{self, Metadata};
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use mio::net::{UnixListener, UnixStream};
 use rustix::fs::{fchmod, Mode};
 use rustix::io::Errno;
+use rustix::net::sockopt::{set_socket_timeout, Timeout};
 use rustix::net::{
     bind, listen, socket_with, AddressFamily, SocketAddrUnix, SocketFlags, SocketType,
 };
 
-use crate::config::Configuration;
-use crate::ids::ProcessId;
 use crate::sys::descriptors;
 
 /// Clients that wait to be accepted.
-const BACKLOG: i32 = 16;
+const BACKLOG: i32 = 128;
 
 /// Listens at a path, which is removed when this is dropped.
 pub struct ControlSocket {
     path: PathBuf,
+    /// The device and inode of the socket file.
+    file: (u64, u64),
     listener: UnixListener,
 }
 
-/// Where `process` has its socket: `raft.control_socket`, or a name of its own in the user's run directory.
-/// `None`: nowhere.
-pub fn path(configuration: &Configuration, process: ProcessId) -> Option<PathBuf> {
-    if let Some(place) = &configuration.settings.control_socket {
-        return place.path().map(Path::to_path_buf);
-    }
-    let name = format!("{:016x}-{}.sock", configuration.topology.fingerprint, process.0);
-    Some(run_directory()?.join("mako-raft").join(name))
-}
-
-/// The user's own, which the system empties when it starts.
-fn run_directory() -> Option<PathBuf> {
-    let user = rustix::process::geteuid();
-    let given = env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).filter(|path| path.is_absolute());
-    let usual = match user.is_root() {
-        true => PathBuf::from("/run"),
-        false => PathBuf::from(format!("/run/user/{}", user.as_raw())),
-    };
-    [given, Some(usual)].into_iter().flatten().find(|path| path.is_dir())
+/// Connects to a control socket. `timeout` also applies to each read and write.
+///
+/// # Errors
+/// The system's; `WouldBlock` after the timeout.
+pub fn connect(path: &Path, timeout: Duration) -> io::Result<std::os::unix::net::UnixStream> {
+    let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    // Set first, because connecting blocks while the backlog of a frozen replica is full.
+    set_socket_timeout(&socket, Timeout::Send, Some(timeout))?;
+    set_socket_timeout(&socket, Timeout::Recv, Some(timeout))?;
+    rustix::net::connect(&socket, &SocketAddrUnix::new(path)?)?;
+    Ok(socket.into())
 }
 
 impl ControlSocket {
-    /// Listens at `path`. What a process that has ended left there is removed; the folder is made where it is missing.
+    /// Listens in the first of `directories` that is usable. The error lists each path and its fault.
+    pub(super) fn open_in(directories: &[PathBuf], name: &str) -> Result<Self, String> {
+        let mut failures = Vec::new();
+        for directory in directories {
+            let path = directory.join(name);
+            match location::claim(directory).and_then(|()| Self::open(path.clone())) {
+                Ok(socket) => return Ok(socket),
+                Err(error) => failures.push(format!("{}: {error}", path.display())),
+            }
+        }
+        Err(failures.join("; "))
+    }
+
+    /// Listens at `path`. Replaces the socket of a process that has ended, and creates a missing folder.
     ///
     /// # Errors
-    /// Another process listens there, or the system's.
+    /// Another process listens there, the path is not a socket, or the system's.
     pub fn open(path: PathBuf) -> io::Result<Self> {
         let address = SocketAddrUnix::new(&path)?;
         if let Some(folder) = path.parent() {
@@ -64,16 +74,14 @@ impl ControlSocket {
         fchmod(&socket, Mode::RUSR | Mode::WUSR)?;
         match bind(&socket, &address) {
             Err(Errno::ADDRINUSE) => {
-                if descriptors::open(|| UnixStream::connect(&path)).is_ok() {
-                    return Err(io::Error::other("another process listens there"));
-                }
-                std::fs::remove_file(&path)?;
+                remove_stale(&path)?;
                 bind(&socket, &address)?;
             }
             bound => bound?,
         }
         listen(&socket, BACKLOG)?;
-        Ok(Self { path, listener: UnixListener::from(socket) })
+        let file = file_id(&fs::symlink_metadata(&path)?);
+        Ok(Self { path, file, listener: UnixListener::from(socket) })
     }
 
     /// For events.
@@ -93,8 +101,27 @@ impl ControlSocket {
 
 impl Drop for ControlSocket {
     fn drop(&mut self) {
-        // Somebody may have removed it before.
-        let _ = std::fs::remove_file(&self.path);
+        // The path may have been removed, and reused by another process since.
+        if fs::symlink_metadata(&self.path).is_ok_and(|found| file_id(&found) == self.file) {
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+fn file_id(metadata: &Metadata) -> (u64, u64) {
+    (metadata.dev(), metadata.ino())
+}
+
+/// Removes `path` only if it is a socket on which nobody listens.
+fn remove_stale(path: &Path) -> io::Result<()> {
+    if !fs::symlink_metadata(path)?.file_type().is_socket() {
+        return Err(io::Error::other("it exists and is not a socket"));
+    }
+    match descriptors::open(|| UnixStream::connect(path)) {
+        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => fs::remove_file(path),
+        // `WouldBlock` means that the backlog is full, as when the owner is frozen.
+        Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
+        _ => Err(io::Error::other("another process listens there")),
     }
 }
 
@@ -130,5 +157,33 @@ mod tests {
         drop(Other::bind(&path).unwrap());
         drop(ControlSocket::open(path.clone()).unwrap());
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn nothing_but_a_dead_socket_is_removed() {
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("p1.sock");
+        let frozen = ControlSocket::open(path.clone()).unwrap();
+        while connect(&path, Duration::from_millis(1)).is_ok() {}
+        let error = ControlSocket::open(path.clone()).err().expect("its backlog is only full");
+        assert_eq!(error.to_string(), "another process listens there");
+
+        fs::remove_file(&path).unwrap();
+        fs::write(&path, "data").unwrap();
+        drop(frozen);
+        let error = ControlSocket::open(path.clone()).err().expect("a regular file");
+        assert_eq!(error.to_string(), "it exists and is not a socket");
+        assert_eq!(fs::read_to_string(&path).unwrap(), "data");
+    }
+
+    #[test]
+    fn an_unusable_directory_is_skipped_or_reported() {
+        let place = tempfile::tempdir().unwrap();
+        let directories =
+            ["missing/run", &"long".repeat(30), "good"].map(|it| place.path().join(it));
+        let socket = ControlSocket::open_in(&directories, "p1.sock").unwrap();
+        assert_eq!(socket.path(), directories[2].join("p1.sock"));
+        let error = ControlSocket::open_in(&directories[..2], "p1.sock").err().unwrap();
+        assert!(error.contains("missing/run/p1.sock: ") && error.contains("long/p1.sock: "));
     }
 }

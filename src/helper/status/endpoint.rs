@@ -9,9 +9,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use mio::event::Event;
+use mio::net::TcpListener;
 use mio::{Events, Poll, Token, Waker};
 
-use super::client::Client;
+use super::client::{Client, Protocol};
 use super::connection::{Connection, Listener};
 use super::control_socket::ControlSocket;
 use super::history::LOOK_EVERY;
@@ -23,8 +24,10 @@ use crate::transport::listen;
 const LISTENER: Token = Token(0);
 const STOP: Token = Token(1);
 const FIRST_CLIENT: usize = 2;
-/// Clients that have not closed their connection; beyond it the oldest is dropped.
-const CLIENTS_MAX: usize = 16;
+/// Open connections. Further clients of the port wait in its backlog until one can be dropped.
+const CLIENTS_MAX: usize = 128;
+/// The memory for answers that clients are slow to read. Beyond it the oldest such client is dropped.
+const ANSWERS_BYTES_MAX: usize = 48 << 20;
 /// After a client could not be accepted.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
@@ -59,21 +62,22 @@ impl StatusEndpoint {
         control: Option<ControlSocket>,
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
-        Self::open_with(addresses, None, control, informant)
+        let ports = listen(addresses).map_err(io::Error::other)?;
+        Self::open_with(ports, None, control, Protocol::default(), informant)
     }
 
-    /// The same with HTTPS at the addresses, if `https` is given.
+    /// The same for ports that are already bound. They speak HTTPS if `https` is given.
     ///
     /// # Errors
     /// As [`Self::open`].
     pub fn open_with(
-        addresses: &[SocketAddr],
+        ports: Vec<TcpListener>,
         https: Option<Https>,
         control: Option<ControlSocket>,
+        protocol: Protocol,
         informant: impl Informant + 'static,
     ) -> io::Result<Self> {
-        let ports = listen(addresses).map_err(io::Error::other)?.into_iter();
-        let ports = ports.map(|listener| Listener::Port(listener, https.clone()));
+        let ports = ports.into_iter().map(|listener| Listener::Port(listener, https.clone()));
         let mut listeners: Vec<Listener> = ports.chain(control.map(Listener::Control)).collect();
         let poll = descriptors::with_standard_taken(Poll::new)?;
         for listener in &mut listeners {
@@ -84,6 +88,7 @@ impl StatusEndpoint {
         let server = Server {
             poll,
             listeners,
+            protocol: Arc::new(protocol),
             informant: Box::new(informant),
             stopping: stopping.clone(),
             clients: VecDeque::with_capacity(CLIENTS_MAX),
@@ -120,6 +125,7 @@ impl Drop for StatusEndpoint {
 struct Server {
     poll: Poll,
     listeners: Vec<Listener>,
+    protocol: Arc<Protocol>,
     informant: Box<dyn Informant>,
     stopping: Arc<AtomicBool>,
     clients: VecDeque<Client>,
@@ -178,6 +184,10 @@ impl Server {
     /// Looks at `stopping` itself: clients that come faster than they are answered must not delay a shutdown.
     fn accept_all_at(&mut self, which: usize) {
         while !self.stopping.load(Ordering::Acquire) {
+            // A crowd at the port must not lock the operator out.
+            if !self.listeners[which].is_control() && !self.has_room() {
+                return self.accepts_later = true;
+            }
             match self.listeners[which].accept() {
                 // A client that is gone already costs itself the answer.
                 Ok(connection) => drop(self.welcome(connection)),
@@ -188,7 +198,7 @@ impl Server {
                         io::ErrorKind::Interrupted | io::ErrorKind::ConnectionAborted
                     ) => {}
                 // Out of descriptors, say: those that were answered make room.
-                Err(_) if self.dismiss_oldest() => {}
+                Err(_) if self.make_room() => {}
                 // No event will come for who waits already.
                 Err(_) => return self.accepts_later = true,
             }
@@ -199,17 +209,26 @@ impl Server {
         let token = Token(self.next_token);
         self.next_token = self.next_token.wrapping_add(1).max(FIRST_CLIENT);
         connection.register(self.poll.registry(), token)?;
-        if self.clients.len() == CLIENTS_MAX {
-            self.dismiss_oldest();
+        if self.clients.len() >= CLIENTS_MAX {
+            self.make_room();
         }
-        self.clients.push_back(Client::new(token, connection));
+        self.clients.push_back(Client::new(token, connection, self.protocol.clone()));
         self.serve(token);
         Ok(())
     }
 
-    /// False: there is nobody.
-    fn dismiss_oldest(&mut self) -> bool {
-        let Some(oldest) = self.clients.pop_front() else { return false };
+    fn has_room(&self) -> bool {
+        self.clients.len() < CLIENTS_MAX || self.clients.iter().any(Client::is_dispensable)
+    }
+
+    /// Drops one client, preferably one that loses nothing by it. False if none may be dropped.
+    fn make_room(&mut self) -> bool {
+        self.dismiss_oldest(Client::is_answered) || self.dismiss_oldest(Client::is_dispensable)
+    }
+
+    fn dismiss_oldest(&mut self, among: impl Fn(&Client) -> bool) -> bool {
+        let index = self.clients.iter().position(among);
+        let Some(oldest) = index.and_then(|index| self.clients.remove(index)) else { return false };
         oldest.dismiss(&mut *self.informant);
         true
     }
@@ -221,6 +240,10 @@ impl Server {
         if !self.clients[index].goes_on(&mut *self.informant).unwrap_or(false) {
             self.clients.remove(index);
         }
+        while self.clients.iter().map(Client::answer_bytes).sum::<usize>() > ANSWERS_BYTES_MAX
+            && self.dismiss_oldest(|client| client.token != token && client.answer_bytes() > 0)
+        {
+        }
     }
 }
 
@@ -228,8 +251,6 @@ impl Server {
 mod tests {
     use std::io::{Read, Write};
     use std::net::{Shutdown, TcpStream as Client};
-
-    use mio::net::TcpListener;
 
     use super::*;
 
@@ -247,13 +268,64 @@ mod tests {
         b"short\n".to_vec()
     }
 
+    /// Connects and ends its input, which asks for the text without the wait for a request.
+    fn ask_for_text(address: impl std::net::ToSocketAddrs) -> Client {
+        let client = Client::connect(address).unwrap();
+        client.shutdown(Shutdown::Write).unwrap();
+        client
+    }
+
+    /// An endpoint that answers with the request as it understood it.
+    fn echoing(protocol: Protocol) -> (StatusEndpoint, SocketAddr) {
+        let ports = listen(&at("127.0.0.1", 0)).unwrap();
+        let address = ports[0].local_addr().unwrap();
+        let echo = |asked| format!("{asked:?}").into_bytes();
+        (StatusEndpoint::open_with(ports, None, None, protocol, echo).unwrap(), address)
+    }
+
+    fn exchange(mut client: Client, request: &str) -> String {
+        client.write_all(request.as_bytes()).unwrap();
+        io::read_to_string(client).unwrap()
+    }
+
+    #[test]
+    fn requests_that_come_late_or_in_pieces_are_answered_in_http() {
+        let (_endpoint, address) = echoing(Protocol::default());
+        let mut begun = Client::connect(address).unwrap();
+        begun.write_all(b"GET /li").unwrap();
+        // The text arrives only after the wait for a request has passed for both clients.
+        assert_eq!(exchange(Client::connect(address).unwrap(), ""), "Text");
+        assert!(exchange(begun, "ve HTTP/1.1\r\n\r\n").contains("/live"));
+    }
+
+    #[test]
+    fn without_text_a_silent_client_is_waited_for_and_other_input_is_refused() {
+        let (_strict, address) = echoing(Protocol { allows_text: false, identity: None });
+        let (_usual, usual) = echoing(Protocol::default());
+        let late = Client::connect(address).unwrap();
+        assert_eq!(exchange(Client::connect(address).unwrap(), "status\n"), "Wrong(400)");
+        assert_eq!(exchange(Client::connect(usual).unwrap(), ""), "Text");
+        assert!(exchange(late, "GET /live HTTP/1.1\r\n\r\n").contains("/live"));
+    }
+
+    #[test]
+    fn a_burst_of_clients_is_served_and_idle_ones_make_room() {
+        let (_endpoint, address) = echoing(Protocol { allows_text: false, identity: None });
+        let connect = |_| Client::connect(address).unwrap();
+        let is_served = |client| exchange(client, "GET /live HTTP/1.1\r\n\r\n").contains("/live");
+        let burst: Vec<Client> = (0..CLIENTS_MAX).map(connect).collect();
+        assert!(burst.into_iter().rev().all(is_served));
+        let mut idle: Vec<Client> = (0..CLIENTS_MAX).map(connect).collect();
+        assert!(is_served(connect(0)));
+        assert_eq!(exchange(idle.remove(0), ""), "Wrong(503)");
+    }
+
     #[test]
     fn an_answer_longer_than_a_connection_takes_arrives_whole_past_clients_that_read_nothing() {
         let pid = std::process::id();
         let (host, port) = (format!("127.{}.{}.6", 1 + (pid >> 8) % 250, pid % 256), 31_200);
         let endpoint = StatusEndpoint::open(&at(&host, port), None, long).unwrap();
-        let silent: Vec<Client> =
-            (0..2 * CLIENTS_MAX).map(|_| Client::connect((host.as_str(), port)).unwrap()).collect();
+        let silent: Vec<Client> = (0..8).map(|_| ask_for_text((host.as_str(), port))).collect();
         let mut answer = Vec::new();
         let mut client = Client::connect((host.as_str(), port)).unwrap();
         client.write_all(&[0xff; 1000]).unwrap();
@@ -274,10 +346,11 @@ mod tests {
         let listener = TcpListener::bind(format!("{host}:{port}").parse().unwrap()).unwrap();
         let poll = Poll::new().unwrap();
         let stopping = Arc::new(AtomicBool::new(false));
-        let mut client = Client::connect((host.as_str(), port)).unwrap();
+        let mut client = ask_for_text((host.as_str(), port));
         let server = Server {
             poll,
             listeners: vec![Listener::Port(listener, None)],
+            protocol: Arc::default(),
             informant: Box::new(short),
             stopping: stopping.clone(),
             clients: VecDeque::new(),
@@ -301,7 +374,7 @@ mod tests {
         let (host, port) = (format!("127.{}.{}.6", 1 + (pid >> 8) % 250, pid % 256), 31_204);
         let _endpoint = StatusEndpoint::open(&at(&host, port), None, short).unwrap();
         let connect = |_| Client::connect((host.as_str(), port)).unwrap();
-        let clients: Vec<Client> = (0..3 * CLIENTS_MAX).map(connect).collect();
+        let clients: Vec<Client> = (0..48).map(connect).collect();
         for mut client in clients {
             let mut answer = String::new();
             client.read_to_string(&mut answer).unwrap();
@@ -320,7 +393,7 @@ mod tests {
         let _endpoint = StatusEndpoint::open(&doubled, None, short).unwrap();
         for address in addresses {
             let mut answer = String::new();
-            Client::connect(address).unwrap().read_to_string(&mut answer).unwrap();
+            ask_for_text(address).read_to_string(&mut answer).unwrap();
             assert_eq!(answer, "short\n", "{address}");
         }
     }

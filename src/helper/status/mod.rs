@@ -11,6 +11,7 @@ mod curves;
 pub mod endpoint;
 mod history;
 mod https;
+pub mod identity;
 mod json;
 mod links;
 mod metrics;
@@ -28,15 +29,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::config::Configuration;
-use crate::transport::own_addresses;
+use crate::transport::{listen, own_addresses};
 use crate::types::tls::StatusTls;
 
 use super::lifecycle::Instance;
 use super::stats;
-use control_socket::ControlSocket;
+pub use client::Protocol;
+use control_socket::{location, ControlSocket};
 use endpoint::{Informant, StatusEndpoint};
 use history::History;
 pub use https::Https;
+use identity::Identity;
 use moment::Moment;
 use page::Page;
 use request::Asked;
@@ -56,18 +59,28 @@ pub(super) fn open(instance: Arc<Instance>) -> Option<StatusEndpoint> {
         log::warn!("no status endpoint: raft.status_listen: {error}");
         Vec::new()
     });
+    // The port and the socket fail independently: commands must work while the port is taken.
+    let ports = listen(&addresses).unwrap_or_else(|error| {
+        log::warn!("no status endpoint: {error}");
+        Vec::new()
+    });
     let control = open_control(configuration);
-    if addresses.is_empty() && control.is_none() {
+    if ports.is_empty() && control.is_none() {
         return None;
     }
-    let place = place(configuration, &addresses);
+    let place = place(configuration, &addresses).filter(|_| !ports.is_empty());
+    let protocol = Protocol {
+        allows_text: configuration.settings.status_text,
+        identity: Some(Identity::of(configuration, configuration.topology.me)),
+    };
     let mode = configuration.settings.tls.status;
     let certificates = instance.runtime.certificates.clone().filter(|_| mode != StatusTls::Off);
     let requires_certificate = mode == StatusTls::Mutual;
     let https = certificates.map(|certificates| Https { certificates, requires_certificate });
-    let (scheme, or_nc) = if https.is_some() { ("https", "") } else { ("http", " or nc") };
+    let scheme = if https.is_some() { "https" } else { "http" };
+    let or_nc = if https.is_none() && protocol.allows_text { " or nc" } else { "" };
     let pages = Pages { instance, history: History::default() };
-    match StatusEndpoint::open_with(&addresses, https, control, pages) {
+    match StatusEndpoint::open_with(ports, https, control, protocol, pages) {
         Ok(endpoint) => {
             place.into_iter().for_each(|place| log::info!("status: {scheme}://{place}/{or_nc}"));
             Some(endpoint)
@@ -99,16 +112,24 @@ fn authority(host: &str, port: u16) -> String {
 }
 
 fn open_control(configuration: &Configuration) -> Option<ControlSocket> {
-    let path = control_socket::path(configuration, configuration.topology.me)?;
-    let is_asked_for = configuration.settings.control_socket.is_some();
-    match ControlSocket::open(path.clone()) {
-        Ok(socket) => Some(socket),
-        Err(error) => {
-            let level = if is_asked_for { log::Level::Warn } else { log::Level::Info };
-            log::log!(level, "no control socket at {}: {error}", path.display());
-            None
+    let opened = match &configuration.settings.control_socket {
+        Some(place) => {
+            let path = place.path()?;
+            ControlSocket::open(path.into()).map_err(|error| format!("{}: {error}", path.display()))
         }
+        None => {
+            let names = location::names(configuration, configuration.topology.me);
+            ControlSocket::open_in(&location::directories(), &names[0])
+        }
+    };
+    match &opened {
+        Ok(socket) => log::info!("control socket: {}", socket.path().display()),
+        Err(why) => log::error!(
+            "no control socket at {why}. This process accepts no commands; give it a path of its \
+             own in raft.control_socket"
+        ),
     }
+    opened.ok()
 }
 
 /// Where to listen; nowhere where no port is known.

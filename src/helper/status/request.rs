@@ -32,6 +32,7 @@ pub(super) fn read(heard: &[u8], has_ended: bool, may_order: bool) -> Option<Ask
     let mut request = Request::new(&mut headers);
     match request.parse(heard) {
         Ok(Status::Complete(_)) => Some(page(&request, may_order)),
+        Ok(Status::Partial) if has_ended && is_http(heard) => Some(Asked::Wrong(400)),
         Ok(Status::Partial) if has_ended => Some(Asked::Text),
         Ok(Status::Partial) if heard.len() >= REQUEST_BYTES_MAX => Some(Asked::Wrong(431)),
         Ok(Status::Partial) => None,
@@ -41,15 +42,29 @@ pub(super) fn read(heard: &[u8], has_ended: bool, may_order: bool) -> Option<Ask
     }
 }
 
+/// It starts with a method and a path, so the rest of an HTTP request is likely to follow.
+pub(super) fn begins_http(heard: &[u8]) -> bool {
+    let starts = [&b"GET /"[..], b"HEAD /", b"POST /", b"GET http"];
+    starts.iter().any(|start| heard.starts_with(start)) || is_http(heard)
+}
+
 /// Its first line ends as that of an HTTP request does.
-pub(super) fn is_http(heard: &[u8]) -> bool {
+fn is_http(heard: &[u8]) -> bool {
     let line = heard.split(|&byte| byte == b'\n').next().unwrap_or_default();
     line.windows(8).any(|part| part == b" HTTP/1.")
 }
 
+/// The path of a request target. Proxies send the absolute form, `http://host/path`.
+fn path_of(target: &str) -> &str {
+    let target = target.split(['?', '#']).next().unwrap_or_default();
+    match target.split_once("://") {
+        Some((_, rest)) if !target.starts_with('/') => rest.find('/').map_or("/", |at| &rest[at..]),
+        _ => target,
+    }
+}
+
 fn page(request: &Request<'_, '_>, may_order: bool) -> Asked {
-    let path = request.path.unwrap_or_default();
-    let path = path.split(['?', '#']).next().unwrap_or_default().to_owned();
+    let path = path_of(request.path.unwrap_or_default()).to_owned();
     match request.method {
         Some("GET") => Asked::Page { path, is_head: false },
         Some("HEAD") => Asked::Page { path, is_head: true },
@@ -76,6 +91,19 @@ mod tests {
         }
         let head = Asked::Page { path: "/live".into(), is_head: true };
         assert_eq!(read(b"HEAD /live HTTP/1.1\r\n\r\n", false, false), Some(head));
+    }
+
+    #[test]
+    fn a_target_may_be_in_absolute_form() {
+        for (target, path) in [
+            ("http://x/live", "/live"),
+            ("HTTPS://[::1]:80/status?a=/b", "/status"),
+            ("http://x?a=/b", "/"),
+            ("/a://x/live", "/a://x/live"),
+        ] {
+            let request = format!("GET {target} HTTP/1.1\r\n\r\n");
+            assert_eq!(read(request.as_bytes(), false, false), get(path));
+        }
     }
 
     #[test]

@@ -1,0 +1,114 @@
+//! The HTTP headers that say which replica a request is for, and which one replied.
+//!
+//! Replicas on one machine can be given the same port or socket path by mistake, so an address
+//! does not identify a replica. A message without these headers is accepted: it comes from a
+//! general client such as curl, or from an earlier release.
+
+use crate::config::Configuration;
+use crate::ids::ProcessId;
+
+const SHARD: &str = "Mako-Raft-Shard";
+const PROCESS: &str = "Mako-Raft-Process";
+
+/// One process of one shard.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    /// The shard's fingerprint, followed by that of the files in `raft.moved_from`.
+    shards: Vec<String>,
+    process: String,
+}
+
+impl Identity {
+    /// The identity of `process` according to these files.
+    pub fn of(configuration: &Configuration, process: ProcessId) -> Self {
+        // A bare fingerprint in `raft.moved_from` does not count: it only takes over a data
+        // directory, and the shard that the directory was copied from may still be running.
+        let topologies = [&configuration.topology].into_iter().chain(&configuration.former);
+        Self {
+            shards: topologies.map(|topology| format!("{:016x}", topology.fingerprint)).collect(),
+            process: configuration.topology.name_of(process).to_owned(),
+        }
+    }
+
+    /// The name of the process.
+    pub fn process(&self) -> &str {
+        &self.process
+    }
+
+    /// The fingerprints under which the shard is known, the current one first.
+    pub(super) fn shards(&self) -> &[String] {
+        &self.shards
+    }
+
+    /// The header lines for a request to this replica, or for a reply from it.
+    pub fn headers(&self) -> String {
+        format!("{SHARD}: {}\r\n{PROCESS}: {}\r\n", self.shards.join(", "), self.process)
+    }
+
+    /// Checks the headers of an HTTP request or reply.
+    ///
+    /// # Errors
+    /// The message names another replica. The text is "OTHER, not to THIS".
+    pub fn check(&self, message: &str) -> Result<(), String> {
+        let process = header(message, PROCESS).unwrap_or(&self.process);
+        let shards = header(message, SHARD).map(|list| list.split(',').map(str::trim).collect());
+        let shards: Vec<&str> = shards.unwrap_or_else(|| vec![self.shards[0].as_str()]);
+        let (theirs, ours) = (shards[0], self.shards[0].as_str());
+        // During a move, either side may be the one that already has the new files.
+        if !shards.contains(&ours) && !self.shards.iter().any(|shard| shard == theirs) {
+            let expected = &self.process;
+            return Err(format!(
+                "{process:.255} of shard {theirs:.16}, not to {expected} of shard {ours}"
+            ));
+        }
+        if process != self.process {
+            return Err(format!("{process:.255}, not to {}", self.process));
+        }
+        Ok(())
+    }
+
+    /// Adds the headers to a reply, after its status line.
+    pub(super) fn label(&self, mut reply: Vec<u8>) -> Vec<u8> {
+        if let Some(end) = reply.iter().position(|&byte| byte == b'\n') {
+            reply.splice(end + 1..end + 1, self.headers().into_bytes());
+        }
+        reply
+    }
+}
+
+fn header<'a>(message: &'a str, name: &str) -> Option<&'a str> {
+    let lines = message.trim_start().lines().skip(1).take_while(|line| !line.is_empty());
+    let mut headers = lines.filter_map(|line| line.split_once(':'));
+    headers.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn identity(process: &str, shards: &[&str]) -> Identity {
+        Identity { shards: shards.iter().map(|&it| it.into()).collect(), process: process.into() }
+    }
+
+    fn check(own: &Identity, named: &Identity) -> Result<(), String> {
+        own.check(&format!("POST / HTTP/1.1\r\n{}\r\n", named.headers()))
+    }
+
+    #[test]
+    fn another_process_or_shard_is_a_mismatch() {
+        let own = identity("p1", &["a"]);
+        assert_eq!(check(&own, &own), Ok(()));
+        assert_eq!(check(&own, &identity("p2", &["a"])).unwrap_err(), "p2, not to p1");
+        let error = check(&own, &identity("p1", &["b"])).unwrap_err();
+        assert_eq!(error, "p1 of shard b, not to p1 of shard a");
+        own.check("\r\nGET / HTTP/1.0\nmako-raft-process:p2\n\n").unwrap_err();
+        own.check("HTTP/1.1 200 OK\r\n\r\nMako-Raft-Process: p2\r\n").expect("not a header");
+    }
+
+    #[test]
+    fn a_moving_shard_matches_its_former_files_but_not_another_successor() {
+        let (former, moved) = (identity("p1", &["a"]), identity("p1", &["b", "a"]));
+        assert_eq!((check(&former, &moved), check(&moved, &former)), (Ok(()), Ok(())));
+        check(&moved, &identity("p1", &["c", "a"])).unwrap_err();
+    }
+}
