@@ -10,7 +10,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 #[command(name = "mako-raft", version, disable_help_subcommand = true, max_term_width = 100)]
 #[command(
     after_help = "Exit status: 0 done, or all is well; 1 it failed; 2 the arguments are wrong; 3 something has to be \
-                        done first, or a replica is missing; 4 a replica's database has diverged."
+                        done first, or a replica is missing; 4 a replica's database has diverged; 5 the shard is split."
 )]
 pub struct Arguments {
     #[command(subcommand)]
@@ -59,7 +59,8 @@ pub struct Shard {
 #[command(after_help = "Example:  mako-raft status -f shard.yml --watch\n\n\
     The processes need a status port: they are started with -b, as Mako does, or the files have raft.control_port.\n\n\
     Exit status: 0 the shard accepts logs and every replica is there with a complete database; 3 it accepts logs, and \
-    something is missing; 4 it accepts logs, and a replica's database has diverged; 1 it accepts none.")]
+    something is missing; 4 it accepts logs, and a replica's database has diverged; 1 it accepts none; 5 it is split \
+    into lineages that do not replicate to each other.")]
 pub struct Status {
     #[command(flatten)]
     pub shard: Shard,
@@ -69,6 +70,9 @@ pub struct Status {
     /// Prints what each replica says as JSON
     #[arg(long)]
     pub json: bool,
+    /// How long to wait for the replicas, in seconds; one that takes longer is shown as not reached
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = positive_seconds)]
+    pub timeout: Duration,
 }
 
 #[derive(Args)]
@@ -161,8 +165,11 @@ pub enum Config {
 #[derive(Args)]
 pub struct Check {
     /// All files of the shard, in the order in which its processes get them
-    #[arg(value_name = "FILE.yml", required = true)]
+    #[arg(value_name = "FILE.yml", required_unless_present = "file")]
     pub files: Vec<String>,
+    /// The same as for the other commands: a file of the shard; several with several -f
+    #[arg(short = 'f', long, value_name = "FILE.yml", conflicts_with = "files")]
+    pub file: Vec<String>,
     /// Checks the TLS files of this process; by default, all that are on this machine
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: Option<String>,
@@ -200,8 +207,13 @@ pub enum Shell {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse().map_err(|_| "a whole number of seconds is expected".to_owned())?;
-    Ok(Duration::from_secs(seconds))
+    // 32 bits, so that adding it to the current time cannot overflow.
+    let expected = |_| format!("a whole number of seconds up to {} is expected", u32::MAX);
+    Ok(Duration::from_secs(text.parse::<u32>().map_err(expected)?.into()))
+}
+
+fn positive_seconds(text: &str) -> Result<Duration, String> {
+    Some(seconds(text)?).filter(|time| !time.is_zero()).ok_or("at least 1 is expected".to_owned())
 }
 
 #[cfg(test)]

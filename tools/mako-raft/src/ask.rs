@@ -1,14 +1,20 @@
-//! Asks one replica: over its status port, or over its control socket, which takes orders too.
+//! Asks one replica, over its status port or over its control socket, which also accepts commands.
+//!
+//! Every request names the replica that it is for, and a reply from another replica is an error.
 
-use std::io::{self, Read, Write};
+use std::fmt;
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
-use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use mako_raft::helper::status::control_socket;
+use mako_raft::helper::status::identity::Identity;
 use mako_raft::tls::StatusClient;
 use mako_raft::types::tls::Subject;
 use serde_json::Value;
+
+use crate::status::printable;
 
 /// A machine that is up answers sooner.
 const CONNECT: Duration = Duration::from_secs(2);
@@ -17,42 +23,62 @@ const ANSWER: Duration = Duration::from_secs(25);
 /// No answer is longer.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
-/// The status that a replica shows at `host` and `port`. With `https`, it must prove who it is.
-pub fn status_at(
-    host: &str,
-    port: u16,
-    https: Option<(&StatusClient, &Subject)>,
-) -> Result<Value, String> {
-    let refused = |error: io::Error| format!("{host}:{port}: {error}");
-    let addresses = (host, port).to_socket_addrs().map_err(refused)?;
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    for address in addresses {
-        match TcpStream::connect_timeout(&address, CONNECT) {
-            Ok(stream) => {
-                stream.set_read_timeout(Some(ANSWER)).map_err(refused)?;
-                let request = request("GET", "/status");
-                let response = match https {
-                    Some((client, subject)) => {
-                        client.exchange(stream, subject, &request, ANSWER_BYTES_MAX)
-                    }
-                    None => exchange(stream, &request),
-                };
-                return status(Answer::parse(&response.map_err(refused)?));
-            }
-            Err(error) => last = error,
-        }
+/// Why a replica's answer is not known.
+#[derive(Debug)]
+pub enum Failure {
+    /// Another replica answered at its address.
+    WrongReplica(String),
+    /// Nobody answered, or the answer was not understood.
+    Unreached(String),
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        let (Failure::WrongReplica(text) | Failure::Unreached(text)) = failure;
+        text
     }
-    Err(refused(last))
+}
+
+/// A control socket, and the replica that is expected there.
+pub struct Socket {
+    pub path: PathBuf,
+    pub replica: Identity,
+}
+
+/// The status that `replica` shows at `host` and `port`. With `https`, it must prove who it is.
+pub fn status_at(
+    replica: &Identity,
+    (host, port): (&str, u16),
+    https: Option<(&StatusClient, &Subject)>,
+    timeout: Duration,
+) -> Result<Value, Failure> {
+    let peer =
+        Peer { replica, address: format!("{host}:{port}"), setting: "control_port", timeout };
+    let request = peer.request("GET", "/status");
+    let response = connect(host, port, timeout).and_then(|stream| match https {
+        Some((client, subject)) => client.exchange(stream, subject, &request, ANSWER_BYTES_MAX),
+        None => exchange(stream, &request),
+    });
+    peer.status(&peer.answer(response)?)
 }
 
 /// The status that a replica shows at its control socket.
-pub fn status_over(socket: &Path) -> Result<Value, String> {
-    status(over(socket, "GET", "/status")?)
+pub fn status_over(socket: &Socket) -> Result<Value, String> {
+    Ok(status_within(socket, ANSWER)?)
 }
 
-/// An order to the replica with this control socket; the text says what became of it.
-pub fn order(socket: &Path, order: &str) -> Result<(), String> {
-    match over(socket, "POST", order)? {
+/// The same with a timeout of the caller's.
+pub fn status_within(socket: &Socket, timeout: Duration) -> Result<Value, Failure> {
+    let peer = Peer::at(socket, timeout);
+    peer.status(&peer.answer(over(socket, &peer.request("GET", "/status"), timeout))?)
+}
+
+/// Sends a command to the replica. The error says why it was not carried out.
+pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
+    // Earlier releases obey without looking at the headers, so check who is there first.
+    status_over(socket)?;
+    let peer = Peer::at(socket, ANSWER);
+    match peer.answer(over(socket, &peer.request("POST", command), ANSWER))? {
         Answer { status: 200, .. } => Ok(()),
         Answer { body, .. } => Err(body.trim_end().to_owned()),
     }
@@ -63,32 +89,88 @@ struct Answer {
     body: String,
 }
 
-impl Answer {
-    fn parse(response: &[u8]) -> Self {
-        let text = String::from_utf8_lossy(response);
+/// The other end of one exchange.
+struct Peer<'a> {
+    replica: &'a Identity,
+    address: String,
+    /// The key in the `raft` section that sets the address.
+    setting: &'static str,
+    timeout: Duration,
+}
+
+impl<'a> Peer<'a> {
+    fn at(socket: &'a Socket, timeout: Duration) -> Self {
+        let address = socket.path.display().to_string();
+        Self { replica: &socket.replica, address, setting: "control_socket", timeout }
+    }
+
+    fn request(&self, method: &str, path: &str) -> Vec<u8> {
+        let identity = self.replica.headers();
+        format!("{method} {path} HTTP/1.1\r\nHost: replica\r\n{identity}Connection: close\r\n\r\n")
+            .into_bytes()
+    }
+
+    fn answer(&self, response: io::Result<Vec<u8>>) -> Result<Answer, Failure> {
+        let response = response.map_err(|error| match error.kind() {
+            ErrorKind::WouldBlock => self.unreached(no_answer(self.timeout)),
+            _ => self.unreached(error),
+        })?;
+        let text = String::from_utf8_lossy(&response);
         let (head, body) = text.split_once("\r\n\r\n").unwrap_or(("", &text));
+        self.replica.check(head).map_err(|mismatch| self.wrong_replica(&mismatch))?;
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-        Self { status, body: body.to_owned() }
+        Ok(Answer { status, body: body.to_owned() })
+    }
+
+    fn status(&self, answer: &Answer) -> Result<Value, Failure> {
+        if answer.status >= 400 {
+            let reason = printable(answer.body.trim_end());
+            return Err(self.unreached(format!("HTTP status {} {reason:.200}", answer.status)));
+        }
+        let status: Value = serde_json::from_str(&answer.body).unwrap_or_default();
+        let expected = self.replica.process();
+        match status["process"].as_str() {
+            Some(process) if process == expected => Ok(status),
+            Some(process) => Err(self.wrong_replica(&format!("{process:.255}, not to {expected}"))),
+            None => {
+                Err(self.unreached("it shows no status: an earlier version, or another program"))
+            }
+        }
+    }
+
+    fn unreached(&self, reason: impl fmt::Display) -> Failure {
+        Failure::Unreached(format!("{}: {reason}", self.address))
+    }
+
+    fn wrong_replica(&self, mismatch: &str) -> Failure {
+        Failure::WrongReplica(format!(
+            "{} belongs to {}. Check the shard's files, and give each process on a machine its own \
+             raft.{}",
+            self.address,
+            printable(mismatch),
+            self.setting
+        ))
     }
 }
 
-fn status(answer: Answer) -> Result<Value, String> {
-    if answer.status == 400 {
-        return Err(format!("{:.200}", answer.body.trim_end()));
+/// The reason that is given after a timeout.
+pub fn no_answer(timeout: Duration) -> String {
+    format!("no answer within {:.0} s", timeout.as_secs_f64())
+}
+
+fn connect(host: &str, port: u16, timeout: Duration) -> io::Result<TcpStream> {
+    let mut last = io::Error::new(ErrorKind::NotFound, "the name has no address");
+    for address in (host, port).to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, CONNECT.min(timeout)) {
+            Ok(stream) => return stream.set_read_timeout(Some(timeout)).map(|()| stream),
+            Err(error) => last = error,
+        }
     }
-    let unknown = || "it does not speak HTTP: an earlier version, or another program".to_owned();
-    serde_json::from_str(&answer.body).map_err(|_| unknown())
+    Err(last)
 }
 
-fn over(socket: &Path, method: &str, path: &str) -> Result<Answer, String> {
-    let refused = |error: io::Error| format!("{}: {error}", socket.display());
-    let stream = UnixStream::connect(socket).map_err(refused)?;
-    stream.set_read_timeout(Some(ANSWER)).map_err(refused)?;
-    Ok(Answer::parse(&exchange(stream, &request(method, path)).map_err(refused)?))
-}
-
-fn request(method: &str, path: &str) -> Vec<u8> {
-    format!("{method} {path} HTTP/1.1\r\nHost: replica\r\nConnection: close\r\n\r\n").into_bytes()
+fn over(socket: &Socket, request: &[u8], timeout: Duration) -> io::Result<Vec<u8>> {
+    exchange(control_socket::connect(&socket.path, timeout)?, request)
 }
 
 fn exchange(mut stream: impl Read + Write, request: &[u8]) -> io::Result<Vec<u8>> {

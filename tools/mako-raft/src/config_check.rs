@@ -1,9 +1,10 @@
 //! `mako-raft config check`: the shard as the library understands its files.
 
 use std::fmt::Write as _;
+use std::os::unix::fs::FileTypeExt;
 
 use mako_raft::config::topology::{Process, Role, Topology};
-use mako_raft::config::{self, settings::PreferredLeader};
+use mako_raft::config::{self, settings::PreferredLeader, Configuration};
 use mako_raft::helper::certificates;
 
 use crate::arguments::Check;
@@ -11,7 +12,8 @@ use crate::replicas::Replicas;
 use crate::{certificate_check, Unfinished};
 
 pub fn run(arguments: &Check) -> Result<String, Unfinished> {
-    let loaded = config::load_shard(&arguments.files, &|name| std::env::var_os(name));
+    let files = if arguments.files.is_empty() { &arguments.file } else { &arguments.files };
+    let loaded = config::load_shard(files, &|name| std::env::var_os(name));
     let replicas = Replicas::new(loaded.map_err(|error| Unfinished::Failed(error.to_string()))?);
     let configuration = &replicas.configuration;
     let only = arguments.process.as_ref().map(|name| replicas.process(name)).transpose()?;
@@ -54,11 +56,44 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
     let _ = writeln!(text, "fingerprint: {:016x}", topology.fingerprint);
     configuration.former.iter().for_each(|former| text += &changes(former, topology));
     text += &certificate_check::run(configuration, only)?;
-    let warnings = configuration.warnings.iter().map(String::as_str);
+    let conflicts = conflicts(configuration);
+    let warnings = configuration.warnings.iter().chain(&conflicts).map(String::as_str);
     warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");
     });
     Ok(text)
+}
+
+/// Reasons why a process would be left without its status port or its control socket.
+fn conflicts(configuration: &Configuration) -> Vec<String> {
+    let (processes, settings) = (&configuration.topology.processes, &configuration.settings);
+    let socket = settings.control_socket.as_ref().and_then(|place| place.path());
+    let neighbours = processes.iter().enumerate().find_map(|(index, first)| {
+        Some((first, processes[index + 1..].iter().find(|second| second.host == first.host)?))
+    });
+    let shared =
+        [("control_port", settings.control_port.is_some()), ("control_socket", socket.is_some())];
+    let mut warnings = Vec::new();
+    for (key, _) in shared.into_iter().filter(|(_, is_set)| *is_set) {
+        warnings.extend(neighbours.map(|(first, second)| {
+            format!(
+                "raft.{key}: {} and {} run on one host and cannot share it; set MAKO_RAFT_{} for each process",
+                first.name,
+                second.name,
+                key.to_uppercase()
+            )
+        }));
+    }
+    let is_other_file = |path: &&std::path::Path| {
+        path.symlink_metadata().is_ok_and(|it| !it.file_type().is_socket())
+    };
+    let occupied = socket.filter(is_other_file);
+    warnings.extend(
+        occupied.map(|path| {
+            format!("raft.control_socket: {} exists and is not a socket", path.display())
+        }),
+    );
+    warnings
 }
 
 /// A line for each process that is elsewhere, new or taken out.

@@ -2,16 +2,12 @@
 
 use crate::arguments::ForceNewCluster;
 use crate::replicas::Replicas;
-use crate::{ask, transfer, Unfinished};
+use crate::{ask, Unfinished};
 
 pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
     let survivor = replicas.voter(&wish.process)?;
-    let socket = replicas.control_socket(survivor);
-    let status = socket.as_ref().and_then(|socket| ask::status_over(socket).ok());
-    let (Some(socket), Some(status)) = (&socket, status) else {
-        return Err(transfer::nobody_here(socket));
-    };
+    let (socket, status) = replicas.control_socket(survivor)?;
     let name = &survivor.name;
     if !wish.yes {
         let connected = |process: &str| {
@@ -31,7 +27,7 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
             if missing.is_empty() { "nobody".to_owned() } else { missing.join(", ") }
         )));
     }
-    ask::order(socket, "/force-new-cluster")?;
+    ask::order(&socket, "/force-new-cluster")?;
     Ok(format!(
         "{name} goes on alone. Start the others now, with their data directories moved away: it admits them.\n"
     ))

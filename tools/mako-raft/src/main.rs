@@ -35,6 +35,8 @@ enum Unfinished {
     NotYet(String),
     /// The database of a replica has diverged from the log.
     Diverged(String),
+    /// The replicas belong to more than one lineage.
+    Split(String),
 }
 
 impl From<String> for Unfinished {
@@ -66,9 +68,15 @@ fn main() -> ExitCode {
         Err(Unfinished::Arguments(text)) => (format!("{text}; see mako-raft --help"), 2),
         Err(Unfinished::NotYet(text)) => (text, 3),
         Err(Unfinished::Diverged(text)) => (text, 4),
+        Err(Unfinished::Split(text)) => (text, 5),
     };
-    eprintln!("{text}");
+    complain(&text);
     ExitCode::from(status)
+}
+
+/// Unlike `eprintln!`, this does not panic if standard error is a closed pipe.
+fn complain(text: &str) {
+    let _ = writeln!(io::stderr(), "{text}");
 }
 
 /// Who reads no further, as `head` does, has what it wants.
@@ -76,7 +84,7 @@ fn print(text: &str) -> ExitCode {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            eprintln!("can't write: {error}");
+            complain(&format!("can't write: {error}"));
             ExitCode::FAILURE
         }
         _ => ExitCode::SUCCESS,

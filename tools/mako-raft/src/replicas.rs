@@ -1,26 +1,35 @@
 //! The replicas of a shard, found by the files that its processes get.
 
-use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use mako_raft::config::topology::{Process, Role};
 use mako_raft::config::{self, Configuration};
 use mako_raft::helper::certificates;
-use mako_raft::helper::status::control_socket;
+use mako_raft::helper::status::control_socket::location;
+use mako_raft::helper::status::identity::Identity;
 use mako_raft::tls::StatusClient;
 use mako_raft::types::tls::StatusTls;
 use serde_json::Value;
 
 use crate::arguments::Shard;
-use crate::{ask, Unfinished};
+use crate::ask::{self, Failure, Socket};
+use crate::Unfinished;
 
 /// In the paths of `raft.tls`, this name selects the certificate for clients of the status port.
 pub const CLIENT_CERTIFICATE: &str = "client";
 
+/// Twice the time that a replica takes to report that its event loop does not answer.
+pub const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
+/// If the first way to reach a replica has not answered by then, the next is tried as well.
+const HEAD_START: Duration = Duration::from_millis(500);
+
 /// A shard as its files have it.
+#[derive(Clone)]
 pub struct Replicas {
-    pub configuration: Configuration,
-    https: OnceLock<Result<Option<StatusClient>, String>>,
+    pub configuration: Arc<Configuration>,
+    https: Arc<OnceLock<Result<Option<StatusClient>, String>>>,
 }
 
 impl Replicas {
@@ -32,7 +41,7 @@ impl Replicas {
     }
 
     pub fn new(configuration: Configuration) -> Self {
-        Self { configuration, https: OnceLock::new() }
+        Self { configuration: Arc::new(configuration), https: Arc::default() }
     }
 
     /// `None` if the status ports speak HTTP. Any certificate on this machine serves as the client's.
@@ -49,11 +58,17 @@ impl Replicas {
             .map_err(|error| error.to_string())
     }
 
-    fn status_at(&self, process: &Process, host: &str, port: u16) -> Result<Value, String> {
-        let client =
-            self.https.get_or_init(|| self.load_https()).as_ref().map_err(String::clone)?;
+    fn status_at(
+        &self,
+        process: &Process,
+        address: (&str, u16),
+        timeout: Duration,
+    ) -> Result<Value, Failure> {
+        let client = self.https.get_or_init(|| self.load_https()).as_ref();
+        let client = client.map_err(|why| Failure::Unreached(why.clone()))?;
         let subject = certificates::subject(&self.configuration, process);
-        ask::status_at(host, port, client.as_ref().map(|client| (client, &subject)))
+        let https = client.as_ref().map(|client| (client, &subject));
+        ask::status_at(&Identity::of(&self.configuration, process.id), address, https, timeout)
     }
 
     pub fn processes(&self) -> &[Process] {
@@ -82,33 +97,79 @@ impl Replicas {
         })
     }
 
-    /// Where `process` takes orders, if it runs on this machine.
-    pub fn control_socket(&self, process: &Process) -> Option<PathBuf> {
-        control_socket::path(&self.configuration, process.id)
-    }
-
-    /// What `process` says of itself, or why that is not known.
-    pub fn status(&self, process: &Process) -> Result<Value, String> {
-        let asked = match self.status_port(process) {
-            Some(port) => self.status_at(process, &process.host, port),
-            None => Err("it has no status port".to_owned()),
-        };
-        let asked = asked.or_else(|why| self.status_before_its_move(process).ok_or(why));
-        asked.or_else(|why| {
-            // It may run here, with its port closed to others.
-            let socket = self.control_socket(process).filter(|socket| socket.exists());
-            socket.and_then(|socket| ask::status_over(&socket).ok()).ok_or(why)
+    /// The control socket of `process` on this machine, and the status that it shows there.
+    pub fn control_socket(&self, process: &Process) -> Result<(Socket, Value), Unfinished> {
+        self.find_socket(process, STATUS_TIMEOUT).map_err(|failure| match failure {
+            Failure::WrongReplica(why) => Unfinished::Failed(format!("{why}.")),
+            Failure::Unreached(why) => not_here(&format!("{} accepts no", process.name), &why),
         })
     }
 
+    /// The same for any replica on this machine. The first in the files is preferred, but a frozen
+    /// one does not hold up the search.
+    pub fn any_control_socket(&self) -> Result<(Socket, Value), Unfinished> {
+        let timeout = STATUS_TIMEOUT;
+        let attempt = |process: &Process| -> Attempt<_> {
+            let (this, process) = (self.clone(), process.clone());
+            // Replicas may share a path, and then its owner will do.
+            let unreached = |failure: Failure| Failure::Unreached(failure.into());
+            Box::new(move || this.find_socket(&process, timeout).map_err(unreached))
+        };
+        first_answer(self.processes().iter().map(attempt).collect(), timeout).map_err(|failures| {
+            let mut reasons: Vec<String> = failures.into_iter().map(String::from).collect();
+            reasons.dedup();
+            not_here("No replica accepts", &reasons.join("; "))
+        })
+    }
+
+    fn find_socket(
+        &self,
+        process: &Process,
+        timeout: Duration,
+    ) -> Result<(Socket, Value), Failure> {
+        let paths =
+            location::candidates(&self.configuration, process.id).map_err(Failure::Unreached)?;
+        let mut first_failure = None;
+        for path in paths {
+            let socket = Socket { path, replica: Identity::of(&self.configuration, process.id) };
+            match ask::status_within(&socket, timeout) {
+                Ok(status) => return Ok((socket, status)),
+                Err(failure) => first_failure = first_failure.or(Some(failure)),
+            }
+        }
+        Err(first_failure
+            .unwrap_or_else(|| Failure::Unreached("no control socket was found".into())))
+    }
+
+    /// What `process` says of itself, or why that is not known. Returns within `timeout`.
+    pub fn status(&self, process: &Process, timeout: Duration) -> Result<Value, String> {
+        let (this, target) = (self.clone(), process.clone());
+        let at_port = move || {
+            let asked = match this.status_port(&target) {
+                Some(port) => this.status_at(&target, (&target.host, port), timeout),
+                None => Err(Failure::Unreached("it has no status port".to_owned())),
+            };
+            asked.or_else(|why| this.status_before_its_move(&target, timeout).ok_or(why))
+        };
+        // It may run here, with its port closed or taken by another program.
+        let (this, target) = (self.clone(), process.clone());
+        let at_socket = move || match this.find_socket(&target, timeout) {
+            Ok((_, status)) => Ok(status),
+            // A path in the files is normally another replica's on this machine.
+            Err(failure) => Err(Failure::Unreached(failure.into())),
+        };
+        first_answer(vec![Box::new(at_port), Box::new(at_socket)], timeout)
+            .map_err(|mut failures| failures.swap_remove(0).into())
+    }
+
     /// Where the former files have `process`, if that is elsewhere. It may have been started there with the present ones.
-    fn status_before_its_move(&self, process: &Process) -> Option<Value> {
+    fn status_before_its_move(&self, process: &Process, timeout: Duration) -> Option<Value> {
         let former = self.configuration.former.as_ref()?;
         let former = former.processes.iter().find(|former| former.id == process.id)?;
         let has_moved = (&former.host, former.listen_port) != (&process.host, process.listen_port);
         let ports = [self.status_port(former), self.status_port(process)].into_iter().flatten();
         let mut ports = ports.filter(|_| has_moved);
-        ports.find_map(|port| self.status_at(process, &former.host, port).ok())
+        ports.find_map(|port| self.status_at(process, (&former.host, port), timeout).ok())
     }
 
     fn status_port(&self, process: &Process) -> Option<u16> {
@@ -120,9 +181,9 @@ impl Replicas {
     }
 
     /// What each process says, all asked at the same time.
-    pub fn statuses(&self) -> Vec<(&Process, Result<Value, String>)> {
+    pub fn statuses(&self, timeout: Duration) -> Vec<(&Process, Result<Value, String>)> {
         std::thread::scope(|scope| {
-            let ask = |process| (process, scope.spawn(move || self.status(process)));
+            let ask = |process| (process, scope.spawn(move || self.status(process, timeout)));
             let asked: Vec<_> = self.processes().iter().map(ask).collect();
             let gone = |_| Err("asking it failed".to_owned());
             asked
@@ -130,5 +191,66 @@ impl Replicas {
                 .map(|(process, it)| (process, it.join().unwrap_or_else(gone)))
                 .collect()
         })
+    }
+}
+
+fn not_here(subject: &str, reason: &str) -> Unfinished {
+    Unfinished::Failed(format!(
+        "{subject} commands on this machine: {reason}. Run this on a replica's machine, as root or as \
+         the user that the replica runs as. The replica logs the path of its control socket when it starts."
+    ))
+}
+
+type Attempt<T> = Box<dyn FnOnce() -> Result<T, Failure> + Send>;
+
+/// Returns the first success, or else one failure for each attempt. An attempt starts when the one
+/// before it has failed or has had its head start, and a wrong replica ends the search.
+///
+/// Attempts run on detached threads, because a name lookup or a trickling reply can outlast any
+/// timeout on a socket.
+fn first_answer<T: Send + 'static>(
+    attempts: Vec<Attempt<T>>,
+    timeout: Duration,
+) -> Result<T, Vec<Failure>> {
+    let deadline = Instant::now() + timeout;
+    let count = attempts.len();
+    let head_start = HEAD_START.min(timeout.div_f64(count as f64));
+    let mut failures: Vec<_> =
+        (0..count).map(|_| Failure::Unreached(ask::no_answer(timeout))).collect();
+    let (sender, results) = mpsc::channel();
+    let mut waiting = attempts.into_iter().enumerate();
+    let mut failed = 0;
+    while failed < count {
+        if let Some((index, attempt)) = waiting.next() {
+            let sender = sender.clone();
+            std::thread::spawn(move || drop(sender.send((index, attempt()))));
+        }
+        let left = deadline.saturating_duration_since(Instant::now());
+        match results.recv_timeout(if waiting.len() > 0 { head_start.min(left) } else { left }) {
+            Ok((_, Ok(answer))) => return Ok(answer),
+            Ok((_, Err(wrong @ Failure::WrongReplica(_)))) => return Err(vec![wrong]),
+            Ok((index, Err(failure))) => (failures[index], failed) = (failure, failed + 1),
+            Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {}
+            Err(_) => break,
+        }
+    }
+    Err(failures)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn endless() -> Attempt<u8> {
+        Box::new(|| loop {
+            std::thread::park();
+        })
+    }
+
+    #[test]
+    fn an_attempt_that_never_ends_neither_hides_the_next_nor_outlasts_the_timeout() {
+        assert_eq!(first_answer(vec![endless(), Box::new(|| Ok(7))], STATUS_TIMEOUT).unwrap(), 7);
+        let mut failures = first_answer(vec![endless()], Duration::from_millis(10)).unwrap_err();
+        assert!(String::from(failures.remove(0)).starts_with("no answer within"));
     }
 }

@@ -1,18 +1,17 @@
 //! `mako-raft snapshot`: takes a snapshot now, or adopts one replica's database.
 
 use std::io::Write as _;
-use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
-use mako_raft::config::topology::Process;
 use mako_raft::helper::status::human_size;
 use serde_json::Value;
 
 use crate::arguments::Snapshot;
-use crate::replicas::Replicas;
+use crate::ask::{self, Socket};
+use crate::replicas::{Replicas, STATUS_TIMEOUT};
 use crate::status::{printable, snapshot_notes};
-use crate::{ask, transfer, Unfinished};
+use crate::Unfinished;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -39,7 +38,7 @@ pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
 /// The replica that receives the command.
 struct Target {
     name: String,
-    socket: PathBuf,
+    socket: Socket,
     /// Its status before the command.
     status: Value,
 }
@@ -47,27 +46,11 @@ struct Target {
 impl Target {
     /// The named process, or else the first one that answers on this machine.
     fn find(replicas: &Replicas, name: Option<&str>) -> Result<Self, Unfinished> {
-        let candidates: Vec<&Process> = match name {
-            Some(name) => vec![replicas.process(name)?],
-            None => replicas.processes().iter().collect(),
+        let (socket, status) = match name {
+            Some(name) => replicas.control_socket(replicas.process(name)?)?,
+            None => replicas.any_control_socket()?,
         };
-        let sockets = candidates.iter().filter_map(|process| replicas.control_socket(process));
-        let sockets: Vec<PathBuf> = sockets.collect();
-        let (socket, status) = sockets
-            .iter()
-            .find_map(|socket| Some((socket.clone(), ask::status_over(socket).ok()?)))
-            .ok_or_else(|| transfer::nobody_here(sockets.first()))?;
-        let owner = status["process"].as_str().unwrap_or("an unknown process");
-        // Replicas on one machine may have been given the same path, and adopting the wrong
-        // database cannot be undone.
-        if let Some(name) = name.filter(|&name| name != owner) {
-            return Err(Unfinished::Failed(format!(
-                "{} belongs to {}, not to {name}. Give each process its own raft.control_socket.",
-                socket.display(),
-                printable(owner)
-            )));
-        }
-        Ok(Self { name: printable(owner), socket, status })
+        Ok(Self { name: printable(socket.replica.process()), socket, status })
     }
 
     /// Polls until the request has ended, and reports progress on standard error.
@@ -114,7 +97,7 @@ fn watch_savers(replicas: Replicas) -> Receiver<Option<String>> {
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || loop {
         std::thread::sleep(PROGRESS_INTERVAL / 2);
-        let saver = replicas.statuses().into_iter().find_map(|(process, status)| {
+        let saver = replicas.statuses(STATUS_TIMEOUT).into_iter().find_map(|(process, status)| {
             let status = status.ok()?;
             let operations = status["snapshot"]["progress"].as_array()?;
             let is_saving = operations.iter().any(|operation| operation["activity"] == "saving");

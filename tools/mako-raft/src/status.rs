@@ -1,5 +1,6 @@
 //! `mako-raft status`: one table of all replicas.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ type Answers<'a> = [(&'a str, Result<Value, String>)];
 pub fn run(wish: &Status) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
     loop {
-        let answers = replicas.statuses().into_iter();
+        let answers = replicas.statuses(wish.timeout).into_iter();
         let answers: Vec<_> =
             answers.map(|(process, answer)| (process.name.as_str(), answer)).collect();
         let text = if wish.json { document(&answers) } else { described(&answers) };
@@ -53,6 +54,12 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
     };
     let diverged = reached(answers).filter(|(_, answer)| answer["database_state"] == "diverged");
     let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
+    if let Some(groups) = split(answers) {
+        return Err(Unfinished::Split(format!(
+            "The shard is split into {groups}. These do not replicate to each other. Keep one, and \
+             restart the other processes with their data directories moved away."
+        )));
+    }
     match leader(answers) {
         _ if !accepts(answers) => Err(Unfinished::Failed(UNHEALTHY.to_owned())),
         _ if !diverged.is_empty() => Err(Unfinished::Diverged(format!(
@@ -63,6 +70,23 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
         Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => Ok(()),
         _ => Err(Unfinished::NotYet(UNHEALTHY.to_owned())),
     }
+}
+
+/// The processes of each lineage, if more than one lineage is active.
+fn split(answers: &Answers<'_>) -> Option<String> {
+    let mut lineages: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for (name, answer) in reached(answers) {
+        let (replica, lineage) = (&answer["replica"], &answer["replica"]["lineage"]);
+        // A superseded replica knows that the shard continues without it.
+        if let Some(id) = lineage["id"].as_str().filter(|_| replica["role"] != "superseded") {
+            let generation = lineage["generation"].as_u64().unwrap_or(0);
+            lineages.entry((generation, printable(id))).or_default().push(name);
+        }
+    }
+    let group = |((generation, id), names): (&(u64, String), &Vec<String>)| {
+        format!("lineage {id} (generation {generation}: {})", names.join(", "))
+    };
+    (lineages.len() > 1).then(|| lineages.iter().map(group).collect::<Vec<_>>().join(" and "))
 }
 
 /// The replicas that answered, with their printable names.
@@ -187,6 +211,9 @@ fn row(process: &str, answer: &Result<Value, String>, commit: Option<u64>) -> [S
 }
 
 fn verdict(answers: &Answers<'_>) -> String {
+    if let Some(groups) = split(answers) {
+        return format!("The shard is split into {groups}.");
+    }
     if !accepts(answers) {
         let reasons = answers.iter().flat_map(|(_, answer)| answer);
         let reason = reasons.filter_map(|answer| answer["reason"].as_str()).next();
@@ -256,6 +283,23 @@ mod tests {
         assert!(matches!(health(&answers), Err(Unfinished::Diverged(text)) if text.contains("p2")));
         answers[0].1.as_mut().unwrap()["shard_accepts_logs"] = false.into();
         assert!(matches!(health(&answers), Err(Unfinished::Failed(_))));
+    }
+
+    #[test]
+    fn two_active_lineages_are_a_split() {
+        let member = |role, id| {
+            let mut answer = earlier_version(role);
+            answer["replica"]["lineage"] = json!({ "id": id, "generation": 2 });
+            Ok(answer)
+        };
+        let mut answers = [("p1", member("leader", "a")), ("p2", member("leader", "b"))];
+        assert!(matches!(health(&answers), Err(Unfinished::Split(_))));
+        let groups = "lineage a (generation 2: p1) and lineage b (generation 2: p2)";
+        assert!(described(&answers).contains(groups));
+        answers[1].1 = member("superseded", "b");
+        assert!(matches!(health(&answers), Err(Unfinished::NotYet(_))));
+        answers[1].1 = member("follower", "a");
+        health(&answers).unwrap();
     }
 
     #[test]

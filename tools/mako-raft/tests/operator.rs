@@ -3,7 +3,12 @@
 #[allow(dead_code, reason = "each test program uses a part of it")]
 mod replicas;
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::os::unix::fs::FileExt;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::process::Command;
+use std::sync::mpsc;
 
 use replicas::{first_segment, said, Shard, PROCESSES};
 
@@ -19,6 +24,8 @@ fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     shard.until(0, &["status"], &["p1         leader"]);
     shard.until(2, &["transfer", "--to", "p4"], &["there are localhost, p1, p2"]);
 
+    running[2].as_ref().unwrap().freeze();
+    shard.until(3, &["status", "--timeout", "1"], &["p1         leader", "no answer within 1 s"]);
     running[2] = None;
     shard.until(3, &["status"], &["p1         leader", "p2         not reached"]);
     running[0] = None;
@@ -72,9 +79,85 @@ fn files_are_shown_as_they_are_understood_or_their_mistake_is_named() {
     {
         assert!(text.contains(part), "no {part:?} in\n{text}");
     }
+    assert_eq!(shard.command(&["config", "check", "-f", &file]), understood);
     let wrong = std::fs::read_to_string(&file).unwrap() + "raft: {tick: 10}\n";
     std::fs::write(&file, wrong).unwrap();
     let refused = shard.command(&["config", "check", &file]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(said(&refused).contains("the nearest is tick_ms"), "{refused:?}");
+}
+
+#[test]
+fn a_shared_port_or_socket_never_passes_for_another_replica() {
+    replicas::be_one_if_told();
+    let (shard, other_shard) = (Shard::new(), Shard::new());
+    let socket = shard.place.path().join("shared.sock");
+    let settings = format!("control_port: 32500, control_socket: {}", socket.display());
+    shard.set(&settings);
+    other_shard.set(&settings);
+    let _running = shard.start("p1");
+    shard.until(1, &["status"], &[":32500 belongs to p1, not to p2"]);
+    let force = |process| ["force-new-cluster", "--yes", "-P", process];
+    shard.until(1, &force("p2"), &["shared.sock belongs to p1, not to p2"]);
+    other_shard.until(1, &force("p1"), &["shared.sock belongs to p1 of shard "]);
+    shard.until(0, &["config", "check"], &["raft.control_port: ", "raft.control_socket: "]);
+
+    let post = |headers: &str| {
+        let mut stream = UnixStream::connect(&socket).unwrap();
+        write!(stream, "POST /preferred-leader/x HTTP/1.1\r\n{headers}\r\n").unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    for headers in ["Mako-Raft-Process: p2\r\n", "Mako-Raft-Shard: 0000000000000001\r\n"] {
+        assert!(post(headers).contains("refused: the request is addressed to "), "{headers}");
+    }
+    let plain = post("");
+    assert!(plain.contains("Mako-Raft-Process: p1\r\n") && plain.ends_with("no such site\n"));
+}
+
+#[test]
+fn a_replica_that_ignores_the_headers_gets_no_command_meant_for_another() {
+    let shard = Shard::new();
+    let socket = shard.place.path().join("shared.sock");
+    shard.set(&format!("control_socket: {}", socket.display()));
+    let (listener, (sender, requests)) = (UnixListener::bind(socket).unwrap(), mpsc::channel());
+    // Answers as an earlier release does.
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            sender.send(head).unwrap();
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n{\"process\": \"p1\"}").unwrap();
+        }
+    });
+    let commands = || requests.try_iter().filter(|head| head[0].starts_with("POST"));
+    shard.until(1, &["force-new-cluster", "--yes", "-P", "p2"], &["belongs to p1, not to p2"]);
+    assert_eq!(commands().count(), 0);
+    shard.until(0, &["force-new-cluster", "--yes", "-P", "p1"], &[]);
+    assert!(commands().next().unwrap().contains(&"Mako-Raft-Process: p1".to_owned()));
+}
+
+#[test]
+fn the_socket_is_found_from_another_environment_while_the_status_port_is_taken() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    let _taken =
+        TcpListener::bind(shard.page("p1").trim_start_matches("http:").trim_matches('/')).unwrap();
+    let _running = shard.start("p1");
+    shard.until(3, &["force-new-cluster", "-P", "p1"], &["Nothing is changed yet."]);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+    let output = command.args(["status", "-f", &shard.file()]).env_clear().output().unwrap();
+    assert!(said(&output).contains("p1         unformed"), "{output:?}");
+}
+
+#[test]
+fn a_closed_pipe_does_not_change_the_exit_status() {
+    let shard = Shard::new();
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+    command
+        .args(["status", "-f", &shard.file()])
+        .stdout(writer.try_clone().unwrap())
+        .stderr(writer);
+    assert_eq!(command.status().unwrap().code(), Some(1));
 }

@@ -58,6 +58,12 @@ impl Shard {
         self.place.path().join("shard.yml").display().to_string()
     }
 
+    /// Appends a `raft` section with these settings to the shard's file.
+    pub fn set(&self, settings: &str) {
+        let text = std::fs::read_to_string(self.file()).unwrap();
+        std::fs::write(self.file(), format!("{text}raft: {{{settings}}}\n")).unwrap();
+    }
+
     /// Of a process's page.
     pub fn page(&self, process: &str) -> String {
         let at = PROCESSES.iter().position(|name| *name == process).expect("a process");
@@ -111,6 +117,16 @@ pub fn said(output: &Output) -> String {
 
 /// A running replica. Dropped: killed.
 pub struct Replica(Child);
+
+impl Replica {
+    /// Stops it with SIGSTOP, and returns when it has stopped.
+    pub fn freeze(&self) {
+        use rustix::process::{kill_process, waitpid, Pid, Signal, WaitOptions};
+        let pid = Pid::from_child(&self.0);
+        kill_process(pid, Signal::STOP).unwrap();
+        waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
+    }
+}
 
 impl Drop for Replica {
     fn drop(&mut self) {
