@@ -188,6 +188,17 @@ foreach(way "main" "another thread" "two threads" "callback" "atexit" "destructo
   add_test(NAME surface.no_callback_runs_beside_the_end_of_static_objects_${name} COMMAND exit_while_delivering "${way}")
 endforeach()
 
+find_program(MAKO_RAFT_PYTHON python3)
+foreach(mode busy endless)
+  set(name surface.python_exits_without_a_shutdown_${mode})
+  add_test(NAME ${name} COMMAND ${MAKO_RAFT_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/surface/python_exit.py
+    $<TARGET_FILE:MakoRaft::mako_raft> ${mode})
+  set_tests_properties(${name} PROPERTIES TIMEOUT 60)
+  if(NOT MAKO_RAFT_PYTHON)
+    set_tests_properties(${name} PROPERTIES DISABLED TRUE)
+  endif()
+endforeach()
+
 mako_raft_surface_program(exit_before_setup2 surface/exit_before_setup2.cc MakoRaft::helper)
 add_test(NAME surface.a_program_whose_setup_fails_says_why_and_exits COMMAND exit_before_setup2 setup)
 set_tests_properties(surface.a_program_whose_setup_fails_says_why_and_exits PROPERTIES

@@ -110,7 +110,7 @@ impl Drop for Context {
         if let Some(destructor) = self.destructor.filter(|_| !exiting::is_over()) {
             // The host's code, as the callback is: what it would wait for may be waiting for it.
             // SAFETY: the caller gave this function for this pointer, and a value is dropped once.
-            inside_callback(|| unsafe { destructor(self.pointer) });
+            inside_callback(|| exiting::call_host(|| unsafe { destructor(self.pointer) }));
         }
     }
 }
@@ -125,7 +125,7 @@ pub(super) fn log_callback(callback: mako_raft_log_callback, context: Context) -
         let log = call.log.with_nul_mut().as_mut_ptr().cast::<c_char>();
         // SAFETY: `log` is valid for `len` bytes and its NUL during the call; the context lives
         // as long as this closure.
-        let value = unsafe { callback(context.pointer(), log, len, call.partition, call.slot) };
+        let value = exiting::call_host(|| unsafe { callback(context.pointer(), log, len, call.partition, call.slot) });
         exiting::count(&mut calls);
         value
     }))
@@ -140,7 +140,7 @@ pub(super) fn election_callback(
     let mut calls = 0;
     Some(Box::new(move |code| {
         // SAFETY: the context lives as long as this closure.
-        unsafe { callback(context.pointer(), code) };
+        exiting::call_host(|| unsafe { callback(context.pointer(), code) });
         exiting::count(&mut calls);
     }))
 }
@@ -159,7 +159,7 @@ pub(super) fn outcome_callback(
         }
         let delivered = outcome == Outcome::Delivered;
         // SAFETY: the context lives as long as this closure.
-        unsafe { callback(context.pointer(), partition, first_ticket, count, delivered) };
+        exiting::call_host(|| unsafe { callback(context.pointer(), partition, first_ticket, count, delivered) });
         exiting::note_first(&has_returned);
     }))
 }

@@ -4,12 +4,13 @@
 //! ends: callbacks, destructors of their contexts, the log sink.
 
 use std::cell::Cell;
+use std::ffi::c_void;
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::helper;
-use crate::sys::exit;
+use crate::sys::{cancel, exit, python};
 
 use super::modules::{self, Purpose};
 use super::{forked, logging, message_writer};
@@ -44,6 +45,30 @@ pub(super) fn watch() {
 /// For the threads that set the library up: one of them is the main thread, as a rule.
 pub(super) fn watch_this_thread() {
     exit::renew_when_this_thread_exits();
+}
+
+/// For a callback that was generated at run time, as those of Python's ctypes are. It dies with the
+/// interpreter, before exit() is called. Compiled callbacks do not come here, because a host that
+/// embeds Python may outlive the interpreter.
+pub(super) fn watch_interpreter() {
+    extern "C" fn before_finalization() {
+        end_callbacks();
+    }
+    if !forked::is_child() {
+        let _held_off = cancel::hold_off();
+        python::run_before_finalization(before_finalization);
+    }
+}
+
+/// Makes one call of a host function. If the call outlasts the wait at exit, the host's runtime may
+/// end the thread in it, as Python does. The thread then sleeps until the process is gone.
+pub(super) fn call_host<T: Copy>(call: impl FnOnce() -> T + Copy) -> T {
+    extern "C" fn sleep_if_exiting(_: *mut c_void) {
+        while is_over() {
+            std::thread::sleep(Duration::from_secs(60));
+        }
+    }
+    cancel::on_thread_exit(sleep_if_exiting, call)
 }
 
 fn end_callbacks() {

@@ -235,14 +235,15 @@ impl Sink {
     fn write(&self, message: &Message) {
         let (target, text) = (c_text::own(&message.target), c_text::own(&message.text));
         // SAFETY: both texts live through the call, and the context as long as `self`.
-        inside_callback(|| unsafe {
+        let call = || unsafe {
             (self.call)(
                 self.context.pointer(),
                 message.level as i32,
                 target.as_ptr(),
                 text.as_ptr(),
             );
-        });
+        };
+        inside_callback(|| exiting::call_host(call));
         exiting::note_first(&self.has_returned);
     }
 }

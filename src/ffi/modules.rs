@@ -45,6 +45,9 @@ impl Hold {
     pub(super) fn on(function: *const c_void, purpose: Purpose) -> Self {
         exiting::watch();
         let module = module_of(function);
+        if module == 0 {
+            exiting::watch_interpreter();
+        }
         let mut held = held();
         let number = held.last_key_value().map_or(0, |(last, _)| last + 1);
         held.insert(number, Held { purpose, module });

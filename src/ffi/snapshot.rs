@@ -12,6 +12,7 @@ use crate::ids::{PartitionId, Slot};
 use super::boundary::{checked, not_null, reading};
 use super::c_text;
 use super::callbacks::{mako_raft_destructor, Context};
+use super::exiting::call_host;
 use super::mako_raft_status;
 use super::modules::Purpose;
 
@@ -97,7 +98,7 @@ impl HostDatabase for CallbacksOfDatabase {
     fn save(&self, partition: PartitionId, slot: Slot, writer: StateWriter) {
         let writer = Box::into_raw(Box::new(mako_raft_state_writer(writer)));
         // SAFETY: the context lives as long as this value, and the writer until the host gives it back.
-        unsafe { (self.save)(self.context.pointer(), partition.0, slot.0, writer) };
+        call_host(|| unsafe { (self.save)(self.context.pointer(), partition.0, slot.0, writer) });
     }
 
     fn load(
@@ -107,9 +108,11 @@ impl HostDatabase for CallbacksOfDatabase {
         reader: &mut StateReader,
     ) -> Result<(), String> {
         let mut reader = mako_raft_state_reader(reader);
+        let reader = &raw mut reader;
         // SAFETY: the context lives as long as this value, and the reader during the call.
-        let has_loaded =
-            unsafe { (self.load)(self.context.pointer(), partition.0, slot.0, &mut reader) };
+        let has_loaded = call_host(|| unsafe {
+            (self.load)(self.context.pointer(), partition.0, slot.0, reader)
+        });
         has_loaded
             .then_some(())
             .ok_or_else(|| format!("the callback of partition {partition} did not take it"))

@@ -76,7 +76,7 @@ impl Registered {
         // A late pause may return after exit() has destroyed the host's static objects.
         if !exiting::is_over() {
             // SAFETY: the host gave this function for this context, which lives as long as `self`.
-            unsafe { (function.pointer)(self.context.pointer()) };
+            exiting::call_host(|| unsafe { (function.pointer)(self.context.pointer()) });
             exiting::note_first(&function.has_returned);
         }
     }

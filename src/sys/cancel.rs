@@ -4,13 +4,20 @@
 //! process where that meets a function of Rust's with something to drop. So cancellation is held off where a call of ours may
 //! reach one, and honoured where nothing of ours is on the stack but the exported function.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
+use std::mem::MaybeUninit;
 
 const PTHREAD_CANCEL_DISABLE: c_int = 1;
+
+/// `struct _pthread_cleanup_buffer`.
+type Cleanup = [usize; 4];
+type CleanupHandler = extern "C" fn(*mut c_void);
 
 // Not in the libc crate for Linux.
 unsafe extern "C" {
     fn pthread_setcancelstate(state: c_int, former: *mut c_int) -> c_int;
+    fn _pthread_cleanup_push(buffer: *mut Cleanup, handler: CleanupHandler, argument: *mut c_void);
+    fn _pthread_cleanup_pop(buffer: *mut Cleanup, execute: c_int);
 }
 unsafe extern "C-unwind" {
     fn pthread_testcancel();
@@ -48,4 +55,19 @@ pub fn hold_off_for_good() {
 pub unsafe fn honour() {
     // SAFETY: the caller's.
     unsafe { pthread_testcancel() };
+}
+
+/// Runs `call`, a single call of a C function. If that function ends the thread with pthread_exit,
+/// `handler` runs before the unwinding reaches our caller, where it would abort the process.
+// The C library runs the handler when it leaves this frame, so the frame must be separate, and must
+// have nothing to drop (hence `Copy`).
+#[inline(never)]
+pub fn on_thread_exit<T: Copy>(handler: CleanupHandler, call: impl FnOnce() -> T + Copy) -> T {
+    let mut buffer = MaybeUninit::<Cleanup>::uninit();
+    // SAFETY: the buffer stays in place until it is popped below; a C function does not panic.
+    unsafe { _pthread_cleanup_push(buffer.as_mut_ptr(), handler, std::ptr::null_mut()) };
+    let result = call();
+    // SAFETY: this is the buffer that the thread pushed last.
+    unsafe { _pthread_cleanup_pop(buffer.as_mut_ptr(), 0) };
+    result
 }

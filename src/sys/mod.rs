@@ -7,6 +7,7 @@
 //! - `joining.rs`: waiting for a thread's very end, but not for ever
 //! - `limits.rs`: the process's limits
 //! - `pages.rs`: taking page faults ahead of time
+//! - `python.rs`: running before a Python interpreter shuts down
 //! - `signals.rs`: the host's signal handlers, which run on the host's threads
 //! - `tcp.rs`: the kernel's view of a connection
 
@@ -19,6 +20,7 @@ pub mod exit;
 pub mod joining;
 pub mod limits;
 pub mod pages;
+pub mod python;
 #[cfg(test)]
 pub mod seccomp;
 pub mod signals;
