@@ -4,6 +4,7 @@
 //! or exits; each failure is a [`HelperError`] whose text names what was wrong and what would be right.
 //! No `unsafe` and no raw pointers here. Open `lifecycle.rs` first.
 
+mod backup;
 #[doc(hidden)]
 pub mod certificates;
 mod directory;

@@ -12,6 +12,7 @@ pub mod config;
 pub mod group;
 pub mod output;
 
+mod backup;
 mod bootstrap;
 mod election;
 mod flow;

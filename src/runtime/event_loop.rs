@@ -414,6 +414,14 @@ impl EventLoop {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().replica.request_snapshot(adopt));
             }
+            Command::Holdings(question) => {
+                let Some(answer) = question.take() else { return };
+                let _ = answer.try_send(self.own_group().replica.holdings());
+            }
+            Command::Entries { lineage, after, question } => {
+                let Some(answer) = question.take() else { return };
+                let _ = answer.try_send(self.own_group().replica.committed_entries(lineage, after));
+            }
             Command::Status(question) => {
                 let Some(answer) = question.take() else { return };
                 let status = self.groups.iter().map(|group| (group.id, group.replica.status())).collect();

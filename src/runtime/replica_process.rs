@@ -5,11 +5,14 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::sys::signals::HostMask;
-use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Slot, Time};
+use raft::eraftpb::Entry;
+
+use crate::types::backup::Holdings;
+use crate::ids::{GroupId, Levels, LogIndex, PartitionId, ProcessId, RunId, Slot, Time};
 use crate::replica::output::{PeerView, Status};
 use crate::replica::payload::Origin;
 use crate::replica::{self, FormerMembers, Limits, NeverLeads, NotResumed, Recovered, Replica, ReplicaConfig, RestoreOrder, Timing};
@@ -233,6 +236,10 @@ pub struct Runtime {
     pub addresses: Vec<SocketAddr>,
     /// `None` without TLS.
     pub certificates: Option<Arc<Tls>>,
+    /// `None` for a log in memory.
+    pub data_dir: Option<PathBuf>,
+    /// Of the group in which it votes. The store itself ends with the event loop, as it holds the snapshot open.
+    store_thread: Weak<StoreThread>,
 }
 
 /// The durable logs of a process's groups, opened and recovered; empty for memory only.
@@ -389,13 +396,16 @@ impl Bound {
 
         let writers: Vec<Arc<LogWriter>> = groups.iter().filter_map(|group| group.run.writer.clone()).collect();
         let election_inbox = groups.iter().find(|group| group.run.votes).map(|group| group.inbox.clone());
+        let own_group = groups.iter().find(|group| group.run.votes).or(groups.first());
+        let store_thread = own_group.map_or_else(Weak::new, |group| Arc::downgrade(&group.store_thread));
         let (groups, store_threads) = groups.into_iter().map(|group| (group.run, group.store_thread)).unzip();
         let tick = Duration::from_millis(config.timing.tick_ms.max(1));
         let clock = Clock { origin, tick, busy_poll: config.busy_poll };
         let addresses = transport.addresses();
         let event_loop = EventLoop::new(poll, transport, config.me, groups, shared.clone(), clock);
         let certificates = config.tls.map(|tls| tls.certificates);
-        let runtime = Runtime { shared, roster, drain_wait: config.drain_wait, writers, addresses, certificates };
+        let (drain_wait, data_dir) = (config.drain_wait, config.disk.map(|(directory, _)| directory));
+        let runtime = Runtime { shared, roster, drain_wait, writers, addresses, certificates, data_dir, store_thread };
         let threads = Threads { event_loop, outcome: callbacks.outcome.clone(), store_threads, election_inbox };
         Ok(Bound { runtime, threads })
     }
@@ -535,6 +545,27 @@ impl Runtime {
     /// The event loop does not answer.
     pub fn request_snapshot(&self, adopt: bool) -> Result<Result<(), String>, NoAnswer> {
         self.ask(|question| Command::Snapshot { adopt, question })
+    }
+
+    /// What a backup can read here; `None` until this process is a member of a shard.
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub fn holdings(&self) -> Result<Option<Holdings>, NoAnswer> {
+        self.ask(Command::Holdings)
+    }
+
+    /// See [`Replica::committed_entries`].
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub fn committed_entries(&self, lineage: u64, after: LogIndex) -> Result<Result<Vec<Entry>, String>, NoAnswer> {
+        self.ask(|question| Command::Entries { lineage, after, question })
+    }
+
+    /// `None` once the event loop has ended.
+    pub fn snapshot_store(&self) -> Option<SnapshotStore> {
+        self.store_thread.upgrade().map(|thread| thread.store().clone())
     }
 
     /// Where each group stands.

@@ -5,6 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU8, Ordering};
 use std::sync::{mpsc, Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use raft::eraftpb::Entry;
+
+use crate::ids::LogIndex;
+use crate::types::backup::Holdings;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
 use crate::replica::output::{PeerView, Status};
 use crate::replica::NeverLeads;
@@ -285,6 +289,10 @@ pub(super) enum Command {
     RestoreAlone(Question<Result<(), NotRestored>>),
     /// See [`crate::replica::Replica::request_snapshot`].
     Snapshot { adopt: bool, question: Question<Result<(), String>> },
+    /// See [`crate::replica::Replica::holdings`].
+    Holdings(Question<Option<Holdings>>),
+    /// See [`crate::replica::Replica::committed_entries`].
+    Entries { lineage: u64, after: LogIndex, question: Question<Result<Vec<Entry>, String>> },
     /// A status per group.
     Status(Question<Vec<(GroupId, Status)>>),
     /// The other processes.

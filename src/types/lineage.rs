@@ -49,6 +49,11 @@ impl Lineage {
         }
     }
 
+    /// Whether a snapshot that was saved at `index` in the lineage `saved_in` is part of this one's history.
+    pub fn includes(&self, saved_in: u64, index: LogIndex) -> bool {
+        saved_in == self.id || self.ancestors.contains(&saved_in) && index.0 <= self.inherited
+    }
+
     /// How `other` stands to this one; the same lineage is nobody's kin.
     pub fn kinship_of(&self, other: &Lineage) -> Kinship {
         let continues = |child: &Lineage, id: u64| child.ancestors.iter().take(ANCESTORS_MAX).any(|&known| known == id);

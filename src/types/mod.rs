@@ -7,9 +7,11 @@
 //! - [`durable`]: what the log on disk is given, and gives back
 //! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
 //! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
+//! - [`backup`]: what a replica offers to a backup
 //! - [`histogram`]: how long things took
 //! - `checksum.rs`, `reader.rs`, `repeats.rs`: checksums; reading bytes; when a line about something that lasts is due again
 
+pub mod backup;
 pub(crate) mod checksum;
 pub mod control;
 pub mod durable;

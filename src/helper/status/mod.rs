@@ -32,6 +32,7 @@ use crate::config::Configuration;
 use crate::transport::{listen, own_addresses};
 use crate::types::tls::StatusTls;
 
+use super::backup::Backups;
 use super::lifecycle::Instance;
 use super::stats;
 pub use client::Protocol;
@@ -79,7 +80,7 @@ pub(super) fn open(instance: Arc<Instance>) -> Option<StatusEndpoint> {
     let https = certificates.map(|certificates| Https { certificates, requires_certificate });
     let scheme = if https.is_some() { "https" } else { "http" };
     let or_nc = if https.is_none() && protocol.allows_text { " or nc" } else { "" };
-    let pages = Pages { instance, history: History::default() };
+    let pages = Pages { instance, history: History::default(), backups: Backups::default() };
     match StatusEndpoint::open_with(ports, https, control, protocol, pages) {
         Ok(endpoint) => {
             place.into_iter().for_each(|place| log::info!("status: {scheme}://{place}/{or_nc}"));
@@ -156,6 +157,7 @@ fn addresses(instance: &Instance) -> Result<Vec<SocketAddr>, String> {
 struct Pages {
     instance: Arc<Instance>,
     history: History,
+    backups: Backups,
 }
 
 impl Informant for Pages {
@@ -166,7 +168,12 @@ impl Informant for Pages {
         let (path, is_head) = match asked {
             Asked::Text => return text().into_bytes(),
             Asked::Wrong(status) => return Page::text(status, "").into_bytes(false),
-            Asked::Order(path) => return orders::obey(&path).into_bytes(false),
+            Asked::Order(path) => {
+                return match path.strip_prefix("/backup/") {
+                    Some(request) => orders::binary(self.backups.answer(request, runtime)),
+                    None => orders::obey(&path).into_bytes(false),
+                }
+            }
             Asked::Page { path, is_head } => (path, is_head),
         };
         let page = match path.as_str() {
@@ -182,6 +189,7 @@ impl Informant for Pages {
     }
 
     fn look(&mut self) {
+        self.backups.expire();
         self.history.look(&self.instance.runtime);
     }
 }

@@ -37,3 +37,18 @@ pub(super) fn obey(path: &str) -> Page {
         Err(error) => Page::text(409, format!("{error}\n")),
     }
 }
+
+/// The response to a request whose result is not text: 200 with the bytes, or 409 with the reason.
+pub(super) fn binary(result: Result<Vec<u8>, String>) -> Vec<u8> {
+    match result {
+        Ok(body) => {
+            let head = format!(
+                "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {}\r\n\
+                 Connection: close\r\n\r\n",
+                body.len()
+            );
+            [head.as_bytes(), &body].concat()
+        }
+        Err(reason) => Page::text(409, format!("{reason}\n")).into_bytes(false),
+    }
+}

@@ -42,15 +42,10 @@ pub struct Catalog {
     damaged: u64,
 }
 
-/// Whether a snapshot that was saved in lineage `saved_in` is part of the history of `lineage`.
-fn belongs_to(lineage: &Lineage, saved_in: u64, index: LogIndex) -> bool {
-    saved_in == lineage.id || lineage.ancestors.contains(&saved_in) && index.0 <= lineage.inherited
-}
-
 impl Catalog {
     /// The data directory names a snapshot. It is not used before it has been verified.
     pub fn found(&mut self, state: &KeptState, lineage: &Lineage) {
-        if !state.partitions.is_empty() && belongs_to(lineage, state.lineage, state.index) {
+        if !state.partitions.is_empty() && lineage.includes(state.lineage, state.index) {
             self.verification = Verification::DueAt(Time(0));
         }
     }

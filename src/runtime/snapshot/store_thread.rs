@@ -48,6 +48,11 @@ impl StoreThread {
         Self { store, queue, handle, is_stopping, inbox, failure }
     }
 
+    /// For reading on other threads.
+    pub(in crate::runtime) fn store(&self) -> &SnapshotStore {
+        &self.store
+    }
+
     /// Starts the thread unless it is running. It inherits the event loop's signal mask and cores.
     pub(super) fn start(self: &Arc<Self>) -> Result<Thread, String> {
         let mut handle = locked(&self.handle);

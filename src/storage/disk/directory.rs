@@ -9,6 +9,7 @@ pub(super) mod layout;
 pub(super) mod meta;
 pub(super) mod ownership;
 pub(super) mod presence;
+mod pinned;
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -28,6 +29,12 @@ impl Directory {
     pub fn open(files: &dyn FileSystem, path: &Path) -> Result<Self, DiskError> {
         let handle = files.open_directory(path).map_err(|e| DiskError::io("open", path, e))?;
         Ok(Self { path: path.to_path_buf(), handle: handle.into() })
+    }
+
+    /// A read-only view of the files that it has now.
+    pub fn pinned(&self) -> Result<Self, DiskError> {
+        let handle = pinned::PinnedDirectory::new(&*self.handle).map_err(|e| DiskError::io("open the files in", &self.path, e))?;
+        Ok(Self { path: self.path.clone(), handle: Arc::new(handle) })
     }
 
     /// For messages.

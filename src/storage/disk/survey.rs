@@ -21,7 +21,7 @@ use super::reader::Shared;
 use super::recovery::{self, Found};
 use super::segment::Segment;
 use crate::ids::{GroupId, MemberId, ProcessId};
-use crate::storage::snapshot::SnapshotSurvey;
+use crate::storage::snapshot::{self, OpenSnapshot, ReadError, SnapshotSurvey};
 use crate::sys::descriptors;
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
@@ -83,7 +83,7 @@ impl Survey {
     pub fn of_log(group_directory: &Path) -> Result<Survey, DiskError> {
         let mut before: Option<String> = None;
         loop {
-            let survey = Self::once(group_directory);
+            let survey = Directory::open(&ReadOnly, group_directory).and_then(Self::once);
             // Its replica may have written a record or removed a segment meanwhile. Real damage is found twice.
             let damage = survey.as_ref().map_or_else(Some, |survey| survey.damage.as_ref());
             let damage = damage.map(ToString::to_string);
@@ -94,15 +94,32 @@ impl Survey {
         }
     }
 
-    fn once(group_directory: &Path) -> Result<Survey, DiskError> {
-        let directory = Directory::open(&ReadOnly, group_directory)?;
+    /// Reads the whole log from files that stay open, so that compaction cannot remove anything
+    /// that [`Self::read`] and [`Self::open_snapshot`] need. If the replica is running, the record
+    /// that it is writing may appear as damage.
+    ///
+    /// # Errors
+    /// There is no log, or it cannot be read.
+    pub fn pinned(group_directory: &Path) -> Result<Survey, DiskError> {
+        Self::once(Directory::open(&ReadOnly, group_directory)?.pinned()?)
+    }
+
+    /// The stored snapshot, if there is one.
+    ///
+    /// # Errors
+    /// It is damaged or cannot be opened.
+    pub fn open_snapshot(&self) -> Result<Option<OpenSnapshot>, ReadError> {
+        snapshot::open_stored(&self.entries.directory)
+    }
+
+    fn once(directory: Directory) -> Result<Survey, DiskError> {
         let missing = || io::Error::new(io::ErrorKind::NotFound, "no log of mako-raft is there");
         let meta = Meta::read(&directory)?;
         let meta =
             meta.ok_or_else(|| DiskError::io("read", &directory.path_of("META"), missing()))?;
         let numbers = beginning::segment_numbers(&directory)?;
         let first =
-            *numbers.first().ok_or_else(|| DiskError::io("read", group_directory, missing()))?;
+            *numbers.first().ok_or_else(|| DiskError::io("read", &directory.path, missing()))?;
         let mut found = Found::nothing(Segment::open(&directory, first)?);
         let mut segments = Vec::with_capacity(numbers.len());
         let damage = read_log(&directory, &numbers, &mut found, &mut segments).err();

@@ -32,5 +32,6 @@ pub use part::PartReader;
 pub use spill::SpillFile;
 pub(super) use state_file::STATE;
 pub use store::SnapshotStore;
-pub use survey::{SnapshotSummary, SnapshotSurvey};
+pub(super) use survey::open_stored;
+pub use survey::{OpenSnapshot, SnapshotSummary, SnapshotSurvey};
 pub use temporary::spill_directory;

@@ -1,14 +1,19 @@
-//! Verifies the snapshot of a data directory without changing it. Its replica may be running.
+//! Verifies or opens the snapshot of a data directory without changing it. Its replica may be running.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::AtomicBool;
 
-use crate::ids::LogIndex;
+use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::{Directory, DiskError};
+use crate::types::snapshot::Manifest;
 
 use super::durable::DurableFiles;
 use super::state_file::{StateFile, STATE};
-use super::ReadError;
+use super::{PartReader, ReadError};
+
+/// A snapshot, and a reader for each of its parts.
+pub type OpenSnapshot = (Manifest, BTreeMap<PartitionId, PartReader>);
 
 /// The result of reading a whole snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +70,30 @@ impl SnapshotSurvey {
             previous = finding;
         }
     }
+}
+
+/// `None` if the directory has no snapshot.
+pub(in crate::storage) fn open_stored(
+    directory: &Directory,
+) -> Result<Option<OpenSnapshot>, ReadError> {
+    let files = DurableFiles::new(directory.clone());
+    let next = files.next_state()?;
+    let open = |state: &StateFile| match next {
+        Some(_) => files.open_next(state),
+        None => files.open(state, &state.summary().partitions),
+    };
+    let Some(state) = next.clone().map_or_else(|| files.state(), |it| Ok(Some(it)))? else {
+        return Ok(None);
+    };
+    let manifest = match state.manifest() {
+        Some(manifest) => manifest.clone(),
+        // An earlier release wrote none.
+        None => open(&state)?.verify(&AtomicBool::new(false))?,
+    };
+    let contents = open(&StateFile::new(manifest.clone()))?;
+    let parts = manifest.partitions().into_iter().filter_map(|it| Some((it, contents.reader(it)?)));
+    let parts = parts.collect();
+    Ok(Some((manifest, parts)))
 }
 
 /// Sets `found` even if the parts are damaged.

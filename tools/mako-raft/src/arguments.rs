@@ -25,6 +25,10 @@ pub enum Command {
     Transfer(Transfer),
     /// Takes a snapshot of the database now, and waits until it is stored
     Snapshot(Snapshot),
+    /// Writes a snapshot and the committed log after it into one file
+    Backup(Backup),
+    /// Creates the data directory of a new shard's first replica from a backup
+    Restore(Restore),
     /// Lets one survivor go on alone, after more processes were lost for good than the shard tolerates
     ForceNewCluster(ForceNewCluster),
     /// Looks at the log in a data directory, and changes nothing there
@@ -131,6 +135,52 @@ pub struct ForceNewCluster {
     pub yes: bool,
 }
 
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft backup -f shard.yml -P p1 -o monday.backup\n\n\
+    Run it on the replica's machine, as the user that the replica runs as. Commits continue meanwhile. A replica in \
+    memory first takes a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.")]
+pub struct Backup {
+    /// A file of the shard, as its processes get it; several with several -f
+    #[arg(
+        short = 'f',
+        long = "file",
+        value_name = "FILE.yml",
+        required_unless_present = "data_dir"
+    )]
+    pub files: Vec<String>,
+    /// The replica to back up; by default, the first that runs on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
+    /// Reads this data directory, and asks no replica
+    #[arg(short = 'r', long, value_name = "DIRECTORY")]
+    pub data_dir: Option<PathBuf>,
+    /// The backup, which must not exist yet; - for standard output
+    #[arg(short, long, value_name = "FILE")]
+    pub output: PathBuf,
+    /// How long to wait for the snapshot of a replica in memory, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
+#[command(
+    after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost monday.backup\n\n\
+    Run it for one process only, as the user that the replica will run as. Start that replica, and when it leads, start \
+    the others without data. The new shard may have any addresses and size, but needs the same partitions."
+)]
+pub struct Restore {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// The voting process that starts first
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: String,
+    /// Its data directory, which must be empty or missing; by default, raft.data_dir
+    #[arg(short = 'r', long, value_name = "DIRECTORY")]
+    pub data_dir: Option<PathBuf>,
+    /// The backup; - for standard input
+    pub backup: PathBuf,
+}
+
 #[derive(Subcommand)]
 pub enum Log {
     /// Lists the log's files, and what is in them
@@ -151,7 +201,8 @@ pub enum Log {
     },
     /// Reads the whole log and the snapshot, and says what is damaged and where
     Verify {
-        /// A data directory (raft.data_dir), or a group's folder in it
+        /// A data directory (raft.data_dir), a group's folder in it, or a backup (- for standard input)
+        #[arg(value_name = "PATH")]
         directory: PathBuf,
     },
 }

@@ -8,6 +8,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bytes::Bytes;
 use mako_raft::helper::status::control_socket;
 use mako_raft::helper::status::identity::Identity;
 use mako_raft::tls::StatusClient;
@@ -81,6 +82,28 @@ pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
     match peer.answer(over(socket, &peer.request("POST", command), ANSWER))? {
         Answer { status: 200, .. } => Ok(()),
         Answer { body, .. } => Err(body.trim_end().to_owned()),
+    }
+}
+
+/// Sends a request for binary data, which changes nothing, and returns the data.
+pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
+    let peer = Peer::at(socket, ANSWER);
+    let (head, body) = match over(socket, &peer.request("POST", path), ANSWER) {
+        Ok(mut head) => {
+            let end = head.windows(4).position(|it| it == b"\r\n\r\n");
+            let body = head.split_off(end.map_or(head.len(), |end| end + 4));
+            (Ok(head), Bytes::from(body))
+        }
+        Err(error) => (Err(error), Bytes::new()),
+    };
+    // A replica that ends while it answers must not seem to have sent all it has.
+    let length = format!("Content-Length: {}\r\n", body.len());
+    let is_whole = head.as_ref().is_ok_and(|head| String::from_utf8_lossy(head).contains(&length));
+    match peer.answer(head)?.status {
+        _ if !is_whole => Err(peer.unreached("its answer was cut off").into()),
+        200 => Ok(body),
+        404 => Err("it runs an earlier version; back up its data directory with -r".to_owned()),
+        _ => Err(printable(String::from_utf8_lossy(&body).trim_end())),
     }
 }
 

@@ -23,7 +23,7 @@ const ENVIRONMENT: &[(&str, &str)] = &[
          variables, give the command the same ones. docs/configuration.md lists all settings.",
     ),
     ("RUST_LOG", "The level of the messages on standard error: error, warn, info (default) or debug."),
-    ("XDG_RUNTIME_DIR", "Used to find the control socket if raft.control_socket is not set."),
+    ("XDG_RUNTIME_DIR, RUNTIME_DIRECTORY", "Used to find the control socket if raft.control_socket is not set."),
 ];
 
 const FILES: &[(&str, &str)] = &[

@@ -33,6 +33,7 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
         Log::Show { directory, from, count } => {
             each_log(directory, Survey::of_log, &|survey, text| show(survey, *from, *count, text))
         }
+        Log::Verify { directory } if !directory.is_dir() => Ok(crate::backup::verify(directory)?),
         Log::Verify { directory } => each_log(directory, Survey::of, &|survey, text| {
             *text += &described(survey);
             *text += &snapshot_line(survey.snapshot.as_ref());

@@ -4,6 +4,7 @@
 
 mod arguments;
 mod ask;
+mod backup;
 mod certificate_check;
 #[cfg(feature = "tls")]
 mod certs;
@@ -39,6 +40,17 @@ enum Unfinished {
     Split(String),
 }
 
+impl Unfinished {
+    fn text(&self) -> &str {
+        let (Self::Arguments(text)
+        | Self::Failed(text)
+        | Self::NotYet(text)
+        | Self::Diverged(text)
+        | Self::Split(text)) = self;
+        text
+    }
+}
+
 impl From<String> for Unfinished {
     fn from(what: String) -> Self {
         Self::Failed(what)
@@ -53,6 +65,8 @@ fn main() -> ExitCode {
         Command::Transfer(wish) => transfer::run(&wish),
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
+        Command::Backup(arguments) => backup::create(&arguments),
+        Command::Restore(arguments) => backup::restore(&arguments),
         Command::Log(wish) => log_files::run(&wish),
         Command::Config(Config::Check(arguments)) => config_check::run(&arguments),
         #[cfg(feature = "tls")]

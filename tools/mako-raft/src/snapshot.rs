@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use mako_raft::helper::status::human_size;
 use serde_json::Value;
 
@@ -36,7 +37,7 @@ pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
 }
 
 /// The replica that receives the command.
-struct Target {
+pub struct Target {
     name: String,
     socket: Socket,
     /// Its status before the command.
@@ -45,12 +46,31 @@ struct Target {
 
 impl Target {
     /// The named process, or else the first one that answers on this machine.
-    fn find(replicas: &Replicas, name: Option<&str>) -> Result<Self, Unfinished> {
+    pub fn find(replicas: &Replicas, name: Option<&str>) -> Result<Self, Unfinished> {
         let (socket, status) = match name {
             Some(name) => replicas.control_socket(replicas.process(name)?)?,
             None => replicas.any_control_socket()?,
         };
         Ok(Self { name: printable(socket.replica.process()), socket, status })
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn has_leader(&self) -> bool {
+        !self.status["replica"]["leader"].is_null()
+    }
+
+    /// See [`ask::fetch`].
+    pub fn fetch(&self, path: &str) -> Result<Bytes, String> {
+        ask::fetch(&self.socket, path)
+    }
+
+    /// Returns once this replica has stored a new snapshot.
+    pub fn take_snapshot(&self, replicas: Replicas, timeout: Duration) -> Result<(), Unfinished> {
+        ask::order(&self.socket, "/snapshot").map_err(|why| printable(&why))?;
+        self.wait(timeout, &watch_savers(replicas)).map(drop)
     }
 
     /// Polls until the request has ended, and reports progress on standard error.

@@ -67,7 +67,7 @@ pub fn run(words: &[String]) -> Result<String, Unfinished> {
     let choice = log_ends::choose(&replica, &ours, &arguments.ends, &arguments.lost)?;
     if let Some(reason) = why_not(&replica, &choice) {
         if let Choice::Missing(_) = choice {
-            println!("{ours}");
+            crate::print(&format!("{ours}\n"));
         }
         return Err(Unfinished::NotYet(format!("Not converted. {reason}")));
     }

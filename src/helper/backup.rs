@@ -1,0 +1,126 @@
+//! Serves `mako-raft backup` over the control socket.
+//!
+//! The command fetches one small piece per request, so a slow reader costs the replica no memory
+//! and holds up nothing. A session only keeps the snapshot's files open. A replica with a data
+//! directory names that instead, and the command reads it without involving the host's process.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::os::unix::ffi::OsStrExt;
+use std::time::{Duration, Instant};
+
+use crate::ids::{LogIndex, PartitionId};
+use crate::runtime::Runtime;
+use crate::storage::snapshot::PartReader;
+use crate::types::backup::{encode_entries, Holdings};
+
+use super::run_id;
+
+const SESSIONS_MAX: usize = 4;
+/// The session of a command that was killed ends after this time.
+const IDLE_MAX: Duration = Duration::from_secs(600);
+
+struct Session {
+    id: u64,
+    lineage: u64,
+    parts: BTreeMap<PartitionId, PartReader>,
+    used_at: Instant,
+}
+
+/// The backups in progress.
+#[derive(Default)]
+pub(super) struct Backups {
+    /// The most recently used one is last.
+    sessions: VecDeque<Session>,
+}
+
+impl Backups {
+    /// Answers the request with this path below `/backup/`.
+    ///
+    /// | path | answer |
+    /// |---|---|
+    /// | `holdings` | the encoded [`Holdings`] |
+    /// | `directory` | the absolute path of the data directory, or nothing |
+    /// | `begin` | the session's id (u64), and the holdings whose snapshot it keeps open |
+    /// | `ID/entries/INDEX` | a batch of the entries after that one |
+    /// | `ID/part/PARTITION` | the next piece of that part, or nothing at its end |
+    /// | `ID/end` | nothing |
+    pub fn answer(&mut self, path: &str, runtime: &Runtime) -> Result<Vec<u8>, String> {
+        let unknown = || "unknown backup request".to_owned();
+        let number = |text: &str| text.parse::<u64>().map_err(|_| unknown());
+        match *path.split('/').collect::<Vec<_>>() {
+            ["holdings"] => Ok(holdings(runtime)?.encode()),
+            ["directory"] => Ok(runtime
+                .data_dir
+                .iter()
+                .flat_map(|it| it.as_os_str().as_bytes())
+                .copied()
+                .collect()),
+            ["begin"] => self.begin(runtime),
+            [id, "entries", after] => {
+                let (lineage, after) = (self.session(number(id)?)?.lineage, number(after)?);
+                let entries = runtime.committed_entries(lineage, LogIndex(after));
+                Ok(encode_entries(&entries.map_err(|silence| silence.to_string())??))
+            }
+            [id, "part", partition] => {
+                let partition = PartitionId(partition.parse().map_err(|_| unknown())?);
+                let reader = self.session(number(id)?)?.parts.get_mut(&partition);
+                let piece = reader.ok_or_else(unknown)?.next_piece();
+                Ok(piece.map_err(|error| error.to_string())?.map_or_else(Vec::new, Vec::from))
+            }
+            [id, "end"] => {
+                let id = number(id)?;
+                self.sessions.retain(|session| session.id != id);
+                Ok(Vec::new())
+            }
+            _ => Err(unknown()),
+        }
+    }
+
+    /// Ends abandoned sessions. Call it regularly.
+    pub fn expire(&mut self) {
+        self.sessions.retain(|session| session.used_at.elapsed() < IDLE_MAX);
+    }
+
+    fn begin(&mut self, runtime: &Runtime) -> Result<Vec<u8>, String> {
+        // A newer snapshot may replace the one in the holdings before its parts are open.
+        let (holdings, parts) = open(runtime).or_else(|_| open(runtime))?;
+        if self.sessions.len() == SESSIONS_MAX {
+            self.sessions.pop_front();
+        }
+        let (id, lineage) = (run_id::random(), holdings.lineage);
+        self.sessions.push_back(Session { id, lineage, parts, used_at: Instant::now() });
+        Ok([&id.to_le_bytes()[..], &holdings.encode()].concat())
+    }
+
+    fn session(&mut self, id: u64) -> Result<&mut Session, String> {
+        let position = self.sessions.iter().position(|session| session.id == id);
+        let session = position.and_then(|position| self.sessions.remove(position));
+        let session = session.ok_or_else(|| {
+            format!(
+                "the replica has restarted, the backup was idle for {} minutes, or more than \
+                 {SESSIONS_MAX} backups are running",
+                IDLE_MAX.as_secs() / 60
+            )
+        })?;
+        let last = self.sessions.len();
+        self.sessions.push_back(Session { used_at: Instant::now(), ..session });
+        Ok(&mut self.sessions[last])
+    }
+}
+
+fn holdings(runtime: &Runtime) -> Result<Holdings, String> {
+    let holdings = runtime.holdings().map_err(|silence| silence.to_string())?;
+    holdings.ok_or_else(|| "the replica is not a member of a shard yet".to_owned())
+}
+
+fn open(runtime: &Runtime) -> Result<(Holdings, BTreeMap<PartitionId, PartReader>), String> {
+    let (holdings, mut parts) = (holdings(runtime)?, BTreeMap::new());
+    if let Some(manifest) = &holdings.snapshot {
+        let (id, store) = (manifest.id(), runtime.snapshot_store().ok_or("it is shutting down")?);
+        for partition in manifest.partitions() {
+            let reader = store.reader(id, partition);
+            parts.extend(reader.map_err(|error| error.to_string())?.map(|it| (partition, it)));
+        }
+    }
+    Ok((holdings, parts))
+}

@@ -1,0 +1,77 @@
+//! A read-only view of a directory as it was at one moment, while its replica goes on compacting.
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+use crate::storage::disk::files::{LogFile, OpenDirectory, OpenMode};
+
+/// Each attempt takes microseconds per file, and a replica renames or removes few per second.
+const ATTEMPTS_MAX: usize = 100;
+
+/// All files of a directory, open. They stay readable after the replica has removed them.
+pub(super) struct PinnedDirectory(BTreeMap<String, Arc<dyn LogFile>>);
+
+impl PinnedDirectory {
+    /// Repeats until no name has changed while the files were opened.
+    pub fn new(directory: &dyn OpenDirectory) -> io::Result<Self> {
+        let names = || -> io::Result<Vec<String>> {
+            let mut names = directory.list()?;
+            names.retain(|name| !name.starts_with('.'));
+            names.sort();
+            Ok(names)
+        };
+        let open = |name: &String| {
+            let file = directory.open(name, OpenMode::Existing)?;
+            file.pin();
+            Ok((name.clone(), file))
+        };
+        for _ in 0..ATTEMPTS_MAX {
+            let before = names()?;
+            match before.iter().map(open).collect::<io::Result<_>>() {
+                Ok(files) if names()? == before => return Ok(Self(files)),
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        Err(io::Error::other("its files keep changing"))
+    }
+}
+
+fn refused<T>() -> io::Result<T> {
+    Err(ErrorKind::ReadOnlyFilesystem.into())
+}
+
+impl OpenDirectory for PinnedDirectory {
+    fn open(&self, name: &str, _mode: OpenMode) -> io::Result<Arc<dyn LogFile>> {
+        self.0.get(name).cloned().ok_or_else(|| ErrorKind::NotFound.into())
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        Ok(self.0.keys().cloned().collect())
+    }
+
+    fn rename(&self, _from: &str, _to: &str) -> io::Result<()> {
+        refused()
+    }
+
+    fn remove(&self, _name: &str) -> io::Result<()> {
+        refused()
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        refused()
+    }
+
+    fn make_private(&self) -> io::Result<bool> {
+        refused()
+    }
+
+    fn check_rights(&self) -> io::Result<()> {
+        refused()
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        refused()
+    }
+}

@@ -1,0 +1,141 @@
+//! `mako-raft backup`.
+
+use std::ffi::OsStr;
+use std::io::Write;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use mako_raft::ids::LogIndex;
+use mako_raft::replica::control::Control;
+use mako_raft::replica::payload::Payload;
+use mako_raft::types::backup::Holdings;
+use raft::eraftpb::{Entry, EntryType};
+
+use super::directory::DirectorySource;
+use super::format::{Summary, Writer};
+use super::memory::MemorySource;
+use super::streams::{is_standard, Output};
+use super::Source;
+use crate::arguments::{Backup, Shard};
+use crate::replicas::Replicas;
+use crate::snapshot::Target;
+use crate::Unfinished;
+
+pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
+    let mut output = Output::create(&arguments.output)?;
+    let (summary, note) = match &arguments.data_dir {
+        Some(data_dir) => from_directory(data_dir, &mut output)?,
+        None => from_replica(arguments, &mut output)?,
+    };
+    output.commit().map_err(|error| format!("cannot write the backup: {error}"))?;
+    let text = format!("Wrote a {summary}.\n{note}");
+    if is_standard(&arguments.output) {
+        // The backup is complete whether or not anyone reads this.
+        let _ = std::io::stderr().write_all(text.as_bytes());
+        return Ok(String::new());
+    }
+    Ok(text)
+}
+
+fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, String), Unfinished> {
+    let mut source = DirectorySource::open(data_dir, None)?;
+    let note = match source.undecided_entries() {
+        0 => String::new(),
+        count => format!("Left out {count} later entries that are not known to be committed.\n"),
+    };
+    let required = source.holdings().commit;
+    Ok((copy(&mut source, required, output)?, note))
+}
+
+/// The backup includes every log that the replica had delivered when the command began.
+fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, String), Unfinished> {
+    let replicas = Replicas::of(&arguments.shard())?;
+    let target = Target::find(&replicas, arguments.process.as_deref())?;
+    let name = target.name();
+    let fetch = |path: &str| target.fetch(path);
+    let holdings = Holdings::decode(fetch("/backup/holdings")?).map_err(str::to_owned)?;
+    let data_dir = fetch("/backup/directory")?;
+    let summary = if data_dir.is_empty() {
+        // The entries after an older snapshot could be compacted while they are copied.
+        let is_current = holdings.snapshot.is_some_and(|it| it.start.index >= holdings.commit);
+        let replicas = Replicas::of(&arguments.shard())?;
+        let refusal =
+            (!is_current).then(|| target.take_snapshot(replicas, arguments.timeout).err());
+        let copied = copy(&mut MemorySource::open(&fetch)?, holdings.commit, output);
+        copied.map_err(|cause| match refusal.flatten() {
+            Some(refusal) => format!("{cause}\nA new snapshot was not taken: {}", refusal.text()),
+            None => cause,
+        })
+    } else {
+        let data_dir = Path::new(OsStr::from_bytes(&data_dir));
+        let mut source = DirectorySource::open(data_dir, Some(holdings.commit))?;
+        copy(&mut source, holdings.commit, output)
+    };
+    let note = match target.has_leader() {
+        true => String::new(),
+        false => format!("{name} knows no leader, so other replicas may have committed more.\n"),
+    };
+    Ok((summary.map_err(|cause| format!("{name}: {cause}"))?, note))
+}
+
+impl Backup {
+    fn shard(&self) -> Shard {
+        Shard { files: self.files.clone() }
+    }
+}
+
+/// Copies at least the entries through `required`, and later ones as long as the source has them.
+pub(super) fn copy(
+    source: &mut dyn Source,
+    required: LogIndex,
+    output: impl Write,
+) -> Result<Summary, String> {
+    let mut holdings = source.holdings().clone();
+    let base = holdings.snapshot.as_ref().map_or(LogIndex(0), |it| it.start.index);
+    if base < holdings.entries_after.min(required) {
+        return Err(format!(
+            "no complete backup is possible: the Raft log is compacted up to entry {}, and no \
+             stored snapshot reaches that far. The host needs snapshot callbacks; if it has them, \
+             back up a replica whose database is complete",
+            holdings.entries_after
+        ));
+    }
+    holdings.commit = holdings.commit.max(base);
+    let unwritable = |error| format!("cannot write the backup: {error}");
+    let mut writer = Writer::new(output, &holdings).map_err(unwritable)?;
+    while writer.last() < holdings.commit {
+        let mut entries = match source.entries(writer.last()) {
+            Err(_) if writer.last() >= required => break,
+            entries => entries?,
+        };
+        entries.iter_mut().try_for_each(|entry| strip_control(entry, base))?;
+        writer.entries(&entries).map_err(unwritable)?;
+    }
+    for partition in holdings.snapshot.iter().flat_map(|manifest| manifest.partitions()) {
+        while let Some(piece) = source.piece(partition)? {
+            writer.piece(partition, &piece).map_err(unwritable)?;
+        }
+    }
+    writer.finish().map_err(unwritable)
+}
+
+/// Empties an entry about the old shard's leader or level, which must not affect a restored one.
+fn strip_control(entry: &mut Entry, base: LogIndex) -> Result<(), String> {
+    if entry.entry_type != EntryType::EntryNormal || entry.data.is_empty() {
+        return Ok(());
+    }
+    let malformed = |error| format!("entry {} is malformed: {error}", entry.index);
+    let Payload::Control(control) = Payload::parse(&entry.data).map_err(malformed)? else {
+        return Ok(());
+    };
+    match Control::decode(&control).map_err(malformed)? {
+        Control::Adopt(index) if index > base => Err(format!(
+            "no complete backup is possible: a database was adopted at entry {index}, and this \
+             replica does not have its snapshot yet"
+        )),
+        _ => {
+            entry.data.clear();
+            Ok(())
+        }
+    }
+}

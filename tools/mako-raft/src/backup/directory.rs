@@ -1,0 +1,101 @@
+//! A data directory as the source of a backup. Its replica may be running.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use mako_raft::ids::{LogIndex, PartitionId};
+use mako_raft::storage::disk::survey::Survey;
+use mako_raft::storage::disk::{self, RealFiles};
+use mako_raft::storage::snapshot::PartReader;
+use mako_raft::types::backup::{Holdings, BATCH_BYTES};
+use raft::eraftpb::Entry;
+use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
+
+use super::Source;
+
+/// A running replica writes its commit index within milliseconds, unless its disk hangs.
+const ATTEMPTS_MAX: usize = 50;
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub struct DirectorySource {
+    survey: Survey,
+    holdings: Holdings,
+    parts: BTreeMap<PartitionId, PartReader>,
+}
+
+impl DirectorySource {
+    /// `required` is the commit index of the running replica, if that is known.
+    pub fn open(data_dir: &Path, required: Option<LogIndex>) -> Result<Self, String> {
+        let groups =
+            disk::logged_groups(&RealFiles, data_dir).map_err(|error| error.to_string())?;
+        let (group, partitions) = match <[_; 1]>::try_from(groups) {
+            Ok([only]) => only,
+            Err(groups) if groups.is_empty() => {
+                return Err(format!("{} is not a data directory", data_dir.display()));
+            }
+            Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
+        };
+        // Every segment stays open. If this fails, the error names the file that was one too many.
+        let limit = getrlimit(Resource::Nofile);
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+        let survey = survey(&disk::group_directory(data_dir, group), required)?;
+        let (lineage, _) = survey.membership.clone().ok_or("its replica never joined a shard")?;
+        let (entries_after, commit) = (survey.first_index - 1, survey.commit_index());
+        let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
+        let snapshot = snapshot.filter(|(it, _)| lineage.includes(it.lineage, it.start.index));
+        let (snapshot, parts) = snapshot.unzip();
+        let holdings = Holdings {
+            lineage: lineage.id,
+            partitions,
+            entries_after: LogIndex(entries_after),
+            commit: LogIndex(commit.min(survey.last_index)),
+            snapshot,
+        };
+        Ok(Self { survey, holdings, parts: parts.unwrap_or_default() })
+    }
+
+    /// The entries at the end of the log that this replica did not know to be committed.
+    pub fn undecided_entries(&self) -> u64 {
+        self.survey.last_index - self.holdings.commit.0
+    }
+}
+
+/// A record that is being written looks like damage at the end of the log. That is harmless if the
+/// log before it has what is required, or if a later look finds the log intact beyond that place.
+fn survey(directory: &Path, mut required: Option<LogIndex>) -> Result<Survey, String> {
+    let mut previous_damage = None;
+    for _ in 0..ATTEMPTS_MAX {
+        let survey = Survey::pinned(directory).map_err(|error| error.to_string())?;
+        let (damage, commit) =
+            (survey.damage.as_ref(), survey.commit_index().min(survey.last_index));
+        if required.map_or(damage.is_none(), |required| commit >= required.0) {
+            return Ok(survey);
+        }
+        let damage = damage.map(ToString::to_string);
+        if let Some(damage) = damage.as_ref().filter(|_| damage == previous_damage) {
+            return Err(format!("{damage}; back up another replica"));
+        }
+        previous_damage = damage;
+        required.get_or_insert(LogIndex(commit + 1));
+        std::thread::sleep(PAUSE);
+    }
+    Err("the replica's disk lags behind its commits; back up another replica".to_owned())
+}
+
+impl Source for DirectorySource {
+    fn holdings(&self) -> &Holdings {
+        &self.holdings
+    }
+
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+        let entries = self.survey.read(after.0 + 1, self.holdings.commit.0 + 1, BATCH_BYTES);
+        entries.map_err(|error| error.to_string())
+    }
+
+    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
+        let reader = self.parts.get_mut(&partition).ok_or("a part of the snapshot is missing")?;
+        reader.next_piece().map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,280 @@
+//! The backup file: a line that names the format, and then records.
+//!
+//! ```text
+//! record = kind u8 | length u32 | body | checksum u64
+//! HEADER   creation time u64 (seconds since 1970) | Holdings::encode
+//! ENTRIES  encode_entries; they begin after the snapshot, or at entry 1 without one
+//! PIECE    partition u32 | the next bytes of that part of the snapshot
+//! END      the index of the last entry u64
+//! ```
+//!
+//! Numbers are little-endian. The checksum is the XXH3 of kind, length and body, seeded with the
+//! previous record's checksum, so a missing or moved record is noticed too. The entries come before
+//! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::hash::Hasher;
+use std::io::{self, ErrorKind, Read, Write};
+use std::time::SystemTime;
+
+use bytes::{Buf, Bytes};
+use mako_raft::helper::status::{human_age, human_size};
+use mako_raft::ids::{LogIndex, PartitionId};
+use mako_raft::types::backup::{decode_entries, encode_entries, Holdings};
+use raft::eraftpb::Entry;
+use twox_hash::XxHash3_64;
+
+const MAGIC: &[u8] = b"mako-raft backup ";
+const VERSION: &[u8] = b"1\n";
+/// A piece of a snapshot has at most 16 MiB, and a batch of entries less.
+const BODY_BYTES_MAX: usize = 32 << 20;
+/// No shard gets near this index or term, and the restored one must be able to count on.
+const NUMBER_MAX: u64 = u64::MAX / 4;
+
+const HEADER: u8 = 1;
+const ENTRIES: u8 = 2;
+const PIECE: u8 = 3;
+const END: u8 = 4;
+
+fn now() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+/// What a backup contains, as far as it has been read or written.
+#[derive(Clone)]
+pub struct Summary {
+    created_at: u64,
+    pub holdings: Holdings,
+    pub last: LogIndex,
+    entry_bytes: u64,
+}
+
+impl Summary {
+    fn new(holdings: Holdings, created_at: u64) -> Self {
+        let last = holdings.snapshot.as_ref().map_or(LogIndex(0), |it| it.start.index);
+        Self { created_at, holdings, last, entry_bytes: 0 }
+    }
+
+    fn count(&mut self, entries: &[Entry]) -> Result<(), String> {
+        for entry in entries {
+            if entry.index != self.last.0 + 1 {
+                return Err(format!("entry {} follows entry {}", entry.index, self.last));
+            }
+            self.last.0 += 1;
+            self.entry_bytes += entry.data.len() as u64;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let age = human_age(now().saturating_sub(self.created_at));
+        let (lineage, last) = (self.holdings.lineage, self.last);
+        write!(f, "backup of lineage {lineage:016x} through entry {last}, {age} old: ")?;
+        match &self.holdings.snapshot {
+            Some(it) => {
+                write!(f, "a snapshot of {} at entry {}", human_size(it.bytes()), it.start.index)?
+            }
+            None => f.write_str("no snapshot")?,
+        }
+        write!(f, ", {} of entries", human_size(self.entry_bytes))
+    }
+}
+
+fn checksum(seed: u64, pieces: &[&[u8]]) -> u64 {
+    let mut hasher = XxHash3_64::with_seed(seed);
+    pieces.iter().for_each(|piece| hasher.write(piece));
+    hasher.finish()
+}
+
+/// Writes a backup.
+pub struct Writer<W> {
+    output: W,
+    checksum: u64,
+    summary: Summary,
+}
+
+impl<W: Write> Writer<W> {
+    pub fn new(mut output: W, holdings: &Holdings) -> io::Result<Self> {
+        output.write_all(&[MAGIC, VERSION].concat())?;
+        let summary = Summary::new(holdings.clone(), now());
+        let created_at = summary.created_at.to_le_bytes();
+        let mut writer = Self { output, checksum: 0, summary };
+        writer.record(HEADER, &created_at, &holdings.encode())?;
+        Ok(writer)
+    }
+
+    /// The last entry that the backup includes so far.
+    pub fn last(&self) -> LogIndex {
+        self.summary.last
+    }
+
+    pub fn entries(&mut self, entries: &[Entry]) -> io::Result<()> {
+        self.summary.count(entries).map_err(io::Error::other)?;
+        self.record(ENTRIES, &[], &encode_entries(entries))
+    }
+
+    pub fn piece(&mut self, partition: PartitionId, bytes: &[u8]) -> io::Result<()> {
+        self.record(PIECE, &partition.0.to_le_bytes(), bytes)
+    }
+
+    pub fn finish(mut self) -> io::Result<Summary> {
+        self.record(END, &self.summary.last.0.to_le_bytes(), &[])?;
+        self.output.flush().map(|()| self.summary)
+    }
+
+    fn record(&mut self, kind: u8, prefix: &[u8], rest: &[u8]) -> io::Result<()> {
+        let length = prefix.len() + rest.len();
+        if length > BODY_BYTES_MAX {
+            return Err(io::Error::other(format!("a record of {length} bytes is too long")));
+        }
+        let head = [&[kind][..], &(length as u32).to_le_bytes(), prefix].concat();
+        self.checksum = checksum(self.checksum, &[&head, rest]);
+        let pieces = [&head[..], rest, &self.checksum.to_le_bytes()];
+        pieces.iter().try_for_each(|piece| self.output.write_all(piece))
+    }
+}
+
+/// The contents of one record.
+pub enum Item {
+    Entries(Vec<Entry>),
+    Piece(PartitionId, Bytes),
+}
+
+/// Reads and checks a backup.
+pub struct Reader<R> {
+    records: Records<R>,
+    summary: Summary,
+    term: u64,
+    /// The length and the checksum of each part so far.
+    parts: BTreeMap<PartitionId, (u64, XxHash3_64)>,
+}
+
+impl<R: Read> Reader<R> {
+    pub fn new(input: R) -> Result<Self, String> {
+        let mut records = Records::open(input)?;
+        let (kind, mut body) = records.next()?;
+        let created_at = body.try_get_u64_le().ok().filter(|_| kind == HEADER);
+        let created_at = created_at.ok_or_else(|| records.damaged("it has no header"))?;
+        let holdings = Holdings::decode(body).map_err(|cause| records.damaged(cause))?;
+        let parts = holdings.snapshot.iter().flat_map(|manifest| manifest.partitions());
+        let parts = parts.map(|partition| (partition, (0, XxHash3_64::new()))).collect();
+        let term = holdings.snapshot.as_ref().map_or(1, |manifest| manifest.start.term.0);
+        let summary = Summary::new(holdings, created_at);
+        if term.max(summary.last.0) > NUMBER_MAX {
+            return Err(records.damaged("its snapshot has an impossible index or term"));
+        }
+        Ok(Self { records, summary, term, parts })
+    }
+
+    pub fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// `None` means that the whole backup is intact.
+    pub fn next(&mut self) -> Result<Option<Item>, String> {
+        let (kind, body) = self.records.next()?;
+        let item = match kind {
+            ENTRIES => self.entries(body).map(Some),
+            PIECE => self.piece(body).map(Some),
+            END => self.end(&body).map(|()| None),
+            _ => Err(format!("a record is of the unknown kind {kind}")),
+        };
+        item.map_err(|cause| self.records.damaged(&cause))
+    }
+
+    fn entries(&mut self, body: Bytes) -> Result<Item, String> {
+        let entries = decode_entries(body)?;
+        self.summary.count(&entries)?;
+        for entry in &entries {
+            if !(self.term..=NUMBER_MAX).contains(&entry.term) {
+                return Err(format!("entry {} has an impossible term", entry.index));
+            }
+            self.term = entry.term;
+        }
+        Ok(Item::Entries(entries))
+    }
+
+    fn piece(&mut self, mut body: Bytes) -> Result<Item, String> {
+        let partition = PartitionId(body.try_get_u32_le().map_err(|_| "a piece is too short")?);
+        let (length, hasher) =
+            self.parts.get_mut(&partition).ok_or("a piece belongs to no part")?;
+        *length += body.len() as u64;
+        hasher.write(&body);
+        Ok(Item::Piece(partition, body))
+    }
+
+    fn end(&mut self, body: &[u8]) -> Result<(), String> {
+        for part in self.summary.holdings.snapshot.iter().flat_map(|manifest| &manifest.parts) {
+            let (length, hasher) = &self.parts[&part.partition];
+            if (*length, hasher.finish()) != (part.length, part.checksum) {
+                return Err(format!(
+                    "part {} differs from the snapshot's manifest",
+                    part.partition
+                ));
+            }
+        }
+        if body != self.summary.last.0.to_le_bytes() {
+            return Err("entries are missing".to_owned());
+        }
+        match self.records.input.read(&mut [0]).map_err(|error| error.to_string())? {
+            0 => Ok(()),
+            _ => Err("more bytes follow its end".to_owned()),
+        }
+    }
+}
+
+/// Splits the input into records with a correct checksum.
+struct Records<R> {
+    input: R,
+    checksum: u64,
+    /// Where the last record began, and where the next one does.
+    offset: u64,
+    next_offset: u64,
+}
+
+impl<R: Read> Records<R> {
+    fn open(mut input: R) -> Result<Self, String> {
+        let (mut line, length) = (Vec::new(), (MAGIC.len() + VERSION.len()) as u64);
+        input.by_ref().take(length).read_to_end(&mut line).map_err(|error| error.to_string())?;
+        match line.strip_prefix(MAGIC) {
+            Some(VERSION) => Ok(Self { input, checksum: 0, offset: 0, next_offset: length }),
+            Some(b"1\r") => Err("its line endings were converted; copy it as a binary file".into()),
+            Some([_, _]) => Err("it is damaged, or is the backup of a later version".into()),
+            _ if line.is_empty() => Err("it is empty".into()),
+            _ => Err("it is not a mako-raft backup; if it is compressed, decompress it".into()),
+        }
+    }
+
+    fn next(&mut self) -> Result<(u8, Bytes), String> {
+        self.offset = self.next_offset;
+        let (mut head, mut found) = ([0; 5], [0; 8]);
+        self.read(&mut head)?;
+        let length = (&head[1..]).get_u32_le() as usize;
+        if length > BODY_BYTES_MAX {
+            return Err(self.damaged("a record is too long"));
+        }
+        let mut body = vec![0; length];
+        self.read(&mut body)?;
+        self.read(&mut found)?;
+        self.checksum = checksum(self.checksum, &[&head, &body]);
+        if u64::from_le_bytes(found) != self.checksum {
+            return Err(self.damaged("a checksum is wrong"));
+        }
+        Ok((head[0], body.into()))
+    }
+
+    fn read(&mut self, bytes: &mut [u8]) -> Result<(), String> {
+        self.next_offset += bytes.len() as u64;
+        self.input.read_exact(bytes).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => self.damaged("it is cut off"),
+            _ => format!("cannot read the backup: {error}"),
+        })
+    }
+
+    fn damaged(&self, cause: &str) -> String {
+        format!("the backup is damaged at byte {}: {cause}", self.offset)
+    }
+}

@@ -1,0 +1,259 @@
+//! `mako-raft restore`: writes the data directory of a new shard's first replica.
+//!
+//! That replica is the only member of a new lineage, as after `force-new-cluster`, and admits the
+//! others when they start empty. The lineage names a random ancestor and not the old shard, so the
+//! two are unrelated and never exchange logs or snapshots.
+
+use std::fs;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use mako_raft::config::topology::Role;
+use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
+use mako_raft::replica::lineage::{Lineage, Member};
+use mako_raft::replica::log_start::LogStart;
+use mako_raft::replica::output::Write;
+use mako_raft::replica::payload::Payload;
+use mako_raft::storage::disk::{self, DiskLog, DiskOptions, Prepare, RealFiles};
+use mako_raft::storage::snapshot::SnapshotStore;
+use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
+use raft::eraftpb::{ConfState, Entry, HardState};
+
+use super::format::{Item, Reader, Summary};
+use super::streams;
+use crate::arguments::Restore;
+use crate::replicas::Replicas;
+use crate::Unfinished;
+
+const JOB: Job = Job(1);
+/// The log gets its real name only when it is complete.
+const STAGING: &str = "restore-in-progress";
+
+pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let (topology, settings) = (&replicas.configuration.topology, &replicas.configuration.settings);
+    let process = replicas.voter(&arguments.process)?;
+    let data_dir = arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
+    let missing = "no data directory: give -r DIRECTORY, or set raft.data_dir";
+    let data_dir = data_dir.ok_or_else(|| Unfinished::Arguments(missing.to_owned()))?;
+    let group = topology.groups().into_iter().find(|group| group.voters.contains(&process.id));
+    let group = group.ok_or_else(|| format!("{} votes for no partition", process.name))?;
+    let options = DiskOptions {
+        prepare: Prepare::OnDemand,
+        memory_tail_bytes: 0,
+        addressed_fingerprint: topology.fingerprint,
+        partitions: group.partitions.clone(),
+        ..DiskOptions::new(topology.names_fingerprint, process.id, group.id)
+    };
+    check_empty(data_dir)?;
+    // A pipe can be read only once. If it turns out to be damaged, the staging directory goes.
+    if !streams::is_standard(&arguments.backup) && arguments.backup.is_file() {
+        super::verify(&arguments.backup)?;
+    }
+    let in_backup = |cause| format!("{}: {cause}", streams::input_name(&arguments.backup));
+    let reader = Reader::new(streams::open(&arguments.backup, "restoring")?).map_err(in_backup)?;
+    check_partitions(&reader.summary().holdings.partitions, &options).map_err(in_backup)?;
+    let staging = Staging::create(data_dir)?;
+    let summary = write_log(reader, &staging.path(), options).map_err(in_backup)?;
+    staging.commit(&disk::group_directory(data_dir, group.id))?;
+
+    let (name, place) = (&process.name, data_dir.display());
+    let mut text =
+        format!("Restored a {summary}.\nStart {name} with the data directory {place}.\n");
+    let others = topology.processes.iter().filter(|other| other.id != process.id);
+    if others.clone().any(|other| other.role == Role::Voter) {
+        text += &format!(
+            "When it leads, start {} without data. If they start earlier, they form an empty shard.\n",
+            others.map(|other| other.name.as_str()).collect::<Vec<_>>().join(", ")
+        );
+    }
+    Ok(text)
+}
+
+fn check_empty(data_dir: &Path) -> Result<(), String> {
+    let mut names = match fs::read_dir(data_dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        names => names.map_err(|error| format!("cannot use {}: {error}", data_dir.display()))?,
+    };
+    // A file system of its own has this directory.
+    let found = names.find_map(|name| Some(name.ok()?.file_name()).filter(|it| it != "lost+found"));
+    found.map_or(Ok(()), |name| {
+        Err(format!(
+            "{} is not empty: it contains {name:?}. Nothing was changed",
+            data_dir.display()
+        ))
+    })
+}
+
+/// The first release did not record the partitions, so its backups are checked entry by entry.
+fn check_partitions(found: &[PartitionId], options: &DiskOptions) -> Result<(), String> {
+    if found.is_empty() || found == options.partitions {
+        return Ok(());
+    }
+    let (found, here) = (found.len(), options.partitions.len());
+    Err(format!("it has {found} partitions, which are not the {here} in the shard's files"))
+}
+
+/// Removes what it has created unless it is committed.
+struct Staging {
+    data_dir: PathBuf,
+    has_created_data_dir: bool,
+}
+
+impl Staging {
+    fn create(data_dir: &Path) -> Result<Self, String> {
+        let failed = |error| format!("cannot create files in {}: {error}", data_dir.display());
+        let has_created_data_dir = !data_dir.exists();
+        fs::DirBuilder::new().mode(0o700).recursive(true).create(data_dir).map_err(failed)?;
+        // This fails if another restore has just begun.
+        fs::DirBuilder::new().mode(0o700).create(data_dir.join(STAGING)).map_err(failed)?;
+        Ok(Self { data_dir: data_dir.to_owned(), has_created_data_dir })
+    }
+
+    fn path(&self) -> PathBuf {
+        self.data_dir.join(STAGING)
+    }
+
+    fn commit(self, path: &Path) -> Result<(), String> {
+        let renamed = fs::rename(self.path(), path).and_then(|()| streams::sync_parent(path));
+        renamed.map_err(|error| format!("cannot create {}: {error}", path.display()))
+    }
+}
+
+impl Drop for Staging {
+    /// After a commit, the first is gone and the second is not empty.
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(self.path());
+        if self.has_created_data_dir {
+            let _ = fs::remove_dir(&self.data_dir);
+        }
+    }
+}
+
+fn write_log(
+    mut reader: Reader<impl Read>,
+    directory: &Path,
+    options: DiskOptions,
+) -> Result<Summary, String> {
+    let mut seed = Seed::create(directory, options)?;
+    if let Some(manifest) = &reader.summary().holdings.snapshot {
+        seed.begin_snapshot(manifest)?;
+    }
+    while let Some(item) = reader.next()? {
+        match item {
+            Item::Entries(entries) => seed.append(entries)?,
+            Item::Piece(partition, bytes) => seed.store.append(JOB, partition, &bytes)?,
+        }
+    }
+    seed.finish(reader.summary().holdings.snapshot.is_some())?;
+    Ok(reader.summary().clone())
+}
+
+fn random() -> u64 {
+    RandomState::new().hash_one(()).max(1)
+}
+
+/// The log and the snapshot of the new shard's first member.
+struct Seed {
+    log: DiskLog,
+    store: SnapshotStore,
+    partitions: Vec<PartitionId>,
+    /// Its `inherited` is the last entry so far.
+    lineage: Lineage,
+    term: u64,
+    writes: u64,
+}
+
+impl Seed {
+    fn create(directory: &Path, options: DiskOptions) -> Result<Self, String> {
+        let id = MemberId::new(1).expect("1 is a member id");
+        let members = vec![Member { process: options.process, run: RunId(random()), id }];
+        let ancestors = vec![random()];
+        let lineage = Lineage { generation: 2, id: random(), ancestors, inherited: 0, members };
+        let partitions = options.partitions.clone();
+        let opened = DiskLog::open(directory, options, Arc::new(RealFiles));
+        let (_, log) = opened.map_err(|error| error.to_string())?;
+        let mut seed =
+            Self { store: log.snapshot_store(), log, partitions, lineage, term: 1, writes: 0 };
+        seed.write(Write::default()).map(|()| seed)
+    }
+
+    /// The log begins after the snapshot, and both name only the new shard's member.
+    fn begin_snapshot(&mut self, old: &Manifest) -> Result<(), String> {
+        let me = self.lineage.members[0];
+        let start = LogStart {
+            level: Level::LOG_STARTS,
+            configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
+            members: vec![me],
+            highest_member: me.id,
+            preferred: None,
+            wishes: Vec::new(),
+            ..old.start.clone()
+        };
+        if !start.streams.iter().map(|stream| &stream.partition).eq(&self.partitions) {
+            return Err("its snapshot has other partitions than the shard's files".to_owned());
+        }
+        (self.lineage.inherited, self.term) = (start.index.0, start.term.0);
+        self.write(Write { start: Some(Box::new(start.clone())), ..Write::default() })?;
+        let new = Manifest { lineage: self.lineage.id, start, parts: old.parts.clone() };
+        let (partitions, expected_bytes) = (new.partitions(), new.bytes());
+        let (expected_id, Manifest { lineage, start, .. }) = (Some(new.id()), new);
+        let draft = Draft { lineage, start, partitions, expected_bytes, expected_id };
+        self.run(StoreTask::Create(JOB, Box::new(draft)))
+    }
+
+    fn append(&mut self, entries: Vec<Entry>) -> Result<(), String> {
+        for entry in &entries {
+            self.check(entry)
+                .map_err(|cause| format!("entry {}: {cause}", LogIndex(entry.index)))?;
+            (self.lineage.inherited, self.term) = (entry.index, entry.term);
+        }
+        self.write(Write { entries, ..Write::default() })
+    }
+
+    fn check(&self, entry: &Entry) -> Result<(), String> {
+        if entry.data.is_empty() {
+            return Ok(());
+        }
+        match Payload::parse(&entry.data).map_err(|error| error.to_string())? {
+            Payload::Logs { partition, .. } | Payload::Fragment { partition, .. } => {
+                let is_known = self.partitions.binary_search(&partition).is_ok();
+                is_known.then_some(()).ok_or(format!("the shard has no partition {partition}"))
+            }
+            Payload::Control(_) => Err("a backup cannot contain control entries".to_owned()),
+        }
+    }
+
+    fn finish(mut self, has_snapshot: bool) -> Result<(), String> {
+        if has_snapshot {
+            self.run(StoreTask::Commit(JOB))?;
+        }
+        self.term += 1;
+        self.write(Write::default())?;
+        self.log.close().map_err(|error| error.to_string())
+    }
+
+    /// Everything is committed, since the only member has it.
+    fn write(&mut self, write: Write) -> Result<(), String> {
+        self.writes += 1;
+        let (term, commit) = (self.term, self.lineage.inherited);
+        let write = Write {
+            id: self.writes,
+            membership: Some((self.lineage.clone(), self.lineage.members[0].id)),
+            hard_state: Some(HardState { term, commit, ..HardState::default() }),
+            must_sync: write.entries.is_empty(),
+            ..write
+        };
+        self.log.append(&[write]).map_err(|error| error.to_string())
+    }
+
+    fn run(&self, task: StoreTask) -> Result<(), String> {
+        match self.store.run(task) {
+            Some(SnapshotEvent::Failed(_, cause)) => Err(cause),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The format and the rules for a complete backup, with a mock source. `ctest/snapshots` has the
+//! tests with real replicas.
+
+use std::collections::VecDeque;
+
+use mako_raft::ids::{Level, MemberId, ProcessId, RunId, Term};
+use mako_raft::replica::control::Control;
+use mako_raft::replica::lineage::Member;
+use mako_raft::replica::log_start::LogStart;
+use mako_raft::replica::payload::{encode_control, Origin};
+use mako_raft::types::snapshot::{Manifest, Part};
+use raft::eraftpb::ConfState;
+
+use super::create::copy;
+use super::format::{Item, Reader};
+use super::*;
+
+const PART: PartitionId = PartitionId(0);
+
+struct Mock {
+    holdings: Holdings,
+    pieces: VecDeque<Bytes>,
+    /// The entries after this one are gone by the time they are read.
+    readable_through: u64,
+    control: Vec<u8>,
+}
+
+/// A snapshot at entry 10, and a log from 9 to 14.
+fn source() -> Mock {
+    let id = MemberId::new(1).unwrap();
+    let start = LogStart {
+        index: LogIndex(10),
+        term: Term(2),
+        level: Level::LOG_STARTS,
+        configuration: ConfState { voters: vec![1], ..ConfState::default() },
+        members: vec![Member { process: ProcessId(0), run: RunId(1), id }],
+        highest_member: id,
+        streams: Vec::new(),
+        preferred: None,
+        wishes: Vec::new(),
+    };
+    let checksum = twox_hash::XxHash3_64::oneshot(b"database");
+    let parts = vec![Part { partition: PART, length: 8, checksum }];
+    let snapshot = Some(Manifest { lineage: 7, start, parts });
+    let (entries_after, commit) = (LogIndex(8), LogIndex(14));
+    Mock {
+        holdings: Holdings { lineage: 7, partitions: vec![PART], entries_after, commit, snapshot },
+        pieces: ["data", "base"].map(Bytes::from).into(),
+        readable_through: 14,
+        control: Control::encode_level(Level::ADOPTION).into(),
+    }
+}
+
+impl Source for Mock {
+    fn holdings(&self) -> &Holdings {
+        &self.holdings
+    }
+
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+        let data = encode_control(Origin { process: ProcessId(0), run: RunId(1) }, &self.control);
+        let entry = Entry { index: after.0 + 1, term: 2, data, ..Entry::default() };
+        (after.0 < self.readable_through).then(|| vec![entry]).ok_or("compacted".into())
+    }
+
+    fn piece(&mut self, _: PartitionId) -> Result<Option<Bytes>, String> {
+        Ok(self.pieces.pop_front())
+    }
+}
+
+fn back_up(mut source: Mock, required: u64) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    copy(&mut source, LogIndex(required), &mut bytes).map(|_| bytes)
+}
+
+/// The last entry of an intact backup.
+fn read(bytes: &[u8]) -> Result<u64, String> {
+    let mut reader = Reader::new(bytes)?;
+    while let Some(item) = reader.next()? {
+        if let Item::Entries(entries) = item {
+            assert!(entries.iter().all(|entry| entry.data.is_empty()), "a control entry is left");
+        }
+    }
+    Ok(reader.summary().last.0)
+}
+
+#[test]
+fn every_flipped_bit_and_every_truncation_is_noticed() {
+    let good = back_up(source(), 14).unwrap();
+    assert_eq!(read(&good), Ok(14));
+    for bit in 0..good.len() * 8 {
+        let mut bad = good.clone();
+        bad[bit / 8] ^= 1 << (bit % 8);
+        assert!(read(&bad).is_err(), "bit {bit}");
+    }
+    (0..good.len()).for_each(|length| assert!(read(&good[..length]).is_err(), "{length} bytes"));
+    assert!(read(&good.repeat(2)).unwrap_err().contains("more bytes follow"));
+}
+
+#[test]
+fn a_backup_ends_early_only_if_it_has_what_was_committed_at_its_start() {
+    let compacting = || Mock { readable_through: 12, ..source() };
+    assert_eq!(read(&back_up(compacting(), 12).unwrap()), Ok(12));
+    assert_eq!(back_up(compacting(), 13), Err("compacted".into()));
+}
+
+#[test]
+fn a_gap_or_a_superseded_snapshot_is_refused_with_the_reason() {
+    let (mut stale, mut without) = (source(), source());
+    (stale.holdings.entries_after, without.holdings.snapshot) = (LogIndex(11), None);
+    for source in [stale, without] {
+        assert!(back_up(source, 14).unwrap_err().contains("no stored snapshot reaches that far"));
+    }
+    let adopted =
+        |index| Mock { control: Control::encode_adoption(LogIndex(index)).into(), ..source() };
+    assert!(back_up(adopted(11), 14).unwrap_err().contains("was adopted at entry 11"));
+    assert!(back_up(adopted(10), 14).is_ok());
+}
