@@ -13,6 +13,7 @@
 # and what that costs the others:                                                  scripts/soak.sh --transfer [MEGABYTES]  (default 2000)
 #
 # Or snapshots with a host like Mako (scripts/soak_snapshots.sh lists the options):
+#   scripts/soak.sh --backups            fifty backups under load, each restored and checked
 #   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
 #   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes and transfers (default 30)
 #   scripts/soak.sh --upgrade            a rolling upgrade from commit d8e1c2c, and a rollback
@@ -23,7 +24,7 @@
 # the first broken check. scripts/soak.sh --processes --planted runs them on a library with bugs, and ends with 0 if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
-case "${1:-}" in --recovery | --faults | --upgrade) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
+case "${1:-}" in --recovery | --backups | --faults | --upgrade) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
 cd "$root_dir"
 
 # The same copy as that of the planted bugs' simulation test.

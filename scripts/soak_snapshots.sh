@@ -6,11 +6,13 @@
 #       $TMPDIR and an otherwise idle machine.
 #   scripts/soak.sh --faults [disk|memory] [pause|reload] [MINUTES] [--seed N]
 #       Random kills, wipes, freezes and transfers (default 30 minutes). The variants run side by side.
+#   scripts/soak.sh --backups [disk|memory]
+#       Fifty backups under load and compaction, each restored and compared with the committed log.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
 #       A rolling upgrade and a rollback. The earlier version (default d8e1c2c) is built from the git
 #       history, or in the given source directory.
 #
-# Without a choice of variant, all variants run. With --rtt MS, each mode runs its replicas on emulated
+# Without a choice of variant, all variants run. With --rtt MS, each mode but --backups runs its replicas on emulated
 # links with that round trip; the exit status is 77 if this machine does not allow the emulation.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
@@ -18,12 +20,13 @@ set -euo pipefail
 
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) from=d8e1c2c rtt=
 case $mode in
-  --recovery | --faults | --upgrade) shift ;;
+  --recovery | --backups | --faults | --upgrade) shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
 while [ $# -gt 0 ]; do
   case $mode:$1 in
     *:disk | *:memory) storages=("$1") ;;
+    --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
     --faults:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
@@ -92,10 +95,10 @@ faults() {
 
 case $mode in
   --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;
-  --recovery)
+  --recovery | --backups)
     for storage in "${storages[@]}"; do
       echo "== $storage"
-      drive recovery "$storage"
+      drive "${mode#--}" "$storage"
     done
     ;;
   --upgrade)

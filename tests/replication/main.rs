@@ -3,6 +3,7 @@
 #[path = "../harness/mod.rs"]
 mod harness;
 
+mod backup;
 mod far_replicas;
 mod log_in_memory;
 mod order;

@@ -7,8 +7,10 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <map>
 #include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 // Ends the process, so that a later kill or load cannot hide the violation from the driver.
@@ -64,6 +66,18 @@ class Database {
     if (!is_own) table.contents = batch.applied_to(table.contents);
   }
 
+  // Call it after a delivery, on the partition's thread.
+  void remember(uint32_t partition) {
+    const Lock lock(mutex_);
+    history_[{partition, tables_[partition].slot}] = tables_[partition].replayed;
+  }
+
+  // The replay of the committed log through this slot.
+  uint64_t recall(uint32_t partition, uint64_t slot) const {
+    const Lock lock(mutex_);
+    return slot == 0 ? 0 : history_.at({partition, slot});
+  }
+
   // The image of `count` partitions: their tables, and then the ballast.
   std::string save(uint32_t first, uint32_t count, uint64_t slot, size_t ballast) const {
     const std::vector<Table> all = tables();
@@ -116,6 +130,7 @@ class Database {
 
   mutable std::mutex mutex_;
   std::vector<Table> tables_;
+  std::map<std::pair<uint32_t, uint64_t>, uint64_t> history_;
 };
 
 #endif  // SNAPSHOTS_DATABASE_H

@@ -42,6 +42,8 @@ class Knobs {
       {"ballast", 100000},   // Bytes added to each part of a snapshot, and checked by a load.
       {"save_ms", 50},       // The duration of a save.
       {"load_ms", 100},      // The duration of a load.
+      {"history", 0},        // Remember each table after every log, for `recall_slot`.
+      {"recall_partition", 0},
       {"hold_apply", 0},     // The log callbacks block while this is set.
       {"hold_save", 0},      // A save blocks while this is set.
       {"hold_load", 0},      // A load blocks while this is set.

@@ -79,6 +79,8 @@ class Host {
       } else if (name == "execute_unlogged") {
         Batch batch{0, {{static_cast<uint64_t>(value)}}};
         database_.execute(0, &batch);
+      } else if (name == "recall_slot") {
+        recalled_ = database_.recall(knobs_["recall_partition"], value);
       } else if (name == "declare_true") {
         database_.declare_true();
       } else {
@@ -143,6 +145,7 @@ class Host {
     field("resumes", resumes_);
     field("longest_gap_ms", gaps_.longest_ms());
     field("last_status", last_status_);
+    field("recalled", recalled_);
     std::cout << "}\n" << std::flush;
   }
 
@@ -161,6 +164,7 @@ class Host {
 #endif
         knobs_.wait_until_zero("hold_apply");
         database_.deliver(partition, slot, log, length, is_own);
+        if (knobs_["history"]) database_.remember(partition);
         if (is_own) gaps_.committed();
         return 0;
       };
@@ -246,6 +250,7 @@ class Host {
   std::atomic<uint64_t> saves_{0}, loads_{0}, pauses_{0}, resumes_{0};  // Calls begun.
   std::atomic<uint64_t> step_downs_{0};
   mako_raft_status last_status_ = MAKO_RAFT_OK;
+  uint64_t recalled_ = 0;
 };
 
 }  // namespace

@@ -23,6 +23,7 @@ Usage: snapshot-test list
        snapshot-test HOST MAKO_RAFT test NAME
        snapshot-test HOST MAKO_RAFT demo
        snapshot-test HOST MAKO_RAFT recovery disk|memory
+       snapshot-test HOST MAKO_RAFT backups disk|memory
        snapshot-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
        snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST";
 
@@ -48,6 +49,7 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["test", wanted] => cases::all().find(|(name, _)| *name == wanted)?.1(plan),
         ["demo"] => demo::run(plan),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
+        ["backups", place] => soak::backups::run(plan.storage(storage(place)?), 50),
         ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {
             let plan = if kind == "pause" { plan.knobs("pause=1") } else { plan };
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);

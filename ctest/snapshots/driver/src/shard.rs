@@ -26,6 +26,7 @@ pub enum Storage {
 
 /// Describes a shard. The default has three replicas on disk with small logs, a host that declares
 /// `reload`, and a load of 10 MB/s on three partitions.
+#[derive(Clone)]
 pub struct Plan {
     host: PathBuf,
     tool: PathBuf,
@@ -33,6 +34,7 @@ pub struct Plan {
     partitions: u16,
     storage: Storage,
     has_host_names: bool,
+    first_port: u16,
     settings: BTreeMap<&'static str, &'static str>,
     knobs: String,
     rate: u64,
@@ -59,6 +61,7 @@ impl Plan {
             partitions: 3,
             storage: Storage::Disk,
             has_host_names: false,
+            first_port: FIRST_PORT,
             settings,
             knobs: String::new(),
             rate: 200,
@@ -85,6 +88,11 @@ impl Plan {
     /// Writes the names of the emulated hosts into the shard's file, instead of their addresses.
     pub fn host_names(self) -> Self {
         Self { has_host_names: true, ..self }
+    }
+
+    /// Uses other ports and another directory, so that it can run beside the first shard.
+    pub fn elsewhere(self) -> Self {
+        Self { first_port: self.first_port + 1_000, ..self }
     }
 
     /// Logs per second and partition.
@@ -120,6 +128,11 @@ impl Plan {
         Self { knobs: format!("{} {knobs}", self.knobs), ..self }
     }
 
+    /// Writes the shard's file, and starts nothing.
+    pub fn create(self) -> Shard {
+        Shard::create(self)
+    }
+
     /// Starts every replica, and starts the load when all are voters.
     pub fn start(self) -> Shard {
         let mut shard = Shard::create(self);
@@ -152,7 +165,8 @@ pub struct Shard {
 impl Shard {
     fn create(plan: Plan) -> Self {
         let pid = std::process::id();
-        let directory = std::env::temp_dir().join(format!("mako-raft-snapshots-{pid}"));
+        let directory =
+            std::env::temp_dir().join(format!("mako-raft-snapshots-{pid}-{}", plan.first_port));
         let _ = fs::remove_dir_all(&directory);
         fs::create_dir(&directory).unwrap();
 
@@ -160,7 +174,7 @@ impl Shard {
         let loopback = Ipv4Addr::from(0x7f40_0000 | pid);
         let network = Network::from_environment();
         let name = |i| if i == 0 { "localhost".to_owned() } else { format!("p{i}") };
-        let port = |i| FIRST_PORT + 100 * i;
+        let port = |i| plan.first_port + 100 * i;
         let (mut rows, mut processes, mut hosts) = (String::new(), String::new(), String::new());
         for partition in 0..plan.partitions {
             let mut row = Vec::new();
@@ -228,9 +242,18 @@ impl Shard {
     }
 
     pub fn start_with(&mut self, i: usize, knobs: &str) {
+        self.launch(i, knobs, self.plan.storage);
+    }
+
+    /// Uses its data directory even in a shard that is otherwise in memory.
+    pub fn start_on_disk(&mut self, i: usize) {
+        self.launch(i, "", Storage::Disk);
+    }
+
+    fn launch(&mut self, i: usize, knobs: &str, storage: Storage) {
         let mut command = self.command(&self.plan.host, i);
         command.args(["-f", "shard.yml", "-b", "-P", self[i].name()]);
-        if self.plan.storage == Storage::Disk {
+        if storage == Storage::Disk {
             command.arg("-r").arg(self[i].data_dir());
         }
         // Variables, because earlier versions refuse a file with keys that they do not know.
@@ -262,9 +285,16 @@ impl Shard {
         self.all().for_each(|i| self.start(i));
     }
 
-    /// Runs `mako-raft` as on the machine of replica `i`.
+    /// `mako-raft` as on the machine of replica `i`.
+    pub fn tool_command(&self, i: usize, arguments: &str) -> Command {
+        let mut command = self.command(&self.plan.tool, i);
+        command.args(arguments.split(' '));
+        command
+    }
+
+    /// Runs [`Self::tool_command`].
     pub fn try_tool(&self, i: usize, arguments: &str) -> Output {
-        self.command(&self.plan.tool, i).args(arguments.split(' ')).output().unwrap()
+        self.tool_command(i, arguments).output().unwrap()
     }
 
     /// Like `try_tool`, but checks the exit status and returns the text.

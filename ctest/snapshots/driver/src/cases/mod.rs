@@ -13,6 +13,7 @@ macro_rules! cases {
     };
 }
 
+mod backup;
 mod compaction;
 mod damage;
 mod leadership;
@@ -25,6 +26,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
     [stalls::CASES, leadership::CASES, damage::CASES, compaction::CASES, operator::CASES]
         .into_iter()
         .flatten()
+        .chain(backup::CASES)
         .chain(tls::CASES)
         .chain(network::all())
 }

@@ -1,0 +1,77 @@
+//! The commands `backup` and `restore`.
+
+use std::fs;
+use std::process::Stdio;
+
+use crate::shard::{Plan, Storage, MIB};
+use crate::soak::backups;
+
+cases! {
+    backups_on_disk_restore_to_a_replay_of_the_log,
+    backups_in_memory_restore_to_a_replay_of_the_log,
+    a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_shard,
+    without_snapshots_a_backup_needs_the_whole_log,
+}
+
+fn backups_on_disk_restore_to_a_replay_of_the_log(plan: Plan) {
+    backups::run(plan, 3);
+}
+
+fn backups_in_memory_restore_to_a_replay_of_the_log(plan: Plan) {
+    backups::run(plan.storage(Storage::Memory), 3);
+}
+
+fn a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_shard(plan: Plan) {
+    let mut shard = plan.start_compacted();
+    shard.converge();
+    let tables = shard[0].tell("")["tables"].clone();
+    shard.all().for_each(|i| shard[i].shut_down());
+    shard.tool(0, "backup -r p2.data -o good", 0);
+    assert!(shard.tool(0, "backup -r p2.data -o good", 1).contains("good exists"));
+    assert!(shard.tool(0, "log verify good", 0).contains("intact"));
+
+    let restore = "restore -f shard.yml -P localhost -r";
+    assert!(shard.tool(0, &format!("{restore} p1.data good"), 1).contains("is not empty"));
+    let mut bytes = fs::read(shard.path("good")).unwrap();
+    let late = bytes.len() - 100;
+    bytes[late] ^= 1;
+    fs::write(shard.path("bad"), bytes).unwrap();
+    assert!(shard.tool(0, "log verify bad", 1).contains("damaged at byte"));
+    for source in ["bad", "-"] {
+        let mut command = shard.tool_command(0, &format!("{restore} new {source}"));
+        let output = command.stdin(fs::File::open(shard.path("bad")).unwrap()).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains("damaged at byte"), "{output:?}");
+        assert!(!output.status.success() && !shard.path("new").exists());
+    }
+
+    fs::remove_dir_all(shard[0].data_dir()).unwrap();
+    let backup = shard.tool_command(0, "backup -r p2.data -o -").stdout(Stdio::piped()).spawn();
+    let mut backup = backup.unwrap();
+    let mut command = shard.tool_command(0, &format!("{restore} localhost.data -"));
+    assert!(command.stdin(backup.stdout.take().unwrap()).status().unwrap().success());
+    assert!(backup.wait().unwrap().success());
+    shard.start(0);
+    shard.start(1);
+    shard.await_log(1, "unrelated to ours");
+    shard.wait("the restored database", || shard[0].tell("")["tables"] == tables);
+    assert_eq!(shard[0].status("/replica/voters"), serde_json::json!(["localhost"]));
+}
+
+fn without_snapshots_a_backup_needs_the_whole_log(plan: Plan) {
+    let plan = plan.storage(Storage::Memory).knobs("parts=0 history=1").rate(20);
+    let mut shard = plan.clone().start();
+    shard.await_commits(MIB / 8);
+    shard.converge();
+    assert!(shard.tool(1, "backup -f shard.yml -P p1 -o whole", 0).contains("no snapshot"));
+    backups::check(&plan, &shard, ("whole", 0), 1);
+
+    shard.tell_all("rate=200");
+    shard.await_compaction();
+    let text = shard.tool(1, "backup -f shard.yml -P p1 -o second", 1);
+    assert!(
+        text.contains("no complete backup is possible") && text.contains("callbacks"),
+        "{text}"
+    );
+    let mut names = fs::read_dir(shard.path("")).unwrap().flatten().map(|file| file.file_name());
+    assert!(!names.any(|name| name.to_string_lossy().starts_with("second")));
+}
