@@ -30,9 +30,9 @@ fn a_log_that_is_opened_on_a_disk_with_little_room_says_so() {
     log.close().unwrap();
 }
 
-/// Fills some segments. `is_late`: with entries that are known to be committed when they come, as
-/// another replica sends what this one lacks.
-fn fill_segments(segment_bytes: u64, is_late: bool) -> Vec<String> {
+/// Fills 25 segments with 99 entries, and returns the warnings that have an estimate. The entries
+/// before `first_live` are already committed when they arrive, as in a catch-up.
+fn fill_segments(segment_bytes: u64, first_live: u64) -> Vec<String> {
     LINES.begin();
     let files = SimulatedFiles::new();
     files.set_capacity(Some(100 * segment_bytes));
@@ -61,7 +61,7 @@ fn fill_segments(segment_bytes: u64, is_late: bool) -> Vec<String> {
             data: vec![1; segment_bytes as usize / 5].into(),
             ..Entry::default()
         };
-        let commit = if is_late { index } else { index - 1 };
+        let commit = if index < first_live { index } else { index - 1 };
         let hard_state = Some(HardState { term: 1, commit, ..HardState::default() });
         log.append(&[Write {
             id: 1 + index,
@@ -80,6 +80,7 @@ fn fill_segments(segment_bytes: u64, is_late: bool) -> Vec<String> {
 #[test]
 fn how_long_a_disk_lasts_is_told_from_the_rate_of_the_shard_and_not_from_that_of_catching_up() {
     let _turn = turn_with_lines();
-    assert_eq!(fill_segments(64 << 10, true), Vec::<String>::new());
-    assert!(!fill_segments(64 << 10, false).is_empty());
+    assert_eq!(fill_segments(64 << 10, 100), Vec::<String>::new());
+    assert_eq!(fill_segments(64 << 10, 90), Vec::<String>::new(), "the catch-up has just ended");
+    assert!(!fill_segments(64 << 10, 1).is_empty());
 }

@@ -11,7 +11,7 @@ use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
 use super::index::LogIndex;
 use super::directory::meta::{self, Meta};
-use super::prepare::{Pace, Preparer, Workshop};
+use super::prepare::{Preparer, Workshop};
 use super::directory::presence::Presence;
 use super::reader::{Reader, Shared};
 use super::record::{
@@ -84,8 +84,6 @@ pub struct DiskLog {
     first_index: u64,
     last_index: u64,
     commit: u64,
-    /// Of the present segment: what was committed before it came here, in bytes.
-    late_bytes: u64,
     buffer: Vec<u8>,
     poisoned: Option<String>,
     _lock: Box<dyn LockGuard>,
@@ -171,11 +169,11 @@ impl DiskLog {
             first_index,
             last_index,
             commit: recovered.as_ref().map_or(0, |recovered| recovered.hard_state.commit),
-            late_bytes: 0,
             buffer: Vec::new(),
             poisoned: None,
             _lock: lock,
         };
+        log.publish_size();
         Ok((recovered, log))
     }
 
@@ -219,7 +217,7 @@ impl DiskLog {
 
     /// How much is left for it.
     pub fn room_left(&self) -> Arc<RoomLeft> {
-        self.preparer.room_left()
+        self.preparer.room_left().clone()
     }
 
     /// The store for the snapshots in this log's directory.
@@ -327,7 +325,17 @@ impl DiskLog {
             }
         }
         writes.iter().filter_map(|write| write.cut).for_each(|index| self.cut(index.0));
+        let new_bytes: u64 = placed.iter().filter(|record| record.log_start.is_none()).map(|record| record.bytes).sum();
+        if new_bytes > 0 {
+            self.preparer.room_left().record_write(new_bytes, self.last_index > self.commit);
+        }
+        self.publish_size();
         Ok(())
+    }
+
+    fn publish_size(&self) {
+        let full_segments = u64::from(self.segment.number - self.first_segment);
+        self.preparer.room_left().set_log_bytes(full_segments * self.options.segment_bytes + self.offset);
     }
 
     /// The log begins with the checkpoint at this index from now on. One that is not there any more changes nothing: the next
@@ -397,9 +405,6 @@ impl DiskLog {
             recovery::check_follows(&self.hard_state, state, self.first_index).or_else(refuse)?;
             self.hard_state = state.clone();
             self.commit = state.commit.min(self.last_index);
-        }
-        if write.entries.last().is_some_and(|last| last.index <= self.commit) {
-            self.late_bytes += write.entries.iter().map(entry_bytes).sum::<u64>();
         }
         Ok(())
     }
@@ -494,9 +499,7 @@ impl DiskLog {
 
     /// Goes on in the next segment, which is ready and durable before this one says so.
     fn roll(&mut self) -> Result<(), DiskError> {
-        // A log that another has sent as fast as it could says nothing of how fast the shard's grows.
-        let pace = if std::mem::take(&mut self.late_bytes) > self.offset / 2 { Pace::CatchUp } else { Pace::Shard };
-        let next = self.preparer.take(self.segment.number + 1, pace)?;
+        let next = self.preparer.take(self.segment.number + 1)?;
         self.write_mark(Kind::Rolled)?;
         let start = Position { segment: next.number, offset: RECORDS_START as u32 };
         let full = std::mem::replace(&mut self.segment, next);

@@ -45,6 +45,7 @@ pub mod simulated;
 pub mod survey;
 #[cfg(test)]
 mod tests;
+mod write_rate;
 
 use crate::ids::{GroupId, PartitionId, ProcessId};
 

@@ -6,7 +6,7 @@
 //! blocks that were written before needs no journal commit of the file system. Large writes gain
 //! nothing from that and cost the disk twice, so they do not make it go on.
 //!
-//! With each segment it looks how many more there is room for. While nothing is asked of it, it removes segments that a log
+//! With each segment, and every few seconds, it looks how many more there is room for. While nothing is asked of it, it removes segments that a log
 //! start has made void: a long log has thousands.
 //!
 //! The same thread syncs segments that are full where the log itself does not sync
@@ -14,10 +14,10 @@
 //! the system may drop what was written before it has it on the disk, so it stops the log as a failed write does.
 
 use std::io::IoSlice;
-use std::sync::mpsc::{sync_channel, Receiver, SyncSender, TryRecvError};
+use std::sync::mpsc::{sync_channel, Receiver, RecvTimeoutError, SyncSender, TryRecvError};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -40,6 +40,8 @@ const FILL_BYTES: usize = 1 << 20;
 const REQUESTS_MAX: usize = 4;
 /// Only syncs of less than this gain from blocks that were written before.
 pub(super) const SMALL_SYNC_BYTES: u64 = 128 << 10;
+/// Other programs can fill the disk too, so free space is also checked while no segment is completed.
+const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What preparing needs to know.
 #[derive(Clone)]
@@ -49,18 +51,9 @@ pub(super) struct Workshop {
     pub incarnation: u32,
 }
 
-/// At whose rate the segment before was filled.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pace {
-    /// That at which the shard's log grows.
-    Shard,
-    /// That at which this replica was sent what it lacked.
-    CatchUp,
-}
-
 enum Request {
     /// Start on this segment.
-    Begin(u32, Pace),
+    Begin(u32),
     /// Write one more piece of zeros.
     Fill,
     /// Finish the segment and hand it over.
@@ -119,10 +112,11 @@ struct Thread {
 impl Preparer {
     /// Starts the thread when `mode` has one, on the segment `next`.
     pub fn start(workshop: Workshop, mode: Prepare, next: u32) -> Result<Self, DiskError> {
-        let mut preparer = Self { workshop, thread: None, sealing: Arc::default(), room_left: Arc::default(), credit: 0 };
+        let room_left = Arc::new(RoomLeft::new(workshop.segment_bytes));
+        let mut preparer = Self { workshop, thread: None, sealing: Arc::default(), room_left, credit: 0 };
         if mode == Prepare::InBackground {
             preparer.thread = Some(preparer.spawn()?);
-            preparer.request(Request::Begin(next, Pace::Shard));
+            preparer.request(Request::Begin(next));
         }
         Ok(preparer)
     }
@@ -133,7 +127,7 @@ impl Preparer {
         let (answers, ready) = sync_channel(1);
         let (workshop, sealing, room) = (self.workshop.clone(), self.sealing.clone(), Room::default());
         let (obsolete, room_left) = (Obsolete::default(), self.room_left.clone());
-        let worker = Worker { workshop, current: None, sealing, room, room_left, room_looked_at: None, obsolete };
+        let worker = Worker { workshop, current: None, sealing, room, room_left, room_looked_at: Instant::now(), obsolete };
         let handle = std::thread::Builder::new()
             .name("mako-raft-disk".into())
             .spawn(move || {
@@ -166,8 +160,8 @@ impl Preparer {
         }
     }
 
-    /// The segment `number`, which follows the one in use, filled at this pace. Waits until it is ready.
-    pub fn take(&mut self, number: u32, pace: Pace) -> Result<Segment, DiskError> {
+    /// The segment `number`, which follows the one in use. Waits until it is ready.
+    pub fn take(&mut self, number: u32) -> Result<Segment, DiskError> {
         if self.thread.is_none() {
             return self.workshop.make(number);
         }
@@ -178,7 +172,7 @@ impl Preparer {
             Err(DiskError::io("prepare", &self.workshop.directory.path, gone))
         })?;
         assert_eq!(segment.number, number, "segments are made in order");
-        self.request(Request::Begin(number + 1, pace));
+        self.request(Request::Begin(number + 1));
         Ok(segment)
     }
 
@@ -192,8 +186,8 @@ impl Preparer {
     }
 
     /// How much is left for the log.
-    pub fn room_left(&self) -> Arc<RoomLeft> {
-        self.room_left.clone()
+    pub fn room_left(&self) -> &Arc<RoomLeft> {
+        &self.room_left
     }
 
     /// The segment `first` begins with a log start or a checkpoint that is synced: removes those before it, in the background
@@ -297,7 +291,7 @@ struct Worker {
     sealing: Arc<Mutex<Sealing>>,
     room: Room,
     room_left: Arc<RoomLeft>,
-    room_looked_at: Option<Instant>,
+    room_looked_at: Instant,
     obsolete: Obsolete,
 }
 
@@ -334,9 +328,9 @@ impl Worker {
     fn run(mut self, inbox: Receiver<Request>, answers: SyncSender<Result<Segment, DiskError>>) {
         while let Some(request) = self.next(&inbox) {
             match request {
-                Request::Begin(number, pace) => {
+                Request::Begin(number) => {
                     self.current = Some(Current::begin(number, &self.workshop));
-                    self.look_at_room(pace);
+                    self.look_at_room();
                 }
                 Request::Fill => self.fill(),
                 Request::Finish => {
@@ -358,32 +352,39 @@ impl Worker {
     /// What is asked for next; `None` when the log is closed. What is still to be removed then, the next opening removes.
     fn next(&mut self, inbox: &Receiver<Request>) -> Option<Request> {
         loop {
+            if self.room_looked_at.elapsed() >= FREE_SPACE_INTERVAL {
+                self.look_at_room();
+            }
             match inbox.try_recv() {
                 Ok(request) => return Some(request),
                 Err(TryRecvError::Disconnected) => return None,
                 Err(TryRecvError::Empty) if self.obsolete.remove_one(&self.workshop.directory) => {}
-                Err(TryRecvError::Empty) => return inbox.recv().ok(),
+                Err(TryRecvError::Empty) => match inbox.recv_timeout(FREE_SPACE_INTERVAL.saturating_sub(self.room_looked_at.elapsed())) {
+                    Err(RecvTimeoutError::Timeout) => {}
+                    request => return request.ok(),
+                },
             }
         }
     }
 
     /// A file system that does not tell has none to warn of.
-    fn look_at_room(&mut self, pace: Pace) {
+    fn look_at_room(&mut self) {
         let Workshop { directory, segment_bytes, .. } = &self.workshop;
-        let elapsed = self.room_looked_at.replace(Instant::now()).map(|at| at.elapsed()).filter(|_| pace == Pace::Shard);
+        self.room_looked_at = Instant::now();
         let Some(free_bytes) = directory.free_bytes() else { return };
+        self.room_left.set_free_bytes(free_bytes);
+        let seconds_left = self.room_left.seconds();
         self.room.is_cut = self.room_left.is_cut();
-        let (line, path) = (self.room.look(free_bytes, *segment_bytes, elapsed), directory.path.display());
+        let (line, path) = (self.room.look(free_bytes, *segment_bytes, seconds_left), directory.path.display());
         if let Some(line) = &line {
             log::warn!("durable log: {path}: {line}");
         }
         let is_said = self.room.has_said_rate;
-        if let (None, Some(seconds), false) = (line, self.room.seconds_left, is_said) {
+        if let (None, Some(seconds), false) = (line, seconds_left, is_said) {
             self.room.has_said_rate = true;
-            let (hours, gigabytes) = (seconds / 3_600.0, free_bytes / 1_000_000_000);
+            let (hours, gigabytes) = (seconds as f64 / 3_600.0, free_bytes / 1_000_000_000);
             log::info!("durable log: {path}: {gigabytes} GB are left for the log, for {hours:.1} hours at the present rate; it is not cut");
         }
-        self.room_left.set(free_bytes, self.room.seconds_left);
     }
 
     fn fill(&mut self) {

@@ -2,9 +2,13 @@
 //! operator is told while there is time to do something about it.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-/// So long before the end, at the rate since the last segment: enough to make room, or to stop one replica and move its
+use parking_lot::Mutex;
+
+use super::write_rate::WriteRate;
+
+/// So long before the end, at the shard's write rate: enough to make room, or to stop one replica and move its
 /// directory.
 const WARN_BEFORE: Duration = Duration::from_secs(600);
 /// And whatever the rate, when fewer segments than these fit.
@@ -15,25 +19,31 @@ const UNKNOWN: u64 = u64::MAX;
 /// What is left for the log, for who shows it.
 pub struct RoomLeft {
     bytes: AtomicU64,
-    seconds: AtomicU64,
+    log_bytes: AtomicU64,
+    rate: Mutex<WriteRate>,
     is_cut: AtomicBool,
 }
 
-impl Default for RoomLeft {
-    fn default() -> Self {
-        Self { bytes: AtomicU64::new(UNKNOWN), seconds: AtomicU64::new(UNKNOWN), is_cut: AtomicBool::new(false) }
-    }
-}
-
 impl RoomLeft {
-    /// Bytes of the file system, as of the last segment.
+    pub(super) fn new(segment_bytes: u64) -> Self {
+        let rate = Mutex::new(WriteRate::new(segment_bytes));
+        Self { bytes: AtomicU64::new(UNKNOWN), log_bytes: AtomicU64::new(0), rate, is_cut: AtomicBool::new(false) }
+    }
+
+    /// The free space of the file system, at most a few seconds old.
     pub fn bytes(&self) -> Option<u64> {
         Some(self.bytes.load(Ordering::Relaxed)).filter(|&bytes| bytes != UNKNOWN)
     }
 
-    /// For how many seconds they last at the present rate; none for a log that is cut.
+    /// How long the free space lasts at the shard's write rate. `None` if the log is compacted or the rate is unknown.
     pub fn seconds(&self) -> Option<u64> {
-        Some(self.seconds.load(Ordering::Relaxed)).filter(|&seconds| seconds != UNKNOWN)
+        let rate = self.rate.lock().bytes_per_second(Instant::now()).filter(|_| !self.is_cut())?;
+        Some((self.bytes()? as f64 / rate) as u64)
+    }
+
+    /// The size of the segments that compaction has not released.
+    pub fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Relaxed)
     }
 
     /// The log is cut from time to time, or will be: what it takes now says nothing of how long the disk lasts.
@@ -41,13 +51,22 @@ impl RoomLeft {
         self.is_cut.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn is_cut(&self) -> bool {
+    /// Whether the host lets the log be compacted.
+    pub fn is_cut(&self) -> bool {
         self.is_cut.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set(&self, bytes: u64, seconds: Option<f64>) {
+    pub(super) fn set_free_bytes(&self, bytes: u64) {
         self.bytes.store(bytes, Ordering::Relaxed);
-        self.seconds.store(seconds.map_or(UNKNOWN, |seconds| seconds as u64), Ordering::Relaxed);
+    }
+
+    pub(super) fn set_log_bytes(&self, bytes: u64) {
+        self.log_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// See [`WriteRate::record`].
+    pub(super) fn record_write(&self, bytes: u64, is_up_to_date: bool) {
+        self.rate.lock().record(Instant::now(), bytes, is_up_to_date);
     }
 }
 
@@ -56,23 +75,17 @@ impl RoomLeft {
 pub(super) struct Room {
     /// The log is cut behind the host's database, so what it takes now is no rate.
     pub is_cut: bool,
-    pub seconds_left: Option<f64>,
     /// How long it lasts was said.
     pub has_said_rate: bool,
-    free_bytes: Option<u64>,
     /// So much was free when it was said last.
     warned_at_bytes: Option<u64>,
 }
 
 impl Room {
-    /// `free_bytes` are left, `elapsed` after the look before, where there was one. The rate is that of the file system, on which
-    /// other groups have their logs too. A line where it is too little: once, and again each time that half of that is gone.
-    pub fn look(&mut self, free_bytes: u64, segment_bytes: u64, elapsed: Option<Duration>) -> Option<String> {
-        let taken = self.free_bytes.replace(free_bytes).map_or(0, |before| before.saturating_sub(free_bytes));
-        let elapsed = elapsed.filter(|_| taken > 0 && !self.is_cut);
-        let seconds_left = elapsed.map(|elapsed| elapsed.as_secs_f64() * free_bytes as f64 / taken as f64);
-        self.seconds_left = seconds_left;
-        let lasts = seconds_left.is_none_or(|seconds| seconds >= WARN_BEFORE.as_secs_f64());
+    /// Returns a warning if `free_bytes`, which last for `seconds_left`, are too few: once, and again each time that half of them
+    /// are gone.
+    pub fn look(&mut self, free_bytes: u64, segment_bytes: u64, seconds_left: Option<u64>) -> Option<String> {
+        let lasts = seconds_left.is_none_or(|seconds| seconds >= WARN_BEFORE.as_secs());
         if free_bytes / segment_bytes >= SEGMENTS_FEW && lasts {
             // Where the rate goes up and down it is said once, unless much room was made.
             self.warned_at_bytes = self.warned_at_bytes.filter(|&warned| free_bytes <= warned.saturating_mul(2));
@@ -83,7 +96,7 @@ impl Room {
             return None;
         }
         self.warned_at_bytes = Some(free_bytes);
-        let lasts = seconds_left.map_or_else(String::new, |seconds| format!(", for {seconds:.0} s at the present rate"));
+        let lasts = seconds_left.map_or_else(String::new, |seconds| format!(", for {seconds} s at the present rate"));
         let never_cut = if self.is_cut { "" } else { "; it is never cut" };
         Some(format!(
             "{} MB are left for the log{lasts}{never_cut}, and this replica stops when there are none: give it more room (no file of \
@@ -110,14 +123,13 @@ mod tests {
     #[test]
     fn too_little_room_is_said_once_and_again_when_half_of_it_is_gone() {
         let mut room = Room::default();
-        let mut after = |seconds, free_gb| room.look(free_gb * GB, SEGMENT_BYTES, Some(Duration::from_secs(seconds)));
-        assert_eq!(after(0, 62), None, "no rate is known");
-        assert_eq!(after(10, 61), None);
-        let said = after(10, 59).expect("less than ten minutes");
+        let mut after = |seconds_left, free_gb| room.look(free_gb * GB, SEGMENT_BYTES, Some(seconds_left));
+        assert_eq!(after(610, 61), None);
+        let said = after(295, 59).expect("less than ten minutes");
         assert!(said.starts_with("59000 MB are left for the log, for 295 s at the present rate"), "{said}");
-        assert_eq!([after(10, 58), after(1_000, 57), after(10, 30)], [None, None, None]);
-        assert!(after(10, 29).is_some());
-        assert_eq!(after(10, 100), None, "room was made");
+        assert_eq!([after(580, 58), after(57_000, 57), after(11, 30)], [None, None, None]);
+        assert!(after(290, 29).is_some());
+        assert_eq!(after(1_000, 100), None, "room was made");
         assert!(after(10, 50).is_some(), "and is gone again");
     }
 
@@ -127,7 +139,7 @@ mod tests {
         let halves = std::iter::successors(Some(4 * SEGMENT_BYTES), |free| (*free > 0).then_some(free / 2));
         let said = halves.filter_map(|free| room.look(free, SEGMENT_BYTES, None)).count();
         assert!((10..40).contains(&said), "{said}");
-        let seconds = Some(Duration::from_secs(1));
+        let seconds = None;
         assert_eq!([0; 3].map(|free| room.look(free, SEGMENT_BYTES, seconds)), [None, None, None]);
         assert_eq!(room.look(100 * GB, SEGMENT_BYTES, seconds), None, "room was made");
         assert!(room.look(0, SEGMENT_BYTES, seconds).is_some(), "and is gone again");
@@ -141,9 +153,14 @@ mod tests {
 
     #[test]
     fn what_a_log_that_is_cut_takes_at_the_moment_is_no_reason_to_warn() {
+        let left = RoomLeft::new(SEGMENT_BYTES);
+        left.set_free_bytes(GB);
+        left.record_write(GB, true);
+        left.record_write(GB, true);
+        assert!(left.seconds().is_some());
+        left.expect_cuts();
+        assert_eq!(left.seconds(), None);
         let mut room = Room { is_cut: true, ..Room::default() };
-        let mut after = |free_gb| room.look(free_gb * GB, SEGMENT_BYTES, Some(Duration::from_secs(1)));
-        assert_eq!([after(40), after(39), after(38), after(1)], [None, None, None, None]);
         let said = room.look(4 * SEGMENT_BYTES, SEGMENT_BYTES, None).expect("four segments");
         assert!(said.starts_with("268 MB are left for the log, and this replica stops"), "{said}");
     }
