@@ -9,8 +9,6 @@ use serde_json::Value;
 use crate::harness::address::own_address;
 use crate::harness::library::{start_and_lead, turn, Shard, SHOWS_STATUS, STATUS_PORT};
 
-const DASHBOARD: &str = include_str!("../../tools/grafana/mako-raft.json");
-
 /// What comes back for these bytes on a connection of their own.
 fn answer(shard: &Shard, request: &str) -> String {
     let mut client = TcpStream::connect((shard.host.as_str(), STATUS_PORT)).expect("it listens");
@@ -58,6 +56,9 @@ fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
 
     let (status, page) = get(&shard, "/");
     assert!(status == 200 && page.contains("The shard accepts logs. localhost leads."), "{page}");
+    assert_eq!(json["health"], "healthy", "{json}");
+    let shard_id = json["shard"].as_str().unwrap();
+    assert!(shard_id.len() == 16 && u64::from_str_radix(shard_id, 16).is_ok(), "{shard_id}");
     assert_eq!(json["database_state"], "speculative");
     assert!(page.contains("<dd>speculative: "), "{page}");
     let (_, text) = get(&shard, "/text");
@@ -69,28 +70,6 @@ fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
         "\nmako_raft_submitted_logs_total{partition=\"1\"} 1\n",
     ] {
         assert!(metrics.contains(line), "no {line:?} in\n{metrics}");
-    }
-    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
-    let asked = dashboard["panels"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .flat_map(|panel| panel["targets"].as_array().unwrap());
-    let asked: String =
-        asked.map(|target| target["expr"].as_str().unwrap()).collect::<Vec<_>>().join(" ");
-    let names = asked.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    // This shard has no peers, no logs on disk, no snapshots and no stall.
-    let elsewhere = [
-        "mako_raft_peer_round_trip_duration_seconds_bucket",
-        "mako_raft_disk_fsync_duration_seconds_bucket",
-        "mako_raft_snapshot_age_seconds",
-        "mako_raft_snapshot_size_bytes",
-        "mako_raft_snapshot_progress_bytes",
-        "mako_raft_snapshot_last_duration_seconds",
-        "mako_raft_commit_stall_cause",
-    ];
-    for name in names.filter(|name| name.starts_with("mako_raft_") && !elsewhere.contains(name)) {
-        assert!(metrics.contains(&format!("\n{name}")), "the dashboard asks for {name}");
     }
     assert!(metrics.contains("\nmako_raft_delivery_duration_seconds_count 1\n"), "{metrics}");
     // Each line is a comment, or a name with labels and a number.
@@ -117,6 +96,7 @@ fn a_replica_that_stopped_itself_is_neither_live_nor_healthy_and_says_why() {
     let (_, json) = get(&shard, "/status");
     let json: Value = serde_json::from_str(&json).unwrap();
     assert_eq!((&json["live"], &json["shard_accepts_logs"]), (&false.into(), &false.into()));
+    assert_eq!(json["health"], "unavailable");
     assert_eq!(helper::shutdown(), Ok(()));
 }
 

@@ -1,4 +1,4 @@
-//! What this process delivered in the last minutes, for the curves.
+//! What this process delivered in the last minutes, for the charts.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

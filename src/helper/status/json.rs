@@ -7,6 +7,7 @@ use crate::ids::ProcessId;
 use crate::replica::output::PeerView;
 use crate::runtime::Port;
 
+use super::health::Health;
 use super::links;
 use super::moment::Moment;
 use super::page::Page;
@@ -20,12 +21,16 @@ pub(super) fn page(moment: &Moment<'_>) -> Page {
 fn document(moment: &Moment<'_>) -> Value {
     let (lives, accepts) = (moment.lives(), moment.shard_accepts());
     let report = moment.snapshot_report();
+    let health = Health::of(moment);
     json!({
         "process": moment.name(moment.topology.me),
+        "shard": format!("{:016x}", moment.topology.fingerprint),
         "version": env!("CARGO_PKG_VERSION"),
         "live": lives.is_ok(),
         "shard_accepts_logs": accepts.is_ok(),
         "reason": accepts.err(),
+        "health": health.level.word(),
+        "problems": health.problems,
         "database": database_word(moment.has_complete_database()),
         "replica": replica(moment),
         "processes": moment.peers.iter().map(|peer| process(moment, peer)).collect::<Vec<_>>(),
@@ -68,6 +73,7 @@ fn replica(moment: &Moment<'_>) -> Option<Value> {
         "voters": names(&status.voters),
         "learners": names(&status.learners),
         "connected": names(&status.connected),
+        "foreign_peers": status.foreign,
         "host_state": status.transfer.to_string(),
         "disk_left": moment.runtime.room_left().map(|room| json!({ "bytes": room.bytes(), "seconds": room.seconds() })),
         "survives": status.survives.map(|survives| json!({ "log": survives.log, "databases": survives.databases })),
@@ -76,13 +82,16 @@ fn replica(moment: &Moment<'_>) -> Option<Value> {
 
 /// Another process, as far as this one knows.
 fn process(moment: &Moment<'_>, peer: &PeerView) -> Value {
+    // Only a leader sends heartbeats.
+    let is_measured = peer.is_connected && moment.is_leader();
+    let median = peer.round_trips.percentile(50).filter(|_| is_measured);
     json!({
         "process": moment.name(peer.process),
         "connected": peer.is_connected,
         "database": database_word(peer.has_complete_database),
         "acknowledged_index": peer.acknowledged.map(|index| index.0),
         "delivered_index": peer.delivered.map(|index| index.0),
-        "median_answer_seconds": peer.round_trips.percentile(50).map(|took| took.as_secs_f64()),
+        "median_answer_seconds": median.map(|took| took.as_secs_f64()),
         "link": links::json(peer),
     })
 }

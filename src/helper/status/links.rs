@@ -30,6 +30,11 @@ pub(super) fn json(peer: &PeerView) -> Option<Value> {
 pub(super) fn write(metrics: &mut Metrics, moment: &Moment<'_>) {
     let connected = moment.peers.iter().filter(|peer| peer.is_connected);
     let labelled = |peer: &PeerView| format!("to=\"{}\"", label(moment.name(peer.process)));
+    metrics.labelled(
+        "peer_connected",
+        "1 while there is a link to the peer.",
+        moment.peers.iter().map(|peer| (labelled(peer), u8::from(peer.is_connected))),
+    );
     let mut each = |name: &str, help: &str, value: fn(&PeerView) -> Option<f64>| {
         let rows = connected.clone().filter_map(|peer| Some((labelled(peer), value(peer)?)));
         metrics.labelled(name, help, rows);

@@ -110,7 +110,9 @@ impl Row {
 
 pub(super) fn page(moment: &Moment<'_>) -> Page {
     let mut metrics = Metrics::default();
+    identity(&mut metrics, moment);
     of_replica(&mut metrics, moment);
+    disk(&mut metrics, moment);
     let traffic = moment.traffic.as_ref();
     metrics.one(
         "network_received_bytes_total",
@@ -142,6 +144,48 @@ pub(super) fn page(moment: &Moment<'_>) -> Page {
     Page { status: 200, kind: KIND, body: metrics.into_text() }
 }
 
+fn identity(metrics: &mut Metrics, moment: &Moment<'_>) {
+    let version = format!("version=\"{}\"", env!("CARGO_PKG_VERSION"));
+    metrics.labelled("build_info", "The version of the library.", [(version, 1)]);
+    // The label `shard` is left to the scrape configuration: the fingerprint changes with the
+    // addresses, and a replica that is down needs the label too.
+    let (process, fingerprint) = (moment.name(moment.topology.me), moment.topology.fingerprint);
+    metrics.labelled(
+        "process_info",
+        "The name of this process, and the fingerprint of its shard's topology.",
+        [(format!("process=\"{}\",fingerprint=\"{fingerprint:016x}\"", label(process)), 1)],
+    );
+    let lineage = moment.replica.as_ref().ok().and_then(|status| status.lineage);
+    metrics.labelled(
+        "lineage_info",
+        "The lineage that this replica belongs to.",
+        lineage.map(|(_, id)| (format!("lineage=\"{id:016x}\""), 1)),
+    );
+    metrics.one(
+        "lineage_generation",
+        "1 after the bootstrap, and one more after each force-new-cluster.",
+        lineage.map(|(generation, _)| generation),
+    );
+}
+
+fn disk(metrics: &mut Metrics, moment: &Moment<'_>) {
+    let Some(disk) = moment.runtime.room_left() else { return };
+    metrics.one("disk_left_bytes", "The free space for the data directory.", disk.bytes());
+    metrics.one(
+        "disk_left_seconds",
+        "How long the free space lasts at the shard's write rate, if the log is never compacted.",
+        disk.seconds(),
+    );
+    metrics.one("log_disk_bytes", "The size of the Raft log on disk.", Some(disk.log_bytes()));
+    let stored = moment.replica.as_ref().ok().and_then(|status| status.snapshot.stored);
+    let snapshot_bytes = stored.map_or(0, |stored| stored.bytes);
+    metrics.one(
+        "checkpoint_distance_bytes",
+        "The growth of the log between two checkpoints, if the log is compacted.",
+        disk.is_cut().then(|| moment.configuration.settings.log_disk_bytes.max(snapshot_bytes)),
+    );
+}
+
 fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
     let (lives, accepts) = (moment.lives().is_ok(), moment.shard_accepts().is_ok());
     metrics.one("live", "1 while the process can go on by itself.", Some(u8::from(lives)));
@@ -151,23 +195,11 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
         "1 while the host's database has all logs.",
         moment.has_complete_database().map(u8::from),
     );
-    let room = moment.runtime.room_left();
-    metrics.one(
-        "disk_left_bytes",
-        "What the file system has left for the log.",
-        room.and_then(|room| room.bytes()),
-    );
-    metrics.one(
-        "disk_left_seconds",
-        "How long that lasts at the present rate; missing for a log that is cut.",
-        room.and_then(|room| room.seconds()),
-    );
     let Ok(status) = &moment.replica else { return };
-    let leads = status.leader == Some(moment.topology.me);
     let survives = status.survives;
     let mut one = |name: &str, help: &str, value: u64| metrics.one(name, help, Some(value));
     one("has_leader", "1 while a leader is known.", u64::from(status.leader.is_some()));
-    one("is_leader", "1 while this process leads.", u64::from(leads));
+    one("is_leader", "1 while this process leads.", u64::from(moment.is_leader()));
     one("leader_changes_total", "Leaders that were seen, but the first.", status.leader_changes);
     one("term", "The Raft term.", status.term.0);
     one("commit_index", "The last committed entry.", status.commit.0);
@@ -179,6 +211,7 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
     one("log_memory_bytes", "The log in memory.", status.log_bytes as u64);
     one("voters", "Voting members.", status.voters.len() as u64);
     one("connected_peers", "Connected processes.", status.connected.len() as u64);
+    one("foreign_peers", "Connected processes of another lineage.", status.foreign as u64);
     one(
         "refused_messages_total",
         "Messages that no peer of this library sends.",

@@ -7,8 +7,8 @@
 mod client;
 mod connection;
 pub mod control_socket;
-mod curves;
 pub mod endpoint;
+mod health;
 mod history;
 mod https;
 pub mod identity;

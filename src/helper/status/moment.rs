@@ -29,12 +29,20 @@ impl<'a> Moment<'a> {
             groups.into_iter().next().map(|(_, status)| status).ok_or(NoAnswer::Ended)
         });
         let (topology, failure) = (&configuration.topology, runtime.failure());
-        let peers = peers.unwrap_or_default();
+        let mut peers = peers.unwrap_or_default();
+        // The replica remembers a peer's last report, which must not be shown as current.
+        for peer in peers.iter_mut().filter(|peer| !peer.is_connected) {
+            (peer.has_complete_database, peer.delivered) = (None, None);
+        }
         Self { runtime, configuration, topology, failure, replica, peers, traffic }
     }
 
     pub fn name(&self, process: ProcessId) -> &'a str {
         self.topology.name_of(process)
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.replica.as_ref().is_ok_and(|status| status.leader == Some(self.topology.me))
     }
 
     /// Its host's database has all logs; `None`: it has met no shard yet.
@@ -65,7 +73,7 @@ impl<'a> Moment<'a> {
     /// Whether the shard accepts logs, as far as this process knows, or else why not.
     pub fn shard_accepts(&self) -> Result<(), String> {
         let status = self.lives()?;
-        let leads = status.leader == Some(self.topology.me);
+        let leads = self.is_leader();
         match status.leader {
             None => Err(format!("no leader; {}", waits(status))),
             // Only the leader knows what holds its submitters up.

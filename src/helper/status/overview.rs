@@ -1,4 +1,6 @@
-//! The page for people. Its facts are there without JavaScript; with it they follow the shard.
+//! The status page. It is complete without JavaScript; its script only keeps it up to date.
+
+mod chart;
 
 use std::fmt::{Display, Write as _};
 use std::time::Duration;
@@ -9,33 +11,40 @@ use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
 
 use super::authority;
-use super::curves::{picture, Point};
+use super::health::{Health, Level};
 use super::history::{History, Pace};
 use super::moment::Moment;
 use super::page::{Page, HTML};
-use super::snapshot;
+use super::snapshot::{self, human_age, human_size};
+use chart::{chart, Point};
 
-/// `{title}` and `{main}`, in this order, stand for what is written here.
+/// Has the placeholders `{title}` and `{main}`, in this order.
 const TEMPLATE: &str = include_str!("overview.html");
+/// The contents of a cell whose value this replica does not know.
+const UNKNOWN: &str = "–";
 
 pub(super) fn page(moment: &Moment<'_>, history: &History) -> Page {
     let name = escaped(moment.name(moment.topology.me));
-    let report = moment.snapshot_report();
-    let warnings = report.as_ref().map(snapshot::html::warnings).unwrap_or_default();
-    let snapshots = report.as_ref().map(snapshot::html::details).unwrap_or_default();
+    let health = Health::of(moment);
+    let title = match health.level {
+        Level::Healthy => name.clone(),
+        level => format!("{name}: {}", level.word()),
+    };
+    let snapshots = moment.snapshot_report().map(|report| snapshot::html::details(&report));
     // Empty sections are written too, because the page's script only replaces existing ones.
     let main = [
         format!("<h1 id=\"name\">{name}</h1>"),
-        verdict(moment),
-        format!("<section id=\"warnings\">{warnings}</section>"),
+        identity(moment),
+        verdict(moment, &health),
         processes(moment),
-        format!("<section id=\"snapshots\">{snapshots}</section>"),
-        curves(&history.paces()),
+        charts(&history.paces()),
+        format!("<section id=\"snapshots\">{}</section>", snapshots.unwrap_or_default()),
+        format!("<section id=\"disk\">{}</section>", disk(moment).unwrap_or_default()),
         partitions(moment),
     ];
     let (head, rest) = TEMPLATE.split_once("{title}").unwrap_or_default();
     let (middle, tail) = rest.split_once("{main}").unwrap_or_default();
-    Page { status: 200, kind: HTML, body: [head, &name, middle, &main.concat(), tail].concat() }
+    Page { status: 200, kind: HTML, body: [head, &title, middle, &main.concat(), tail].concat() }
 }
 
 /// Text of the configuration or of a host, where it can only be text.
@@ -54,22 +63,40 @@ pub(super) fn escaped(text: &str) -> String {
     safe
 }
 
-fn verdict(moment: &Moment<'_>) -> String {
-    let (class, text) = match moment.shard_accepts() {
-        Ok(()) => ("verdict", format!("The shard accepts logs.{}", leader(moment))),
-        Err(reason) => ("verdict bad", format!("The shard accepts no logs: {}.", escaped(&reason))),
+fn identity(moment: &Moment<'_>) -> String {
+    let lineage = moment.replica.as_ref().ok().and_then(|status| status.lineage);
+    let lineage =
+        lineage.map(|(generation, id)| format!(" · lineage {id:016x}, generation {generation}"));
+    format!(
+        "<p id=\"identity\" class=\"note\">mako-raft {} · shard {:016x}{}</p>",
+        env!("CARGO_PKG_VERSION"),
+        moment.topology.fingerprint,
+        lineage.unwrap_or_default()
+    )
+}
+
+fn verdict(moment: &Moment<'_>, health: &Health) -> String {
+    let mut text = match (moment.lives(), moment.shard_accepts()) {
+        (_, Ok(())) => format!("The shard accepts logs.{}", leader(moment)),
+        (Err(reason), _) => format!("This replica is out of service: {}.", escaped(&reason)),
+        (_, Err(reason)) => format!("The shard accepts no logs: {}.", escaped(&reason)),
     };
-    let survives = moment.replica.as_ref().ok().and_then(|status| status.survives);
-    let survives = survives.map_or_else(String::new, |survives| {
+    if let Some(survives) = moment.replica.as_ref().ok().and_then(|status| status.survives) {
         let times = |failures| match failures {
             0 => "no further failure".to_owned(),
             1 => "one more failure".to_owned(),
             more => format!("{more} more failures"),
         };
         let (log, databases) = (times(survives.log), times(survives.databases));
-        format!("<br>Its log survives {log}, its databases survive {databases}.")
-    });
-    format!("<p id=\"verdict\" role=\"status\" class=\"{class}\">{text}{survives}</p>")
+        let _ = write!(text, "<br>Its log survives {log}, and its databases survive {databases}.");
+    }
+    let item = |problem: &String| format!("<li>{}</li>", escaped(problem));
+    let problems: String = health.problems.iter().map(item).collect();
+    format!(
+        "<div id=\"verdict\" role=\"status\" class=\"{level}\"><strong>{level}</strong>\
+         <p>{text}</p><ul>{problems}</ul></div>",
+        level = health.level.word()
+    )
 }
 
 fn leader(moment: &Moment<'_>) -> String {
@@ -78,41 +105,49 @@ fn leader(moment: &Moment<'_>) -> String {
 }
 
 fn processes(moment: &Moment<'_>) -> String {
-    let mut rows = String::new();
-    for process in &moment.topology.processes {
-        let is_this = process.id == moment.topology.me;
-        let peer = moment.peers.iter().find(|peer| peer.process == process.id);
-        let status = moment.replica.as_ref().ok();
-        let (role, lag, database) = match (status, peer) {
-            (Some(status), _) if is_this => (
-                status.role.to_owned(),
-                behind(status, Some(status.delivered.0)),
-                moment.has_complete_database(),
-            ),
-            (Some(status), Some(peer)) => {
-                let delivered = peer.delivered.map(|delivered| delivered.0);
-                (role_of(peer, status), behind(status, delivered), peer.has_complete_database)
-            }
-            _ => ("unknown".to_owned(), String::new(), None),
-        };
-        let answers =
-            peer.and_then(|peer| peer.round_trips.percentile(50)).map_or_else(String::new, short);
-        let name = named(moment, process, is_this);
-        let _ = write!(
-            rows,
-            "<tr><td>{name}</td><td>{role}</td><td class=\"number\">{lag}</td><td>{}</td><td class=\"number\">{answers}</td></tr>",
-            database_word(database)
-        );
-    }
-    let leads =
-        moment.replica.as_ref().is_ok_and(|status| status.leader == Some(moment.topology.me));
-    let hint = match leads {
-        true => "<p>Behind: committed entries that its callbacks have not delivered.</p>",
-        false => "<p>The leader's page knows how far the others are behind.</p>",
+    let rows: String =
+        moment.topology.processes.iter().map(|process| process_row(moment, process)).collect();
+    let hint = match moment.is_leader() {
+        true => "Behind: committed entries that the process has not delivered to its host.",
+        false => "Only the leader's page shows how far the other processes are behind.",
     };
     format!(
-        "<section id=\"processes\"><h2>Processes</h2><div class=\"wide\"><table><tr><th>process</th><th>role</th>\
-         <th class=\"number\">behind</th><th>database</th><th class=\"number\">answers in</th></tr>{rows}</table></div>{hint}</section>"
+        "<section id=\"processes\"><h2>Processes</h2><div class=\"wide\"><table>\
+         <tr><th>process</th><th>role</th><th>database</th><th class=\"number\">behind</th>\
+         <th class=\"number\">round trip</th></tr>{rows}</table></div>\
+         <p class=\"note\">{hint}</p></section>"
+    )
+}
+
+fn process_row(moment: &Moment<'_>, process: &Process) -> String {
+    let is_this = process.id == moment.topology.me;
+    let peer = moment.peers.iter().find(|peer| peer.process == process.id);
+    let status = moment.replica.as_ref().ok();
+    let (role, delivered, database) = match (status, peer) {
+        (Some(status), _) if is_this => {
+            (status.role, Some(status.delivered), moment.has_complete_database())
+        }
+        (Some(status), Some(peer)) => {
+            (role_of(peer, status), peer.delivered, peer.has_complete_database)
+        }
+        _ => ("unknown", None, None),
+    };
+    let behind = status
+        .zip(delivered)
+        .map(|(status, delivered)| grouped(status.commit.0.saturating_sub(delivered.0)));
+    let round_trip = peer
+        .filter(|peer| peer.is_connected && peer.link.round_trip_us > 0)
+        .map(|peer| short(Duration::from_micros(peer.link.round_trip_us)));
+    let mark = |is_bad: bool| if is_bad { " class=\"bad\"" } else { "" };
+    format!(
+        "<tr><td>{}</td><td{}>{role}</td><td{}>{}</td><td class=\"number\">{}</td>\
+         <td class=\"number\">{}</td></tr>",
+        named(moment, process, is_this),
+        mark(peer.is_some_and(|peer| !peer.is_connected)),
+        mark(database == Some(false)),
+        database_word(database),
+        behind.as_deref().unwrap_or(UNKNOWN),
+        round_trip.as_deref().unwrap_or(UNKNOWN),
     )
 }
 
@@ -123,70 +158,71 @@ fn named(moment: &Moment<'_>, process: &Process, is_this: bool) -> String {
         _ if is_this => format!("<strong>{name}</strong> (this)"),
         Some(port) if moment.configuration.settings.status_listen.is_none() => {
             let place = escaped(&authority(&process.host, port));
-            format!("<a href=\"http://{place}/\">{name}</a>")
+            format!("<a href=\"//{place}/\">{name}</a>")
         }
         _ => name,
     }
 }
 
-fn role_of(peer: &PeerView, status: &Status) -> String {
+fn role_of(peer: &PeerView, status: &Status) -> &'static str {
     let is = |processes: &[ProcessId]| processes.contains(&peer.process);
-    let role = match peer.has_complete_database {
+    match peer.has_complete_database {
+        _ if !peer.is_connected => "not connected",
+        _ if status.lineage.is_none() => "connected",
         _ if status.leader == Some(peer.process) => "leader",
         Some(false) if is(&status.voters) => "witness",
+        _ if is(&status.voters) && status.leader.is_none() => "voter",
         _ if is(&status.voters) => "follower",
         _ if is(&status.learners) => "learner",
-        _ => "no member",
-    };
-    if peer.is_connected {
-        role.to_owned()
-    } else {
-        format!("{role}, not connected")
+        _ => "not a member",
     }
 }
 
-/// How many committed entries its callbacks have not delivered.
-fn behind(status: &Status, delivered: Option<u64>) -> String {
-    delivered
-        .map_or_else(String::new, |delivered| grouped(status.commit.0.saturating_sub(delivered)))
+fn disk(moment: &Moment<'_>) -> Option<String> {
+    let disk = moment.runtime.room_left()?;
+    let free = disk.bytes().map_or(UNKNOWN.to_owned(), human_size);
+    let lasts = disk.seconds().map(human_age);
+    let lasts = lasts.map(|time| format!(", enough for {time} at the shard's write rate"));
+    Some(format!(
+        "<h2>Disk</h2><dl><dt>Raft log</dt><dd>{}</dd><dt>free space</dt><dd>{free}{}</dd></dl>",
+        human_size(disk.log_bytes()),
+        lasts.unwrap_or_default()
+    ))
 }
 
-fn curves(paces: &[Pace]) -> String {
-    let points = |value: &dyn Fn(&Pace) -> Option<f64>| -> Vec<Point> {
-        paces.iter().filter_map(|pace| Some((pace.ago, value(pace)?))).collect()
+fn charts(paces: &[Pace]) -> String {
+    let points = |value: fn(&Pace) -> Option<f64>| -> Vec<Point> {
+        paces.iter().map(|pace| (pace.ago, value(pace))).collect()
     };
-    let seconds = |took: Option<Duration>| took.map(|took| took.as_secs_f64());
     let now = paces.last();
     let (logs, bytes) = now.map_or((0.0, 0.0), |pace| (pace.logs_per_s, pace.bytes_per_s));
-    let bytes = if bytes < 1e6 {
-        format!("{:.0} kB/s", bytes / 1e3)
-    } else {
-        format!("{:.0} MB/s", bytes / 1e6)
-    };
-    let rate = format!("{} logs/s, {bytes}", grouped(logs.round() as u64));
-    let rates = picture(
-        "logs delivered here per second",
-        &[("first", points(&|pace| Some(pace.logs_per_s)))],
+    let rate = format!("{} logs/s, {}/s", grouped(logs.round() as u64), human_size(bytes as u64));
+    let rates = chart(
+        "Logs delivered per second",
+        &[("first", points(|pace| Some(pace.logs_per_s)))],
+        |logs| format!("{}/s", grouped(logs.round() as u64)),
     );
     let latency = match now.and_then(|pace| Some((pace.median?, pace.percentile_99?))) {
         Some((median, most)) => format!(
-            "<span class=\"first-name\">half within {}</span>, <span class=\"second-name\">99 % within {}</span>",
+            "<span class=\"first-name\">median {}</span>, \
+             <span class=\"second-name\">99th percentile {}</span>",
             short(median),
             short(most)
         ),
-        None => "no log of this process was delivered in the last seconds".to_owned(),
+        None => "No log submitted by this process was delivered in the last seconds.".to_owned(),
     };
-    let latencies = picture(
-        "time from a log's acceptance to its callback",
+    let latencies = chart(
+        "Time from the acceptance of a log to its callback",
         &[
-            ("first", points(&|pace| seconds(pace.median))),
-            ("second", points(&|pace| seconds(pace.percentile_99))),
+            ("second", points(|pace| Some(pace.percentile_99?.as_micros() as f64))),
+            ("first", points(|pace| Some(pace.median?.as_micros() as f64))),
         ],
+        |micros| short(Duration::from_micros(micros as u64)),
     );
-    let minutes = paces.first().map_or(0, |pace| pace.ago.as_secs().div_ceil(60));
     format!(
-        "<section id=\"rate\"><h2>Delivered here</h2><p>{rate}; the last {minutes} min:</p>{rates}</section>\
-         <section id=\"latency\"><h2>From acceptance to callback</h2><p>{latency}</p>{latencies}</section>"
+        "<section id=\"rate\"><h2>Logs delivered to this host</h2><p>{rate}</p>{rates}</section>\
+         <section id=\"latency\"><h2>Latency from acceptance to callback</h2><p>{latency}</p>\
+         {latencies}</section>"
     )
 }
 
@@ -264,8 +300,8 @@ mod tests {
     }
 
     #[test]
-    fn curves_of_a_process_that_has_just_started_are_empty_and_say_so() {
-        let html = curves(&[]);
-        assert!(html.contains("0 logs/s") && html.contains("no log of this process"), "{html}");
+    fn charts_of_a_process_that_has_just_started_are_empty_and_say_so() {
+        let html = charts(&[]);
+        assert!(html.contains("0 logs/s") && html.contains("No log submitted"), "{html}");
     }
 }

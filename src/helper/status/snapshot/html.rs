@@ -5,20 +5,6 @@ use crate::types::snapshot::DatabaseState;
 
 use super::{human_age, human_size, Operation, SnapshotReport};
 
-/// The conditions that need the operator's attention. Empty if there are none.
-pub fn warnings(report: &SnapshotReport<'_>) -> String {
-    let mut warnings = Vec::new();
-    for stall in &report.stalls {
-        warnings.push(format!("Commits have stalled: {} {}.", stall.process, stall.reason));
-    }
-    if report.status.database == DatabaseState::Diverged {
-        warnings.push("This replica's database has diverged from the log.".to_owned());
-    }
-    warnings.extend(report.status.advice.map(|advice| format!("Action needed: {advice}.")));
-    let paragraph = |text: &String| format!("<p class=\"verdict bad\">{}</p>", escaped(text));
-    warnings.iter().map(paragraph).collect()
-}
-
 /// The database state, the stored snapshot and the operations in progress.
 pub fn details(report: &SnapshotReport<'_>) -> String {
     let (status, counters) = (report.status, report.status.counters);

@@ -13,7 +13,7 @@ pub(in crate::helper) mod text;
 use crate::config::Topology;
 use crate::ids::ProcessId;
 use crate::replica::output::Status;
-use crate::types::snapshot::{Activity, Progress, SnapshotStatus};
+use crate::types::snapshot::{Activity, DatabaseState, Progress, SnapshotStatus};
 
 /// The snapshot figures of one replica, with process ids resolved to names.
 pub(in crate::helper) struct SnapshotReport<'a> {
@@ -39,6 +39,19 @@ impl<'a> SnapshotReport<'a> {
             operations: operations.collect(),
             stalls: stalls.collect(),
         }
+    }
+
+    /// The conditions that need the operator's attention, one sentence each.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        for stall in &self.stalls {
+            problems.push(format!("Commits have stalled: {} {}.", stall.process, stall.reason));
+        }
+        if self.status.database == DatabaseState::Diverged {
+            problems.push("This replica's database has diverged from the log.".to_owned());
+        }
+        problems.extend(self.status.advice.map(|advice| format!("Action needed: {advice}.")));
+        problems
     }
 }
 

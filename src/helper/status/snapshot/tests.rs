@@ -88,17 +88,18 @@ fn json_gives_exact_figures_and_process_names() {
 #[test]
 fn the_page_escapes_names_and_warns_only_if_something_is_wrong() {
     let status = busy_replica();
-    let page = html::warnings(&report(&status)) + &html::details(&report(&status));
+    let page = html::details(&report(&status));
     assert!(!page.contains(NAMES[2]), "{page}");
-    for part in [
-        "&lt;p&quot;2&gt; is not connected",
-        "has diverged",
-        "restart this process",
-        "<progress value=\"250000000\" max=\"1000000000\">",
-    ] {
-        assert!(page.contains(part), "no {part:?} in {page}");
-    }
-    assert_eq!(html::warnings(&report(&Status::default())), "");
+    assert!(page.contains("<progress value=\"250000000\" max=\"1000000000\">"), "{page}");
+    assert_eq!(
+        report(&status).problems(),
+        [
+            "Commits have stalled: <p\"2> is not connected.",
+            "This replica's database has diverged from the log.",
+            "Action needed: restart this process.",
+        ]
+    );
+    assert!(report(&Status::default()).problems().is_empty());
 }
 
 #[test]

@@ -1,0 +1,112 @@
+//! Judges the health of the shard as one replica sees it, for the status page and the JSON.
+
+use crate::config::topology::Role;
+use crate::ids::ProcessId;
+use crate::replica::output::{PeerView, Status};
+
+use super::moment::Moment;
+use super::snapshot::{human_age, human_size};
+
+/// A disk that is full sooner than this is a problem.
+const DISK_SECONDS_MIN: u64 = 3_600;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Level {
+    Healthy,
+    /// The shard accepts logs, but there are problems.
+    Degraded,
+    /// The shard accepts no logs, or this replica cannot tell.
+    Unavailable,
+}
+
+impl Level {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Healthy => "healthy",
+            Self::Degraded => "degraded",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+pub(super) struct Health {
+    pub level: Level,
+    /// One sentence each.
+    pub problems: Vec<String>,
+}
+
+impl Health {
+    pub fn of(moment: &Moment<'_>) -> Self {
+        let mut problems = Vec::new();
+        if let Ok(status) = &moment.replica {
+            problems.extend(split(status));
+            let own = moment.topology.me;
+            problems.extend(member(moment, status, own, moment.has_complete_database()));
+            problems.extend(moment.peers.iter().filter_map(|it| peer(moment, status, it)));
+            if problems.is_empty() {
+                problems.extend(lag(status));
+            }
+        }
+        problems.extend(moment.snapshot_report().iter().flat_map(|report| report.problems()));
+        problems.extend(disk(moment));
+        problems.extend(certificates(moment));
+        let level = match moment.shard_accepts() {
+            Err(_) => Level::Unavailable,
+            Ok(()) if problems.is_empty() => Level::Healthy,
+            Ok(()) => Level::Degraded,
+        };
+        Self { level, problems }
+    }
+}
+
+fn split(status: &Status) -> Option<String> {
+    (status.foreign > 0).then(|| {
+        "A connected process belongs to another lineage, so the shard may be split. \
+         The log of this replica names the process."
+            .to_owned()
+    })
+}
+
+/// Finds a follower that is slow, or frozen while its link is still open. Only the leader knows.
+fn lag(status: &Status) -> Option<String> {
+    let lags = status.survives?.databases + 1 < status.voters.len();
+    lags.then(|| "A follower is silent or does not keep up.".to_owned())
+}
+
+fn peer(moment: &Moment<'_>, status: &Status, peer: &PeerView) -> Option<String> {
+    if !peer.is_connected {
+        return Some(format!("{} is not connected.", moment.name(peer.process)));
+    }
+    member(moment, status, peer.process, peer.has_complete_database)
+}
+
+fn member(
+    moment: &Moment<'_>,
+    status: &Status,
+    process: ProcessId,
+    has_complete_database: Option<bool>,
+) -> Option<String> {
+    // A replica that has not been admitted does not know the members.
+    status.lineage?;
+    let should_vote = moment.topology.process(process).role == Role::Voter;
+    let problem = match (status.voters.contains(&process), status.learners.contains(&process)) {
+        (false, false) => "is not a member",
+        _ if has_complete_database == Some(false) => "has no complete database",
+        (false, true) if should_vote => "is catching up and does not vote yet",
+        _ => return None,
+    };
+    Some(format!("{} {problem}.", moment.name(process)))
+}
+
+fn disk(moment: &Moment<'_>) -> Option<String> {
+    let disk = moment.runtime.room_left()?;
+    let time = human_age(disk.seconds().filter(|&seconds| seconds < DISK_SECONDS_MIN)?);
+    Some(format!("The disk has {} left and will be full in {time}.", human_size(disk.bytes()?)))
+}
+
+fn certificates(moment: &Moment<'_>) -> Vec<String> {
+    let Some(certificates) = &moment.runtime.certificates else { return Vec::new() };
+    let status = certificates.status();
+    let problems = status.reload_error.into_iter().chain(status.warnings);
+    problems.map(|problem| format!("TLS: {problem}.")).collect()
+}
