@@ -290,6 +290,13 @@ add_test(NAME surface.hosts_of_earlier_versions_find_what_they_use
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface.sh" "${MAKO_RAFT_ROOT}/include" "${MAKO_RAFT_LIBRARY}"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_6391976.txt")
 
+# --- monitoring ---------------------------------------------------------------------------------
+
+add_test(NAME monitoring.alert_rules
+  COMMAND sh -c "command -v promtool || exit 77; exec promtool test rules alerts_test.yml"
+  WORKING_DIRECTORY "${MAKO_RAFT_ROOT}/tools/prometheus")
+set_tests_properties(monitoring.alert_rules PROPERTIES SKIP_RETURN_CODE 77)
+
 # --- other projects -----------------------------------------------------------------------------
 
 add_test(NAME foreign.project

@@ -1,5 +1,90 @@
-# Alerting rules for the database state and snapshots. docs/snapshots.md explains what to do.
+# Alerting rules for mako-raft. docs/monitoring.md explains what to do about each.
+# They expect the job name `mako-raft`, and a label `shard` on every target.
 groups:
+  - name: mako-raft-shard
+    rules:
+      # `up` keeps the alert firing when no replica answers at all.
+      - alert: MakoRaftNoLeader
+        expr: >-
+          group by (shard) (up{job="mako-raft"} or mako_raft_live)
+          unless max by (shard) (mako_raft_has_leader) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Shard {{ $labels.shard }} has no leader and accepts no logs"
+      - alert: MakoRaftNoFailureTolerance
+        expr: >-
+          min by (shard) (mako_raft_log_survives_failures) == 0
+          or min by (shard) (mako_raft_databases_survive_failures) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shard {{ $labels.shard }} would not survive another failure"
+      # This compares scrapes, so it works even if the two sides cannot reach each other.
+      - alert: MakoRaftShardSplit
+        expr: >-
+          count by (shard) (group by (shard, lineage) (
+            mako_raft_lineage_info{shard!=""} and ignoring (lineage) mako_raft_is_leader == 1
+          )) > 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Shard {{ $labels.shard }} is split: {{ $value }} lineages have a leader"
+      - alert: MakoRaftForeignPeer
+        expr: mako_raft_foreign_peers > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is connected to a process of another lineage"
+      - alert: MakoRaftReplicaDown
+        expr: up{job="mako-raft"} == 0 or mako_raft_live == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer or has stopped itself"
+      - alert: MakoRaftPeerUnreachable
+        expr: group by (shard, to) (mako_raft_peer_connected == 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica of shard {{ $labels.shard }} cannot reach {{ $labels.to }}"
+      - alert: MakoRaftShardLabelMissing
+        expr: group by (job) (mako_raft_live{shard=""})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Job {{ $labels.job }} has targets without the label shard, which other alerts need"
+  - name: mako-raft-disk
+    rules:
+      # A log normally stays below three checkpoint distances. It may be longer under heavy load,
+      # which is harmless as long as it shrinks from time to time.
+      - alert: MakoRaftCompactionOverdue
+        expr: >-
+          mako_raft_log_disk_bytes > 4 * mako_raft_checkpoint_distance_bytes
+          and resets(mako_raft_log_disk_bytes[10m]) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Raft log of {{ $labels.instance }} has grown to {{ $value | humanize1024 }}B without compaction"
+      # The first term counts only the shard's writes. The second covers compacted logs and other
+      # programs. It compares minima, which the rise and fall between compactions does not move.
+      - alert: MakoRaftDiskFilling
+        expr: >-
+          mako_raft_disk_left_seconds < 4 * 3600
+          or min_over_time(mako_raft_disk_left_bytes[30m]) < 8 * (
+            min_over_time(mako_raft_disk_left_bytes[30m] offset 30m)
+            - min_over_time(mako_raft_disk_left_bytes[30m])
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within four hours"
+      - alert: MakoRaftDiskAlmostFull
+        expr: mako_raft_disk_left_seconds < 900 or mako_raft_disk_left_bytes < 1e9
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is almost full; the replica stops when it is"
   - name: mako-raft-snapshots
     rules:
       - alert: MakoRaftCommitsStalled

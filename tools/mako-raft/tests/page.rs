@@ -1,4 +1,4 @@
-//! The page for people in a browser, while the leader is killed. Needs chromedriver and Chromium.
+//! The status page and the metrics of real shards in trouble. Needs chromedriver and Chromium.
 
 #[allow(dead_code, reason = "each test program uses a part of it")]
 mod replicas;
@@ -6,10 +6,15 @@ mod replicas;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use serde_json::{json, Value};
 
 use replicas::{Shard, PROCESSES, SOON};
+
+const DASHBOARD: &str = include_str!("../../grafana/mako-raft.json");
+const ALERTS: &str = include_str!("../../prometheus/alerts.yml");
+const SCRAPE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Chromium without a window, driven over WebDriver.
 struct Browser {
@@ -102,6 +107,12 @@ impl Browser {
         let script = format!("return {expression}");
         self.tell("/execute/sync", &json!({ "script": script, "args": [] }))
     }
+
+    fn await_text(&self, selector: &str, text: &str) {
+        self.await_true(&format!(
+            "document.querySelector('{selector}')?.textContent.includes('{text}')"
+        ));
+    }
 }
 
 impl Drop for Browser {
@@ -124,12 +135,8 @@ fn the_page_follows_the_shard_while_its_leader_is_killed() {
     let browser = Browser::open(&profile);
     browser.tell("/window/rect", &json!({ "width": 500, "height": 900 }));
     browser.tell("/url", &json!({ "url": shard.page("p1") }));
+    browser.await_text("#verdict.healthy", "accepts logs");
     assert_eq!(browser.get("document.title"), "p1");
-    assert!(browser
-        .get("document.querySelector('#verdict').textContent")
-        .as_str()
-        .unwrap()
-        .contains("accepts logs"));
     let row = |name: &str, role: &str| {
         format!(
             "[...document.querySelectorAll('#processes tr')].some(row => \
@@ -139,8 +146,8 @@ fn the_page_follows_the_shard_while_its_leader_is_killed() {
     assert_eq!(browser.get(&row("localhost", "leader")), true);
     let fits = "document.scrollingElement.scrollWidth <= innerWidth";
     assert_eq!(browser.get(fits), true, "a phone shows it without scrolling sideways");
-    // Two looks later there is a curve.
-    browser.await_true("document.querySelector('#rate polyline').getAttribute('points').trim().split(' ').length > 1");
+    browser.await_text("#rate .times", "1 min ago");
+    browser.await_text("#rate .values", "/s");
     if let Some(folder) = std::env::var_os("MAKO_RAFT_TEST_PICTURES") {
         let picture =
             browser.ask("GET", &format!("/session/{}/screenshot", browser.session), &json!({}));
@@ -150,9 +157,104 @@ fn the_page_follows_the_shard_while_its_leader_is_killed() {
 
     drop(first);
     browser.await_true(&format!("{} || {}", row("p1", "leader"), row("p2", "leader")));
-    browser.await_true(&row("localhost", "follower, not connected"));
-    drop((second, third));
-    browser.await_true("!document.querySelector('#stale').hidden");
-    let told = browser.get("document.querySelector('#stale').textContent");
-    assert!(told.as_str().unwrap().starts_with("No answer since "), "{told}");
+    browser.await_text("#verdict.degraded", "localhost is not connected");
+    let cells = "[...document.querySelectorAll('#processes tr')[1].cells].map(c => c.textContent)";
+    assert_eq!(browser.get(cells), json!(["localhost", "not connected", "unknown", "–", "–"]));
+
+    drop(third);
+    browser.await_text("#verdict.unavailable", "no leader");
+    assert_eq!(browser.get("document.title"), "p1: unavailable");
+    // The estimate needs ten seconds of history, most of which have passed by now.
+    metrics_with(&shard, "p1", &["mako_raft_disk_left_seconds "]);
+
+    drop(second);
+    browser.await_text("#stale:not([hidden])", "No answer since ");
+    browser.await_text("#verdict strong", "unknown");
+}
+
+/// Scrapes `process` until each of `samples` is the beginning of a line.
+fn metrics_with(shard: &Shard, process: &str, samples: &[&str]) -> String {
+    let page = shard.page(process);
+    let address = page.trim_start_matches("http://").trim_end_matches('/');
+    let deadline = Instant::now() + SOON;
+    loop {
+        let mut metrics = String::new();
+        let scraped = TcpStream::connect(address).and_then(|mut stream| {
+            stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: replica\r\n\r\n")?;
+            stream.read_to_string(&mut metrics)
+        });
+        if samples.iter().all(|sample| metrics.contains(&format!("\n{sample}"))) {
+            return metrics;
+        }
+        assert!(Instant::now() < deadline, "no {samples:?} in {scraped:?}\n{metrics}");
+        std::thread::sleep(SCRAPE_INTERVAL);
+    }
+}
+
+fn assert_has_all_that_is_queried(metrics: &str) {
+    // The test above covers the first, ctest/snapshots those of TLS, and the unit tests in
+    // src/helper/status/snapshot the rest.
+    let conditional = [
+        "mako_raft_disk_left_seconds",
+        "mako_raft_tls_certificate_expiry_timestamp_seconds",
+        "mako_raft_tls_reload_failed",
+        "mako_raft_commit_stall_cause",
+        "mako_raft_snapshot_age_seconds",
+        "mako_raft_snapshot_last_duration_seconds",
+        "mako_raft_snapshot_progress_bytes",
+        "mako_raft_snapshot_size_bytes",
+    ];
+    let exported: Vec<&str> =
+        metrics.lines().filter_map(|line| line.split([' ', '{']).next()).collect();
+    let queries = [DASHBOARD, ALERTS].concat();
+    let words = queries.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    for name in words.filter(|word| word.starts_with("mako_raft_")) {
+        assert!(exported.contains(&name) || conditional.contains(&name), "no metric {name}");
+    }
+}
+
+#[test]
+fn the_metrics_cover_the_alerts_and_the_dashboard_and_show_a_split() {
+    replicas::be_one_if_told();
+    let shard = Shard::with_snapshots();
+    let [first, second, third] = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &[]);
+    let healthy = [
+        "mako_raft_is_leader 1",
+        "mako_raft_foreign_peers 0",
+        "mako_raft_lineage_generation 1",
+        "mako_raft_peer_connected{to=\"p2\"} 1",
+        "mako_raft_disk_left_bytes ",
+    ];
+    assert_has_all_that_is_queried(&metrics_with(&shard, "localhost", &healthy));
+
+    let force = |process| {
+        metrics_with(&shard, process, &["mako_raft_peer_connected{to=\"localhost\"} 0"]);
+        shard.until(0, &["force-new-cluster", "-P", process, "--yes"], &[]);
+        metrics_with(&shard, process, &["mako_raft_lineage_generation 2", "mako_raft_is_leader 1"]);
+    };
+    drop((first, third));
+    force("p1");
+    drop(second);
+    let _third = shard.start("p2");
+    force("p2");
+    let _second = shard.start("p1");
+    let lineages = ["p1", "p2"].map(|process| {
+        let split = ["mako_raft_foreign_peers 1", "mako_raft_is_leader 1"];
+        let metrics = metrics_with(&shard, process, &split);
+        metrics.lines().find(|line| line.starts_with("mako_raft_lineage_info")).unwrap().to_owned()
+    });
+    assert_ne!(lineages[0], lineages[1]);
+}
+
+#[test]
+fn every_query_of_the_dashboard_obeys_the_shard_selector() {
+    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
+    for panel in dashboard["panels"].as_array().unwrap() {
+        for target in panel["targets"].as_array().unwrap() {
+            let query = target["expr"].as_str().unwrap();
+            let selectors = query.matches("{shard=~\"$shard\"}").count();
+            assert_eq!(selectors, query.matches("mako_raft_").count(), "{query}");
+        }
+    }
 }
