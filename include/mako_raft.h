@@ -223,7 +223,7 @@ typedef struct mako_raft_state_writer mako_raft_state_writer;
 // from one and the same thread, one at a time, in slot order; partitions run in parallel, and a
 // call that blocks holds up its own partition only. That holds until raft.log_memory_bytes (1 GiB or less) of
 // the shard's logs lie behind it: then a follower takes no more, and gets none of them once the others
-// have stopped waiting for it; a leader makes all submitters wait (docs/operations.md, "The
+// have stopped waiting for it; a leader makes all submitters wait (docs/troubleshooting.md, "The
 // log in memory").
 //
 // Returns timestamp * 10 + status as Mako defines it (see mako_raft_decode_value); return 0 where
@@ -408,7 +408,7 @@ mako_raft_status mako_raft_shutdown(void);
 
 // An operator's act, for a survivor that can't find a majority of its members any more because too
 // many have lost their memory: goes on alone from this process's log, to which the others are then
-// admitted anew. What only the lost processes knew is gone. docs/operations.md says when to.
+// admitted anew. What only the lost processes knew is gone. docs/backup.md says when to.
 // May be called again: what has gone on alone already is left as it is. Takes 10 s at most.
 //
 // Errors: MAKO_RAFT_ORDER where this process is not in that state, where the library is held up and

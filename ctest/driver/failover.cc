@@ -211,7 +211,7 @@ void failover::aborted_transfer_resumes(Stage &stage) {
   }
 }
 
-// What an operator must not do (docs/operations.md). The replica has forgotten what it acknowledged: both sides say so, and
+// What an operator must not do (docs/backup.md). The replica has forgotten what it acknowledged: both sides say so, and
 // it is sent all of it again.
 void failover::data_directory_from_a_backup(Stage &stage) {
   Shape shape;

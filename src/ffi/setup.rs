@@ -160,7 +160,7 @@ pub extern "C" fn mako_raft_shutdown() -> mako_raft_status {
 
 /// An operator's act, for a survivor that can't find a majority of its members any more because too
 /// many have lost their memory: goes on alone from this process's log, to which the others are then
-/// admitted anew. What only the lost processes knew is gone. docs/operations.md says when to.
+/// admitted anew. What only the lost processes knew is gone. docs/backup.md says when to.
 /// May be called again: what has gone on alone already is left as it is. Takes 10 s at most.
 ///
 /// Errors: MAKO_RAFT_ORDER where this process is not in that state, where the library is held up and

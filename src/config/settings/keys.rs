@@ -318,7 +318,7 @@ pub const KEYS: &[Key] = &[
         default: "",
         about: "The operator's order after hosts, ports or processes of the shard have changed. With the former files, which are \
                 named as seen from this one, processes that have them and processes that have the new ones are one shard: see \
-                [moving](moving.md). With 16 digits only a data directory that bears this fingerprint is taken; the line that \
+                [membership](membership.md). With 16 digits only a data directory that bears this fingerprint is taken; the line that \
                 refuses it says them. Either way the directory bears the present fingerprint from then on, and needs no order.",
         kind: Kind::MovedFrom,
     },

@@ -238,7 +238,7 @@ impl fmt::Display for DiskError {
                 f,
                 "durable log: {} is of a log of {found}, this process is configured with {expected}: an earlier version \
                  wrote the directory with other groups (raft.grouping: partition). Stop the shard and convert one replica's \
-                 directory with `mako-raft convert`: see \"From several groups to one\" in docs/operations.md",
+                 directory with `mako-raft convert`: see \"Convert from several groups\" in docs/upgrading.md",
                 path.display()
             ),
             Self::Format { path, found, expected } => write!(

@@ -123,7 +123,7 @@ pub struct Snapshot {
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft force-new-cluster -f shard.yml -P p2\n\n\
     Run it on the survivor's machine, as the user that the process runs as. Without --yes it changes nothing and says what \
-    would happen. The manual's page on operations says which survivor to choose.")]
+    would happen. The manual's page on backup says which survivor to choose.")]
 pub struct ForceNewCluster {
     #[command(flatten)]
     pub shard: Shard,

@@ -13,7 +13,7 @@ use crate::Unfinished;
 
 const AGAIN: Duration = Duration::from_secs(2);
 const UNHEALTHY: &str = "Not every replica is there with a complete database, or nobody accepts \
-                         logs. The manual's page on operations says what to do.";
+                         logs. The manual's page on troubleshooting says what to do.";
 
 /// The name of each process, with its status or the reason why it was not reached.
 type Answers<'a> = [(&'a str, Result<Value, String>)];
