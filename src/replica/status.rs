@@ -54,6 +54,8 @@ impl Replica {
         let leads = node.is_some_and(|node| node.is_leader());
         let view = |(process, peer): (ProcessId, &Peer)| {
             let (report, standing) = (peer.report.as_ref(), peer.standing.as_ref());
+            // Only a leader and its followers report to each other, so a former leader's reports are out of date.
+            let report = report.filter(|_| leads || self.leader_process() == Some(process));
             let standing = standing.filter(|standing| standing.member.is_some());
             let is_witness = report.map(|it| it.is_witness).or(standing.map(|it| it.is_witness));
             PeerView {
