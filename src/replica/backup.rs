@@ -28,7 +28,9 @@ impl Replica {
         let node = self.node().filter(|node| node.lineage().id == lineage);
         let node = node.ok_or("the replica has left the shard of which the backup was begun")?;
         if !(self.entries_after()..self.head().applied()).contains(&after) {
-            return Err(format!("the entries after {after} have been compacted meanwhile"));
+            return Err(format!(
+                "the entries after {after} have been compacted meanwhile; try again"
+            ));
         }
         let entries = self.backlog.read(node.log(), (after, self.head().applied()), BATCH_BYTES);
         entries.map_err(|error| format!("cannot read the entries after {after}: {error}"))

@@ -54,7 +54,7 @@ pub(super) use directory::Directory;
 pub use error::DiskError;
 pub use files::{FileSystem, RealFiles};
 pub use room::RoomLeft;
-pub use directory::layout::{check_layout, group_directory, logged_groups, make_private};
+pub use directory::layout::{check_layout, group_directory, logged_groups, make_private, RESTORE_DIRECTORY};
 pub use directory::presence::Presence;
 
 /// What an acknowledged write has survived.

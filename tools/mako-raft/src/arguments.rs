@@ -138,7 +138,7 @@ pub struct ForceNewCluster {
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft backup -f shard.yml -P p1 -o monday.backup\n\n\
     Run it on the replica's machine, as the user that the replica runs as. Commits continue meanwhile. A replica in \
-    memory first takes a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.")]
+    memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.")]
 pub struct Backup {
     /// A file of the shard, as its processes get it; several with several -f
     #[arg(

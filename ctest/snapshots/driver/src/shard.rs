@@ -250,6 +250,17 @@ impl Shard {
         self.launch(i, "", Storage::Disk);
     }
 
+    /// Starts a replica on disk that must refuse to start, and returns its messages.
+    pub fn failed_start(&self, i: usize) -> String {
+        let mut command = self.command(&self.plan.host, i);
+        command.args(["-f", "shard.yml", "-P", self[i].name(), "-r"]).arg(self[i].data_dir());
+        // The host reads one line before it sets the library up.
+        let input = fs::File::open(self.path("shard.yml")).unwrap();
+        let output = command.stdin(input).output().unwrap();
+        assert!(!output.status.success());
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
+
     fn launch(&mut self, i: usize, knobs: &str, storage: Storage) {
         let mut command = self.command(&self.plan.host, i);
         command.args(["-f", "shard.yml", "-b", "-P", self[i].name()]);

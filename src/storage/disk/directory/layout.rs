@@ -13,6 +13,8 @@ use crate::storage::disk::DiskOptions;
 use crate::ids::{GroupId, PartitionId};
 
 const GROUP_PREFIX: &str = "group-";
+/// `mako-raft restore` writes a log under this name, and renames it when it is complete.
+pub const RESTORE_DIRECTORY: &str = "restore-in-progress";
 
 /// Where the log of `group` is.
 pub fn group_directory(data_directory: &Path, group: GroupId) -> PathBuf {
@@ -25,6 +27,11 @@ pub fn group_directory(data_directory: &Path, group: GroupId) -> PathBuf {
 /// where an earlier version wrote `META`, which didn't name them, the set of groups shows whether they are the same: with
 /// other partitions in its groups a process has other groups.
 pub fn check_layout(files: &dyn FileSystem, data_directory: &Path, logs: &[DiskOptions]) -> Result<(), DiskError> {
+    let names = Directory::open(files, data_directory).and_then(|directory| directory.names());
+    if names.is_ok_and(|names| names.iter().any(|name| name == RESTORE_DIRECTORY)) {
+        let cause = "a restore is running or was interrupted; wait for it, or remove this directory and restore again";
+        return Err(DiskError::io("found", &data_directory.join(RESTORE_DIRECTORY), std::io::Error::other(cause)));
+    }
     let found = groups_in(files, data_directory)?;
     let differs = |path: PathBuf, found: String, expected: String| Err(DiskError::Layout { path, found, expected });
     let expected: Vec<u32> = logs.iter().map(|log| log.group.0.into()).collect();

@@ -17,7 +17,8 @@ impl PinnedDirectory {
     pub fn new(directory: &dyn OpenDirectory) -> io::Result<Self> {
         let names = || -> io::Result<Vec<String>> {
             let mut names = directory.list()?;
-            names.retain(|name| !name.starts_with('.'));
+            // Pinning takes a shared lock, which on `LOCK` would keep the replica from starting.
+            names.retain(|name| !name.starts_with('.') && name != "LOCK");
             names.sort();
             Ok(names)
         };

@@ -52,30 +52,63 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, Str
     let replicas = Replicas::of(&arguments.shard())?;
     let target = Target::find(&replicas, arguments.process.as_deref())?;
     let name = target.name();
-    let fetch = |path: &str| target.fetch(path);
-    let holdings = Holdings::decode(fetch("/backup/holdings")?).map_err(str::to_owned)?;
-    let data_dir = fetch("/backup/directory")?;
+    let (holdings, data_dir) = (holdings(&target)?, target.fetch("/backup/directory")?);
     let summary = if data_dir.is_empty() {
-        // The entries after an older snapshot could be compacted while they are copied.
-        let is_current = holdings.snapshot.is_some_and(|it| it.start.index >= holdings.commit);
-        let replicas = Replicas::of(&arguments.shard())?;
-        let refusal =
-            (!is_current).then(|| target.take_snapshot(replicas, arguments.timeout).err());
-        let copied = copy(&mut MemorySource::open(&fetch)?, holdings.commit, output);
-        copied.map_err(|cause| match refusal.flatten() {
-            Some(refusal) => format!("{cause}\nA new snapshot was not taken: {}", refusal.text()),
-            None => cause,
-        })
+        from_memory(arguments, &target, &holdings, output)
     } else {
         let data_dir = Path::new(OsStr::from_bytes(&data_dir));
         let mut source = DirectorySource::open(data_dir, Some(holdings.commit))?;
-        copy(&mut source, holdings.commit, output)
+        let Holdings { lineage, commit, .. } = *source.holdings();
+        if lineage == holdings.lineage {
+            copy(&mut source, commit, output)
+        } else {
+            Err(format!("its {} is another directory for this command; use -r", data_dir.display()))
+        }
     };
     let note = match target.has_leader() {
         true => String::new(),
         false => format!("{name} knows no leader, so other replicas may have committed more.\n"),
     };
     Ok((summary.map_err(|cause| format!("{name}: {cause}"))?, note))
+}
+
+fn holdings(target: &Target) -> Result<Holdings, String> {
+    Ok(Holdings::decode(target.fetch("/backup/holdings")?)?)
+}
+
+/// The entries after this one belong in a backup.
+fn base(holdings: &Holdings) -> LogIndex {
+    holdings.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.index)
+}
+
+/// A save disturbs a host, so a new snapshot is taken only if the entries after the stored one are
+/// gone, or if they may go during a copy that cannot be repeated.
+fn from_memory(
+    arguments: &Backup,
+    target: &Target,
+    before: &Holdings,
+    output: &mut Output,
+) -> Result<Summary, String> {
+    let fetch = |path: &str| target.fetch(path);
+    let attempt =
+        |output: &mut Output| copy(&mut MemorySource::open(&fetch)?, before.commit, output);
+    let is_complete = |now: &Holdings| base(now) >= now.entries_after.min(before.commit);
+    let is_lasting = before.entries_after == LogIndex(0) || base(before) >= before.commit;
+    if is_complete(before) && (is_lasting || output.can_restart()) {
+        let result = attempt(output);
+        let now = result.is_err().then(|| holdings(target).ok()).flatten();
+        let was_compacted = now.is_some_and(|now| now.entries_after > base(before));
+        if !was_compacted || !output.can_restart() {
+            return result;
+        }
+        output.restart().map_err(|error| format!("cannot write the backup: {error}"))?;
+    }
+    let replicas = Replicas::of(&arguments.shard());
+    let taken = replicas.and_then(|replicas| target.take_snapshot(replicas, arguments.timeout));
+    attempt(output).map_err(|cause| match taken {
+        Ok(()) => cause,
+        Err(refusal) => format!("{cause}\nA new snapshot was not taken: {}", refusal.text()),
+    })
 }
 
 impl Backup {
@@ -91,7 +124,10 @@ pub(super) fn copy(
     output: impl Write,
 ) -> Result<Summary, String> {
     let mut holdings = source.holdings().clone();
-    let base = holdings.snapshot.as_ref().map_or(LogIndex(0), |it| it.start.index);
+    let base = base(&holdings);
+    if base.max(holdings.commit) == LogIndex(0) {
+        return Err("it has no committed entry yet; back up another replica".to_owned());
+    }
     if base < holdings.entries_after.min(required) {
         return Err(format!(
             "no complete backup is possible: the Raft log is compacted up to entry {}, and no \

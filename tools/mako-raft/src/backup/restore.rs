@@ -29,8 +29,6 @@ use crate::replicas::Replicas;
 use crate::Unfinished;
 
 const JOB: Job = Job(1);
-/// The log gets its real name only when it is complete.
-const STAGING: &str = "restore-in-progress";
 
 pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
@@ -109,12 +107,15 @@ impl Staging {
         let has_created_data_dir = !data_dir.exists();
         fs::DirBuilder::new().mode(0o700).recursive(true).create(data_dir).map_err(failed)?;
         // This fails if another restore has just begun.
-        fs::DirBuilder::new().mode(0o700).create(data_dir.join(STAGING)).map_err(failed)?;
+        fs::DirBuilder::new()
+            .mode(0o700)
+            .create(data_dir.join(disk::RESTORE_DIRECTORY))
+            .map_err(failed)?;
         Ok(Self { data_dir: data_dir.to_owned(), has_created_data_dir })
     }
 
     fn path(&self) -> PathBuf {
-        self.data_dir.join(STAGING)
+        self.data_dir.join(disk::RESTORE_DIRECTORY)
     }
 
     fn commit(self, path: &Path) -> Result<(), String> {

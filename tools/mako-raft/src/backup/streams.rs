@@ -1,7 +1,7 @@
 //! Where a backup is read from and written to, with a progress line on a terminal.
 
 use std::fs::{self, File};
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Read, Seek, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -110,6 +110,17 @@ impl Output {
             (file.map_err(failed)?, Some((temporary.into(), path.to_owned())))
         };
         Ok(Self { file, paths, progress: Progress::new("backing up", None), synced_bytes: 0 })
+    }
+
+    /// Standard output cannot take back what was written.
+    pub fn can_restart(&self) -> bool {
+        self.paths.is_some()
+    }
+
+    /// Empties the file.
+    pub fn restart(&mut self) -> io::Result<()> {
+        (self.progress.bytes, self.synced_bytes) = (0, 0);
+        self.file.set_len(0).and_then(|()| self.file.rewind())
     }
 
     pub fn commit(self) -> io::Result<()> {

@@ -110,6 +110,9 @@ fn a_gap_or_a_superseded_snapshot_is_refused_with_the_reason() {
     for source in [stale, without] {
         assert!(back_up(source, 14).unwrap_err().contains("no stored snapshot reaches that far"));
     }
+    let mut blank = source();
+    blank.holdings = Holdings { commit: LogIndex(0), snapshot: None, ..blank.holdings };
+    assert!(back_up(blank, 0).unwrap_err().contains("no committed entry yet"));
     let adopted =
         |index| Mock { control: Control::encode_adoption(LogIndex(index)).into(), ..source() };
     assert!(back_up(adopted(11), 14).unwrap_err().contains("was adopted at entry 11"));

@@ -1,6 +1,7 @@
 //! The commands `backup` and `restore`.
 
 use std::fs;
+use std::io::{Read, Write};
 use std::process::Stdio;
 
 use crate::shard::{Plan, Storage, MIB};
@@ -10,6 +11,7 @@ cases! {
     backups_on_disk_restore_to_a_replay_of_the_log,
     backups_in_memory_restore_to_a_replay_of_the_log,
     a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_shard,
+    a_replica_starts_during_its_backup_but_not_during_a_restore,
     without_snapshots_a_backup_needs_the_whole_log,
 }
 
@@ -55,6 +57,32 @@ fn a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_sh
     shard.await_log(1, "unrelated to ours");
     shard.wait("the restored database", || shard[0].tell("")["tables"] == tables);
     assert_eq!(shard[0].status("/replica/voters"), serde_json::json!(["localhost"]));
+}
+
+fn a_replica_starts_during_its_backup_but_not_during_a_restore(plan: Plan) {
+    let mut shard = plan.replicas(1).unset(&["log_disk_bytes"]).start();
+    shard.await_commits(MIB);
+    shard.converge();
+    shard[0].shut_down();
+    // The pipe is too small for the backup, so the command waits with the directory open.
+    let mut command = shard.tool_command(0, "backup -r localhost.data -o -");
+    let mut backup = command.stdout(Stdio::piped()).spawn().unwrap();
+    let (mut pipe, mut bytes) = (backup.stdout.take().unwrap(), vec![0]);
+    pipe.read_exact(&mut bytes).unwrap();
+    shard.start(0);
+    shard.leader();
+    pipe.read_to_end(&mut bytes).unwrap();
+    assert!(backup.wait().unwrap().success());
+
+    shard[0].wipe();
+    let mut command =
+        shard.tool_command(0, "restore -f shard.yml -P localhost -r localhost.data -");
+    let mut restore = command.stdin(Stdio::piped()).spawn().unwrap();
+    restore.stdin.as_mut().unwrap().write_all(&bytes[..bytes.len() / 2]).unwrap();
+    restore.kill().unwrap();
+    restore.wait().unwrap();
+    let error = shard.failed_start(0);
+    assert!(error.contains("a restore is running or was interrupted"), "{error}");
 }
 
 fn without_snapshots_a_backup_needs_the_whole_log(plan: Plan) {
