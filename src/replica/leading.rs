@@ -165,6 +165,7 @@ impl Replica {
             member: member.id,
             has,
             is_awaited: peer.was_heard_as(member, self.clock.now, self.config.timing.absent_ms),
+            is_in_reach: in_reach,
             // Before it has acknowledged anything to this leader nobody knows what it has.
             could_lead: in_reach
                 && votes
@@ -182,10 +183,13 @@ impl Replica {
         let conf = node.log().conf_state();
         let others = self.standpoints(node);
         let holds = |&&id: &&u64| {
-            let progress = MemberId::new(id).and_then(|id| node.progress(id));
+            let keeps_up = |other: &Standpoint| {
+                let progress = node.progress(other.member);
+                other.is_in_reach
+                    && progress.is_some_and(|p| self.keeps_delivering(LogIndex(p.matched)))
+            };
             id == node.id().get()
-                || progress
-                    .is_some_and(|p| p.recent_active && self.keeps_delivering(LogIndex(p.matched)))
+                || others.iter().any(|other| other.member.get() == id && keeps_up(other))
         };
         let beyond_quorum = |voters: &Vec<u64>| {
             let quorum = voters.len() / 2 + 1;

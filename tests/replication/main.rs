@@ -9,3 +9,4 @@ mod log_in_memory;
 mod order;
 mod slow_lines;
 mod streams;
+mod tolerance;

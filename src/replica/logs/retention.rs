@@ -19,6 +19,8 @@ pub struct Standpoint {
     pub has: LogIndex,
     /// It may still come for the rest: it was heard a while ago at most, and did not end since.
     pub is_awaited: bool,
+    /// It is connected, and was heard within the election timeout.
+    pub is_in_reach: bool,
     /// It could lead in this one's place: it is connected, votes, and its database is complete.
     pub could_lead: bool,
     /// Its network is the limit, and is not far slower than the fastest follower's.
@@ -124,7 +126,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), is_awaited: true, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), is_awaited: true, is_in_reach: true, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
