@@ -104,7 +104,7 @@ fn links_in_the_manual_lead_to_existing_files_and_headings() {
 #[test]
 fn every_file_that_the_architecture_page_names_is_there() {
     let page = read("docs/architecture.md");
-    let sources = [sources("src"), sources("tests")].concat();
+    let sources = ["src", "tests", "tools"].map(sources).concat();
     let files: Vec<&str> = quoted(&page).filter(|quote| quote.ends_with(".rs")).collect();
     assert!(files.len() > 30, "{files:?}");
     for file in files {
