@@ -88,7 +88,9 @@ fn member(
 ) -> Option<String> {
     // A replica that has not been admitted does not know the members.
     status.lineage?;
-    let should_vote = moment.topology.process(process).role == Role::Voter;
+    // A process that is being removed is not among the configured ones.
+    let configured = moment.topology.processes.iter().find(|it| it.id == process);
+    let should_vote = configured.is_some_and(|it| it.role == Role::Voter);
     let problem = match (status.voters.contains(&process), status.learners.contains(&process)) {
         (false, false) => "is not a member",
         _ if has_complete_database == Some(false) => "has no complete database",

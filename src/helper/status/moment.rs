@@ -30,6 +30,14 @@ impl<'a> Moment<'a> {
         });
         let (topology, failure) = (&configuration.topology, runtime.failure());
         let mut peers = peers.unwrap_or_default();
+        // `raft.moved_from` may still name a process that has been removed and stopped.
+        peers.retain(|peer| {
+            let is_member = |status: &Status| {
+                status.voters.iter().chain(&status.learners).any(|&it| it == peer.process)
+            };
+            let is_configured = topology.processes.iter().any(|it| it.id == peer.process);
+            is_configured || peer.is_connected || replica.as_ref().is_ok_and(is_member)
+        });
         // The replica remembers a peer's last report, which must not be shown as current.
         for peer in peers.iter_mut().filter(|peer| !peer.is_connected) {
             (peer.has_complete_database, peer.delivered) = (None, None);

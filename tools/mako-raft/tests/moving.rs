@@ -68,7 +68,7 @@ impl Shard {
         let arguments = ["", "-b", "-f", &file, "-P", name, "-r", &data].join("\n");
         let test = std::thread::current().name().expect("the test's").to_owned();
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", &test])
+            .args(["--exact", "--nocapture", &test])
             .env(REPLICA, arguments)
             .env(RECORDS, self.path(name))
             .env("XDG_RUNTIME_DIR", self.place.path())
@@ -81,20 +81,24 @@ impl Shard {
     /// What the operator types between two steps, until all processes of the file are well, and the
     /// leader has so many voters.
     fn wait_until_whole(&self, file: &str, voters: usize) {
+        let has_voters =
+            |leader: &Value| leader["replica"]["voters"].as_array().map(Vec::len) == Some(voters);
+        self.wait_for_leader(file, &format!("{voters} voters"), has_voters);
+    }
+
+    fn wait_for_leader(&self, file: &str, what: &str, condition: impl Fn(&Value) -> bool) {
         let deadline = Instant::now() + SOON;
         loop {
             let file = self.path(file).display().to_string();
             let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
             let output = command.args(["status", "--json", "-f", &file]).output().unwrap();
             let answers: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            let replicas =
-                answers.as_array().into_iter().flatten().map(|answer| &answer["replica"]);
-            let mut leaders = replicas.filter(|replica| replica["role"] == "leader");
-            let members = leaders.next().and_then(|leader| leader["voters"].as_array());
-            if output.status.success() && members.is_some_and(|members| members.len() == voters) {
+            let mut replicas = answers.as_array().into_iter().flatten();
+            let leader = replicas.find(|answer| answer["replica"]["role"] == "leader");
+            if output.status.success() && leader.is_some_and(&condition) {
                 return;
             }
-            assert!(Instant::now() < deadline, "{file}: not {voters} voters: {answers:#}");
+            assert!(Instant::now() < deadline, "{file}: not {what}: {answers:#}");
             std::thread::yield_now();
         }
     }
@@ -224,6 +228,7 @@ fn a_process_moves_and_the_shard_grows_and_shrinks_under_load_without_a_lost_log
     shard.wait_until_whole("shrunk.yml", 3);
     running.drain(3..).for_each(|mut replica| replica.end());
     shard.wait_until_whole("shrunk.yml", 3);
+    shard.wait_for_leader("shrunk.yml", "healthy", |leader| leader["health"] == "healthy");
 
     File::create(shard.path("quiet")).unwrap();
     let accepted = shard.accepted();
