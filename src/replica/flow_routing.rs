@@ -12,6 +12,14 @@ use crate::storage::memory::cost;
 use crate::types::link::LinkStatus;
 
 impl Replica {
+    /// Sets only [`LinkStatus::has_backlog`].
+    #[deprecated(note = "use `set_link`")]
+    pub fn set_backlog(&mut self, peer: ProcessId, backlog: bool) {
+        if let Some(peer) = self.peers.connected_mut(peer) {
+            peer.link.has_backlog = backlog;
+        }
+    }
+
     /// Takes what the transport has measured on the link to `peer`. Call it regularly, and before
     /// each heartbeat response, which is handled differently while the link has a backlog.
     pub fn set_link(&mut self, peer: ProcessId, link: LinkStatus) {

@@ -336,6 +336,12 @@ impl Transport {
         more || !self.pending.is_empty()
     }
 
+    /// See [`LinkStatus::has_backlog`].
+    #[deprecated(note = "use `link_status`")]
+    pub fn has_backlog(&self, to: ProcessId) -> bool {
+        self.link_status(to).is_some_and(|link| link.has_backlog)
+    }
+
     /// `None` while the link to `peer` is down.
     pub fn link_status(&self, peer: ProcessId) -> Option<LinkStatus> {
         self.link(self.peer_index(peer)?).map(Link::status)

@@ -17,6 +17,8 @@ use rustix::net::{
     bind, listen, socket_with, AddressFamily, SocketAddrUnix, SocketFlags, SocketType,
 };
 
+use crate::config::Configuration;
+use crate::ids::ProcessId;
 use crate::sys::descriptors;
 
 /// Clients that wait to be accepted.
@@ -28,6 +30,17 @@ pub struct ControlSocket {
     /// The device and inode of the socket file.
     file: (u64, u64),
     listener: UnixListener,
+}
+
+/// The preferred path of the socket of `process` for this user, or `None` if the socket is off.
+#[deprecated(note = "use `location::candidates`, which also finds a socket in another directory")]
+pub fn path(configuration: &Configuration, process: ProcessId) -> Option<PathBuf> {
+    match &configuration.settings.control_socket {
+        Some(place) => place.path().map(Path::to_owned),
+        None => {
+            Some(location::directories().first()?.join(&location::names(configuration, process)[0]))
+        }
+    }
 }
 
 /// Connects to a control socket. `timeout` also applies to each read and write.
