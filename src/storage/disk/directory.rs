@@ -10,6 +10,7 @@ pub(super) mod meta;
 pub(super) mod ownership;
 pub(super) mod presence;
 mod pinned;
+pub(super) mod read_only;
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};

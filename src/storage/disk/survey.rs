@@ -10,11 +10,12 @@ use rustix::fs::{Mode, OFlags};
 
 use super::beginning;
 use super::directory::meta::Meta;
+use super::directory::read_only::{refused, ReadableDirectory};
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{
     list, real_file, FileIdentity, FileSystem, LockError, LockGuard, LogFile, OpenDirectory,
-    OpenMode, RealFiles,
+    RealFiles,
 };
 use super::progress::{Progress, Teller};
 use super::reader::Shared;
@@ -177,10 +178,6 @@ struct ReadOnly;
 
 struct ReadOnlyDirectory(std::fs::File);
 
-fn refused<T>() -> io::Result<T> {
-    Err(io::ErrorKind::ReadOnlyFilesystem.into())
-}
-
 impl FileSystem for ReadOnly {
     fn check_length(&self, _bytes: u64) -> io::Result<()> {
         refused()
@@ -207,39 +204,15 @@ impl FileSystem for ReadOnly {
     }
 }
 
-impl OpenDirectory for ReadOnlyDirectory {
-    fn open(&self, name: &str, _mode: OpenMode) -> io::Result<Arc<dyn LogFile>> {
+impl ReadableDirectory for ReadOnlyDirectory {
+    fn open_file(&self, name: &str) -> io::Result<Arc<dyn LogFile>> {
         let flags = OFlags::RDONLY | OFlags::CLOEXEC;
         let file =
             descriptors::open(|| Ok(rustix::fs::openat(&self.0, name, flags, Mode::empty())?))?;
         Ok(real_file(file))
     }
 
-    fn list(&self) -> io::Result<Vec<String>> {
+    fn names(&self) -> io::Result<Vec<String>> {
         list(&self.0)
-    }
-
-    fn rename(&self, _from: &str, _to: &str) -> io::Result<()> {
-        refused()
-    }
-
-    fn remove(&self, _name: &str) -> io::Result<()> {
-        refused()
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        refused()
-    }
-
-    fn make_private(&self) -> io::Result<bool> {
-        refused()
-    }
-
-    fn check_rights(&self) -> io::Result<()> {
-        refused()
-    }
-
-    fn free_bytes(&self) -> io::Result<u64> {
-        refused()
     }
 }

@@ -27,12 +27,12 @@ pub fn group_directory(data_directory: &Path, group: GroupId) -> PathBuf {
 /// where an earlier version wrote `META`, which didn't name them, the set of groups shows whether they are the same: with
 /// other partitions in its groups a process has other groups.
 pub fn check_layout(files: &dyn FileSystem, data_directory: &Path, logs: &[DiskOptions]) -> Result<(), DiskError> {
-    let names = Directory::open(files, data_directory).and_then(|directory| directory.names());
-    if names.is_ok_and(|names| names.iter().any(|name| name == RESTORE_DIRECTORY)) {
+    let names = names_in(files, data_directory)?;
+    if names.iter().any(|name| name == RESTORE_DIRECTORY) {
         let cause = "a restore is running or was interrupted; wait for it, or remove this directory and restore again";
         return Err(DiskError::io("found", &data_directory.join(RESTORE_DIRECTORY), std::io::Error::other(cause)));
     }
-    let found = groups_in(files, data_directory)?;
+    let found = groups_in(files, data_directory, &names)?;
     let differs = |path: PathBuf, found: String, expected: String| Err(DiskError::Layout { path, found, expected });
     let expected: Vec<u32> = logs.iter().map(|log| log.group.0.into()).collect();
     for &(group, ref meta) in &found {
@@ -61,7 +61,7 @@ pub fn logged_groups(
     files: &dyn FileSystem,
     data_directory: &Path,
 ) -> Result<Vec<(GroupId, Vec<PartitionId>)>, DiskError> {
-    let found = groups_in(files, data_directory)?;
+    let found = groups_in(files, data_directory, &names_in(files, data_directory)?)?;
     let partitions = |meta: Meta| meta.partitions.and_then(|ranges| numbers(&ranges)).unwrap_or_default();
     Ok(found.into_iter().map(|(group, meta)| (group, partitions(meta).into_iter().map(PartitionId).collect())).collect())
 }
@@ -76,12 +76,16 @@ pub fn make_private(files: &dyn FileSystem, data_directory: &Path) {
     }
 }
 
+/// A missing directory counts as empty.
+fn names_in(files: &dyn FileSystem, data_directory: &Path) -> Result<Vec<String>, DiskError> {
+    match Directory::open(files, data_directory) {
+        Err(DiskError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        directory => directory?.names(),
+    }
+}
+
 /// The groups that have a log there, ascending.
-fn groups_in(files: &dyn FileSystem, data_directory: &Path) -> Result<Vec<(GroupId, Meta)>, DiskError> {
-    let names = match Directory::open(files, data_directory) {
-        Err(DiskError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-        directory => directory?.names()?,
-    };
+fn groups_in(files: &dyn FileSystem, data_directory: &Path, names: &[String]) -> Result<Vec<(GroupId, Meta)>, DiskError> {
     let mut groups: Vec<GroupId> = names.iter().filter_map(|name| group_named(name)).collect();
     groups.sort();
     let mut found = Vec::new();

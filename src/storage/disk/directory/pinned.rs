@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
+use super::read_only::ReadableDirectory;
 use crate::storage::disk::files::{LogFile, OpenDirectory, OpenMode};
 
 /// Each attempt takes microseconds per file, and a replica renames or removes few per second.
@@ -39,40 +40,12 @@ impl PinnedDirectory {
     }
 }
 
-fn refused<T>() -> io::Result<T> {
-    Err(ErrorKind::ReadOnlyFilesystem.into())
-}
-
-impl OpenDirectory for PinnedDirectory {
-    fn open(&self, name: &str, _mode: OpenMode) -> io::Result<Arc<dyn LogFile>> {
+impl ReadableDirectory for PinnedDirectory {
+    fn open_file(&self, name: &str) -> io::Result<Arc<dyn LogFile>> {
         self.0.get(name).cloned().ok_or_else(|| ErrorKind::NotFound.into())
     }
 
-    fn list(&self) -> io::Result<Vec<String>> {
+    fn names(&self) -> io::Result<Vec<String>> {
         Ok(self.0.keys().cloned().collect())
-    }
-
-    fn rename(&self, _from: &str, _to: &str) -> io::Result<()> {
-        refused()
-    }
-
-    fn remove(&self, _name: &str) -> io::Result<()> {
-        refused()
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        refused()
-    }
-
-    fn make_private(&self) -> io::Result<bool> {
-        refused()
-    }
-
-    fn check_rights(&self) -> io::Result<()> {
-        refused()
-    }
-
-    fn free_bytes(&self) -> io::Result<u64> {
-        refused()
     }
 }
