@@ -1,10 +1,12 @@
-//! The kernel's view of a TCP connection, and receiving into memory that is not initialised.
+//! The kernel's view of a TCP connection, sending without signals, and receiving into memory that is
+//! not initialised.
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
 
 use bytes::BytesMut;
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
+use rustix::net::{SendAncillaryBuffer, SendFlags};
 
 /// From `asm-generic/socket.h`. The libc crate does not have it.
 const SO_MEMINFO: libc::c_int = 55;
@@ -84,6 +86,12 @@ pub fn free_send_buffer(socket: impl AsFd) -> Option<usize> {
 /// has found short of space, which never happens to a sender that stays within the free space.
 pub fn request_send_buffer(socket: impl AsFd) {
     let _ = poll(&mut [PollFd::new(&socket, PollFlags::OUT)], Some(&Timespec::default()));
+}
+
+/// Writes what the socket takes. Never raises SIGPIPE, which would end the host process.
+pub fn send(socket: impl AsFd, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    let mut nothing = SendAncillaryBuffer::default();
+    Ok(rustix::net::sendmsg(socket, slices, &mut nothing, SendFlags::NOSIGNAL)?)
 }
 
 /// Fills the spare capacity of `buffer`, and then `rest`. Returns the total number of bytes.

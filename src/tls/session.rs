@@ -4,7 +4,7 @@ use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 
 use bytes::{Buf, BytesMut};
-use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags};
+use rustix::net::RecvFlags;
 use rustls::Connection;
 
 use super::{explain, PeerCertificate};
@@ -161,8 +161,7 @@ impl Write for Socket<'_> {
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        let mut nothing = SendAncillaryBuffer::default();
-        Ok(rustix::net::sendmsg(self.0, slices, &mut nothing, SendFlags::NOSIGNAL)?)
+        tcp::send(self.0, slices)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -7,7 +7,7 @@ use std::io;
 
 use super::dialling::Ended;
 use super::endpoint::Transport;
-use super::handshake::{Greeting, Refusal};
+use super::handshake::{Greeting, Refusal, TLS_REQUIRED};
 use super::notices::Kind;
 use super::shaking::REFUSED_MS;
 use super::NoticeLevel;
@@ -22,10 +22,15 @@ impl Transport {
         self.encryption.as_ref().is_some_and(|encryption| encryption.is_required())
     }
 
+    /// The index of the peer that a connection was dialled to. `None` if it was accepted.
+    fn dialled_index(&mut self, place: usize) -> Option<usize> {
+        self.half_open(place).dialled.and_then(|peer| self.peer_index(peer))
+    }
+
     /// The first connection of a link has been dialled.
     pub(super) fn connected(&mut self, place: usize) {
         let deadline = self.now.plus_millis(self.limits.handshake_ms);
-        let index = self.half_open(place).dialled.and_then(|peer| self.peer_index(peer));
+        let index = self.dialled_index(place);
         let lacks_tls = index.is_some_and(|index| std::mem::take(&mut self.peers[index].lacks_tls));
         if self.encryption.is_none() || lacks_tls {
             return self.greet(place);
@@ -47,7 +52,7 @@ impl Transport {
     }
 
     pub(super) fn begin_tls(&mut self, place: usize) -> io::Result<()> {
-        let index = self.half_open(place).dialled.and_then(|peer| self.peer_index(peer));
+        let index = self.dialled_index(place);
         let host = index.map(|index| self.peers[index].address.host.as_str());
         let encryption = self.encryption.as_ref().ok_or(io::ErrorKind::Unsupported)?;
         let handshake = encryption.begin_handshake(host)?;
@@ -58,9 +63,9 @@ impl Transport {
     /// A dialled peer has answered the TLS handshake in plaintext. This is the only way to a
     /// plaintext link that this process dials while it has TLS.
     pub(super) fn answered_in_plaintext(&mut self, place: usize) {
-        let index = self.half_open(place).dialled.and_then(|peer| self.peer_index(peer));
+        let index = self.dialled_index(place);
         let Some(index) = index.filter(|_| !self.requires_tls()) else {
-            let reason = format!("it does not use TLS, which is required here; {MIGRATION}");
+            let reason = format!("{TLS_REQUIRED}; {MIGRATION}");
             return self.reject(place, None, &reason);
         };
         self.sockets[place] = None;
@@ -82,7 +87,7 @@ impl Transport {
         let is_required = self.requires_tls();
         let half = self.half_open(place);
         let refusal = if is_required && half.channel.session().is_none() {
-            let reason = format!("it does not use TLS, which is required here; {MIGRATION}");
+            let reason = format!("{TLS_REQUIRED}; {MIGRATION}");
             Some((Refusal::Plaintext, reason))
         } else {
             let claim = half.dialled.or(greeting.map(|greeting| greeting.sender));

@@ -11,6 +11,8 @@ use crate::ids::{Files, Level, Levels, ProcessId, RunId};
 /// Every greeting has this size, in all versions: the layout never changes, the version counts
 /// what follows it.
 pub const GREETING_BYTES: usize = 48;
+/// Why a plaintext peer is refused.
+pub(super) const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
 
 /// Of the frames that follow the greeting, in a shard at level 0. The shard's level is added to it: a process that knows no
 /// levels takes that for another protocol, stays out, and says both numbers.
@@ -329,7 +331,7 @@ pub fn explain_refusing(refused: Refused, ours: Identity, theirs: Option<&Greeti
             refused.holder.map_or_else(|| "unknown".into(), |run| run.to_string())
         ),
         Refusal::NotAGreeting | Refusal::Damaged => "what it sent is not this protocol".into(),
-        Refusal::Plaintext => "it does not use TLS, which is required here".into(),
+        Refusal::Plaintext => TLS_REQUIRED.into(),
         Refusal::Certificate => "its certificate is for another process".into(),
     }
 }

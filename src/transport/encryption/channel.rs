@@ -5,7 +5,6 @@ use std::net::Shutdown;
 
 use bytes::BytesMut;
 use mio::net::TcpStream;
-use rustix::net::{SendAncillaryBuffer, SendFlags};
 
 use crate::sys::tcp;
 use crate::tls::Session;
@@ -65,7 +64,7 @@ impl Channel {
     pub fn send(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match &mut self.session {
             Some(session) => session.send(&self.socket, slices),
-            None => send_gathered(&self.socket, slices),
+            None => tcp::send(&self.socket, slices),
         }
     }
 
@@ -84,10 +83,4 @@ impl Channel {
         let _ = self.flush();
         self.socket.shutdown(Shutdown::Write)
     }
-}
-
-/// Writes what the socket takes. Never raises SIGPIPE, which would end the host process.
-pub fn send_gathered(socket: &TcpStream, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-    let mut nothing = SendAncillaryBuffer::default();
-    Ok(rustix::net::sendmsg(socket, slices, &mut nothing, SendFlags::NOSIGNAL)?)
 }

@@ -15,7 +15,7 @@ mod tls_handshake;
 use std::io;
 use std::sync::Arc;
 
-pub(super) use channel::{send_gathered, Channel};
+pub(super) use channel::Channel;
 pub use io_thread::IoThread;
 pub(super) use io_thread::{Assignment, Job};
 pub(super) use tls_handshake::{Outcome, TlsHandshake};

@@ -15,7 +15,7 @@ use super::sender::Sender;
 use crate::ids::Time;
 use crate::sys::tcp;
 use crate::tls::Session;
-use crate::transport::encryption::{send_gathered, Assignment, IoThread, Job, Wake};
+use crate::transport::encryption::{Assignment, IoThread, Job, Wake};
 use crate::transport::TransportCounters;
 
 /// A longer segment would save few system calls, and delay the other stream.
@@ -157,7 +157,7 @@ impl Outbound {
             counters.send_calls += 1;
             let written = match &self.sink {
                 Sink::EventLoop(socket) => {
-                    write_front(&mut self.unwritten, |slices| send_gathered(socket, slices))
+                    write_front(&mut self.unwritten, |slices| tcp::send(socket, slices))
                 }
                 Sink::IoThread(encrypter) => {
                     Ok(encrypter.job().push(&mut self.unwritten)).inspect(|_| encrypter.schedule())

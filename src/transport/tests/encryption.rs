@@ -240,6 +240,12 @@ fn only_the_optional_mode_connects_to_a_process_without_tls() {
     }
 }
 
+/// The handshake with which process 1 would add a bulk connection to its link to `zero`.
+fn bulk_greeting(zero: &Node) -> Greeting {
+    let fingerprint = zero.transport.link(0).unwrap().token().unwrap();
+    Greeting { role: Role::BulkFromDialler, fingerprint, run: RunId(1_001), ..hostile::hello(1, 0) }
+}
+
 #[test]
 fn a_bulk_connection_joins_only_a_link_of_the_same_authenticated_peer() {
     let (shard, ca) = (Shard::new(3), Authority::new("ca"));
@@ -247,13 +253,7 @@ fn a_bulk_connection_joins_only_a_link_of_the_same_authenticated_peer() {
     let keys = ["p0", "p1"].map(|name| Keys::new(&ca.pem(), &ca, name, false));
     let (mut zero, mut one) = (keys[0].start(shard.config(0)), keys[1].start(shard.config(1)));
     connect_bulk(&mut zero, &mut one);
-    let fingerprint = zero.transport.link(0).unwrap().token().unwrap();
-    let join = Greeting {
-        role: Role::BulkFromDialler,
-        fingerprint,
-        run: RunId(1_001),
-        ..hostile::hello(1, 0)
-    };
+    let join = bulk_greeting(&zero);
     let joins = |answer: std::io::Result<Greeting>| answer.is_ok_and(|it| it.refusal.is_none());
     let nodes = &mut [&mut zero, &mut one];
     assert!(!joins(beside(nodes, || greet(&mut dial(&shard), &join))));
@@ -345,13 +345,7 @@ fn removing_a_ca_also_ends_a_link_on_which_only_a_bulk_connection_rests_on_it() 
     let (shard, old, new) = (Shard::new(2), Authority::new("old"), Authority::new("new"));
     let (mut zero, mut one, keys) = pair(&shard, &new);
     keys[0].replace(&(old.pem() + &new.pem()), &new.issue(&["p0"]));
-    let fingerprint = zero.transport.link(0).unwrap().token().unwrap();
-    let join = Greeting {
-        role: Role::BulkFromDialler,
-        fingerprint,
-        run: RunId(1_001),
-        ..hostile::hello(1, 0)
-    };
+    let join = bulk_greeting(&zero);
     let mut stream = client(dial(&shard), &new, Some(&old.issue(&["p1"])));
     beside(&mut [&mut zero, &mut one], || greet(&mut stream, &join)).unwrap();
     keys[0].replace(&new.pem(), &new.issue(&["p0"]));
