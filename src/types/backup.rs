@@ -26,6 +26,11 @@ pub struct Holdings {
 }
 
 impl Holdings {
+    /// The last entry that the snapshot includes, or 0 without one. A backup needs those after it.
+    pub fn snapshot_index(&self) -> LogIndex {
+        self.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.index)
+    }
+
     /// `lineage u64 | entries after u64 | commit u64 | count u32 | count x partition u32`, and then
     /// the manifest if there is one.
     pub fn encode(&self) -> Vec<u8> {

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::time::Duration;
 
 use mako_raft::ids::LogIndex;
 use mako_raft::replica::control::Control;
@@ -49,12 +50,12 @@ fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, Stri
 
 /// The backup includes every log that the replica had delivered when the command began.
 fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, String), Unfinished> {
-    let replicas = Replicas::of(&arguments.shard())?;
+    let replicas = Replicas::of(&Shard { files: arguments.files.clone() })?;
     let target = Target::find(&replicas, arguments.process.as_deref())?;
     let name = target.name();
     let (holdings, data_dir) = (holdings(&target)?, target.fetch("/backup/directory")?);
     let summary = if data_dir.is_empty() {
-        from_memory(arguments, &target, &holdings, output)
+        from_memory(replicas, &target, &holdings, arguments.timeout, output)
     } else {
         let data_dir = Path::new(OsStr::from_bytes(&data_dir));
         let mut source = DirectorySource::open(data_dir, Some(holdings.commit))?;
@@ -76,45 +77,35 @@ fn holdings(target: &Target) -> Result<Holdings, String> {
     Ok(Holdings::decode(target.fetch("/backup/holdings")?)?)
 }
 
-/// The entries after this one belong in a backup.
-fn base(holdings: &Holdings) -> LogIndex {
-    holdings.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.index)
-}
-
 /// A save disturbs a host, so a new snapshot is taken only if the entries after the stored one are
 /// gone, or if they may go during a copy that cannot be repeated.
 fn from_memory(
-    arguments: &Backup,
+    replicas: Replicas,
     target: &Target,
     before: &Holdings,
+    timeout: Duration,
     output: &mut Output,
 ) -> Result<Summary, String> {
     let fetch = |path: &str| target.fetch(path);
     let attempt =
         |output: &mut Output| copy(&mut MemorySource::open(&fetch)?, before.commit, output);
-    let is_complete = |now: &Holdings| base(now) >= now.entries_after.min(before.commit);
-    let is_lasting = before.entries_after == LogIndex(0) || base(before) >= before.commit;
-    if is_complete(before) && (is_lasting || output.can_restart()) {
+    let base = before.snapshot_index();
+    let is_complete = base >= before.entries_after.min(before.commit);
+    let is_lasting = before.entries_after == LogIndex(0) || base >= before.commit;
+    if is_complete && (is_lasting || output.can_restart()) {
         let result = attempt(output);
         let now = result.is_err().then(|| holdings(target).ok()).flatten();
-        let was_compacted = now.is_some_and(|now| now.entries_after > base(before));
+        let was_compacted = now.is_some_and(|now| now.entries_after > base);
         if !was_compacted || !output.can_restart() {
             return result;
         }
         output.restart().map_err(|error| format!("cannot write the backup: {error}"))?;
     }
-    let replicas = Replicas::of(&arguments.shard());
-    let taken = replicas.and_then(|replicas| target.take_snapshot(replicas, arguments.timeout));
+    let taken = target.take_snapshot(replicas, timeout);
     attempt(output).map_err(|cause| match taken {
         Ok(()) => cause,
         Err(refusal) => format!("{cause}\nA new snapshot was not taken: {}", refusal.text()),
     })
-}
-
-impl Backup {
-    fn shard(&self) -> Shard {
-        Shard { files: self.files.clone() }
-    }
 }
 
 /// Copies at least the entries through `required`, and later ones as long as the source has them.
@@ -124,7 +115,7 @@ pub(super) fn copy(
     output: impl Write,
 ) -> Result<Summary, String> {
     let mut holdings = source.holdings().clone();
-    let base = base(&holdings);
+    let base = holdings.snapshot_index();
     if base.max(holdings.commit) == LogIndex(0) {
         return Err("it has no committed entry yet; back up another replica".to_owned());
     }

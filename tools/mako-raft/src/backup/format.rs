@@ -52,7 +52,7 @@ pub struct Summary {
 
 impl Summary {
     fn new(holdings: Holdings, created_at: u64) -> Self {
-        let last = holdings.snapshot.as_ref().map_or(LogIndex(0), |it| it.start.index);
+        let last = holdings.snapshot_index();
         Self { created_at, holdings, last, entry_bytes: 0 }
     }
 
