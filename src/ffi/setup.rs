@@ -158,10 +158,10 @@ pub extern "C" fn mako_raft_shutdown() -> mako_raft_status {
     logging::settled(checked(helper::shutdown))
 }
 
-/// An operator's act, for a survivor that can't find a majority of its members any more because too
-/// many have lost their memory: goes on alone from this process's log, to which the others are then
-/// admitted anew. What only the lost processes knew is gone. docs/backup.md says when to.
-/// May be called again: what has gone on alone already is left as it is. Takes 10 s at most.
+/// Forces a new cluster. Use it on a survivor that can no longer reach a quorum because too many members
+/// have lost their state. This process continues alone from its own log, and the others then join as
+/// new members. Entries that only the lost processes had are lost. docs/backup.md says when to use it.
+/// A repeated call changes nothing. It takes at most 10 s.
 ///
 /// Errors: MAKO_RAFT_ORDER where this process is not in that state, where the library is held up and
 /// does not answer (and will not do it later), before setup2, and on the library's own thread that

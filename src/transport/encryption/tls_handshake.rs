@@ -11,7 +11,7 @@ use super::{Assignment, IoThread, Job, Wake};
 use crate::tls::Session;
 use crate::transport::connection::Progress;
 
-/// Who has the session.
+/// The thread that owns the session.
 enum State {
     /// The event loop, which sends what waits and receives more.
     Exchanging(Box<Session>),

@@ -36,7 +36,7 @@ pub enum Fill {
     Overloaded,
 }
 
-/// Who writes to the socket.
+/// The thread that writes to the socket.
 enum Sink {
     EventLoop(TcpStream),
     IoThread(Assignment<Encrypter>),
