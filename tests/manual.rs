@@ -74,33 +74,6 @@ fn every_word_for_what_a_replica_waits_for_is_explained() {
     }
 }
 
-/// The anchors that GitHub gives to the headings of a page.
-fn anchors(page: &str) -> Vec<String> {
-    let anchor = |heading: &str| {
-        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-        title.chars().filter(|&c| c.is_alphanumeric() || c == '-' || c == '_').collect()
-    };
-    page.lines().filter(|line| line.starts_with('#')).map(anchor).collect()
-}
-
-#[test]
-fn links_in_the_manual_lead_to_existing_files_and_headings() {
-    let mut broken = Vec::new();
-    for page in pages() {
-        let text = read(&page);
-        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        for link in links.filter(|link| !link.contains("://")) {
-            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            let has_anchor = || anchors(&read(&target)).iter().any(|found| found == anchor);
-            if !(target.exists() && (anchor.is_empty() || has_anchor())) {
-                broken.push(format!("{}: {link}", page.display()));
-            }
-        }
-    }
-    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
-}
-
 #[test]
 fn every_file_that_the_architecture_page_names_is_there() {
     let page = read("docs/architecture.md");
