@@ -27,6 +27,20 @@ fn a_transfer_under_load_refuses_no_log_and_needs_no_reload() {
 }
 
 #[test]
+fn logs_that_are_submitted_while_the_host_pauses_do_not_cancel_the_transfer() {
+    let cluster = Cluster::new(PAUSING);
+    let blocked = cluster.host(0).block_next(Pause);
+    cluster.prefer(1);
+    cluster.wait_until(|| cluster.host(0).count(Pause) == 1);
+    // Far more than the successor's last report covers.
+    cluster.commit(100);
+    drop(blocked);
+    cluster.wait_until(|| cluster.host(0).count(Resume) > 0);
+    assert_eq!(cluster.host(0).calls(), [Gained, Pause, Lost, Resume]);
+    cluster.finish();
+}
+
+#[test]
 fn a_late_pause_cancels_the_transfer_and_is_resumed_once() {
     let _turn = turn_with_lines();
     let adjust = |config: &mut RuntimeConfig| config.timing.pause_timeout_ms = 100;

@@ -397,6 +397,11 @@ impl Snapshots {
             && (!needs_pause || self.pause.has_returned())
     }
 
+    /// The host is pausing, or has paused, for a transfer to `process`.
+    pub fn is_pausing_for(&self, process: ProcessId) -> bool {
+        self.successor == Some(process) && self.pause.is_active()
+    }
+
     /// Starts a command that [`Policy::check_request`] has allowed.
     pub fn request_snapshot(&mut self, adopt: bool, view: &View) {
         if adopt {

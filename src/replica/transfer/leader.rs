@@ -193,8 +193,10 @@ impl Replica {
     fn heirs(&self) -> impl Iterator<Item = Heir> + '_ {
         self.voters_in_reach().filter_map(move |(process, peer, member)| {
             let (node, report) = (self.node()?, peer.report?);
-            let is_near = report.delivered.0.saturating_add(NEARLY_DELIVERED_ENTRIES)
-                >= node.commit_index().0
+            // A pausing host submits its batches, which the last report cannot cover yet.
+            let is_near = self.snapshots.is_pausing_for(process)
+                || report.delivered.0.saturating_add(NEARLY_DELIVERED_ENTRIES)
+                    >= node.commit_index().0
                 || self.keeps_delivering(report.delivered);
             let matched =
                 node.progress(member).map_or(LogIndex(0), |progress| LogIndex(progress.matched));
