@@ -140,6 +140,7 @@ fn log_start(index: u64, term: u64) -> LogStart {
         streams: vec![StreamStart { partition: PartitionId(0), last_slot: Slot(9), open: None }],
         preferred: None,
         wishes: Vec::new(),
+        table: None,
     }
 }
 
@@ -229,6 +230,7 @@ fn reopens(files: &SimulatedFiles) -> bool {
         voters: (0..3).map(ProcessId).collect(),
         learners: Vec::new(),
         former: None,
+        members: None,
         partitions: vec![mako_raft::ids::PartitionId(0)],
         own_partitions: vec![mako_raft::ids::PartitionId(0)],
         levels: Levels::OURS,

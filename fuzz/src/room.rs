@@ -96,6 +96,7 @@ impl Stage {
             voters: (0..3).map(ProcessId).collect(),
             learners: vec![ProcessId(3)],
             former: None,
+            members: None,
             partitions: PARTITIONS.to_vec(),
             own_partitions: PARTITIONS.to_vec(),
             levels: Levels::OURS,

@@ -29,13 +29,14 @@ impl Order {
     }
 }
 
-/// The shard of the former `files`, checked against the present one, which `sections` describe.
+/// The shard of the former `files`, and whether it can become the present one, which `sections` describe. A shard with a member
+/// table has other rules, so the caller decides whether that matters.
 pub(super) fn read(
     files: &[PathBuf],
     present: &Topology,
     sections: &Sections,
     environment: &dyn Fn(&str) -> Option<OsString>,
-) -> Result<Topology, ConfigError> {
+) -> Result<(Topology, Result<(), ConfigError>), ConfigError> {
     let names: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
     let given = sections.raft.get("moved_from").filter(|_| environment(VARIABLE).is_none());
     let order = Order {
@@ -48,8 +49,8 @@ pub(super) fn read(
         return Err(order.refused(found, "the files that the shard had before, kept beside these"));
     }
     let (former, _) = shard::topology(&Sections::read(&names)?, None)?;
-    check(&order, &former, present)?;
-    Ok(former)
+    let checked = check(&order, &former, present);
+    Ok((former, checked))
 }
 
 fn check(order: &Order, former: &Topology, present: &Topology) -> Result<(), ConfigError> {
@@ -85,8 +86,7 @@ fn check_numbers(order: &Order, former: &Topology, present: &Topology) -> Result
         (false, true) => {
             let last = quoted(&former.processes[former.processes.len() - 1].name);
             format!(
-                "{was} to stay: only the last processes can be taken out, and that is {last}. To free the host of {was}, take {last} \
-                 out, and then move {was} to its host"
+                "{was} to stay: only the last processes can be taken out this way, and that is {last}. Use mako-raft member remove"
             )
         }
         (true, false) => {

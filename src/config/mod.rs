@@ -11,6 +11,7 @@ mod error;
 mod fingerprint;
 mod former;
 mod host;
+pub mod members;
 mod misplaced;
 mod mode;
 mod nearest;
@@ -26,6 +27,7 @@ mod yaml;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 pub use arguments::Arguments;
 pub use error::{ConfigError, Place};
@@ -48,6 +50,8 @@ pub struct Configuration {
     pub arguments: Arguments,
     /// What is odd and yet allowed, one line each, for the caller to log.
     pub warnings: Vec<String>,
+    /// Where this process stores the member table; `None` if it has no directory for that.
+    pub members_file: Option<PathBuf>,
 }
 
 impl Configuration {
@@ -141,13 +145,17 @@ fn configure(
         let replication = error::quoted(replication);
         warnings.push(format!("command line: --replication: {replication} is ignored; this library replicates over raft"));
     }
-    let former = match &settings.moved_from {
-        Some(MovedFrom::Files(files)) => Some(former::read(files, &topology, &sections, environment)?),
-        _ => None,
+    let (former, may_follow) = match &settings.moved_from {
+        Some(MovedFrom::Files(files)) => former::read(files, &topology, &sections, environment).map(|(it, checked)| (Some(it), checked))?,
+        _ => (None, Ok(())),
     };
     let behind = topology.processes.len();
     topology.taken_out = former.iter().flat_map(|former| former.processes.iter().skip(behind)).cloned().collect();
-    let mut configuration = Configuration { topology, former, settings, arguments, warnings };
+    let files = Configuration { topology, former, settings, arguments, warnings, members_file: None };
+    let mut configuration = members::resolve(files, members::embedded(&sections)?, me.is_some(), environment)?;
+    if configuration.topology.table.is_none() {
+        may_follow?;
+    }
     configuration.warnings.extend(configuration.no_status_port().or_else(|| configuration.taken_status_port()));
     Ok(configuration)
 }

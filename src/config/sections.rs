@@ -17,7 +17,7 @@ use super::{ConfigError, Place};
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Top-level sections that this library reads.
-const READ: [&str; 5] = ["site", "process", "host", "mode", "raft"];
+const READ: [&str; 6] = ["site", "process", "host", "mode", "raft", "membership"];
 /// Top-level sections of Mako's that mean nothing here.
 const IGNORED: [&str; 7] =
     ["bench", "schema", "sharding", "client", "failover", "n_concurrent", "n_parallel_dispatch"];
@@ -62,6 +62,7 @@ pub(super) struct Sections {
     pub(super) host: Table,
     pub(super) mode: Table,
     pub(super) raft: Table,
+    pub(super) membership: Table,
     /// What is odd and ignored.
     pub(super) warnings: Vec<String>,
 }
@@ -85,6 +86,7 @@ impl Sections {
                 "host" => merge(&mut self.host, &file, &entry)?,
                 "mode" => merge(&mut self.mode, &file, &entry)?,
                 "raft" => merge(&mut self.raft, &file, &entry)?,
+                "membership" => merge(&mut self.membership, &file, &entry)?,
                 // Ignoring it would leave the shard in plaintext.
                 "tls" => return Err(ConfigError::new(Place::line(&file, entry.line), "tls", "a top-level section", "it indented below raft")),
                 ignored if IGNORED.contains(&ignored) => self.ignored(&file, &entry),
@@ -206,12 +208,17 @@ fn mapping<'a>(file: &str, key: &str, section: &'a Entry) -> Result<&'a [Entry],
 }
 
 fn top_level(file: &str) -> Result<Vec<Entry>, ConfigError> {
-    let root = text::decode(&read(file)?)
-        .and_then(|text| yaml::parse(&text))
+    read_file(file).map(|(_, entries)| entries)
+}
+
+/// The text of a file, and its top-level sections.
+pub(super) fn read_file(file: &str) -> Result<(String, Vec<Entry>), ConfigError> {
+    let (text, root) = text::decode(&read(file)?)
+        .and_then(|text| Ok((text.to_string(), yaml::parse(&text)?)))
         .map_err(|fault| ConfigError::new(Place::line(file, fault.line), fault.key, fault.found, fault.expected))?;
     match &root.value {
-        Value::Mapping(entries) => Ok(entries.clone()),
-        Value::Null => Ok(Vec::new()),
+        Value::Mapping(entries) => Ok((text, entries.clone())),
+        Value::Null => Ok((text, Vec::new())),
         _ => Err(ConfigError::new(
             Place::line(file, root.line),
             "",

@@ -11,6 +11,7 @@ use super::topology::{Partition, Process, Role, Site, Topology};
 use super::yaml::{Node, Value};
 use super::{ConfigError, Place};
 use crate::ids::{PartitionId, ProcessId, SiteId};
+use crate::types::members::{is_learner, Address};
 
 /// A thread each; Mako's largest shards have some tens.
 const PARTITIONS_MAX: usize = 4_096;
@@ -35,7 +36,7 @@ pub(super) fn topology(sections: &Sections, me: Option<&str>) -> Result<(Topolog
     let Shard { processes, sites, partitions, .. } = shard;
     let fingerprint = fingerprint(&processes, &sites, &partitions);
     let names_fingerprint = fingerprint_of_names(&processes, &sites, &partitions);
-    let topology = Topology { processes, sites, partitions, me, fingerprint, names_fingerprint, taken_out: Vec::new() };
+    let topology = Topology { processes, sites, partitions, me, fingerprint, names_fingerprint, taken_out: Vec::new(), table: None };
     let odd = warnings(sections, &topology);
     Ok((topology, odd))
 }
@@ -212,7 +213,10 @@ impl<'a> Shard<'a> {
             ));
         }
         let host = self.process(process).host.clone();
-        if let Some(first) = self.addresses.insert((comparable(&host), entry.port), id) {
+        // A member table has one port for each process.
+        let is_shared = |site: &SiteId| !self.sections.membership.is_empty() && self.sites[usize::from(site.0)].process == process;
+        let first = self.addresses.insert((Address::comparable_host(&host), entry.port), id);
+        if let Some(first) = first.filter(|site| !is_shared(site)) {
             return Err(entry.refused(
                 format!("{host}:{} is the address of another site ({})", entry.port, self.written(first)),
                 "a host and port of its own for each site",
@@ -267,7 +271,7 @@ impl<'a> Shard<'a> {
         }
         let id = ProcessId(u16::try_from(self.processes.len()).expect("no more processes than sites"));
         self.process_ids.insert(name.to_owned(), id);
-        let role = if name.starts_with("learner") { Role::Learner } else { Role::Voter };
+        let role = if is_learner(name) { Role::Learner } else { Role::Voter };
         let host = self.host_of(name, entry)?;
         self.processes.push(Process { id, name: name.to_owned(), host, listen_port: 0, role, sites: Vec::new() });
         Ok(id)
@@ -331,14 +335,5 @@ fn entry<'a>(node: &'a Node, place: Place, key: String) -> Result<Entry<'a>, Con
         // `parse` would take a sign as well.
         Ok(number) if number > 0 && !port.contains('+') => Ok(Entry { key, place, name, port: number }),
         _ => Err(refused(format!("port {} in {}", quoted(port), quoted(text)), "a port from 1 to 65535")),
-    }
-}
-
-/// Hosts that are one machine under two names, where that shows without asking a name server.
-fn comparable(host: &str) -> String {
-    let host = host.to_ascii_lowercase();
-    match host.as_str() {
-        "localhost" | "::1" => "127.0.0.1".to_owned(),
-        _ => host,
     }
 }

@@ -1,20 +1,22 @@
 //! Who replicates what: the sites, processes and partitions of a shard, and the groups they form.
 //!
-//! A value of these types has been checked by [`super::load`]: every id is the index into its list,
+//! A value of these types has been checked by [`super::load`]: every list is sorted by id,
 //! every partition has a voter, no process holds a partition twice, and the voters of two partitions are the same
 //! processes or have none in common.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use super::fingerprint::fingerprint_of_groups;
 use crate::ids::{GroupId, PartitionId, ProcessId, SiteId};
+use crate::types::members::MemberTable;
 
 /// The shard as one process sees it. Equal in every process that reads the same files, but for `me`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topology {
-    /// Indexed by [`ProcessId`]: in the order in which they first appear among the sites.
+    /// In the order in which they first appear among the sites. Until a member is removed, a [`ProcessId`] is an index into it.
     pub processes: Vec<Process>,
-    /// Indexed by [`SiteId`]: in reading order across files.
+    /// In reading order across files. Until a member is removed, a [`SiteId`] is an index into it.
     pub sites: Vec<Site>,
     /// Indexed by [`PartitionId`]: the rows of `site.server`, in reading order across files.
     pub partitions: Vec<Partition>,
@@ -27,6 +29,9 @@ pub struct Topology {
     pub names_fingerprint: u64,
     /// Processes behind [`Topology::processes`] that only the former files have, where `raft.moved_from` names those.
     pub taken_out: Vec<Process>,
+    /// The member table that this was built from; `None` if it was built from the files. The fingerprints are then those that
+    /// the shard had before its first membership change.
+    pub table: Option<Arc<MemberTable>>,
 }
 
 /// Whether a process's replicas count in elections and quorums.
@@ -122,6 +127,9 @@ impl Topology {
     /// What peers compare when they meet: the fingerprint, with which earlier versions greet as well. Those have a group for each
     /// set of learners, so where learners differ within a group it is another number, and they are refused.
     pub fn greeted_fingerprint(&self) -> u64 {
+        if let Some(table) = &self.table {
+            return table.shard.handshake;
+        }
         let groups = self.groups();
         let has_all_learners = |group: &GroupLayout| {
             let mut partitions = group.partitions.iter().map(|partition| self.partition(*partition));
@@ -176,7 +184,7 @@ impl Topology {
 
     /// The process with this id, which must come from this topology.
     pub fn process(&self, id: ProcessId) -> &Process {
-        &self.processes[usize::from(id.0)]
+        &self.processes[self.processes.binary_search_by_key(&id, |process| process.id).expect("a process of this topology")]
     }
 
     /// The name of a process of the present or the former files.
@@ -187,7 +195,11 @@ impl Topology {
 
     /// The site with this id, which must come from this topology.
     pub fn site(&self, id: SiteId) -> &Site {
-        &self.sites[usize::from(id.0)]
+        self.find_site(id).expect("a site of this topology")
+    }
+
+    fn find_site(&self, id: SiteId) -> Option<&Site> {
+        self.sites.binary_search_by_key(&id, |site| site.id).ok().map(|index| &self.sites[index])
     }
 
     /// The partition with this id, which must come from this topology.
@@ -197,7 +209,7 @@ impl Topology {
 
     /// The process that runs a site; `None` for an id that names no site.
     pub fn process_of_site(&self, site: SiteId) -> Option<ProcessId> {
-        self.sites.get(usize::from(site.0)).map(|site| site.process)
+        self.find_site(site).map(|site| site.process)
     }
 
     /// The site that replicates `partition` in `process`; `None` where it holds no replica of it, or

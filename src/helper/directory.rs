@@ -102,6 +102,11 @@ pub(super) fn publish_topology(topology: Arc<Topology>) -> Vec<Option<Arc<Port>>
     former
 }
 
+/// The members have changed.
+pub(super) fn update_topology(topology: Arc<Topology>) {
+    *write(&TOPOLOGY) = Some(topology);
+}
+
 fn take_ports() -> Vec<Option<Arc<Port>>> {
     PORTS.iter().flat_map(|shard| std::mem::take(&mut *write(&shard.0))).collect()
 }

@@ -5,7 +5,6 @@ use crate::ids::SiteId;
 use crate::replica::NeverLeads;
 use crate::runtime::{NoAnswer, NotRestored, NotSought, Runtime};
 
-use super::lifecycle::Instance;
 use super::{directory, lifecycle, HelperError};
 
 /// True when this process leads the partition and that was announced: submissions are accepted.
@@ -26,7 +25,7 @@ pub fn leader_site(partition: u32) -> Option<u16> {
 /// when the replica has stopped itself.
 pub fn set_preferred_leader(site: i32) -> Result<(), HelperError> {
     let instance = lifecycle::running("set_preferred_leader")?;
-    let Instance { configuration, runtime, .. } = &*instance;
+    let (configuration, runtime) = (instance.live.get(), &instance.runtime);
     let topology = &configuration.topology;
     let site_id = u16::try_from(site).ok().map(SiteId);
     let process = site_id.and_then(|site| topology.process_of_site(site));
@@ -54,7 +53,7 @@ pub fn set_preferred_leader(site: i32) -> Result<(), HelperError> {
 pub fn upgrade_to_leader() -> Result<(), HelperError> {
     let call = "upgrade_p1_to_leader";
     let instance = lifecycle::running(call)?;
-    let Instance { configuration, runtime, .. } = &*instance;
+    let (configuration, runtime) = (instance.live.get(), &instance.runtime);
     runtime.seek_leadership().map_err(|why| match why {
         NotSought::NeverLeads(NeverLeads::Learner) => HelperError::Invalid(format!(
             "{call}: {} is a learner, which can't lead; call it in a process with voting sites",

@@ -10,9 +10,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::config::{self, Configuration};
-use crate::ids::name_processes;
-use crate::runtime::{Bound, Runtime, RuntimeConfig, StartError, Storage, SHUTDOWN_PATIENCE};
+use crate::ids::{name_process, name_processes};
+use crate::runtime::{Bound, MembersConfig, Runtime, RuntimeConfig, StartError, Storage, SHUTDOWN_PATIENCE};
 
+use super::members::LiveConfiguration;
 use super::registration::Forgotten;
 use super::status::{self, endpoint::StatusEndpoint};
 use super::{certificates, directory, epoch, network_client, refuse_in_callback, registration, run_id, runtime_config, HelperError};
@@ -59,7 +60,7 @@ impl Life {
 
 /// A running library.
 pub(super) struct Instance {
-    pub(super) configuration: Configuration,
+    pub(super) live: Arc<LiveConfiguration>,
     pub(super) runtime: Runtime,
     drained: Once,
 }
@@ -197,7 +198,8 @@ fn prepare(arguments: &[String]) -> Result<Prepared, HelperError> {
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     config::mistyped_variables(variables).for_each(|warning| log::warn!("{warning}"));
     let topology = &configuration.topology;
-    name_processes(topology.processes.iter().chain(&topology.taken_out).map(|process| process.name.clone()).collect());
+    name_processes(Vec::new());
+    topology.processes.iter().chain(&topology.taken_out).for_each(|process| name_process(process.id, &process.name));
     let tls = certificates::load(&configuration).map_err(|error| HelperError::Invalid(error.to_string()))?;
     certificates::plaintext_warning(&configuration).iter().for_each(|warning| log::warn!("{warning}"));
     let config = RuntimeConfig { tls, ..runtime_config::runtime_config(&configuration, run_id::new_run()) };
@@ -271,10 +273,12 @@ fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Resul
         None => Storage::open(&config)?,
     };
     let partitions = prepared.configuration.topology.partitions.len() as u32;
+    let live = Arc::new(LiveConfiguration::new(prepared.configuration.clone()));
+    let has_one_group = prepared.configuration.topology.groups().len() == 1;
+    config.members = has_one_group.then(|| MembersConfig { table: live.table(), observer: live.clone() });
     let bound = Bound::new(config, storage, &registration::callbacks(partitions))?;
     let (runtime, threads) = bound.split();
-    let configuration = prepared.configuration.clone();
-    let instance = Arc::new(Instance { configuration, runtime, drained: Once::new() });
+    let instance = Arc::new(Instance { live, runtime, drained: Once::new() });
     // Before the threads start: the election callback may submit, or ask for leadership, at once.
     directory::publish_ports(instance.runtime.ports());
     transition.meanwhile(Life::Starting(instance.clone()));
@@ -336,6 +340,7 @@ pub fn shutdown() -> Result<(), HelperError> {
             let patience = SHUTDOWN_PATIENCE.saturating_sub(began.elapsed()).max(JOIN_PATIENCE_MIN);
             match instance.runtime.shutdown_within(patience) {
                 Ok(()) => {
+                    instance.live.wait_until_saved();
                     drop(status);
                     let forgotten = end_life();
                     transition.to(Life::Down);

@@ -27,7 +27,7 @@ const STALL: Duration = Duration::from_secs(30);
 pub fn microbench() -> Result<(), HelperError> {
     refuse_in_callback("microbench")?;
     let instance = lifecycle::running("microbench")?;
-    let arguments = &instance.configuration.arguments;
+    let arguments = &instance.live.get().arguments;
     let outstanding = arguments.outstanding.unwrap_or(OUTSTANDING_DEFAULT).max(1);
     let total = arguments.total.unwrap_or(TOTAL_DEFAULT);
     let led: Vec<Arc<Port>> = directory::served_ports().into_iter().filter(|port| port.is_leading()).collect();

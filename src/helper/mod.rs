@@ -11,6 +11,7 @@ mod directory;
 mod epoch;
 mod leadership;
 mod lifecycle;
+mod members;
 mod memory_plan;
 mod microbench;
 pub mod network_client;

@@ -73,6 +73,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         election_codes: ElectionCodes { first: codes.first, gained: codes.gained, lost: codes.lost },
         compression: settings.compression,
         tls: None,
+        members: None,
         snapshots: SnapshotConfig {
             on_step_down: settings.on_step_down,
             spill_dir: settings.spill_dir.as_deref().map(absolute),

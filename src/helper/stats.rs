@@ -69,7 +69,7 @@ pub fn worker_info_stats(partitions: usize) {
     if let Err(no_answer @ (NoAnswer::Late | NoAnswer::TakenUp | NoAnswer::Itself)) = &status {
         log::warn!("worker_info_stats: {no_answer}");
     }
-    for (_, line) in partition_lines(&instance.runtime, &instance.configuration.topology, &status).take(partitions) {
+    for (_, line) in partition_lines(&instance.runtime, &instance.live.get().topology, &status).take(partitions) {
         log::info!("{line}");
     }
     say_refused_elsewhere();

@@ -1,5 +1,8 @@
 //! What a replica is told when it starts.
 
+use std::sync::Arc;
+
+use crate::types::members::MemberTable;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
 use crate::types::durable::OlderEntries;
 use crate::types::snapshot::Spill;
@@ -26,6 +29,8 @@ pub struct ReplicaConfig {
     pub learners: Vec<ProcessId>,
     /// Who both were by the files that the shard had before, where some processes may still have those.
     pub former: Option<FormerMembers>,
+    /// The member table at the start. With `None`, membership changes are refused.
+    pub members: Option<Arc<MemberTable>>,
     /// What this process speaks.
     pub levels: Levels,
     /// The group's partitions.

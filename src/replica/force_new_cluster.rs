@@ -119,6 +119,9 @@ impl Replica {
         let Phase::Member(node) = &self.phase else {
             return Err("this replica belongs to no lineage, so it has no log to continue from".into());
         };
+        if self.is_removed() {
+            return Err("this process has been removed from the shard; choose another survivor".into());
+        }
         if !self.may_vote() {
             return Err("this process is a learner, which never leads: let a survivor that votes go on".into());
         }

@@ -32,6 +32,7 @@ use super::timing::own_disk::OwnDisk;
 use super::timing::pace::Pace;
 use super::payload::{Chunk, Origin};
 use super::membership::peers::Peers;
+use super::membership::registry::Registry;
 use super::transfer::{Transfer, Wishes};
 use super::logs::retention::Retention;
 use super::logs::streams::Streams;
@@ -128,6 +129,7 @@ pub struct Replica {
     pub(super) rng: SmallRng,
     pub(super) incarnation: Incarnation,
     pub(super) peers: Peers,
+    pub(super) registry: Registry,
     pub(super) phase: Phase,
     pub(super) seats: Seats,
     pub(super) campaigns: Campaigns,
@@ -163,6 +165,7 @@ impl Replica {
             rng: SmallRng::seed_from_u64(config.seed),
             incarnation: Incarnation::default(),
             peers: Peers::new(others),
+            registry: Registry::default(),
             phase: Phase::Stopped,
             seats: Seats::default(),
             campaigns: Campaigns::new(&config.timing, now.plus_millis(config.timing.form_wait_ms)),
@@ -184,6 +187,7 @@ impl Replica {
             out: Outputs::default(),
             config,
         };
+        replica.config.members.take().iter().for_each(|table| replica.learn_member_table(table));
         match recovered {
             Some(recovered) => replica.resume(recovered)?,
             None => replica.phase = Phase::Unformed(Box::new(replica.new_shaping())),
@@ -311,7 +315,13 @@ impl Replica {
 
     /// Whom leadership should go to.
     pub(super) fn preferred(&self) -> Option<ProcessId> {
-        self.wishes.preferred()
+        let stays = |&process: &ProcessId| !self.registry.is_leaving(process) && !self.registry.is_removed(process);
+        self.wishes.preferred().filter(stays)
+    }
+
+    /// The shard continues without this replica.
+    pub(super) fn is_excluded(&self) -> bool {
+        self.incarnation.superseded || self.is_removed()
     }
 
     /// A turn of the loop begins: what arrived is given next, then `advance` is called. The time is the clock's, in
@@ -353,6 +363,8 @@ impl Replica {
         if let Phase::Unformed(shaping) = &mut self.phase {
             shaping.forming.forget(peer);
         }
+        // First, so that a peer with stale files counts the right voters when it learns that this one is unformed.
+        self.send_member_table(peer);
         let standing = PeerMessage::Standing(self.standing());
         self.send(peer, standing);
     }
@@ -410,6 +422,7 @@ impl Replica {
             PeerMessage::AskFitness(theirs) => self.on_asked(from, theirs),
             PeerMessage::Fitness(theirs) => self.on_fitness(from, theirs),
             PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => self.on_snapshot_message(from, message),
+            PeerMessage::Members(message) => self.on_member_message(from, *message),
             forming => self.on_forming(from, forming),
         }
     }
@@ -557,7 +570,7 @@ impl Replica {
     pub fn has_all_logs(&self) -> Option<bool> {
         let node = self.node()?;
         // A later generation goes on without this replica.
-        let misses_logs = self.incarnation.superseded || !self.has_database();
+        let misses_logs = self.is_excluded() || !self.has_database();
         (misses_logs || node.commit_index() > LogIndex(0)).then_some(!misses_logs)
     }
 
@@ -566,6 +579,9 @@ impl Replica {
     /// # Errors
     /// Why it can't.
     pub fn can_lead(&self) -> Result<(), NeverLeads> {
+        if self.is_removed() || self.registry.is_leaving(self.config.me) {
+            return Err(NeverLeads::Out);
+        }
         if !self.config.voters.contains(&self.config.me) {
             return Err(NeverLeads::Learner);
         }
@@ -619,7 +635,7 @@ impl Replica {
     /// never proposed, and who said goodbye does not come to lead; or no leader can come, because too
     /// many members left or all are leaving.
     pub fn drain_is_hopeless(&self) -> bool {
-        let Some(node) = self.node().filter(|_| !self.incarnation.superseded) else { return true };
+        let Some(node) = self.node().filter(|_| !self.is_excluded()) else { return true };
         if self.incarnation.leaving && !node.is_leader() && self.outbox.is_settled() {
             return true;
         }
@@ -694,8 +710,8 @@ impl Replica {
     pub(super) fn observe(&mut self) {
         let view = match &self.phase {
             Phase::Stopped => return,
+            _ if self.is_excluded() => RaftView::Following { leader: None },
             Phase::Unformed(_) => RaftView::Leaderless,
-            Phase::Member(_) if self.incarnation.superseded => RaftView::Following { leader: None },
             Phase::Member(node) if node.is_leader() => {
                 let (term, last) = (node.term(), node.last_index());
                 let leading = match self.leading.take().filter(|leading| leading.term == term) {

@@ -21,6 +21,7 @@ mod force_new_cluster;
 mod leading;
 mod lines;
 mod logs;
+mod member_routing;
 mod membership;
 mod node;
 mod passes;

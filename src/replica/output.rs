@@ -1,6 +1,7 @@
 //! What comes out of a replica: messages, writes, deliveries, events.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -12,6 +13,7 @@ pub use super::snapshot::StateTransfer;
 use super::payload::LogRun;
 use crate::types::histogram::Durations;
 use crate::types::link::LinkStatus;
+use crate::types::members::MemberTable;
 
 pub use super::flow::{FlowLimit, FlowStatus};
 use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
@@ -197,6 +199,8 @@ pub enum Event {
     Snapshot(SnapshotTask),
     /// The members of the shard speak this level, from now on each that connects must.
     Level(Level),
+    /// A newer member table is in effect: connect to these processes and no others, and store it.
+    Members(Arc<MemberTable>),
     /// A line for the operator.
     Notice(Severity, String),
     /// The replica can't keep its promises and must be stopped; it does nothing from now on.
@@ -241,6 +245,8 @@ pub enum WaitsFor {
     HostState,
     /// A later generation wins.
     Restart,
+    /// This process has been removed from the shard.
+    Shutdown,
 }
 
 impl fmt::Display for WaitsFor {
@@ -263,6 +269,7 @@ impl fmt::Display for WaitsFor {
             Self::Database => "a complete database",
             Self::HostState => "its host, which loads a database",
             Self::Restart => "a restart",
+            Self::Shutdown => "its shutdown",
         })
     }
 }
@@ -302,7 +309,7 @@ pub struct PeerView {
 /// A moment's view, for counters and the status line.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
-    /// "unformed", "learner", "follower", "candidate", "leader", "suspended", "witness", "superseded" or "stopped".
+    /// "unformed", "learner", "follower", "candidate", "leader", "suspended", "witness", "superseded", "removed" or "stopped".
     pub role: &'static str,
     /// Current term.
     pub term: Term,

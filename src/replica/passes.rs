@@ -165,6 +165,7 @@ impl Replica {
         self.compaction.restart(self.node().map_or(0, Node::last_write));
         self.streams.restart(start);
         self.wishes.restart(start);
+        start.table.iter().for_each(|table| self.apply_member_table(table, start.index));
         let mut decided = self.outbox.buffer();
         self.outbox.lose_through(start.index, &mut decided);
         // An idle shard would never commit another entry that decides the proposals of earlier terms.
@@ -230,6 +231,7 @@ impl Replica {
                 Control::Prefer(wish) => self.obey_wish(wish),
                 // Only processes that had several groups wrote it.
                 Control::Void => {}
+                Control::Members(table) => self.apply_member_table(&table, LogIndex(entry.index)),
                 Control::Level(level) => self.reach_level(level),
                 Control::Adopt(index) => self.with_snapshots(|snapshots, view| snapshots.adoption_logged(index, view)),
             }

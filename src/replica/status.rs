@@ -36,6 +36,9 @@ impl Replica {
             Phase::Unformed(_) => status.role = "unformed",
             Phase::Member(node) => self.member_status(node, &mut status),
         }
+        if self.is_removed() {
+            (status.role, status.leader) = ("removed", None);
+        }
         status
     }
 

@@ -44,6 +44,7 @@ impl Replica {
     pub fn waits_for(&self) -> WaitsFor {
         match &self.phase {
             Phase::Stopped => WaitsFor::Nothing,
+            _ if self.is_removed() => WaitsFor::Shutdown,
             _ if self.incarnation.superseded => WaitsFor::Restart,
             Phase::Unformed(shaping) if !shaping.formed_met.is_empty() && shaping.knows_of_a_lineage(&self.unformed()) => {
                 WaitsFor::Admission
@@ -60,7 +61,7 @@ impl Replica {
             Phase::Member(_) if self.is_loading() => WaitsFor::HostState,
             Phase::Member(_) if self.refuses_payload() => WaitsFor::Callbacks,
             Phase::Member(node) if node.is_leader() && self.is_at_bound() => self.whom_the_bound_waits_for(node),
-            Phase::Member(node) if !node.is_voter() && self.may_vote() => WaitsFor::Promotion,
+            Phase::Member(node) if !node.is_voter() && self.may_vote() && !self.registry.is_leaving(self.config.me) => WaitsFor::Promotion,
             Phase::Member(_) => WaitsFor::Nothing,
         }
     }
@@ -148,6 +149,7 @@ impl Replica {
         let form_wait_ms = timing.form_wait_ms.min(FORMING_MS_MAX);
         match what {
             WaitsFor::Nothing | WaitsFor::HandOver | WaitsFor::Disk | WaitsFor::HostState => None,
+            WaitsFor::Shutdown => Some(0),
             WaitsFor::MajorityToForm if self.sees_a_majority_to_form() => Some(form_wait_ms + AGREEING_MS),
             WaitsFor::MajorityToForm | WaitsFor::AllVoters | WaitsFor::Survivor | WaitsFor::Admission | WaitsFor::Restart => {
                 Some(form_wait_ms)
@@ -174,6 +176,7 @@ impl Replica {
     fn explain(&self, what: WaitsFor, lasted_ms: u64) -> String {
         match &self.phase {
             Phase::Stopped => String::new(),
+            _ if self.is_removed() => "this process has been removed from the shard; stop it".to_owned(),
             Phase::Unformed(shaping) => self.explain_unformed(what, shaping),
             Phase::Member(node) => self.explain_member(what, node, lasted_ms),
         }

@@ -27,6 +27,7 @@ use super::connection_lines::ConnectionLines;
 use super::group_run::GroupRun;
 use super::host::apply_worker::ApplyWorker;
 use super::host::election::Announcement;
+use super::members::{self, MemberObserver};
 use super::shared::{mark_loop_thread, Command, Shared, Sought};
 use super::threads::throttle::Throttle;
 use super::threads::ticks::Ticks;
@@ -90,6 +91,7 @@ pub(super) struct EventLoop {
     announcements: Vec<Announcement>,
     /// Who asked for leadership and waits for the gates to follow, and the answer.
     after_turn: Vec<(mpsc::SyncSender<Sought>, Sought)>,
+    member_observer: Option<Arc<dyn MemberObserver>>,
 }
 
 impl EventLoop {
@@ -100,6 +102,7 @@ impl EventLoop {
         groups: Vec<GroupRun>,
         shared: Arc<Shared>,
         clock: Clock,
+        member_observer: Option<Arc<dyn MemberObserver>>,
     ) -> Self {
         Self {
             poll,
@@ -123,6 +126,7 @@ impl EventLoop {
             watch: Watch::default(),
             announcements: Vec::new(),
             after_turn: Vec::new(),
+            member_observer,
         }
     }
 
@@ -414,6 +418,10 @@ impl EventLoop {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().replica.request_snapshot(adopt));
             }
+            Command::ChangeMembers(request, question) => {
+                let Some(answer) = question.take() else { return };
+                let _ = answer.try_send(self.own_group().replica.change_members(request));
+            }
             Command::Holdings(question) => {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().replica.holdings());
@@ -579,6 +587,11 @@ impl EventLoop {
                 log::info!("{}: joined lineage {lineage:016x} as {member}", group.id);
             }
             Event::Snapshot(task) => group.start_snapshot_task(task, &mut self.announcements),
+            Event::Members(table) => {
+                group.set_members(&table);
+                self.member_observer.iter().for_each(|observer| observer.members_changed(&table));
+                self.transport.set_peers(members::peers(&table, self.me));
+            }
             Event::Level(level) => self.transport.require_level(level),
             Event::Notice(Severity::Info, text) => log::info!("{}: {text}", group.id),
             Event::Notice(Severity::Warning, text) => log::warn!("{}: {text}", group.id),

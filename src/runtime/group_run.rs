@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
 use crate::replica::output::{Gate, Write};
 use crate::replica::Replica;
+use crate::types::members::MemberTable;
 use crate::types::snapshot::{SnapshotEvent, SnapshotTask};
 
 use super::host::election::Announcement;
@@ -86,6 +87,11 @@ impl GroupRun {
             let is_done = status.restored && !is_out && serves;
             is_done.then_some(()).ok_or_else(|| NotRestored::Refused(format!("{}: {reason}", self.id)))
         })
+    }
+
+    pub(super) fn set_members(&mut self, table: &MemberTable) {
+        self.peers = table.members.iter().map(|member| member.id).collect();
+        self.profile.set_has_other_voters(table.members.iter().filter(|member| member.is_voter()).count() > 1);
     }
 
     /// Says whether the host's database is complete, once that is known.

@@ -20,6 +20,7 @@ mod event_loop;
 mod group_run;
 mod host;
 mod log_writer;
+mod members;
 mod offload;
 mod tls_threads;
 mod replica_process;
@@ -46,5 +47,6 @@ pub use replica_process::{
     Bound, Callbacks, GroupConfig, NoAnswer, NotRestored, NotSought, Runtime, RuntimeConfig, StartError, Storage,
     Threads, Unfinished, SHUTDOWN_PATIENCE,
 };
+pub use members::{MemberObserver, MembersConfig};
 pub use shared::Port;
 pub use tls_threads::TlsConfig;

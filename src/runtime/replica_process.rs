@@ -24,10 +24,12 @@ use crate::storage::OlderEntries;
 use crate::sys::descriptors;
 use crate::tls::Tls;
 use crate::transport::{FormerFiles, PeerAddress, Transport, TransportConfig, TransportCounters, TransportError, TransportLimits};
+use crate::types::members::{MemberRequest, Verdict};
 use crate::types::histogram::Durations;
 use crate::types::snapshot::Spill;
 
 use crate::types::link::Compression;
+use super::members::MembersConfig;
 use super::offload::OffloadThreads;
 use super::tls_threads::{TlsConfig, TlsThreads};
 use super::submissions::buffers::Buffers;
@@ -149,6 +151,8 @@ pub struct RuntimeConfig {
     pub compression: Compression,
     /// `None` without certificates.
     pub tls: Option<TlsConfig>,
+    /// With `None`, membership changes are refused. It needs a shard of one group.
+    pub members: Option<MembersConfig>,
 }
 
 /// The host's callbacks. They outlive the replica process and may be registered at any time.
@@ -402,7 +406,8 @@ impl Bound {
         let tick = Duration::from_millis(config.timing.tick_ms.max(1));
         let clock = Clock { origin, tick, busy_poll: config.busy_poll };
         let addresses = transport.addresses();
-        let event_loop = EventLoop::new(poll, transport, config.me, groups, shared.clone(), clock);
+        let observer = config.members.map(|members| members.observer);
+        let event_loop = EventLoop::new(poll, transport, config.me, groups, shared.clone(), clock, observer);
         let certificates = config.tls.map(|tls| tls.certificates);
         let (drain_wait, data_dir) = (config.drain_wait, config.disk.map(|(directory, _)| directory));
         let runtime = Runtime { shared, roster, drain_wait, writers, addresses, certificates, data_dir, store_thread };
@@ -545,6 +550,14 @@ impl Runtime {
     /// The event loop does not answer.
     pub fn request_snapshot(&self, adopt: bool) -> Result<Result<(), String>, NoAnswer> {
         self.ask(|question| Command::Snapshot { adopt, question })
+    }
+
+    /// See [`Replica::change_members`].
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub fn change_members(&self, request: MemberRequest) -> Result<Verdict, NoAnswer> {
+        self.ask(|question| Command::ChangeMembers(request, question))
     }
 
     /// What a backup can read here; `None` until this process is a member of a shard.
@@ -873,9 +886,10 @@ fn profile_source(
     spill_problem: Option<String>,
 ) -> ProfileSource {
     let partitions = ports.iter().map(|port| (port.partition, port.worker.callbacks().clone())).collect();
-    let has_other_voters = layout.voters.len() > 1 || layout.former.is_some();
-    let is_silent = has_other_voters && config.election_codes.lost.is_none();
-    ProfileSource::new(partitions, callbacks.step_down.clone(), config.snapshots.on_step_down, is_silent, spill_problem)
+    let is_silent = config.election_codes.lost.is_none();
+    let mut source = ProfileSource::new(partitions, callbacks.step_down.clone(), config.snapshots.on_step_down, is_silent, spill_problem);
+    source.set_has_other_voters(layout.voters.len() > 1 || layout.former.is_some());
+    source
 }
 
 /// The partitions of which the host's own files have logs, each with the last slot.
@@ -899,6 +913,7 @@ fn replica_config(
         voters: layout.voters.clone(),
         learners: layout.learners.clone(),
         former: layout.former.clone(),
+        members: config.members.as_ref().map(|members| members.table.clone()),
         levels: config.levels,
         partitions: layout.partitions.clone(),
         own_partitions: layout.own_partitions.clone(),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use raft::eraftpb::Entry;
 
 use crate::ids::LogIndex;
+use crate::types::members::{MemberRequest, Verdict};
 use crate::types::backup::Holdings;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
 use crate::replica::output::{PeerView, Status};
@@ -293,6 +294,8 @@ pub(super) enum Command {
     Holdings(Question<Option<Holdings>>),
     /// See [`crate::replica::Replica::committed_entries`].
     Entries { lineage: u64, after: LogIndex, question: Question<Result<Vec<Entry>, String>> },
+    /// See [`crate::replica::Replica::change_members`].
+    ChangeMembers(MemberRequest, Question<Verdict>),
     /// A status per group.
     Status(Question<Vec<(GroupId, Status)>>),
     /// The other processes.

@@ -57,6 +57,7 @@ fn config(data: &Path) -> RuntimeConfig {
         election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
         compression: Default::default(),
         tls: None,
+        members: None,
         snapshots: SnapshotConfig::default(),
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::ids::Time;
 
-use super::endpoint::{Socket, Transport};
+use super::endpoint::{Peer, Socket, Transport};
 use super::notices::Kind;
 use super::resolve::Resolved;
 use super::settings::PeerAddress;
@@ -63,11 +63,12 @@ impl Transport {
             }
             let peer = &mut self.peers[who];
             if peer.addresses.wants_look_up(self.now) {
-                let PeerAddress { host, port, .. } = &peer.address;
+                let PeerAddress { id, host, port, .. } = &peer.address;
+                let asker = usize::from(id.0);
                 let former = peer.former.iter().map(|(host, port)| (host.as_str(), *port));
                 let places: Vec<_> = [(host.as_str(), *port)].into_iter().chain(former).collect();
-                if let Some(answer) = self.resolver.ask_all(who, &places) {
-                    self.looked_up(who, answer);
+                if let Some(answer) = self.resolver.ask_all(asker, &places) {
+                    self.looked_up(asker, answer);
                 }
             }
         }
@@ -84,8 +85,10 @@ impl Transport {
         self.link(who).is_some_and(|link| is_new(link.control().since))
     }
 
-    pub(super) fn looked_up(&mut self, who: usize, answer: Resolved) {
-        let peer = &mut self.peers[who];
+    /// `process` is the peer's id, since its index may change during a look-up.
+    pub(super) fn looked_up(&mut self, process: usize, answer: Resolved) {
+        let is_asker = |peer: &&mut Peer| usize::from(peer.address.id.0) == process;
+        let Some(peer) = self.peers.iter_mut().find(is_asker) else { return };
         let kind = Kind::Unresolved(peer.address.id);
         match answer {
             Ok(addresses) => {

@@ -66,6 +66,8 @@ pub struct Transport {
     pub(super) counters: TransportCounters,
     pub(super) now: Time,
     pub(super) serial: u64,
+    /// Seeds the jitter of redialling.
+    pub(super) seed: u64,
 }
 
 /// One of the other processes.
@@ -90,6 +92,28 @@ pub(super) struct Peer {
 }
 
 impl Peer {
+    /// A peer of `me` that is not connected yet.
+    pub(super) fn new(
+        address: PeerAddress,
+        me: ProcessId,
+        limits: &TransportLimits,
+        seed: u64,
+    ) -> Self {
+        let salt = seed ^ u64::from(address.id.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let dialling = || Dialling::new(limits.redial_min_ms, limits.redial_max_ms, salt);
+        Self {
+            dialling: (address.id < me).then(dialling),
+            address,
+            former: None,
+            compares_present_files: false,
+            lacks_tls: false,
+            half_open: None,
+            up: None,
+            addresses: Addresses::default(),
+            probing: None,
+        }
+    }
+
     /// For messages: name and address.
     pub(super) fn describe(&self) -> String {
         let PeerAddress { host, port, name, .. } = &self.address;
@@ -200,6 +224,7 @@ impl Transport {
             counters: TransportCounters::default(),
             now: Time(0),
             serial: 0,
+            seed,
         };
         transport.look_peers_up();
         let deadline =
@@ -454,20 +479,5 @@ fn check_peers(
         let (id, one, two) = (pair[0].id, &pair[0].name, &pair[1].name);
         return Err(TransportError::Peers(format!("{id} is listed twice, as {one} and as {two}")));
     }
-    let dialling = |id: ProcessId| {
-        let salt = seed ^ u64::from(id.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        (id < me).then(|| Dialling::new(limits.redial_min_ms, limits.redial_max_ms, salt))
-    };
-    let peer = |address: PeerAddress| Peer {
-        dialling: dialling(address.id),
-        address,
-        former: None,
-        compares_present_files: false,
-        lacks_tls: false,
-        half_open: None,
-        up: None,
-        addresses: Addresses::default(),
-        probing: None,
-    };
-    Ok(addresses.into_iter().map(peer).collect())
+    Ok(addresses.into_iter().map(|address| Peer::new(address, me, limits, seed)).collect())
 }

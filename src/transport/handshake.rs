@@ -351,7 +351,10 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
              have them",
             ours.me
         ),
-        Refusal::UnknownProcess => format!("its topology has no {}", ours.me),
+        Refusal::UnknownProcess => format!(
+            "its topology has no {}; mako-raft member list shows whether this process has been removed",
+            ours.me
+        ),
         Refusal::WrongReceiver => format!("that address belongs to {}: two addresses are mixed up", theirs.sender),
         Refusal::WrongDirection => "of two processes the higher one dials".into(),
         Refusal::Claimed => format!(
@@ -365,7 +368,8 @@ fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
     format!(
         "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were started with different \
          configuration files, or belong to different shards, or one is of an earlier version with raft.grouping: partition \
-         (--raft-groups). Where this shard's files have changed, the new ones name the former ones: raft.moved_from",
+         (--raft-groups). Where this shard's files have changed, the new ones name the former ones: raft.moved_from. \
+         After mako-raft member, start a new process with the output of mako-raft member list --yaml",
         ours.fingerprint,
         theirs.files()
     )

@@ -32,6 +32,7 @@ pub mod link;
 mod listening;
 mod notices;
 mod outbox;
+mod peer_set;
 mod probing;
 mod resolve;
 mod settings;

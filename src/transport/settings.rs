@@ -53,7 +53,7 @@ pub struct FormerFiles {
 }
 
 /// Where another process listens.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAddress {
     /// The process.
     pub id: ProcessId,

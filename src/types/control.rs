@@ -1,5 +1,10 @@
 //! What the replica room says to itself through the log: the preferred leader of the shard, and its level.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::members::MemberTable;
 use super::ids::{Level, LogIndex, ProcessId, RunId};
 
 use super::payload::{Origin, PayloadError};
@@ -19,7 +24,7 @@ pub struct Preference {
 const NOBODY: u16 = u16::MAX;
 
 /// A control entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Control {
     /// A wish.
     Prefer(Preference),
@@ -29,6 +34,8 @@ pub enum Control {
     Level(Level),
     /// The snapshot at this index supersedes all earlier snapshots, entries and databases. Eight bytes.
     Adopt(LogIndex),
+    /// A new version of the member table. It is longer than any other control entry.
+    Members(Arc<MemberTable>),
 }
 
 impl Control {
@@ -49,6 +56,10 @@ impl Control {
         }
         if let Ok(index) = <[u8; 8]>::try_from(bytes) {
             return Ok(Control::Adopt(LogIndex(u64::from_le_bytes(index))));
+        }
+        if bytes.len() > Preference::BYTES {
+            let table = MemberTable::decode(Bytes::copy_from_slice(bytes)).map_err(PayloadError)?;
+            return Ok(Control::Members(Arc::new(table)));
         }
         let wish = Preference::decode(bytes)?;
         Ok(if wish.number == 0 { Control::Void } else { Control::Prefer(wish) })

@@ -54,6 +54,8 @@ impl Level {
     pub const SNAPSHOTS: Level = Level(3);
     /// The entry that records an adopted database.
     pub const ADOPTION: Level = Level(4);
+    /// The member table, in entries, log starts and messages.
+    pub const MEMBERS: Level = Level(5);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -67,7 +69,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::ADOPTION };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::MEMBERS };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {
@@ -88,6 +90,7 @@ impl fmt::Display for Levels {
 
 /// A process of the shard: all the sites mapped to one name. Numbered from 0 in the order in
 /// which the processes first appear among the sites; the same number in every process of the shard.
+/// After a membership change, the member table assigns the numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId(pub u16);
 
@@ -97,6 +100,15 @@ static PROCESS_NAMES: RwLock<Vec<String>> = RwLock::new(Vec::new());
 /// From now on messages call the processes by these names, in the order of their numbers.
 pub fn name_processes(names: Vec<String>) {
     *PROCESS_NAMES.write().unwrap_or_else(PoisonError::into_inner) = names;
+}
+
+/// Adds or replaces the name of one process.
+pub(crate) fn name_process(process: ProcessId, name: &str) {
+    let mut names = PROCESS_NAMES.write().unwrap_or_else(PoisonError::into_inner);
+    let index = usize::from(process.0);
+    let unnamed = names.len()..=index;
+    names.extend(unnamed.map(|number| number.to_string()));
+    name.clone_into(&mut names[index]);
 }
 
 impl ProcessId {

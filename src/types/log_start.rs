@@ -9,11 +9,13 @@
 //! members:    count u32 | count x (id u64, process u16, incarnation u64)
 //! streams:    count u32 | count x (partition u32, last slot u64, open u8, if open: origin, total u64, length u64)
 //! preference: process u16 | count u32 | count x (origin, number u64)
+//! in version 2 only: the member table, to the end
 //! ```
 //!
 //! Numbers are little-endian; an origin is a process u16 and its incarnation u64.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use raft::eraftpb::{ConfState, Snapshot};
@@ -23,10 +25,12 @@ use super::ids::{
 };
 
 use super::lineage::Member;
+use super::members::MemberTable;
 use super::payload::Origin;
 use super::reader::{Malformed, Reader};
 
 const VERSION: u8 = 1;
+const VERSION_WITH_TABLE: u8 = 2;
 const NOBODY: u16 = u16::MAX;
 /// No log reaches so far; a receiver must be able to count on from here.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -52,6 +56,8 @@ pub struct LogStart {
     pub preferred: Option<ProcessId>,
     /// The last wish of each incarnation that the log has seen.
     pub wishes: Vec<(Origin, u64)>,
+    /// The last member table in the log, if the members were ever changed.
+    pub table: Option<Arc<MemberTable>>,
 }
 
 /// Where one partition's stream goes on.
@@ -80,7 +86,7 @@ impl LogStart {
     /// The layout above.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(256);
-        out.put_u8(VERSION);
+        out.put_u8(if self.table.is_some() { VERSION_WITH_TABLE } else { VERSION });
         out.put_u64_le(self.index.0);
         out.put_u64_le(self.term.0);
         out.put_u16_le(self.level.0);
@@ -113,6 +119,7 @@ impl LogStart {
             put_origin(&mut out, origin);
             out.put_u64_le(number);
         }
+        self.table.iter().for_each(|table| out.put_slice(&table.encode()));
         out.freeze()
     }
 
@@ -128,7 +135,8 @@ impl LogStart {
     /// The reverse of [`LogStart::encode`]. Refuses what no leader builds: raft-rs would panic on some of it.
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut rest = Reader::new(bytes);
-        if rest.u8()? != VERSION {
+        let version = rest.u8()?;
+        if version != VERSION && version != VERSION_WITH_TABLE {
             return Err("a log start of another version");
         }
         let (index, term, level) = (rest.u64()?, rest.u64()?, Level(rest.u16()?));
@@ -153,6 +161,10 @@ impl LogStart {
         })?;
         let preferred = Some(rest.u16()?).filter(|&raw| raw != NOBODY).map(ProcessId);
         let wishes = rest.list(18, |rest| Ok((rest.origin()?, rest.u64()?)))?;
+        let table = match version {
+            VERSION => None,
+            _ => Some(Arc::new(MemberTable::decode(rest.bytes(rest.rest().len())?)?)),
+        };
         if !rest.rest().is_empty() {
             return Err("bytes behind a log start");
         }
@@ -167,6 +179,7 @@ impl LogStart {
             streams,
             preferred,
             wishes,
+            table,
         };
         start.check().map(|()| start)
     }
@@ -264,6 +277,7 @@ pub(crate) mod tests {
             ],
             preferred: Some(ProcessId(2)),
             wishes: vec![(origin, 3)],
+            table: None,
         }
     }
 

@@ -7,6 +7,7 @@ use super::ids::{LogIndex, MemberId, Term};
 use super::control::Preference;
 use super::lineage::Lineage;
 use super::link::Lane;
+use super::members::MemberMessage;
 use super::snapshot::SnapshotMessage;
 
 pub use super::host_state::StateMessage;
@@ -125,6 +126,8 @@ pub enum PeerMessage {
     Snapshot(u64, Box<SnapshotMessage>),
     /// Committed entries of the lineage with this id: the answer to [`SnapshotMessage::FetchEntries`].
     Entries(u64, Vec<raft::eraftpb::Entry>),
+    /// About the member table. To processes of level 5 and later.
+    Members(Box<MemberMessage>),
 }
 
 impl PeerMessage {

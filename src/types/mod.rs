@@ -3,6 +3,7 @@
 //! - [`ids`]: a type per idea. Open this first
 //! - [`payload`], [`control`]: the bytes of an entry
 //! - [`lineage`], [`log_start`]: with what a shard, and a member's log, begins
+//! - [`members`]: the member table and its changes
 //! - [`message`], [`host_state`], [`wire`]: what processes say to each other, and its bytes
 //! - [`durable`]: what the log on disk is given, and gives back
 //! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
@@ -21,6 +22,7 @@ pub mod ids;
 pub mod lineage;
 pub mod link;
 pub mod log_start;
+pub mod members;
 pub mod message;
 pub mod payload;
 pub(crate) mod reader;

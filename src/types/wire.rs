@@ -14,6 +14,7 @@ use super::control::Preference;
 use super::lineage::{Lineage, Member, ANCESTORS_MAX};
 use super::link::Lane;
 use super::log_start::LogStart;
+use super::members::MemberMessage;
 use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
 use super::reader::{Malformed, Reader};
 use super::snapshot::SnapshotMessage;
@@ -52,6 +53,7 @@ const FITNESS: u8 = 14;
 const STATE: u8 = 15;
 const SNAPSHOT: u8 = 16;
 const ENTRIES: u8 = 17;
+const MEMBERS: u8 = 18;
 
 const UNFORMED: u8 = 0;
 const MEMBER: u8 = 1;
@@ -383,6 +385,10 @@ impl Encoder {
                 w.tail.put_u32_le(entries.len() as u32);
                 entries.iter().for_each(|entry| w.entry(entry));
             }
+            PeerMessage::Members(message) => {
+                w.tail.put_u8(MEMBERS);
+                message.encode(w.tail);
+            }
             PeerMessage::Restore(lineage) => {
                 w.tail.put_u8(RESTORE);
                 w.tail.put_u64_le(*lineage);
@@ -603,6 +609,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         STATE => PeerMessage::State(r.u64()?, r.state()?),
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),
         ENTRIES => PeerMessage::Entries(r.u64()?, r.list(ENTRY_HEADER_BYTES, |r| r.entry().map_err(|e| e.0))?),
+        MEMBERS => PeerMessage::Members(Box::new(MemberMessage::decode(&mut r)?)),
         RESTORE => PeerMessage::Restore(r.u64()?),
         ASK_FITNESS => PeerMessage::AskFitness(r.fitness()?),
         FITNESS => PeerMessage::Fitness(r.fitness()?),

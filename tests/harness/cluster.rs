@@ -213,6 +213,7 @@ impl Shard {
             election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
             compression: Default::default(),
             tls: None,
+            members: None,
             snapshots: SnapshotConfig::default(),
         };
         (self.adjust)(&mut config);

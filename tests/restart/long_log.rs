@@ -380,6 +380,7 @@ fn a_witness_that_starts_again_knows_at_once_the_shards_level_and_that_it_never_
         streams: vec![StreamStart { partition: P0, last_slot: Slot(49), open: None }],
         preferred: None,
         wishes: Vec::new(),
+        table: None,
     };
     let recovered = Recovered {
         lineage,

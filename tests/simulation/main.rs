@@ -64,6 +64,12 @@ fn invariants_hold_while_a_shard_grows_and_shrinks() {
     all_hold(Profile::Moving, 0..100);
 }
 
+#[test]
+fn invariants_hold_when_faults_strike_during_membership_commands() {
+    let counts = all_hold(Profile::Members, 0..60).member_changes;
+    assert!(counts.iter().all(|&count| count >= 20), "additions, updates and removals: {counts:?}");
+}
+
 /// A new leader has old reports only, or none yet: whom it waits for, and whose database it counts.
 #[test]
 fn a_new_leader_counts_on_no_database_that_it_knows_nothing_of() {

@@ -211,6 +211,13 @@ pub const KEYS: &[Key] = &[
         kind: Kind::Time { min: 1, max: HOUR_MS, field: |settings| &mut settings.pause_timeout_ms },
     },
     Key {
+        name: "state_dir",
+        default: "",
+        about: "Without `data_dir`, the directory in which a process keeps the member table after a membership change. It must \
+                survive a reboot. The default is `$STATE_DIRECTORY`, `$XDG_STATE_HOME/mako-raft` or `~/.local/state/mako-raft`.",
+        kind: Kind::Directory { field: |settings| &mut settings.state_dir },
+    },
+    Key {
         name: "spill_dir",
         default: "",
         about: "Without `data_dir`, the directory for the unlinked files that hold snapshots, the entries that arrive during a \
@@ -327,7 +334,7 @@ pub const KEYS: &[Key] = &[
         default: "",
         about: "The highest level that this process offers to speak; more than it knows means all that it knows. With a lower one \
                 the shard does nothing that needs a newer version, so the earlier version can come back. 2 is offered as 3, \
-                which changes nothing that is stored; both forbid adopting a database. Versions without this \
+                which changes nothing that is stored; both forbid adopting a database, and levels below 5 forbid `mako-raft member`. Versions without this \
                 key refuse a file that has it, and ignore its variable, `MAKO_RAFT_LEVEL_MAX`.",
         kind: Kind::LevelMax,
     },

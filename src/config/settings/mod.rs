@@ -89,6 +89,8 @@ pub struct Settings {
     pub pause_timeout_ms: u64,
     /// The directory for temporary files without a data directory; `None` chooses one.
     pub spill_dir: Option<PathBuf>,
+    /// The directory for the member table without a data directory; `None` chooses one.
+    pub state_dir: Option<PathBuf>,
     /// The limit for spilled entries; 0 turns spilling off.
     pub spill_bytes: u64,
     /// Where durable logs live; `None` keeps the log in memory only.
@@ -220,6 +222,7 @@ impl Default for Settings {
             on_step_down: OnStepDown::Unknown,
             pause_timeout_ms: 0,
             spill_dir: None,
+            state_dir: None,
             spill_bytes: 0,
             data_dir: None,
             durability: Durability::Fsync,

@@ -6,6 +6,7 @@ use crate::helper::stats::database_word;
 use crate::ids::ProcessId;
 use crate::replica::output::PeerView;
 use crate::runtime::Port;
+use crate::types::members::MemberTable;
 
 use super::health::Health;
 use super::links;
@@ -13,12 +14,12 @@ use super::moment::Moment;
 use super::page::Page;
 use super::snapshot;
 
-pub(super) fn page(moment: &Moment<'_>) -> Page {
-    let body = format!("{:#}\n", document(moment));
+pub(super) fn page(moment: &Moment<'_>, table: &MemberTable) -> Page {
+    let body = format!("{:#}\n", document(moment, table));
     Page { status: 200, kind: "application/json", body }
 }
 
-fn document(moment: &Moment<'_>) -> Value {
+fn document(moment: &Moment<'_>, table: &MemberTable) -> Value {
     let (lives, accepts) = (moment.lives(), moment.shard_accepts());
     let report = moment.snapshot_report();
     let health = Health::of(moment);
@@ -45,6 +46,10 @@ fn document(moment: &Moment<'_>) -> Value {
         "snapshot": report.as_ref().map(snapshot::json::snapshot),
         "tls": super::tls::json(moment),
         "stalls": report.as_ref().map(snapshot::json::stalls),
+        "membership": (!table.is_seed()).then(|| json!({
+            "version": table.version.to_string(),
+            "table": table.to_text(),
+        })),
     })
 }
 

@@ -14,6 +14,7 @@ mod https;
 pub mod identity;
 mod json;
 mod links;
+pub mod member_commands;
 mod metrics;
 mod moment;
 mod orders;
@@ -55,7 +56,7 @@ const PAGES: &str = "/         for people\n\
 
 /// Opens the endpoint of a running library where its configuration asks for one; a warning where that fails.
 pub(super) fn open(instance: Arc<Instance>) -> Option<StatusEndpoint> {
-    let configuration = &instance.configuration;
+    let configuration = &instance.live.get();
     let addresses = addresses(&instance).unwrap_or_else(|error| {
         log::warn!("no status endpoint: raft.status_listen: {error}");
         Vec::new()
@@ -135,8 +136,8 @@ fn open_control(configuration: &Configuration) -> Option<ControlSocket> {
 
 /// Where to listen; nowhere where no port is known.
 fn addresses(instance: &Instance) -> Result<Vec<SocketAddr>, String> {
-    let Configuration { settings, .. } = &instance.configuration;
-    let usual_port = instance.configuration.status_port();
+    let configuration = instance.live.get();
+    let (settings, usual_port) = (&configuration.settings, configuration.status_port());
     let Some(places) = &settings.status_listen else {
         // Whoever reaches the one port reaches the other.
         let own = &instance.runtime.addresses;
@@ -162,17 +163,20 @@ struct Pages {
 
 impl Informant for Pages {
     fn answer(&mut self, asked: Asked) -> Vec<u8> {
-        let Instance { runtime, configuration, .. } = &*self.instance;
+        let (runtime, configuration) = (&self.instance.runtime, &self.instance.live.get());
         let text = || stats::report(runtime, &configuration.topology);
         let moment = || Moment::now(runtime, configuration);
         let (path, is_head) = match asked {
             Asked::Text => return text().into_bytes(),
             Asked::Wrong(status) => return Page::text(status, "").into_bytes(false),
             Asked::Order(path) => {
+                if let Some(rest) = path.strip_prefix(member_commands::PREFIX) {
+                    return member_commands::answer(rest, &self.instance).into_bytes(false);
+                }
                 return match path.strip_prefix("/backup/") {
                     Some(request) => orders::binary(self.backups.answer(request, runtime)),
                     None => orders::obey(&path).into_bytes(false),
-                }
+                };
             }
             Asked::Page { path, is_head } => (path, is_head),
         };
@@ -181,7 +185,7 @@ impl Informant for Pages {
             "/live" => judged(moment().lives().map(drop)),
             "/health" => judged(moment().shard_accepts()),
             "/metrics" => metrics::page(&moment()),
-            "/status" => json::page(&moment()),
+            "/status" => json::page(&moment(), &self.instance.live.table()),
             "/text" => Page::text(200, text()),
             _ => Page::text(404, PAGES),
         };

@@ -73,7 +73,7 @@ impl<'a> Moment<'a> {
             late => late.to_string(),
         })?;
         match status.waits_for {
-            WaitsFor::Restart => Err(waits(status)),
+            WaitsFor::Restart | WaitsFor::Shutdown => Err(waits(status)),
             _ => Ok(status),
         }
     }

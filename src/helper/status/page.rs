@@ -24,6 +24,7 @@ impl Page {
         let Self { status, kind, body } = self;
         let reason = match status {
             200 => "OK",
+            202 => "Accepted",
             400 => "Bad Request",
             404 => "Not Found",
             405 => "Method Not Allowed",

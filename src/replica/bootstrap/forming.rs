@@ -65,6 +65,11 @@ impl Forming {
         }
     }
 
+    /// The member table has changed. Promises still hold, but this run's own round is abandoned.
+    pub fn set_voters(&mut self, voters: Vec<ProcessId>, quorum: usize) {
+        (self.voters, self.quorum, self.proposal) = (voters, quorum, None);
+    }
+
     /// The highest round that this run has seen.
     pub fn highest_round(&self) -> u64 {
         self.highest_round

@@ -165,6 +165,6 @@ impl Replica {
     }
 
     pub(super) fn takes_part(&self) -> bool {
-        !self.incarnation.leaving && !self.incarnation.superseded
+        !self.incarnation.leaving && !self.is_excluded()
     }
 }

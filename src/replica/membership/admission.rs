@@ -30,6 +30,7 @@ enum Change {
     Admit(Member),
     Promote(MemberId, ProcessId),
     Remove(MemberId, ProcessId),
+    Depart(MemberId, ProcessId),
     LeaveJoint,
 }
 
@@ -39,6 +40,7 @@ impl std::fmt::Display for Change {
             Change::Admit(m) => write!(f, "admitting incarnation {} of {} as {} (learner first)", m.run, m.process, m.id),
             Change::Promote(id, process) => write!(f, "making {id} of {process} a voter"),
             Change::Remove(id, process) => write!(f, "taking {id} of {process} out, which is not in the files any more"),
+            Change::Depart(id, process) => write!(f, "removing {id} of {process} from the Raft configuration"),
             Change::LeaveJoint => f.write_str("leaving the joint configuration that an earlier leader entered"),
         }
     }
@@ -51,6 +53,7 @@ impl Replica {
         self.raise_the_level();
         self.explain_the_level();
         self.offer_log_starts();
+        self.propose_due_table();
         let Some(change) = self.due_change() else { return };
         let Some(node) = self.node_mut() else { return };
         propose(node, &change);
@@ -173,6 +176,7 @@ impl Replica {
             streams: self.head().starts(),
             preferred: self.wishes.preferred(),
             wishes: self.wishes.seen(),
+            table: self.registry.logged(),
             configuration,
         })
     }
@@ -209,7 +213,8 @@ impl Replica {
             return Some(Change::LeaveJoint);
         }
         let due_removal = || self.due_removal(node).map(|(id, process)| Change::Remove(id, process));
-        self.due_promotion(node).or_else(|| self.due_admission(node)).or_else(due_removal)
+        let due_departure = || self.due_departure(node).map(|(id, process)| Change::Depart(id, process));
+        self.due_promotion(node).or_else(|| self.due_admission(node)).or_else(due_departure).or_else(due_removal)
     }
 
     /// A learner votes as soon as that makes nothing worse: commits wait for nobody, and no log is left without a voter that
@@ -221,7 +226,8 @@ impl Replica {
             let is_here = peer.member_in(node.lineage().id) == Some(member.id);
             // raft-rs believes of a newcomer that it has everything until it has answered.
             let has_answered = node.progress(member.id)?.matched > 0 && !node.has_outrun(member.id);
-            let may_vote = self.config.voters.contains(&member.process) && is_here && has_answered;
+            let is_voter = self.config.voters.contains(&member.process) && !self.registry.is_leaving(member.process);
+            let may_vote = is_voter && is_here && has_answered;
             // The report may be older than the log start that this leader gave it.
             let given = self.leading.as_ref().and_then(|leading| leading.given.get(&member.id));
             let start = peer.report?.start.max(given.copied().unwrap_or_default());
@@ -242,7 +248,7 @@ impl Replica {
     }
 
     /// What is missing behind `matched` is on its way.
-    pub(super) fn has_the_end(&self, node: &Node, matched: u64) -> bool {
+    pub(in crate::replica) fn has_the_end(&self, node: &Node, matched: u64) -> bool {
         matched + NEAR_ENTRIES >= node.last_index().0 || self.keeps_up(matched)
     }
 
@@ -264,7 +270,7 @@ impl Replica {
         if admits_nobody(node) {
             return None;
         }
-        let may_come = |(process, _): &(ProcessId, &Peer)| self.may_be_admitted(*process);
+        let may_come = |(process, _): &(ProcessId, &Peer)| self.may_be_admitted(*process) && !self.registry.is_leaving(*process);
         self.peers.connected().filter(may_come).find_map(|(process, peer)| {
             let run: RunId = peer.run.filter(|_| needs_a_word(node, peer))?;
             let quiet = peer
@@ -319,7 +325,7 @@ fn propose(node: &mut Node, change: &Change) {
             let former: Vec<MemberId> = node.members().of_process(&ids, process, Some(id)).collect();
             node.propose_change(&members::promote(id, former.into_iter()), &[]);
         }
-        Change::Remove(id, _) => {
+        Change::Remove(id, _) | Change::Depart(id, _) => {
             node.propose_change(&members::remove(id), &[]);
         }
         Change::LeaveJoint => {

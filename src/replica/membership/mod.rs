@@ -1,9 +1,14 @@
 //! Who belongs to the shard, votes, and is connected.
 //!
-//! `members.rs` has the members by id, `peers.rs` what this process knows of the others' processes, and `admission.rs` what
-//! a leader does for both: it admits, gives log starts, and promotes. `moving.rs` is about processes that the files gain or lose.
+//! - `registry.rs`: the member table, which says what the members should be. `safety.rs` checks its changes
+//! - `members.rs`: the Raft members by id
+//! - `admission.rs`: how the leader admits, promotes and removes Raft members
+//! - `peers.rs`: what this process knows of the others
+//! - `moving.rs`: changes by `raft.moved_from` in a shard that has no member table yet
 
 pub(super) mod admission;
 pub(super) mod members;
 pub(super) mod moving;
 pub(super) mod peers;
+pub(super) mod registry;
+pub(super) mod safety;

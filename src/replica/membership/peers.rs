@@ -150,6 +150,12 @@ impl Peers {
         Self { peers, refused_messages: 0, leaders: 0, last_leader: None }
     }
 
+    /// Adds the processes that are new, and forgets those that are not in the list.
+    pub fn set_processes(&mut self, processes: &[ProcessId]) {
+        self.peers.retain(|process, _| processes.contains(process));
+        processes.iter().for_each(|&process| _ = self.peers.entry(process).or_default());
+    }
+
     /// This member leads in this term.
     pub fn note_leader(&mut self, term: Term, leader: MemberId) {
         let is_new = self.last_leader.replace((term, leader)) != Some((term, leader));

@@ -397,6 +397,11 @@ impl Snapshots {
             && (!needs_pause || self.pause.has_returned())
     }
 
+    /// Whether the shard has no other process.
+    pub fn set_alone(&mut self, is_alone: bool) {
+        self.scheduler.set_alone(is_alone);
+    }
+
     /// The host is pausing, or has paused, for a transfer to `process`.
     pub fn is_pausing_for(&self, process: ProcessId) -> bool {
         self.successor == Some(process) && self.pause.is_active()

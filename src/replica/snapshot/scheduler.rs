@@ -68,6 +68,10 @@ impl Scheduler {
         }
     }
 
+    pub fn set_alone(&mut self, is_alone: bool) {
+        self.is_alone = is_alone;
+    }
+
     /// Returns the replica that should save now, and the ability that it must still have.
     pub fn poll(
         &mut self,

@@ -105,7 +105,9 @@ impl Replica {
             self.with_snapshots(|snapshots, view| snapshots.prepare_transfer(to, view));
         let Some((to, member)) = target.filter(|_| is_prepared) else { return };
         if self.transfer.start(to, member, now) {
-            let text = if self.needs_substitute() {
+            let text = if self.registry.is_leaving(self.config.me) {
+                format!("transferring leadership to {to}: this process is being removed")
+            } else if self.needs_substitute() {
                 format!("transferring leadership to {to}: this database is not clean, or is being saved")
             } else {
                 format!("handing leadership to {to}, the preferred leader")
@@ -124,11 +126,14 @@ impl Replica {
         self.peers.connected().filter(|(_, peer)| is_outrun(peer)).map(|(id, _)| id).collect()
     }
 
-    /// This replica was elected for its log, but its database awaits a reload or is far behind.
+    /// This replica is being removed, or it was elected for its log but its database awaits a
+    /// reload or is far behind.
     fn needs_substitute(&self) -> bool {
         let is_held_up =
             self.backlog.is_active() && self.unannounced_ms() >= Some(self.clock.election.ms());
-        self.snapshots.database().needs_reload() || is_held_up
+        self.snapshots.database().needs_reload()
+            || is_held_up
+            || self.registry.is_leaving(self.config.me)
     }
 
     /// The host is not told that it leads while a replica with a clean database may take over.
@@ -158,7 +163,11 @@ impl Replica {
                 && !self.transfer.must_wait(heir.member, self.clock.now)
         };
         let heirs = self.needs_substitute().then(|| self.heirs().filter(is_fit))?;
-        let heir = heirs.min_by_key(|heir| self.preferred() != Some(heir.process))?;
+        let is_leaving = |process| self.registry.is_leaving(process);
+        let heirs = heirs.filter(|heir| !(is_leaving(heir.process) && is_leaving(self.config.me)));
+        let heir = heirs.min_by_key(|heir| {
+            (self.preferred() != Some(heir.process), !self.snapshots.is_pausing_for(heir.process))
+        })?;
         Some((heir.process, heir.member))
     }
 

@@ -37,6 +37,11 @@ impl Wishes {
         }
     }
 
+    /// The member table has changed.
+    pub fn set_voters(&mut self, voters: Vec<ProcessId>) {
+        self.voters = voters;
+    }
+
     /// Whom the shard prefers.
     pub fn preferred(&self) -> Option<ProcessId> {
         self.preferred

@@ -24,8 +24,10 @@ pub(in crate::runtime) struct ProfileSource {
     callbacks: Vec<(PartitionId, Arc<PartitionCallbacks>)>,
     step_down: Arc<StepDownSlot>,
     configured: OnStepDown,
-    /// The process can lose leadership without the host being told.
+    /// The host is not told when the process loses leadership.
     steps_down_silently: bool,
+    /// Without other voters, the process never loses leadership.
+    has_other_voters: bool,
     /// Why there is no spill directory. Logged once the host turns out to have snapshots.
     spill_problem: Option<String>,
     /// The number of registrations that `profile` reflects.
@@ -48,10 +50,17 @@ impl ProfileSource {
             step_down,
             configured,
             steps_down_silently,
+            has_other_voters: true,
             spill_problem,
             version: None,
             profile: HostProfile::default(),
             has_warned: false,
+        }
+    }
+
+    pub(in crate::runtime) fn set_has_other_voters(&mut self, has_other_voters: bool) {
+        if std::mem::replace(&mut self.has_other_voters, has_other_voters) != has_other_voters {
+            self.version = None;
         }
     }
 
@@ -68,7 +77,7 @@ impl ProfileSource {
             return None;
         }
         self.profile = self.declared();
-        if self.steps_down_silently {
+        if self.steps_down_silently && self.has_other_voters {
             self.withdraw_reload();
         }
         if let Some(problem) = self.spill_problem.take_if(|_| !self.profile.partitions.is_empty()) {

@@ -129,6 +129,7 @@ fn draft(job: Job) -> Box<Draft> {
         streams: Vec::new(),
         preferred: None,
         wishes: Vec::new(),
+        table: None,
     };
     Box::new(Draft {
         lineage: 1,

@@ -51,6 +51,7 @@ impl StateFile {
             streams: Vec::new(),
             preferred: None,
             wishes: Vec::new(),
+            table: None,
         };
         let summary = summarize(&Manifest { lineage: 0, start, parts: Vec::new() });
         Self { summary, manifest: None }

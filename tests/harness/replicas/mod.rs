@@ -31,6 +31,7 @@ pub fn config(process: u16, run: RunId) -> ReplicaConfig {
         voters: (0..3).map(ProcessId).collect(),
         learners: vec![ProcessId(3)],
         former: None,
+        members: None,
         partitions: vec![P0, P1],
         own_partitions: vec![P0, P1],
         levels: Levels::OURS,

@@ -136,6 +136,7 @@ impl World {
             Fault::Replace => self.begin_replacing(),
             Fault::EarlierVersion => self.upgrade_one(),
             Fault::Move => self.begin_moving(),
+            Fault::MemberChange => self.begin_member_change(),
             Fault::SnapshotDamage => self.damage_snapshot(target),
             Fault::SnapshotRequest => self.request_snapshot(target),
             Fault::StrayLog => self.submit_stray_log(target),

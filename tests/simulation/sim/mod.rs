@@ -15,6 +15,7 @@ pub mod figure8;
 pub mod invariants;
 pub mod life;
 pub mod load;
+pub mod membership;
 pub mod moving;
 pub mod network;
 pub mod operator;

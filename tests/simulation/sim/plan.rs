@@ -78,10 +78,12 @@ pub enum Fault {
     StrayLog,
     /// Some processes offer level 2 only, and so use its snapshot messages.
     Level2,
+    /// The operator adds, moves or removes a member by command.
+    MemberChange,
 }
 
 /// All faults with the names that the command line knows.
-pub const FAULTS: [(Fault, &str); 34] = [
+pub const FAULTS: [(Fault, &str); 35] = [
     (Fault::Crash, "crash"),
     (Fault::DiskLoss, "disk-loss"),
     (Fault::OneWay, "one-way"),
@@ -116,6 +118,7 @@ pub const FAULTS: [(Fault, &str); 34] = [
     (Fault::HostFailure, "host-failure"),
     (Fault::StrayLog, "stray-log"),
     (Fault::Level2, "level-2"),
+    (Fault::MemberChange, "member-change"),
 ];
 
 impl Fault {
@@ -245,10 +248,12 @@ pub enum Profile {
     Moving,
     /// Short runs in which hosts save, transfer and load snapshots all the time.
     Snapshots,
+    /// Shards whose members are added, moved and removed by command.
+    Members,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 10] = [
+pub const PROFILES: [(Profile, &str); 11] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -259,6 +264,7 @@ pub const PROFILES: [(Profile, &str); 10] = [
     (Profile::Replaced, "replaced"),
     (Profile::Moving, "moving"),
     (Profile::Snapshots, "snapshots"),
+    (Profile::Members, "members"),
 ];
 
 impl Profile {
@@ -406,11 +412,12 @@ impl Plan {
         match profile {
             Profile::Replaced => return Self::replaced(request),
             Profile::Moving => return Self::moving(request),
+            Profile::Members => return Self::members(request),
             Profile::Snapshots => return snapshots_profile(Self::replaced(request)),
             _ => {}
         }
         let durable = match profile {
-            Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots => false,
+            Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),
@@ -549,9 +556,25 @@ impl Plan {
         }
     }
 
+    /// As [`Plan::moving`], but by command, and always with crashes.
+    fn members(request: Request) -> Self {
+        let plan = Self::moving(request);
+        let faults = plan.faults.without(Fault::Move).without(Fault::EarlierVersion);
+        Self {
+            faults: faults.with(Fault::MemberChange).with(Fault::Crash).and(request.allowed),
+            fault_gap_ms: plan.fault_gap_ms / 3,
+            faults_ms: plan.faults_ms / 2,
+            ..plan
+        }
+    }
+
     /// So many processes the shard has at most at a time.
     pub fn places(&self) -> u16 {
-        if self.request.profile == Profile::Moving { VOTERS_MAX } else { self.processes() }
+        match self.request.profile {
+            Profile::Moving => VOTERS_MAX,
+            Profile::Members => super::membership::PROCESSES_MAX,
+            _ => self.processes(),
+        }
     }
 
     /// Voters and learners.
@@ -621,6 +644,7 @@ fn is_drawn_apart(fault: Fault) -> bool {
     matches!(fault, Fault::StandBack | Fault::Restore | Fault::SmallMessages | Fault::Figure8)
         || matches!(fault, Fault::OldCopy | Fault::PowerCut | Fault::Replace | Fault::EarlierVersion | Fault::Move)
         || matches!(fault, Fault::SnapshotDamage | Fault::SnapshotRequest | Fault::HostFailure | Fault::StrayLog | Fault::Level2)
+        || fault == Fault::MemberChange
 }
 
 /// Came later as well.

@@ -50,6 +50,8 @@ pub struct Figures {
     pub simulated_ms: u64,
     /// The totals that [`SNAPSHOT_FIGURES`] names.
     pub snapshots: [u64; SNAPSHOT_FIGURES.len()],
+    /// Completed additions, updates and removals of members.
+    pub member_changes: [u64; 3],
 }
 
 impl Figures {
@@ -65,6 +67,7 @@ impl Figures {
         self.faults += other.faults;
         self.simulated_ms += other.simulated_ms;
         self.add_snapshots(other.snapshots);
+        self.member_changes.iter_mut().zip(other.member_changes).for_each(|(total, count)| *total += count);
     }
 
     fn add_snapshots(&mut self, counts: [u64; SNAPSHOT_FIGURES.len()]) {
@@ -111,6 +114,7 @@ fn figures(world: &World) -> Figures {
         delivered: world.checks.delivered(),
         faults: world.faults.counts.iter().sum(),
         simulated_ms: world.now() / 1_000,
+        member_changes: world.membership.as_ref().map_or([0; 3], |it| it.completed),
         ..Figures::default()
     };
     for life in &world.lives {

@@ -52,6 +52,8 @@ pub enum Event {
     Replace,
     /// The operator goes on with a change of the shard's files.
     Move,
+    /// The next step of an operator who changes the members by command.
+    MemberStep,
     /// The time of a step of a course of figure 8 is over: its number and step.
     Figure8(u32, u8),
     /// Something to look at: the liveness phase's or a transcript's pace.

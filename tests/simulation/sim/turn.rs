@@ -209,6 +209,7 @@ impl World {
                 life.level = level;
                 self.part_from_who_lacks_it(id);
             }
+            Output::Members(table) => return self.on_member_table(id, table),
             Output::Snapshot(task) => return self.on_snapshot_task(id, task),
             Output::Leader { .. } | Output::Notice(..) => {}
             Output::Released { partition, bytes } => {
@@ -399,6 +400,10 @@ impl World {
 /// An event as a line of the transcript.
 fn line(event: &Output) -> String {
     match event {
+        Output::Members(table) => {
+            let members = table.members.iter().map(|it| format!("p{}:{}{}", it.id.0, it.address.port, if it.is_leaving { " leaving" } else { "" }));
+            format!("adopts table {}: {}", table.version, members.collect::<Vec<_>>().join(", "))
+        }
         Output::Gate(Gate::Open) => "gate open".into(),
         Output::Gate(Gate::Queue | Gate::Suspended) => "gate queues".into(),
         Output::Gate(Gate::Hold) => "gate holds".into(),

@@ -14,6 +14,7 @@ use super::disk::Disk;
 use super::faults::Faults;
 use super::figure8::Figure8;
 use super::life::{Ask, Clock, Input, Intake, ApplyWorker, Life, Pulse, Work};
+use super::membership::Membership;
 use super::moving::{FileHistory, Moving};
 use super::network::{Line, Network, Notice, Side};
 use super::operator::{Rescue, Restart};
@@ -106,6 +107,8 @@ pub struct World {
     pub(super) files: FileHistory,
     /// They change.
     pub(super) moving: Option<Moving>,
+    /// The member table and the operator's commands, in the profile that has them.
+    pub(super) membership: Option<Membership>,
     /// A course of figure 8 under way.
     pub(super) figure8: Option<Figure8>,
     /// Such courses so far.
@@ -153,6 +156,7 @@ impl World {
             replacing: None,
             files: FileHistory::new(plan.voters),
             moving: None,
+            membership: (plan.request.profile == Profile::Members).then(|| Membership::new(plan.voters)),
             figure8: None,
             course_number: 0,
             disturbed_us: 0,
@@ -276,6 +280,7 @@ impl World {
                 self.check_a_database_can_be_whole()
             }
             Event::Move => self.move_on(),
+            Event::MemberStep => self.member_step(),
             Event::Look => Ok(()),
         }
     }
@@ -312,6 +317,9 @@ impl World {
     pub fn start(&mut self, process: u16) -> Checked {
         // One that was taken out of the files is not started again.
         if self.processes[process as usize].current.is_some() || process >= self.plan.processes() {
+            return Ok(());
+        }
+        if self.membership.as_ref().is_some_and(|it| !it.may_start(process)) {
             return Ok(());
         }
         if let Some((forgets, until_us)) = self.processes[process as usize].forgets {
@@ -372,6 +380,7 @@ impl World {
             voters: (0..plan.voters).map(ProcessId).collect(),
             learners: (plan.voters..plan.processes()).map(ProcessId).collect(),
             former: None,
+            members: None,
             partitions: partitions.clone(),
             own_partitions: partitions,
             levels: self.processes[process as usize].levels(),
@@ -387,7 +396,10 @@ impl World {
             seed: self.random.next(),
             now: clock.read(self.schedule.now),
         };
-        self.with_files(process, config)
+        match &self.membership {
+            Some(membership) => membership.configure(config),
+            None => self.with_files(process, config),
+        }
     }
 
     fn add_life(&mut self, id: LifeId, process: u16, run: RunId, clock: Clock, replica: Replica) {
@@ -459,6 +471,7 @@ impl World {
             return;
         }
         place.current = None;
+        self.membership.iter_mut().for_each(|it| it.crashed(process, self.schedule.now));
         place.disk.crash(&mut self.random);
         place.disk_fails = false;
         self.lives[life].jobs = None;
@@ -550,7 +563,8 @@ impl World {
         let alive = self.is_alive(a) && self.is_alive(b);
         let running = [a, b].iter().all(|&life| self.lives[life].pulse == Pulse::Running)
             && self.lives[a].understands(&self.lives[b])
-            && self.are_of_one_shard(a, b);
+            && self.are_of_one_shard(a, b)
+            && self.membership.as_ref().is_none_or(|it| it.can_connect(self.lives[a].process, self.lives[b].process));
         if alive {
             let processes = [self.lives[a].process, self.lives[b].process];
             self.network.dial([a, b], processes, running, &mut self.schedule);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use mako_raft::config::members::{parse_address, Address};
 
 /// Looks at a mako-raft shard and at the files of its replicas, and gives it orders.
 #[derive(Parser)]
@@ -23,6 +24,9 @@ pub enum Command {
     Status(Status),
     /// Makes another process the leader, and keeps it so: it is preferred from then on
     Transfer(Transfer),
+    /// Lists, adds, moves and removes the processes of a running shard
+    #[command(subcommand, after_help = "Example:  mako-raft member list -f shard.yml")]
+    Member(Member),
     /// Takes a snapshot of the database now, and waits until it is stored
     Snapshot(Snapshot),
     /// Writes a snapshot and the committed log after it into one file
@@ -179,6 +183,76 @@ pub struct Restore {
     pub data_dir: Option<PathBuf>,
     /// The backup; - for standard input
     pub backup: PathBuf,
+}
+
+#[derive(Subcommand)]
+pub enum Member {
+    /// Shows the members, or prints the shard's file with the present members
+    #[command(after_help = "Example:  mako-raft member list -f shard.yml --yaml")]
+    List(MemberList),
+    /// Adds a process, which joins as a learner and votes once it has caught up
+    #[command(
+        after_help = "Example:  mako-raft member add -f shard.yml p3 10.0.0.4:17301 -o shard.yml\n\n\
+        Run it on the machine of any member, as the user that the replica runs as. Then start the new process with the \
+        output file. A process whose name begins with \"learner\" never votes."
+    )]
+    Add(Placement),
+    /// Gives a process a new address, to move it or to replace its machine
+    #[command(
+        after_help = "Example:  mako-raft member update -f shard.yml p2 10.0.0.9:17201 -o shard.yml\n\n\
+        Run it on the machine of any member, as the user that the replica runs as. Then start the process at the new \
+        address with the output file."
+    )]
+    Update(Placement),
+    /// Removes a process; a leader transfers leadership first
+    #[command(after_help = "Example:  mako-raft member remove -f shard.yml p3\n\n\
+        Run it on the machine of any member, as the user that the replica runs as. Then stop the removed process.")]
+    Remove(Removal),
+}
+
+#[derive(Args)]
+pub struct MemberList {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// Prints the shard's file with the present members
+    #[arg(long)]
+    pub yaml: bool,
+    /// Writes that to this file, which may be the shard's own
+    #[arg(short, long, value_name = "FILE.yml")]
+    pub output: Option<PathBuf>,
+}
+
+#[derive(Args)]
+pub struct Placement {
+    /// The name of the process, as in its -P
+    #[arg(value_name = "PROCESS")]
+    pub name: String,
+    /// Where the other replicas reach it
+    #[arg(value_name = "HOST:PORT", value_parser = parse_address)]
+    pub address: Address,
+    #[command(flatten)]
+    pub options: ChangeOptions,
+}
+
+#[derive(Args)]
+pub struct Removal {
+    /// The name of the process
+    #[arg(value_name = "PROCESS")]
+    pub name: String,
+    #[command(flatten)]
+    pub options: ChangeOptions,
+}
+
+#[derive(Args)]
+pub struct ChangeOptions {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// Writes the shard's file with the new members to this file, which may be the shard's own
+    #[arg(short, long, value_name = "FILE.yml")]
+    pub output: Option<PathBuf>,
+    /// How long to wait for the change, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
+    pub timeout: Duration,
 }
 
 #[derive(Subcommand)]

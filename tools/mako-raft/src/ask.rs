@@ -12,6 +12,7 @@ use bytes::Bytes;
 use mako_raft::helper::status::control_socket;
 use mako_raft::helper::status::identity::Identity;
 use mako_raft::tls::StatusClient;
+use mako_raft::types::members::Verdict;
 use mako_raft::types::tls::Subject;
 use serde_json::Value;
 
@@ -82,6 +83,19 @@ pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
     match peer.answer(over(socket, &peer.request("POST", command), ANSWER))? {
         Answer { status: 200, .. } => Ok(()),
         Answer { body, .. } => Err(body.trim_end().to_owned()),
+    }
+}
+
+/// Sends or repeats a membership request.
+pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
+    let peer = Peer::at(socket, ANSWER);
+    let Answer { status, body } = peer.answer(over(socket, &peer.request("POST", path), ANSWER))?;
+    let text = printable(body.trim_end());
+    match status {
+        200 => Ok(Verdict::Done),
+        202 => Ok(Verdict::Pending(text)),
+        400 | 409 => Ok(Verdict::Refused(text)),
+        _ => Err(peer.unreached(format!("HTTP status {status} {text:.200}")).into()),
     }
 }
 

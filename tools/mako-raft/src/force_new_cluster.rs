@@ -16,6 +16,7 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
                 .into_iter()
                 .any(|other| other["process"] == process && other["connected"] == true)
         };
+        let replicas = replicas.updated_by(&status);
         let others = replicas.processes().iter().filter(|process| process.id != survivor.id);
         let missing = others.filter(|process| !connected(&process.name));
         let missing: Vec<&str> = missing.map(|process| process.name.as_str()).collect();

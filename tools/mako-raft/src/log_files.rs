@@ -186,6 +186,14 @@ fn content(entry: &Entry) -> String {
             Ok(Control::Prefer(_)) => "a wish for a preferred leader".to_owned(),
             Ok(Control::Void) => "nothing".to_owned(),
             Ok(Control::Level(level)) => format!("the shard goes over to {level}"),
+            Ok(Control::Members(table)) => {
+                let members = table.staying().map(|it| format!("{} at {}", it.name, it.address));
+                format!(
+                    "members, version {}: {}",
+                    table.version,
+                    members.collect::<Vec<_>>().join(", ")
+                )
+            }
             Ok(Control::Adopt(index)) => format!("the snapshot through entry {index} is adopted"),
             Err(error) => format!("unknown: {error}"),
         },

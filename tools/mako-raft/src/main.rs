@@ -13,9 +13,11 @@ mod convert;
 mod force_new_cluster;
 mod generate;
 mod log_files;
+mod member;
 mod replicas;
 mod snapshot;
 mod status;
+mod table;
 mod transfer;
 
 use std::io::{self, Write};
@@ -63,6 +65,7 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().command {
         Command::Status(wish) => status::run(&wish),
         Command::Transfer(wish) => transfer::run(&wish),
+        Command::Member(command) => member::run(command),
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
         Command::Backup(arguments) => backup::create(&arguments),

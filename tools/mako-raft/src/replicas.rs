@@ -4,6 +4,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use mako_raft::config::members::MemberTable;
 use mako_raft::config::topology::{Process, Role};
 use mako_raft::config::{self, Configuration};
 use mako_raft::helper::certificates;
@@ -42,6 +43,32 @@ impl Replicas {
 
     pub fn new(configuration: Configuration) -> Self {
         Self { configuration: Arc::new(configuration), https: Arc::default() }
+    }
+
+    /// The same shard with the members that a replica reports, if those are newer.
+    pub fn updated_by(&self, status: &Value) -> Self {
+        match self.newer_table(status) {
+            Some(table) => {
+                let first = table.members[0].id;
+                Self::new(self.configuration.with_members(Arc::new(table), first))
+            }
+            None => self.clone(),
+        }
+    }
+
+    pub fn newer_table(&self, status: &Value) -> Option<MemberTable> {
+        let own = self.configuration.topology.member_table();
+        reported_table(status).filter(|table| table.supersedes(&own))
+    }
+
+    /// Tells the operator if the files do not have the members of `table`.
+    pub fn note_if_stale(&self, table: &MemberTable) {
+        let files = &self.configuration.arguments.files;
+        if config::members::layout_in(files).is_ok_and(|layout| layout != table.layout()) {
+            crate::complain(
+                "warning: the members have changed; update the file with mako-raft member list -o",
+            );
+        }
     }
 
     /// `None` if the status ports speak HTTP. Any certificate on this machine serves as the client's.
@@ -105,15 +132,32 @@ impl Replicas {
         })
     }
 
-    /// The same for any replica on this machine. The first in the files is preferred, but a frozen
-    /// one does not hold up the search.
+    /// The same for any replica on this machine. The first in the files that knows a leader is
+    /// preferred, but a frozen one does not hold up the search.
     pub fn any_control_socket(&self) -> Result<(Socket, Value), Unfinished> {
-        let timeout = STATUS_TIMEOUT;
+        let knows_leader = |status: &Value| status["replica"]["leader"].is_string();
+        let first = self.first_socket(|_| true, STATUS_TIMEOUT)?;
+        if knows_leader(&first.1) {
+            return Ok(first);
+        }
+        let replicas = self.updated_by(&first.1);
+        Ok(replicas.first_socket(knows_leader, 2 * HEAD_START).unwrap_or(first))
+    }
+
+    fn first_socket(
+        &self,
+        is_suitable: fn(&Value) -> bool,
+        timeout: Duration,
+    ) -> Result<(Socket, Value), Unfinished> {
         let attempt = |process: &Process| -> Attempt<_> {
             let (this, process) = (self.clone(), process.clone());
             // Replicas may share a path, and then its owner will do.
             let unreached = |failure: Failure| Failure::Unreached(failure.into());
-            Box::new(move || this.find_socket(&process, timeout).map_err(unreached))
+            Box::new(move || {
+                let found = this.find_socket(&process, timeout).map_err(unreached)?;
+                let unsuitable = || Failure::Unreached("it knows no leader".to_owned());
+                is_suitable(&found.1).then_some(found).ok_or_else(unsuitable)
+            })
         };
         first_answer(self.processes().iter().map(attempt).collect(), timeout).map_err(|failures| {
             let mut reasons: Vec<String> = failures.into_iter().map(String::from).collect();
@@ -192,6 +236,11 @@ impl Replicas {
                 .collect()
         })
     }
+}
+
+/// The member table in a replica's status. There is none before the first membership change.
+pub fn reported_table(status: &Value) -> Option<MemberTable> {
+    MemberTable::from_text(status["membership"]["table"].as_str()?).ok()
 }
 
 fn not_here(subject: &str, reason: &str) -> Unfinished {

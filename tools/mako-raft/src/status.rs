@@ -19,9 +19,18 @@ const UNHEALTHY: &str = "Not every replica is there with a complete database, or
 type Answers<'a> = [(&'a str, Result<Value, String>)];
 
 pub fn run(wish: &Status) -> Result<String, Unfinished> {
-    let replicas = Replicas::of(&wish.shard)?;
+    let mut replicas = Replicas::of(&wish.shard)?;
     loop {
-        let answers = replicas.statuses(wish.timeout).into_iter();
+        let answers = replicas.statuses(wish.timeout);
+        let mut reached = answers.iter().flat_map(|(_, answer)| answer);
+        if let Some(newer) = reached.find(|answer| replicas.newer_table(answer).is_some()) {
+            replicas = replicas.updated_by(newer);
+            continue;
+        }
+        if !wish.watch {
+            replicas.note_if_stale(&replicas.configuration.topology.member_table());
+        }
+        let answers = answers.into_iter();
         let answers: Vec<_> =
             answers.map(|(process, answer)| (process.name.as_str(), answer)).collect();
         let text = if wish.json { document(&answers) } else { described(&answers) };
@@ -124,20 +133,7 @@ fn described(answers: &Answers<'_>) -> String {
     let commit = leader(answers).and_then(|leader| leader["replica"]["commit_index"].as_u64());
     let mut rows = vec![heads];
     rows.extend(answers.iter().map(|(process, answer)| row(process, answer, commit)));
-    let width =
-        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..rows[0].len()).map(width).collect();
-    let mut text = String::new();
-    for row in &rows {
-        let cells =
-            row.iter().zip(&widths).enumerate().map(|(column, (cell, &width))| match column {
-                2 => format!("{cell:>width$}"),
-                _ => format!("{cell:<width$}"),
-            });
-        text += cells.collect::<Vec<_>>().join("  ").trim_end();
-        text.push('\n');
-    }
-    text + "\n" + &verdict(answers) + "\n" + &notes(answers)
+    crate::table::format(&rows, 2) + "\n" + &verdict(answers) + "\n" + &notes(answers)
 }
 
 /// A line for each stall, snapshot operation and piece of advice.

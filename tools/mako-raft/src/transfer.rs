@@ -11,10 +11,12 @@ const AGAIN: Duration = Duration::from_millis(200);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
-    let target = replicas.voter(&wish.to)?;
-    let name = &target.name;
     // Every replica passes the command on to the leader.
-    let (socket, _) = replicas.any_control_socket()?;
+    let found = replicas.any_control_socket();
+    let replicas =
+        found.as_ref().map_or(replicas.clone(), |(_, status)| replicas.updated_by(status));
+    let target = replicas.voter(&wish.to)?;
+    let (name, (socket, _)) = (&target.name, found?);
     let site = target.sites.first().map_or(0, |site| site.0);
     ask::order(&socket, &format!("/preferred-leader/{site}"))?;
     let until = Instant::now() + wish.timeout;

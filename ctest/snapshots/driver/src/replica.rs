@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use crate::network::Host;
 
+pub const STATUS_PORT_OFFSET: u16 = 10_000;
 const ANSWER_TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
 
 pub struct Replica {
@@ -58,6 +59,21 @@ impl Replica {
     /// Follows its host to a new address.
     pub fn set_address(&mut self, address: Ipv4Addr) {
         self.status_address.set_ip(address.into());
+    }
+
+    /// Where its peers reach it.
+    pub fn address(&self) -> String {
+        format!("{}:{}", self.status_address.ip(), self.status_address.port() - STATUS_PORT_OFFSET)
+    }
+
+    /// A stopped replica on the same loopback address, with this name and port and no files.
+    pub fn on_new_machine(&self, name: &str, port: u16) -> Self {
+        let status_address = SocketAddr::new(self.status_address.ip(), port + STATUS_PORT_OFFSET);
+        let new = Self::new(name.to_owned(), self.stem.parent().unwrap(), status_address, None);
+        for directory in [new.data_dir(), new.state_dir()] {
+            let _ = fs::remove_dir_all(directory);
+        }
+        new
     }
 
     /// A command that runs in the same network as the replica.
@@ -165,6 +181,10 @@ impl Replica {
 
     pub fn control_socket(&self) -> PathBuf {
         self.stem.with_extension("socket")
+    }
+
+    pub fn state_dir(&self) -> PathBuf {
+        self.stem.with_extension("state")
     }
 
     pub fn data_dir(&self) -> PathBuf {

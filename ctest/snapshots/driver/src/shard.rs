@@ -11,12 +11,11 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::network::Network;
-use crate::replica::Replica;
+use crate::replica::{Replica, STATUS_PORT_OFFSET};
 
 pub const MIB: u64 = 1 << 20;
 
 const FIRST_PORT: u16 = 19_000;
-const STATUS_PORT_OFFSET: u16 = 10_000;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Storage {
@@ -160,6 +159,8 @@ pub struct Shard {
     replicas: Vec<Replica>,
     rate: u64,
     began: Instant,
+    /// The number of machines that were added after the start.
+    new_machines: u16,
 }
 
 impl Shard {
@@ -199,7 +200,7 @@ impl Shard {
         let mode = "mode: {cc: none, ab: raft}";
         let file = format!("{mode}\nsite:\n  server:\n{rows}process:\n{processes}host:\n{hosts}");
         fs::write(directory.join("shard.yml"), file).unwrap();
-        Self { plan, directory, replicas, rate: 0, began: Instant::now() }
+        Self { plan, directory, replicas, rate: 0, began: Instant::now(), new_machines: 0 }
     }
 
     pub fn storage(&self) -> Storage {
@@ -283,7 +284,36 @@ impl Shard {
         let mut command = self[i].command(&std::path::absolute(program).unwrap());
         command.current_dir(&self.directory);
         command.env("MAKO_RAFT_CONTROL_SOCKET", self[i].control_socket());
+        command.env("STATE_DIRECTORY", self[i].state_dir());
         command
+    }
+
+    fn new_machine(&mut self, name: &str) -> Replica {
+        self.new_machines += 1;
+        self[0].on_new_machine(name, self.plan.first_port + 900 + self.new_machines)
+    }
+
+    /// Gives the stopped replica `i` an empty machine, and returns its address.
+    pub fn relocate(&mut self, i: usize) -> String {
+        let name = self[i].name().to_owned();
+        self[i] = self.new_machine(&name);
+        self[i].address()
+    }
+
+    /// Returns the index and the address of a new, stopped replica.
+    pub fn add_replica(&mut self, name: &str) -> (usize, String) {
+        let replica = self.new_machine(name);
+        let added = (self.replicas.len(), replica.address());
+        self.replicas.push(replica);
+        added
+    }
+
+    /// Stops replica `i` and forgets it. The later ones move down by one index.
+    pub fn drop_replica(&mut self, i: usize) {
+        if self[i].is_up() {
+            self[i].shut_down();
+        }
+        assert!(!self.replicas.remove(i).log().contains("panicked"));
     }
 
     pub fn restart(&mut self, i: usize) {

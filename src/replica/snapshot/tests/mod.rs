@@ -38,6 +38,7 @@ fn log_start(index: u64, slot: u64) -> LogStart {
         streams: vec![stream(0), stream(1)],
         preferred: None,
         wishes: Vec::new(),
+        table: None,
     }
 }
 

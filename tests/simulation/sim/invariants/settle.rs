@@ -36,6 +36,7 @@ impl World {
         }
         self.finish_upgrades()?;
         self.finish_moves()?;
+        self.finish_member_changes()?;
         if self.is_stuck_between_versions() || self.is_stuck_in_a_move() {
             return self.run_until(self.now() + 5_000_000);
         }
@@ -77,7 +78,8 @@ impl World {
     }
 
     fn is_healthy(&self) -> Result<(), String> {
-        if let Some(process) = self.processes[..self.plan.processes() as usize].iter().position(|process| process.current.is_none()) {
+        let mut members = (0..self.plan.processes()).filter(|&it| self.membership.as_ref().is_none_or(|table| !table.is_retired(it)));
+        if let Some(process) = members.find(|&process| self.processes[process as usize].current.is_none()) {
             return Err(format!("p{process} is not started"));
         }
         if let Some(process) = self.processes.iter().position(|process| process.twin.is_some()) {

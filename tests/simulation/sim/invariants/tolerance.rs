@@ -78,12 +78,14 @@ impl World {
         };
         let keeps_all = self.plan.durable && !self.plan.hosts_save && !self.plan.hosts_persist;
         let has_a_database = keeps_all || status.voter_members.iter().any(|voter| is_whole(&voter));
-        let still_led = kept > status.voter_members.len() / 2 + usize::from(self.waits_for_an_upgrade(id));
+        let is_shrinking = self.membership.as_ref().is_some_and(|it| it.is_shrinking());
+        let needs_a_spare = self.waits_for_an_upgrade(id) || is_shrinking && status.voter_members.len() % 2 == 1;
+        let still_led = kept > status.voter_members.len() / 2 + usize::from(needs_a_spare);
         // Where logs are dropped the leader says whether another database can take over.
         let is_last = (self.plan.faults.has(Fault::SmallLog) || self.plan.durable)
             && !keeps_all
             && !self.status(id).is_witness
-            && status.survives.is_none_or(|survives| survives.databases == 0);
+            && status.survives.is_none_or(|survives| survives.databases <= usize::from(is_shrinking));
         is_latest && still_led && has_a_database && !is_last && !status.changing_members && self.cannot_form_anew(id)
     }
 
@@ -140,6 +142,9 @@ impl World {
     /// they can't see the first.
     fn cannot_form_anew(&self, lost: LifeId) -> bool {
         let blank = self.blank_without(Some(lost));
+        if let Some(membership) = &self.membership {
+            return !membership.can_bootstrap(&blank);
+        }
         if self.plan.faults.has(Fault::Move) { !self.can_form(&blank) } else { blank.len() <= self.plan.voters as usize / 2 }
     }
 

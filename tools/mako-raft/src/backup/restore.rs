@@ -192,6 +192,7 @@ impl Seed {
             highest_member: me.id,
             preferred: None,
             wishes: Vec::new(),
+            table: None,
             ..old.start.clone()
         };
         if !start.streams.iter().map(|stream| &stream.partition).eq(&self.partitions) {

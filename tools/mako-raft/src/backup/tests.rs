@@ -38,6 +38,7 @@ fn source() -> Mock {
         streams: Vec::new(),
         preferred: None,
         wishes: Vec::new(),
+        table: None,
     };
     let checksum = twox_hash::XxHash3_64::oneshot(b"database");
     let parts = vec![Part { partition: PART, length: 8, checksum }];

@@ -17,6 +17,7 @@ mod backup;
 mod compaction;
 mod damage;
 mod leadership;
+pub mod membership;
 mod network;
 mod operator;
 mod stalls;
@@ -27,6 +28,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         .into_iter()
         .flatten()
         .chain(backup::CASES)
+        .chain(membership::CASES)
         .chain(tls::CASES)
         .chain(network::all())
 }

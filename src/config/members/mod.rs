@@ -1,0 +1,46 @@
+//! The member table in configuration files.
+//!
+//! - `resolve.rs`: whether the files or a table describe the shard. Read this first
+//! - `topology.rs`: a table as a topology, and the reverse
+//! - `render.rs`: a table as YAML
+//! - `saved.rs`: the file in which a process keeps its table
+
+mod render;
+mod resolve;
+mod saved;
+#[cfg(test)]
+mod tests;
+mod topology;
+
+pub use render::{render, rewrite, Rewritten};
+pub(super) use resolve::{embedded, resolve};
+pub use saved::save;
+
+pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
+
+/// The [`MemberTable::layout`] of the sections `site`, `process` and `host` in these files.
+///
+/// # Errors
+/// The first mistake in those sections.
+pub fn layout_in(files: &[String]) -> Result<u64, super::ConfigError> {
+    let (topology, _) = super::shard::topology(&super::sections::Sections::read(files)?, None)?;
+    Ok(topology.member_table().layout())
+}
+
+/// Parses `HOST:PORT`, where an IPv6 host is in brackets.
+///
+/// # Errors
+/// What is wrong, and what would be right.
+pub fn parse_address(text: &str) -> Result<Address, String> {
+    let expected = || format!("{} is not HOST:PORT", super::error::quoted(text));
+    let (host, port) = text.rsplit_once(':').ok_or_else(expected)?;
+    let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(host) => host,
+        None if host.contains(':') => return Err(expected() + "; put an IPv6 address in brackets"),
+        None => host,
+    };
+    let port = port.parse().ok().filter(|&port| port > 0);
+    let port = port.ok_or_else(|| expected() + " with a port from 1 to 65535")?;
+    super::host::check(host).map_err(|(found, right)| format!("{found}; expected {right}"))?;
+    Ok(Address { host: host.to_owned(), port })
+}

@@ -1,0 +1,144 @@
+//! Decides which members a starting process assumes.
+//!
+//! The files are the authority until the first membership change. After that, the newest table wins,
+//! whether it is in the files' `membership` section or was saved by an earlier run.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+
+use super::saved::Location;
+use crate::config::error::quoted;
+use crate::config::sections::Sections;
+use crate::config::settings::MovedFrom;
+use crate::config::yaml::Value;
+use crate::config::{ConfigError, Configuration, Place};
+use crate::types::members::{MemberChange, MemberTable, ShardId};
+
+const KEY: &str = "membership.table";
+const PRINT: &str = "mako-raft member list --yaml";
+
+/// The table in the `membership` section.
+pub fn embedded(sections: &Sections) -> Result<Option<MemberTable>, ConfigError> {
+    let Some(given) = sections.membership.get("table") else { return Ok(None) };
+    let table = match &given.node.value {
+        Value::Scalar(text) => MemberTable::from_text(text).map_err(str::to_owned),
+        _ => Err(given.node.described()),
+    };
+    let expected = format!("the section as {PRINT} prints it");
+    table.map(Some).map_err(|found| ConfigError::new(given.place(), KEY, found, expected))
+}
+
+/// Returns `files` with the members of the newest table, or unchanged if there is none.
+/// `is_process`: the caller is the process `files.topology.me`, and not an observer.
+pub fn resolve(
+    mut files: Configuration,
+    embedded: Option<MemberTable>,
+    is_process: bool,
+    environment: &dyn Fn(&str) -> Option<OsString>,
+) -> Result<Configuration, ConfigError> {
+    let seed = files.topology.member_table();
+    let location = Location::of(&files.settings, environment);
+    let shard = embedded.as_ref().map_or(seed.shard, |table| table.shard);
+    let saved = location.as_ref().map_or(Ok(Vec::new()), |it| it.tables(shard.fingerprint));
+    // An observer may lack the right to read them, and can ask a replica instead.
+    let saved = if is_process { saved? } else { saved.unwrap_or_default() };
+
+    let layouts = [seed.layout()].into_iter().chain(former_layout(&files)).collect::<Vec<_>>();
+    let belongs = |table: &MemberTable| {
+        table.shard == shard
+            || embedded.is_none() && layouts.iter().any(|&layout| table.has_had(layout))
+            || is_taken_over(&files, table)
+    };
+    let saved = saved.into_iter().filter(|(_, table)| belongs(table));
+    let candidates = embedded.clone().map(|table| (None, table)).into_iter();
+    let candidates = candidates.chain(saved.map(|(path, table)| (Some(path), table)));
+    let newest =
+        candidates.reduce(|best, next| if next.1.supersedes(&best.1) { next } else { best });
+    let Some((source, mut table)) = newest else {
+        files.members_file = location.map(|location| location.file(&seed, files.topology.me.0));
+        return Ok(files);
+    };
+    let source = source.map_or("the membership section".into(), |path| path.display().to_string());
+
+    if let Some(moved) = translate_move(&files, &seed, &table, embedded.is_some())? {
+        table = moved;
+    } else if table.layout() != seed.layout() {
+        files.warnings.push(format!(
+            "the sections site, process and host differ from version {} of the member table in \
+             {source}, which takes precedence; replace them with the output of {PRINT}",
+            table.version
+        ));
+    }
+    let name = files.topology.name_of(files.topology.me);
+    let me = match table.named(name) {
+        Some(member) => member.id,
+        None if !is_process => table.members[0].id,
+        None => {
+            let found =
+                format!("{} is no member of the shard, according to {source}", quoted(name));
+            let expected = format!("a member; add it with mako-raft member add, and start it with the output of {PRINT}");
+            return Err(ConfigError::new(Place::CommandLine, "-P", found, expected));
+        }
+    };
+    files.members_file = location.map(|location| location.file(&table, me.0));
+    Ok(files.with_members(Arc::new(table), me))
+}
+
+fn former_layout(files: &Configuration) -> Option<u64> {
+    files.former.as_ref().map(|former| former.member_table().layout())
+}
+
+/// `raft.moved_from` gives the fingerprint of the data directory that has this table.
+fn is_taken_over(files: &Configuration, table: &MemberTable) -> bool {
+    files.settings.data_dir.is_some()
+        && files.settings.moved_from == Some(MovedFrom::Fingerprint(table.shard.fingerprint))
+}
+
+/// The next version of `table`, if `raft.moved_from` says that `wanted` follows it. Every process
+/// with these files computes the same version, and the leader commits it.
+fn translate_move(
+    files: &Configuration,
+    wanted: &MemberTable,
+    table: &MemberTable,
+    names_its_shard: bool,
+) -> Result<Option<MemberTable>, ConfigError> {
+    let takes_over = is_taken_over(files, table) && !table.has_had(wanted.layout());
+    let follows = former_layout(files) == Some(table.layout()) && wanted.layout() != table.layout();
+    if !takes_over && !follows {
+        return Ok(None);
+    }
+    let refused = |found: String| {
+        let expected = "a change that mako-raft member could make";
+        ConfigError::new(
+            Place::whole(&files.arguments.files.join(", ")),
+            "raft.moved_from",
+            found,
+            expected,
+        )
+    };
+    let mut next = table.next_version();
+    let mut added = Vec::new();
+    for member in &wanted.members {
+        match next.members.iter_mut().find(|known| known.name == member.name) {
+            Some(known) => known.address = member.address.clone(),
+            None => added.push(member),
+        }
+    }
+    if added.iter().filter(|member| member.is_voter()).count() > 1 {
+        return Err(refused("more than one new voter".to_owned()));
+    }
+    let added = added.iter().map(|it| MemberChange::Add(it.name.clone(), it.address.clone()));
+    let removed = table.staying().filter(|member| wanted.named(&member.name).is_none());
+    for change in added.chain(removed.map(|member| MemberChange::Remove(member.name.clone()))) {
+        next = change.apply(&next).map_err(refused)?;
+    }
+    if next.layout() != wanted.layout() {
+        return Err(refused("other partitions than in the member table".to_owned()));
+    }
+    if takes_over && !names_its_shard {
+        // The directories may be copies of a shard that still runs, so this becomes another one.
+        next = MemberTable { shard: ShardId { names: table.shard.names, ..wanted.shard }, ..next };
+        next.earlier_layouts.clear();
+    }
+    Ok(Some(next))
+}

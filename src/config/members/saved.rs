@@ -1,0 +1,106 @@
+//! The file in which a process keeps the member table between starts.
+//!
+//! Without it, replicas that restart with stale files could bootstrap a second shard.
+
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use super::{embedded, render};
+use crate::config::sections::Sections;
+use crate::config::{ConfigError, Settings};
+use crate::types::members::MemberTable;
+
+const SUFFIX: &str = ".members.yml";
+
+/// Where the tables of this machine are.
+pub(super) enum Location {
+    DataDir(PathBuf),
+    /// Several processes and shards may share it.
+    StateDir(PathBuf),
+}
+
+impl Location {
+    pub fn of(settings: &Settings, environment: &dyn Fn(&str) -> Option<OsString>) -> Option<Self> {
+        // systemd sets STATE_DIRECTORY, a list, for a service with `StateDirectory=`.
+        let defaults = [
+            ("STATE_DIRECTORY", ""),
+            ("XDG_STATE_HOME", "mako-raft"),
+            ("HOME", ".local/state/mako-raft"),
+        ];
+        let default = defaults.into_iter().find_map(|(variable, below)| {
+            let directory = std::env::split_paths(&environment(variable)?).next()?;
+            directory.is_absolute().then(|| directory.join(below))
+        });
+        // The host may change its working directory later.
+        let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
+        match settings.data_dir.clone() {
+            Some(directory) => Some(Self::DataDir(absolute(directory))),
+            None => settings.state_dir.clone().or(default).map(absolute).map(Self::StateDir),
+        }
+    }
+
+    /// The file of one process.
+    pub fn file(&self, table: &MemberTable, process: u16) -> PathBuf {
+        match self {
+            Self::DataDir(directory) => directory.join(MemberTable::FILE_NAME),
+            Self::StateDir(directory) => {
+                directory.join(format!("{:016x}-{process}{SUFFIX}", table.shard.fingerprint))
+            }
+        }
+    }
+
+    /// Every table that is saved here, of any shard. A file that cannot be read is an error only
+    /// if it may belong to the shard with this fingerprint.
+    pub fn tables(&self, fingerprint: u64) -> Result<Vec<(PathBuf, MemberTable)>, ConfigError> {
+        let (directory, suffix, own) = match self {
+            Self::DataDir(directory) => {
+                (directory, MemberTable::FILE_NAME, MemberTable::FILE_NAME.into())
+            }
+            Self::StateDir(directory) => (directory, SUFFIX, format!("{fingerprint:016x}-")),
+        };
+        let mut tables = Vec::new();
+        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            match name.ends_with(suffix).then(|| read(&entry.path())) {
+                Some(Ok(table)) => tables.push((entry.path(), table)),
+                Some(Err(error)) if name.starts_with(&own) => return Err(error),
+                Some(Err(_)) | None => {}
+            }
+        }
+        Ok(tables)
+    }
+}
+
+fn read(path: &Path) -> Result<MemberTable, ConfigError> {
+    let name = path.display().to_string();
+    let table = Sections::read(std::slice::from_ref(&name)).and_then(|it| embedded(&it));
+    let found =
+        table.as_ref().map_or_else(|error| error.found.clone(), |_| "no member table".into());
+    table.ok().flatten().ok_or_else(|| {
+        let remedy = "the member table that a replica saved; replace this file with the output of \
+                      mako-raft member list --yaml";
+        ConfigError::new(crate::config::Place::whole(&name), "", found, remedy)
+    })
+}
+
+/// Replaces the file at `path` durably.
+///
+/// # Errors
+/// The system's.
+pub fn save(path: &Path, table: &MemberTable) -> io::Result<()> {
+    let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    DirBuilder::new().mode(0o700).recursive(true).create(directory)?;
+    let temporary = path.with_extension("new");
+    let _ = fs::remove_file(&temporary);
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    // A host that starts as root and drops its privileges must still be able to read it.
+    let owner = fs::metadata(directory)?;
+    let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), None);
+    file.write_all(render(table).as_bytes())?;
+    file.sync_all()?;
+    fs::rename(&temporary, path)?;
+    File::open(directory)?.sync_all()
+}

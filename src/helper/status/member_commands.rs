@@ -1,0 +1,115 @@
+//! Membership commands on the control socket.
+//!
+//! The paths are `/members/ID/add/NAME/HOST:PORT`, `/members/ID/update/NAME/HOST:PORT` and
+//! `/members/ID/remove/NAME`, with percent-encoded parts. The client repeats its request, with the
+//! same decimal ID, for as long as the answer is 202.
+
+use crate::config::members::parse_address;
+use crate::helper::lifecycle::Instance;
+use crate::runtime::NoAnswer;
+use crate::types::members::{MemberChange, MemberRequest, Verdict};
+
+use super::page::Page;
+
+pub(super) const PREFIX: &str = "/members/";
+
+/// The path for a request.
+pub fn path(MemberRequest { id, change }: &MemberRequest) -> String {
+    let name = encode(change.name());
+    match change {
+        MemberChange::Add(_, to) => format!("{PREFIX}{id}/add/{name}/{}", encode(&to.to_string())),
+        MemberChange::Update(_, to) => {
+            format!("{PREFIX}{id}/update/{name}/{}", encode(&to.to_string()))
+        }
+        MemberChange::Remove(_) => format!("{PREFIX}{id}/remove/{name}"),
+    }
+}
+
+/// `rest` is the path after [`PREFIX`].
+pub(super) fn answer(rest: &str, instance: &Instance) -> Page {
+    let request = match parse(rest) {
+        Ok(request) => request,
+        Err(reason) => return Page::text(400, format!("{reason}\n")),
+    };
+    let (status, text) = match instance.runtime.change_members(request) {
+        Ok(Verdict::Done) => {
+            instance.live.wait_until_saved();
+            (200, "done".to_owned())
+        }
+        Ok(Verdict::Pending(what)) => (202, what),
+        Ok(Verdict::Refused(reason)) => (409, reason),
+        Err(NoAnswer::Late | NoAnswer::TakenUp) => (202, "this replica's event loop".to_owned()),
+        Err(no_answer) => (503, no_answer.to_string()),
+    };
+    Page::text(status, format!("{text}\n"))
+}
+
+fn parse(rest: &str) -> Result<MemberRequest, String> {
+    let unknown = || format!("expected {PREFIX}ID/add|update|remove/NAME[/HOST:PORT]");
+    let parts: Vec<String> =
+        rest.split('/').map(decode).collect::<Option<_>>().ok_or_else(unknown)?;
+    let change = match &parts[1..] {
+        [verb, name, to] if verb == "add" => MemberChange::Add(name.clone(), parse_address(to)?),
+        [verb, name, to] if verb == "update" => {
+            MemberChange::Update(name.clone(), parse_address(to)?)
+        }
+        [verb, name] if verb == "remove" => MemberChange::Remove(name.clone()),
+        _ => return Err(unknown()),
+    };
+    Ok(MemberRequest { id: parts[0].parse().map_err(|_| unknown())?, change })
+}
+
+fn encode(text: &str) -> String {
+    let byte = |byte: u8| match byte.is_ascii_alphanumeric() {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02x}"),
+    };
+    text.bytes().map(byte).collect()
+}
+
+/// Accepts only what can be a name or an address, because a peer would not decode anything else.
+fn decode(text: &str) -> Option<String> {
+    let mut pieces = text.split('%');
+    let mut bytes = pieces.next()?.as_bytes().to_vec();
+    for piece in pieces {
+        let (digits, rest) = piece.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    let is_blank = |letter: char| letter.is_whitespace() || letter.is_control();
+    String::from_utf8(bytes)
+        .ok()
+        .filter(|it| (1..=255).contains(&it.len()) && !it.contains(is_blank))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_name_and_address_survive_the_path() {
+        let address = parse_address("[fe80::1%eth0]:7").unwrap();
+        for change in
+            [MemberChange::Update("a/b?é%".into(), address), MemberChange::Remove("p".into())]
+        {
+            let request = MemberRequest { id: 5, change };
+            assert_eq!(parse(path(&request).strip_prefix(PREFIX).unwrap()), Ok(request));
+        }
+    }
+
+    #[test]
+    fn a_malformed_path_is_refused() {
+        for rest in [
+            "",
+            "1",
+            "1/remove",
+            "x/remove/p",
+            "1/remove/%",
+            "1/remove/a%20b",
+            "1/add/p/h",
+            "1/add/p/*:1",
+        ] {
+            assert!(parse(rest).is_err(), "{rest}");
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! The member table as replicated state: which version is current, and which one the leader
+//! proposes next.
+//!
+//! A table can be adopted from any source, because only committed versions circulate and the
+//! highest one wins. A replica that missed changes therefore finds the present members as long as
+//! it reaches one of them. The leader keeps nothing about a change in progress. It derives the next
+//! step from the table and the Raft configuration, so any leader can complete what another began.
+
+use std::sync::Arc;
+
+use super::safety::{self, MemberHealth};
+use crate::ids::{LogIndex, ProcessId, Term};
+use crate::types::members::{MemberChange, MemberTable, Verdict};
+
+/// What a leader knows about its shard.
+pub struct LeaderView {
+    pub me: ProcessId,
+    pub term: Term,
+    pub applied: LogIndex,
+    /// It has applied an entry of its own term, and no Raft configuration change is in progress.
+    pub is_settled: bool,
+    /// It has led for long enough to have heard from every live member.
+    pub knows_health: bool,
+    /// The last entry that the lineage has inherited.
+    pub inherited: LogIndex,
+    /// A change by `raft.moved_from` is in progress.
+    pub has_mixed_files: bool,
+    /// One for each member of the table, this process included.
+    pub members: Vec<MemberHealth>,
+}
+
+/// A leader's answer to a request.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Decision {
+    Answer(Verdict),
+    Propose(MemberTable),
+}
+
+/// The member tables that one replica knows.
+#[derive(Debug, Default)]
+pub struct Registry {
+    /// `None` if the shard has several Raft groups.
+    current: Option<Arc<MemberTable>>,
+    /// The last table in the applied part of the log, and an index at or after its entry.
+    logged: Option<(Arc<MemberTable>, LogIndex)>,
+    /// The entry of the last table that this replica proposed.
+    proposed: Option<(Term, LogIndex)>,
+    /// The leader's last answer to a request that this replica passed on.
+    answer: Option<(u64, Verdict)>,
+}
+
+impl Registry {
+    /// The newest table, unless the files are still the authority.
+    pub fn table(&self) -> Option<&Arc<MemberTable>> {
+        self.current.as_ref().filter(|table| !table.is_seed())
+    }
+
+    /// The table that belongs in a log start.
+    pub fn logged(&self) -> Option<Arc<MemberTable>> {
+        self.logged.as_ref().map(|(table, _)| table.clone())
+    }
+
+    pub fn is_leaving(&self, process: ProcessId) -> bool {
+        self.table().and_then(|table| table.get(process)).is_some_and(|member| member.is_leaving)
+    }
+
+    pub fn is_removed(&self, process: ProcessId) -> bool {
+        self.table().is_some_and(|table| table.get(process).is_none())
+    }
+
+    /// The leader may have something to do. This is cheap enough for every tick.
+    pub fn has_work(&self, inherited: LogIndex) -> bool {
+        self.table().is_some_and(|table| {
+            table.members.iter().any(|member| member.is_leaving) || !self.is_logged(inherited)
+        })
+    }
+
+    /// Takes a table from the files or from a peer. Returns whether the members may have changed.
+    pub fn learn(&mut self, table: &Arc<MemberTable>) -> bool {
+        let is_newer = self.current.as_ref().is_none_or(|current| table.supersedes(current));
+        if is_newer {
+            self.current = Some(table.clone());
+        }
+        is_newer && !table.is_seed()
+    }
+
+    /// The same for a table in the entry or the log start at `index`.
+    pub fn learn_from_log(&mut self, table: &Arc<MemberTable>, index: LogIndex) -> bool {
+        self.logged = Some((table.clone(), index));
+        self.learn(table)
+    }
+
+    pub fn proposed(&mut self, term: Term, index: LogIndex) {
+        self.proposed = Some((term, index));
+    }
+
+    pub fn leader_answered(&mut self, request: u64, verdict: Verdict) {
+        self.answer = Some((request, verdict));
+    }
+
+    /// A follower's verdict. It reports success only once its own table shows the change.
+    pub fn relayed_verdict(&self, request: u64, change: &MemberChange) -> Verdict {
+        let is_known = self.current.as_ref().is_some_and(|table| change.is_done(table));
+        match self.answer.as_ref().filter(|(id, _)| *id == request) {
+            Some((_, Verdict::Done)) if !is_known => pending("this replica to learn of the change"),
+            Some((_, verdict)) => verdict.clone(),
+            None => pending("the leader's answer"),
+        }
+    }
+
+    /// Judges a request on the leader.
+    pub fn decide(&self, change: &MemberChange, view: &LeaderView) -> Decision {
+        let Some(table) = &self.current else {
+            let reason = "the partitions have different voters, so the shard has no member table";
+            return Decision::Answer(Verdict::Refused(reason.to_owned()));
+        };
+        let is_removal = matches!(change, MemberChange::Remove(_));
+        let leaving = table.named(change.name()).filter(|member| is_removal && member.is_leaving);
+        Decision::Answer(if !self.is_idle(view) {
+            pending("a membership change to be committed")
+        } else if change.is_done(table) {
+            Verdict::Done
+        } else if let Some(leaving) = leaving {
+            Verdict::Pending(match safety::check_removal(table, leaving.id, &view.members) {
+                Err(reason) => format!("the other members: {reason}"),
+                Ok(()) if leaving.id == view.me => "the leadership transfer".to_owned(),
+                Ok(()) => "the Raft configuration change".to_owned(),
+            })
+        } else if !view.knows_health {
+            pending("the new leader to hear from the members")
+        } else if view.has_mixed_files {
+            let reason = "a change by raft.moved_from is in progress; finish it first";
+            Verdict::Refused(reason.to_owned())
+        } else {
+            let checked = |next| safety::check(change, &next, &view.members).map(|()| next);
+            match change.apply(table).and_then(checked) {
+                Ok(next) => return Decision::Propose(next),
+                Err(reason) => Verdict::Refused(reason),
+            }
+        })
+    }
+
+    /// A table that the leader should propose without a request.
+    pub fn due_table(&self, view: &LeaderView) -> Option<MemberTable> {
+        let table = self.table().filter(|_| self.is_idle(view))?;
+        if !self.is_logged(view.inherited) {
+            return view.members.iter().all(|it| it.supports_table).then(|| table.next_epoch());
+        }
+        let has_left = |it: &&MemberHealth| self.is_leaving(it.process) && !it.is_configured;
+        view.members.iter().find(has_left).map(|member| table.without(member.process))
+    }
+
+    /// A leaving process that can now be taken out of the Raft configuration. The leader first
+    /// transfers leadership if it is leaving itself.
+    pub fn due_removal(&self, view: &LeaderView) -> Option<ProcessId> {
+        let table =
+            self.table().filter(|_| self.is_idle(view) && self.is_logged(view.inherited))?;
+        let configured = view.members.iter().filter(|it| it.is_configured).map(|it| it.process);
+        configured
+            .filter(|&process| self.is_leaving(process) && process != view.me)
+            .find(|&process| safety::check_removal(table, process, &view.members).is_ok())
+    }
+
+    /// The present lineage has committed the current table.
+    fn is_logged(&self, inherited: LogIndex) -> bool {
+        let logged = self.logged.as_ref().filter(|(_, index)| *index > inherited);
+        logged.map(|(table, _)| table) == self.table()
+    }
+
+    fn is_idle(&self, view: &LeaderView) -> bool {
+        let is_open = |(term, index)| term == view.term && index > view.applied;
+        view.is_settled && !self.proposed.is_some_and(is_open)
+    }
+}
+
+pub fn pending(what: &str) -> Verdict {
+    Verdict::Pending(what.to_owned())
+}
+
+#[cfg(test)]
+mod tests;

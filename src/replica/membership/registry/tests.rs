@@ -1,0 +1,162 @@
+use super::*;
+use crate::types::members::tests::{add, at, remove, seed};
+
+fn healthy(process: u16) -> MemberHealth {
+    MemberHealth {
+        process: ProcessId(process),
+        is_configured: true,
+        votes: true,
+        is_reachable: true,
+        keeps_up: true,
+        has_database: true,
+        supports_table: true,
+    }
+}
+
+/// p0 leads a shard of healthy voters.
+fn shard(processes: u16) -> (Registry, LeaderView) {
+    let mut registry = Registry::default();
+    assert!(!registry.learn(&Arc::new(seed(processes))));
+    let view = LeaderView {
+        me: ProcessId(0),
+        term: Term(1),
+        applied: LogIndex(10),
+        is_settled: true,
+        knows_health: true,
+        inherited: LogIndex(0),
+        has_mixed_files: false,
+        members: (0..processes).map(healthy).collect(),
+    };
+    (registry, view)
+}
+
+fn update(name: &str) -> MemberChange {
+    MemberChange::Update(name.into(), at(9))
+}
+
+#[track_caller]
+fn commit(registry: &mut Registry, change: &MemberChange, view: &LeaderView) {
+    match registry.decide(change, view) {
+        Decision::Propose(table) => {
+            assert!(registry.learn_from_log(&Arc::new(table), view.applied))
+        }
+        answer => panic!("{answer:?}"),
+    }
+}
+
+#[track_caller]
+fn assert_refused(registry: &Registry, change: &MemberChange, view: &LeaderView, words: &str) {
+    let decision = registry.decide(change, view);
+    let is_refused =
+        matches!(&decision, Decision::Answer(Verdict::Refused(why)) if why.contains(words));
+    assert!(is_refused, "{decision:?}");
+}
+
+fn is_pending(decision: Decision) -> bool {
+    matches!(decision, Decision::Answer(Verdict::Pending(_)))
+}
+
+#[test]
+fn with_one_voter_down_only_that_one_can_be_moved_or_removed() {
+    let (mut registry, mut view) = shard(3);
+    view.members[2].is_reachable = false;
+    assert_refused(&registry, &remove("p1"), &view, "1 of 2 voters");
+    assert_refused(&registry, &update("p1"), &view, "replace or remove p2");
+    assert!(matches!(registry.decide(&remove("p2"), &view), Decision::Propose(_)));
+    commit(&mut registry, &update("p2"), &view);
+    assert_eq!(registry.decide(&update("p2"), &view), Decision::Answer(Verdict::Done));
+}
+
+#[test]
+fn each_of_two_dead_voters_in_five_can_be_removed() {
+    let (mut registry, mut view) = shard(5);
+    view.members[3..].iter_mut().for_each(|member| member.is_reachable = false);
+    commit(&mut registry, &remove("p3"), &view);
+    assert_eq!(registry.due_removal(&view), Some(ProcessId(3)));
+    commit(&mut registry, &remove("p4"), &view);
+}
+
+#[test]
+fn the_last_usable_database_stays() {
+    let (registry, mut view) = shard(3);
+    view.members[1..].iter_mut().for_each(|member| member.has_database = false);
+    assert_refused(&registry, &remove("p0"), &view, "last usable database");
+    assert_refused(&registry, &update("p0"), &view, "last usable database");
+    assert!(matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_)));
+}
+
+#[test]
+fn voters_are_added_one_at_a_time_but_learners_are_not() {
+    let (mut registry, mut view) = shard(3);
+    commit(&mut registry, &add("p3", 1), &view);
+    view.members.push(MemberHealth { votes: false, ..healthy(3) });
+    assert_refused(&registry, &add("p4", 2), &view, "p3 does not vote yet");
+    commit(&mut registry, &add("learner", 3), &view);
+    view.members[3].votes = true;
+    view.members.push(MemberHealth { votes: false, ..healthy(4) });
+    commit(&mut registry, &add("p4", 2), &view);
+}
+
+#[test]
+fn an_earlier_release_blocks_changes_except_its_own_replacement() {
+    let (mut registry, mut view) = shard(3);
+    view.members[2].supports_table = false;
+    assert_refused(&registry, &add("p3", 1), &view, "p2 does not support");
+    assert_refused(&registry, &update("p2"), &view, "p2 does not support");
+    view.members[2].is_reachable = false;
+    commit(&mut registry, &update("p2"), &view);
+}
+
+#[test]
+fn a_removal_waits_for_the_others_and_ends_after_the_raft_change() {
+    let (mut registry, mut view) = shard(3);
+    view.members[1].keeps_up = false;
+    commit(&mut registry, &remove("p2"), &view);
+    assert!(is_pending(registry.decide(&remove("p2"), &view)));
+    assert_eq!((registry.due_removal(&view), registry.due_table(&view)), (None, None));
+    view.members[1].keeps_up = true;
+    assert_eq!(registry.due_removal(&view), Some(ProcessId(2)));
+    view.members[2].is_configured = false;
+    let table = Arc::new(registry.due_table(&view).unwrap());
+    registry.learn_from_log(&table, view.applied);
+    assert!(registry.is_removed(ProcessId(2)) && !registry.has_work(view.inherited));
+}
+
+#[test]
+fn a_leader_does_not_remove_itself() {
+    let (mut registry, view) = shard(3);
+    commit(&mut registry, &remove("p0"), &view);
+    assert_eq!(registry.due_removal(&view), None);
+}
+
+#[test]
+fn nothing_is_decided_until_the_last_proposal_is_applied_or_its_term_is_over() {
+    let (mut registry, mut view) = shard(3);
+    registry.proposed(Term(1), LogIndex(11));
+    assert!(is_pending(registry.decide(&add("p3", 1), &view)));
+    view.term = Term(2);
+    commit(&mut registry, &add("p3", 1), &view);
+}
+
+#[test]
+fn a_new_lineage_commits_the_table_again_in_a_later_epoch() {
+    let (mut registry, mut view) = shard(3);
+    commit(&mut registry, &update("p2"), &view);
+    assert_eq!(registry.due_table(&view), None);
+    view.inherited = view.applied;
+    let table = Arc::new(registry.due_table(&view).unwrap());
+    assert_eq!(table.version.epoch, 1);
+    registry.learn_from_log(&table, LogIndex(11));
+    assert_eq!(registry.due_table(&view), None);
+}
+
+#[test]
+fn a_follower_reports_only_the_answer_to_this_request() {
+    let (mut registry, _) = shard(3);
+    registry.leader_answered(1, Verdict::Refused("no".into()));
+    assert!(matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_)));
+    registry.leader_answered(2, Verdict::Done);
+    assert!(matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_)));
+    registry.learn(&Arc::new(update("p2").apply(&seed(3)).unwrap()));
+    assert_eq!(registry.relayed_verdict(2, &update("p2")), Verdict::Done);
+}

@@ -1,0 +1,41 @@
+//! The member table at the edge of the runtime.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::ids::ProcessId;
+use crate::transport::PeerAddress;
+use crate::types::members::{MemberRecord, MemberTable};
+
+/// Learns of each new version of the member table.
+pub trait MemberObserver: Send + Sync {
+    /// Runs on the event loop, so it must not block.
+    fn members_changed(&self, table: &Arc<MemberTable>);
+}
+
+/// What a process needs for membership changes.
+#[derive(Clone)]
+pub struct MembersConfig {
+    /// The table at the start. It must agree with the peers and the group in the configuration.
+    pub table: Arc<MemberTable>,
+    /// Stores later versions.
+    pub observer: Arc<dyn MemberObserver>,
+}
+
+impl fmt::Debug for MembersConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.table.fmt(f)
+    }
+}
+
+/// The peers of `me`. A process that has been removed has none.
+pub(super) fn peers(table: &MemberTable, me: ProcessId) -> Vec<PeerAddress> {
+    let peer = |member: &MemberRecord| PeerAddress {
+        id: member.id,
+        host: member.address.host.clone(),
+        port: member.address.port,
+        name: member.name.clone(),
+    };
+    let others = table.members.iter().filter(|member| member.id != me);
+    others.filter(|_| table.get(me).is_some()).map(peer).collect()
+}

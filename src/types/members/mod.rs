@@ -1,0 +1,12 @@
+//! The replicated member table, the operator's changes to it, and the messages about both.
+
+mod change;
+mod encoding;
+mod message;
+mod table;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub use change::{Address, MemberChange};
+pub use message::{MemberMessage, MemberRequest, Verdict};
+pub use table::{is_learner, MemberRecord, MemberTable, ShardId, SiteRecord, Version};

@@ -1,0 +1,209 @@
+//! `mako-raft member`: lists and changes the members of a running shard.
+
+use std::hash::{BuildHasher, RandomState};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use mako_raft::config::members::{self, MemberChange, MemberRecord, MemberTable};
+use mako_raft::helper::status::member_commands;
+use mako_raft::types::members::{MemberRequest, Verdict};
+use serde_json::Value;
+
+use crate::arguments::{ChangeOptions, Member, MemberList};
+use crate::replicas::{reported_table, Replicas, STATUS_TIMEOUT};
+use crate::status::printable;
+use crate::{ask, complain, table, Unfinished};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub fn run(command: Member) -> Result<String, Unfinished> {
+    match command {
+        Member::List(arguments) => list(&arguments),
+        Member::Add(it) => change(MemberChange::Add(it.name, it.address), &it.options),
+        Member::Update(it) => change(MemberChange::Update(it.name, it.address), &it.options),
+        Member::Remove(it) => change(MemberChange::Remove(it.name), &it.options),
+    }
+}
+
+fn list(arguments: &MemberList) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let status = match replicas.any_control_socket() {
+        Ok((_, status)) => status,
+        Err(_) => {
+            let answers = replicas.statuses(STATUS_TIMEOUT).into_iter().flat_map(|(_, it)| it);
+            let rank = |it: &Value| (reported_table(it).map(|it| it.version), knows_leader(it));
+            let unreached = "No replica was reached; see mako-raft status.";
+            answers.max_by_key(rank).ok_or_else(|| unreached.to_owned())?
+        }
+    };
+    let table = current_table(&replicas, &status);
+    if let Some(path) = &arguments.output {
+        return Ok(write_file(&arguments.shard.files, &table, path)?);
+    }
+    if arguments.yaml {
+        return Ok(yaml(&arguments.shard.files, &table)?.text);
+    }
+    replicas.note_if_stale(&table);
+    let heads = ["PROCESS", "ID", "ADDRESS", "MEMBERSHIP", "LINK"].map(str::to_owned);
+    let rows = table.members.iter().map(|member| row(member, &status));
+    Ok(table::format(&[heads].into_iter().chain(rows).collect::<Vec<_>>(), 1))
+}
+
+fn knows_leader(status: &Value) -> bool {
+    status["replica"]["leader"].is_string()
+}
+
+fn current_table(replicas: &Replicas, status: &Value) -> MemberTable {
+    (*replicas.updated_by(status).configuration.topology.member_table()).clone()
+}
+
+fn is_listed(status: &Value, list: &str, name: &str) -> bool {
+    status["replica"][list].as_array().is_some_and(|names| names.iter().any(|it| it == name))
+}
+
+/// `member` as the replica with this status sees it.
+fn row(member: &MemberRecord, status: &Value) -> [String; 5] {
+    let name = member.name.as_str();
+    let membership = match () {
+        _ if member.is_leaving => "leaving",
+        _ if status["replica"]["leader"] == name => "voter, leader",
+        _ if is_listed(status, "learners", name) && member.is_voter() => "catching up",
+        _ if is_listed(status, "learners", name) => "learner",
+        _ if is_listed(status, "voters", name) => "voter",
+        _ if status["replica"]["lineage"].is_null() => "unknown",
+        _ => "not joined",
+    };
+    let link = match () {
+        _ if status["process"] == name => "answered",
+        _ if is_listed(status, "connected", name) => "connected",
+        _ => "not connected",
+    };
+    [name, &member.id.0.to_string(), &member.address.to_string(), membership, link].map(printable)
+}
+
+fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&options.shard)?;
+    let (socket, before) = replicas.any_control_socket()?;
+    if before.get("membership").is_none() {
+        let name = socket.replica.process();
+        return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
+    }
+    let is_unchanged = change.is_done(&current_table(&replicas, &before));
+    if !matches!(change, MemberChange::Add(..)) {
+        // Otherwise the removal of a mistyped name would succeed.
+        replicas.updated_by(&before).process(change.name())?;
+    }
+    let request = MemberRequest { id: RandomState::new().hash_one(()), change };
+    let (path, deadline) = (member_commands::path(&request), Instant::now() + options.timeout);
+    let change = printable(&request.change.to_string());
+    loop {
+        let interrupted =
+            |why| format!("The outcome of {change} is unknown: {why}. Repeat the command.");
+        match ask::verdict(&socket, &path).map_err(interrupted)? {
+            Verdict::Done => break,
+            Verdict::Refused(reason) => return Err(format!("Refused {change}: {reason}.").into()),
+            Verdict::Pending(what) if Instant::now() >= deadline => {
+                return Err(Unfinished::NotYet(format!(
+                    "After {} s, {change} still waits for {what}. The change may yet complete; \
+                     check with mako-raft member list, or repeat the command.",
+                    options.timeout.as_secs()
+                )));
+            }
+            Verdict::Pending(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+
+    let after = ask::status_over(&socket)?;
+    let table = current_table(&replicas, &after);
+    let file = options.output.as_deref().map_or_else(
+        || "the output of mako-raft member list --yaml".to_owned(),
+        |path| path.display().to_string(),
+    );
+    let mut text = report(&request.change, is_unchanged, &file, &after);
+    let voters = table.staying().filter(|member| member.is_voter()).count();
+    if voters % 2 == 0 && !matches!(request.change, MemberChange::Update(..)) {
+        let fewer = voters - 1;
+        text += &format!(
+            "The shard has {voters} voters, which tolerate no more failures than {fewer}.\n"
+        );
+    }
+    if let Some(path) = &options.output {
+        let failed = |why| format!("{text}The change is made, but {why}");
+        text += &write_file(&options.shard.files, &table, path).map_err(failed)?;
+    }
+    Ok(text)
+}
+
+/// What was done, and the operator's next step.
+fn report(change: &MemberChange, is_unchanged: bool, file: &str, status: &Value) -> String {
+    let name = change.name();
+    let is_running = status["process"] == name || is_listed(status, "connected", name);
+    let text = match change {
+        MemberChange::Add(_, address) | MemberChange::Update(_, address) if is_unchanged => {
+            format!("{name} is already a member at {address}.")
+        }
+        MemberChange::Add(_, address) => {
+            format!("Added {name} at {address}. Start it there with {file}.")
+        }
+        MemberChange::Update(_, address) if is_running => {
+            let leads = status["replica"]["leader"] == name;
+            let first = if leads { "Transfer leadership, stop it" } else { "Stop it" };
+            format!(
+                "Moved {name} to {address}. It is still running at its old address. {first}, and \
+                 start it at the new one with {file}."
+            )
+        }
+        MemberChange::Update(_, address) => {
+            format!("Moved {name} to {address}. Start it there with {file}.")
+        }
+        MemberChange::Remove(_) => format!("Removed {name}. Stop it if it is still running."),
+    };
+    printable(&text) + "\n"
+}
+
+fn yaml(files: &[String], table: &MemberTable) -> Result<members::Rewritten, String> {
+    let rewritten = members::rewrite(files, table).map_err(|error| error.to_string())?;
+    for section in &rewritten.omitted {
+        complain(&printable(&format!(
+            "warning: copy the section {section} into the new file by hand"
+        )));
+    }
+    Ok(rewritten)
+}
+
+/// Replaces `path` in one step, since it may be one of the shard's files.
+fn write_file(files: &[String], table: &MemberTable, path: &Path) -> Result<String, String> {
+    let rewritten = yaml(files, table)?;
+    // A link is followed, so that everything that shares the file gets the new one.
+    let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let is_target = |file: &String| fs::canonicalize(file).is_ok_and(|file| file == target);
+    let is_safe = rewritten.omitted.is_empty() && rewritten.replaces.iter().any(is_target);
+    if !is_safe && files.iter().any(is_target) {
+        let path = path.display();
+        return Err(format!("{path} has settings that would be lost; choose another output file."));
+    }
+    let temporary = target.with_extension(format!("new-{}", std::process::id()));
+    let write = || -> io::Result<()> {
+        let existing = fs::metadata(&target).ok();
+        if existing.as_ref().is_some_and(|file| !file.is_file()) {
+            return Err(io::Error::other("it is not a regular file"));
+        }
+        fs::write(&temporary, &rewritten.text)?;
+        if let Some(existing) = existing {
+            use std::os::unix::fs::{chown, MetadataExt};
+            let _ = chown(&temporary, Some(existing.uid()), Some(existing.gid()));
+            fs::set_permissions(&temporary, existing.permissions())?;
+        }
+        fs::File::open(&temporary)?.sync_all()?;
+        fs::rename(&temporary, &target)
+    };
+    write().map_err(|error| {
+        let _ = fs::remove_file(&temporary);
+        format!("{} cannot be written: {error}.", path.display())
+    })?;
+    Ok(match rewritten.replaces.as_slice() {
+        [only] if is_target(only) => format!("Updated {only}.\n"),
+        files => format!("Wrote {}, which replaces {}.\n", path.display(), files.join(" and ")),
+    })
+}
