@@ -213,8 +213,8 @@ impl<'a> Shard<'a> {
             ));
         }
         let host = self.process(process).host.clone();
-        // A member table has one port for each process.
-        let is_shared = |site: &SiteId| !self.sections.membership.is_empty() && self.sites[usize::from(site.0)].process == process;
+        // A process listens on one port, which is all that a member table has of it.
+        let is_shared = |site: &SiteId| self.sites[usize::from(site.0)].process == process;
         let first = self.addresses.insert((Address::comparable_host(&host), entry.port), id);
         if let Some(first) = first.filter(|site| !is_shared(site)) {
             return Err(entry.refused(

@@ -66,6 +66,7 @@ fn invariants_hold_while_a_shard_grows_and_shrinks() {
 
 #[test]
 fn invariants_hold_when_faults_strike_during_membership_commands() {
+    all_hold(Profile::Members, 586..587); // A leaving member is elected, and its host is not told yet.
     let counts = all_hold(Profile::Members, 0..60).member_changes;
     assert!(counts.iter().all(|&count| count >= 20), "additions, updates and removals: {counts:?}");
 }

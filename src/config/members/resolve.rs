@@ -65,7 +65,8 @@ pub fn resolve(
     } else if table.layout() != seed.layout() {
         files.warnings.push(format!(
             "the sections site, process and host differ from version {} of the member table in \
-             {source}, which takes precedence; replace them with the output of {PRINT}",
+             {source}, which takes precedence; replace them with the output of {PRINT}. To start \
+             a new shard instead, delete that table",
             table.version
         ));
     }

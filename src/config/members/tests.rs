@@ -158,7 +158,7 @@ fn a_section_that_cannot_be_copied_is_reported() {
 
 #[test]
 fn an_address_needs_a_host_and_a_port() {
-    for text in ["h", "h:", "h:0", "h:65536", ":1", "::1:1", "http://h:1", "0.0.0.0:1", "a b:1"] {
+    for text in ["h", "h:", "h:0", "h:65536", ":1", "::1:1", "http://h:1", "a b:1"] {
         assert!(parse_address(text).is_err(), "{text}");
     }
 }

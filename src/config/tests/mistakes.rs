@@ -65,12 +65,6 @@ fn mistakes_in_the_sites_are_refused_with_file_line_key_and_what_would_be_right(
              section process",
         ),
         (
-            "s202:7102",
-            "s202:7101",
-            "a.yml:4: site.server[1][1]: 10.0.0.1:7101 is the address of another site (s201 at a.yml:3); expected a \
-             host and port of its own for each site",
-        ),
-        (
             "s202: p1",
             "s202: localhost",
             "a.yml:4: site.server[1][1]: site \"s202\" is in process \"localhost\", which replicates partition 1 \

@@ -55,7 +55,7 @@ fn a_change_that_would_mix_processes_up_is_refused_with_its_cause() {
             &[
                 "process \"b\" is number 2 in ",
                 "and here that is \"c\"",
-                "only the last processes can be taken out, and that is \"c\"",
+                "only the last processes can be taken out this way, and that is \"c\"",
             ],
         ),
         (

@@ -131,9 +131,8 @@ impl Replica {
     fn needs_substitute(&self) -> bool {
         let is_held_up =
             self.backlog.is_active() && self.unannounced_ms() >= Some(self.clock.election.ms());
-        self.snapshots.database().needs_reload()
-            || is_held_up
-            || self.registry.is_leaving(self.config.me)
+        let is_leaving = self.registry.is_leaving(self.config.me) && self.leadership.is_announced();
+        self.snapshots.database().needs_reload() || is_held_up || is_leaving
     }
 
     /// The host is not told that it leads while a replica with a clean database may take over.

@@ -93,7 +93,7 @@ fn an_earlier_version_reads_the_shards_level_as_another_protocol_whoever_dials()
     let answer = read(&mut one, &mut dials);
     assert_eq!((answer.version, answer.refusal), (7, Some(Refusal::Version)));
     assert!(
-        one.said(&["process p2 (", "levels 0 to 0", "levels 0 to 4", "upgrade it"]),
+        one.said(&["process p2 (", "levels 0 to 0", &Levels::OURS.to_string(), "upgrade it"]),
         "{:?}",
         one.notices()
     );

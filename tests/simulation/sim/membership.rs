@@ -88,6 +88,10 @@ impl Membership {
         self.tables.values().next_back().expect("the seed is there").clone()
     }
 
+    pub fn has_table(&self) -> bool {
+        !self.latest().is_seed()
+    }
+
     pub fn is_retired(&self, process: u16) -> bool {
         self.retired.contains(&process)
     }

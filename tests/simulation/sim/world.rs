@@ -322,6 +322,8 @@ impl World {
         if self.membership.as_ref().is_some_and(|it| !it.may_start(process)) {
             return Ok(());
         }
+        // The operator upgrades a process that the shard refuses for its level.
+        self.processes[process as usize].is_at_level_2 &= !self.membership.as_ref().is_some_and(Membership::has_table);
         if let Some((forgets, until_us)) = self.processes[process as usize].forgets {
             if self.faults.on && !self.may_forget(process) && self.now() < until_us {
                 self.schedule.after(RECONSIDER_US, Event::Start(process));

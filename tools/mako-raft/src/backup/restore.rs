@@ -11,7 +11,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mako_raft::config::topology::Role;
+use mako_raft::config::{self, topology::Role};
 use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::log_start::LogStart;
@@ -31,7 +31,7 @@ use crate::Unfinished;
 const JOB: Job = Job(1);
 
 pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
-    let replicas = Replicas::of(&arguments.shard)?;
+    let replicas = load(arguments)?;
     let (topology, settings) = (&replicas.configuration.topology, &replicas.configuration.settings);
     let process = replicas.voter(&arguments.process)?;
     let data_dir = arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
@@ -69,6 +69,25 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         );
     }
     Ok(text)
+}
+
+/// The shard as the restored replica will see it, which ignores the tables of replicas in memory.
+fn load(arguments: &Restore) -> Result<Replicas, Unfinished> {
+    let environment = |name: &str| match (name, &arguments.data_dir) {
+        ("MAKO_RAFT_DATA_DIR", Some(directory)) => Some(Path::new(".").join(directory).into()),
+        _ => std::env::var_os(name),
+    };
+    let files = &arguments.shard.files;
+    let invalid = |error: config::ConfigError| Unfinished::Arguments(error.to_string());
+    let configuration = config::load_shard(files, &environment).map_err(invalid)?;
+    let layout = config::members::layout_in(files).map_err(invalid)?;
+    if layout != configuration.topology.member_table().layout() {
+        let text =
+            "the member table of the old shard would override the addresses in these files; \
+                    delete their membership section, and use an empty data directory";
+        return Err(Unfinished::Arguments(text.to_owned()));
+    }
+    Ok(Replicas::new(configuration))
 }
 
 fn check_empty(data_dir: &Path) -> Result<(), String> {
