@@ -1,27 +1,17 @@
-//! Replicates the log streams of a Mako shard over Raft.
+//! Replicates streams of logs over Raft.
 //!
-//! Each worker thread of Mako submits its committed transactions as opaque byte strings
-//! ("logs") to its partition. This library replicates every stream to the other replicas
-//! of the shard and calls back, in order, when a log is committed.
+//! A host submits opaque byte strings ("logs") to the partitions of a shard. This library
+//! replicates every partition to the other replicas of the shard and calls the host back, in
+//! order, when a log is committed.
 //!
-//! Hosts use the C ABI, `include/mako_raft.h`, which releases keep compatible. The Rust API serves this repository's tools and
-//! tests, and may change with every release. A program in Rust begins with [`helper`].
-//!
-//! The rooms, from the inside out; each folder's `mod.rs` says what it owns:
-//!
-//! | room | owns |
+//! | Begin with | If you |
 //! |---|---|
-//! | [`types`] | the vocabulary ([`ids`]), and the bytes of entries, messages and records |
-//! | [`replica`] | one Raft group as a state machine without I/O |
-//! | [`storage`] | the Raft log, in memory and on disk |
-//! | [`transport`] | sockets, the handshake, frames |
-//! | `tls` | certificates and TLS sessions |
-//! | `memory` | the slabs that hold the log's entries |
-//! | `sys` | what is asked of the operating system beside them |
-//! | [`config`] | arguments, YAML and environment to a checked topology |
-//! | [`runtime`] | threads and queues |
-//! | [`helper`] | what Mako's contract means |
-//! | `ffi` | the C ABI |
+//! | [`Shard`] and [`Host`] | write a host in Rust |
+//! | [`config`] | build a configuration in code or read it from files |
+//! | [`helper`] | want the global functions that Mako's C++ calls |
+//!
+//! Later releases keep these items, [`ids`] and the C ABI (`include/mako_raft.h`) compatible.
+//! The other modules serve the tools and tests of this repository and may change.
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -31,6 +21,7 @@ pub mod helper;
 pub mod memory;
 pub mod replica;
 pub mod runtime;
+pub mod shard;
 pub mod storage;
 mod sys;
 #[doc(hidden)]
@@ -38,6 +29,7 @@ pub mod tls;
 pub mod transport;
 pub mod types;
 
+pub use shard::{Applied, Error, Execution, Host, Log, Pending, Shard};
 pub use types::ids;
 
 #[allow(unsafe_code)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
-const LAYERS: [(&str, &[&str]); 11] = [
+const LAYERS: [(&str, &[&str]); 12] = [
     ("types", &[]),
     ("sys", &[]),
     ("memory", &["sys"]),
@@ -14,8 +14,9 @@ const LAYERS: [(&str, &[&str]); 11] = [
     ("config", &["types"]),
     ("replica", &["types", "storage"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
-    ("helper", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
-    ("ffi", &["types", "sys", "helper"]),
+    ("shard", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
+    ("helper", &["types", "sys", "replica", "runtime", "config", "shard"]),
+    ("ffi", &["types", "sys", "config", "shard", "helper"]),
 ];
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {

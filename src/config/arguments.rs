@@ -33,15 +33,11 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Reads `argv`, whose first element is the program's name and is skipped.
-    ///
-    /// # Errors
-    /// The first argument that is neither an option of Mako's nor the value of one, lacks its value, or has a
-    /// value that can't be used.
-    pub fn parse(argv: &[String]) -> Result<Self, ConfigError> {
-        let mut arguments = Self {
-            files: Vec::new(),
-            process: "localhost".to_owned(),
+    /// Only `-f` and `-P`.
+    pub(super) fn of_process(files: Vec<String>, process: &str) -> Self {
+        Self {
+            files,
+            process: process.to_owned(),
             control: false,
             duration_s: None,
             outstanding: None,
@@ -49,7 +45,16 @@ impl Arguments {
             data_dir: None,
             replication: None,
             raft_groups: None,
-        };
+        }
+    }
+
+    /// Reads `argv`, whose first element is the program's name and is skipped.
+    ///
+    /// # Errors
+    /// The first argument that is neither an option of Mako's nor the value of one, lacks its value, or has a
+    /// value that can't be used.
+    pub fn parse(argv: &[String]) -> Result<Self, ConfigError> {
+        let mut arguments = Self::of_process(Vec::new(), "localhost");
         let mut rest = argv.iter().skip(1).map(String::as_str);
         while let Some(argument) = rest.next() {
             if let Some(long) = argument.strip_prefix("--") {

@@ -7,6 +7,7 @@
 //! two values are compared (a port that is taken, a site in no process), and then their lines must be known still.
 
 pub mod arguments;
+mod builder;
 mod error;
 mod fingerprint;
 mod former;
@@ -30,6 +31,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 pub use arguments::Arguments;
+pub use builder::Builder;
 pub use error::{ConfigError, Place};
 pub use settings::{mistyped_variables, Settings};
 pub use topology::Topology;
@@ -111,7 +113,18 @@ pub fn load(
 ) -> Result<Configuration, ConfigError> {
     let arguments = Arguments::parse(arguments)?;
     let me = arguments.process.clone();
-    configure(arguments, Some(&me), environment)
+    let sections = Sections::read(&arguments.files)?;
+    configure(arguments, sections, Some(&me), environment)
+}
+
+/// Reads the files of a shard, and the variables `MAKO_RAFT_*`, for the process with this name.
+///
+/// # Errors
+/// As [`load`].
+pub fn from_files(files: &[impl AsRef<str>], process: &str) -> Result<Configuration, ConfigError> {
+    let files = files.iter().flat_map(|file| ["-f", file.as_ref()]);
+    let arguments: Vec<String> = ["", "-P", process].into_iter().chain(files).map(str::to_owned).collect();
+    load(&arguments, &|name| std::env::var_os(name))
 }
 
 /// The same for who looks at the shard from outside and is none of its processes: as the first one sees it.
@@ -125,15 +138,17 @@ pub fn load_shard(
     let files = files.iter().flat_map(|file| ["-f".to_owned(), file.clone()]);
     // Mako starts its processes with a status port.
     let arguments: Vec<String> = ["".to_owned(), "-b".to_owned()].into_iter().chain(files).collect();
-    configure(Arguments::parse(&arguments)?, None, environment)
+    let arguments = Arguments::parse(&arguments)?;
+    let sections = Sections::read(&arguments.files)?;
+    configure(arguments, sections, None, environment)
 }
 
 fn configure(
     arguments: Arguments,
+    mut sections: Sections,
     me: Option<&str>,
     environment: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Configuration, ConfigError> {
-    let mut sections = Sections::read(&arguments.files)?;
     let mut warnings = std::mem::take(&mut sections.warnings);
     let (mut topology, odd) = shard::topology(&sections, me)?;
     misplaced::check(&sections, &topology)?;

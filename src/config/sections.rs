@@ -72,14 +72,20 @@ impl Sections {
     pub(super) fn read(files: &[String]) -> Result<Self, ConfigError> {
         let mut sections = Self { files: files.to_vec(), ..Self::default() };
         for file in files {
-            sections.add(file)?;
+            sections.add(file, top_level(file)?)?;
         }
         Ok(sections)
     }
 
-    fn add(&mut self, name: &str) -> Result<(), ConfigError> {
+    /// The sections in `text`, as if a file of this name had it.
+    pub(super) fn of_text(name: &str, text: &str) -> Result<Self, ConfigError> {
+        let mut sections = Self { files: vec![name.to_owned()], ..Self::default() };
+        sections.add(name, parse(name, text.as_bytes())?.1).map(|()| sections)
+    }
+
+    fn add(&mut self, name: &str, entries: Vec<Entry>) -> Result<(), ConfigError> {
         let file: Rc<str> = Rc::from(name);
-        for entry in top_level(name)? {
+        for entry in entries {
             match entry.key.as_str() {
                 "site" => self.site(&file, &entry)?,
                 "process" => merge(&mut self.process, &file, &entry)?,
@@ -179,7 +185,7 @@ pub(super) fn name<'a>(node: &'a Node, place: Place, key: &str, expected: &str) 
     }
 }
 
-fn is_name(text: &str) -> bool {
+pub(super) fn is_name(text: &str) -> bool {
     !text.is_empty() && !text.chars().any(|c| c.is_whitespace() || c.is_control())
 }
 
@@ -213,7 +219,11 @@ fn top_level(file: &str) -> Result<Vec<Entry>, ConfigError> {
 
 /// The text of a file, and its top-level sections.
 pub(super) fn read_file(file: &str) -> Result<(String, Vec<Entry>), ConfigError> {
-    let (text, root) = text::decode(&read(file)?)
+    parse(file, &read(file)?)
+}
+
+fn parse(file: &str, bytes: &[u8]) -> Result<(String, Vec<Entry>), ConfigError> {
+    let (text, root) = text::decode(bytes)
         .and_then(|text| Ok((text.to_string(), yaml::parse(&text)?)))
         .map_err(|fault| ConfigError::new(Place::line(file, fault.line), fault.key, fault.found, fault.expected))?;
     match &root.value {

@@ -14,7 +14,7 @@ use crate::ids::{PartitionId, ProcessId, SiteId};
 use crate::types::members::{is_learner, Address};
 
 /// A thread each; Mako's largest shards have some tens.
-const PARTITIONS_MAX: usize = 4_096;
+pub(super) const PARTITIONS_MAX: usize = 4_096;
 /// Site ids travel as 16 bits in Mako's interface, where 65535 means "unknown".
 const SITES_MAX: usize = 65_535;
 

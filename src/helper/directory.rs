@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use crate::config::Topology;
+use crate::config::Configuration;
+use crate::shard::LiveConfiguration;
 use crate::ids::{PartitionId, ProcessId, SiteId};
 use crate::runtime::Port;
 use crate::types::snapshot::RefusalKind;
@@ -24,7 +25,7 @@ struct Shard(RwLock<Vec<Option<Arc<Port>>>>);
 /// Partition p is at `[p % SHARDS][p / SHARDS]`. The ports of a shut-down life stay until the next
 /// `setup`: they refuse and count.
 static PORTS: [Shard; SHARDS] = [const { Shard(RwLock::new(Vec::new())) }; SHARDS];
-static TOPOLOGY: RwLock<Option<Arc<Topology>>> = RwLock::new(None);
+static CONFIGURATION: RwLock<Option<Arc<LiveConfiguration>>> = RwLock::new(None);
 static STAGE: AtomicU8 = AtomicU8::new(Stage::Fresh as u8);
 /// Logs that came while there was no partition to count them for.
 static REFUSED_ELSEWHERE: AtomicU64 = AtomicU64::new(0);
@@ -74,15 +75,15 @@ pub(super) fn running_port(partition: u32) -> Option<Arc<Port>> {
 }
 
 /// The shard's shape, from `setup` on.
-pub(super) fn topology() -> Option<Arc<Topology>> {
-    read(&TOPOLOGY).clone()
+pub(super) fn configuration() -> Option<Arc<Configuration>> {
+    read(&CONFIGURATION).as_ref().map(|live| live.get())
 }
 
 /// How many partitions the shard has that is set up; `None` before `setup` and after a shutdown: the next
 /// life may have more.
 pub(super) fn known_partitions() -> Option<u32> {
     let over = STAGE.load(Ordering::SeqCst) == Stage::ShutDown as u8;
-    topology().filter(|_| !over).map(|topology| topology.partitions.len() as u32)
+    configuration().filter(|_| !over).map(|it| it.topology.partitions.len() as u32)
 }
 
 /// Between a `setup` that succeeded and the end of the shutdown, and while network clients are served: there may be threads and
@@ -95,16 +96,11 @@ pub(crate) fn is_set_up() -> bool {
 /// `setup` succeeded: a new life begins. The ports of the former one: a registration that came too late for it may
 /// still be in them, so they are dropped where the host's destructors may run.
 #[must_use]
-pub(super) fn publish_topology(topology: Arc<Topology>) -> Vec<Option<Arc<Port>>> {
+pub(super) fn publish_configuration(live: Arc<LiveConfiguration>) -> Vec<Option<Arc<Port>>> {
     let former = take_ports();
-    *write(&TOPOLOGY) = Some(topology);
+    *write(&CONFIGURATION) = Some(live);
     STAGE.store(Stage::SetUp as u8, Ordering::SeqCst);
     former
-}
-
-/// The members have changed.
-pub(super) fn update_topology(topology: Arc<Topology>) {
-    *write(&TOPOLOGY) = Some(topology);
 }
 
 fn take_ports() -> Vec<Option<Arc<Port>>> {
@@ -163,14 +159,15 @@ pub(super) fn served_ports() -> Vec<Arc<Port>> {
     PORTS.iter().flat_map(|shard| read(&shard.0).iter().flatten().cloned().collect::<Vec<_>>()).collect()
 }
 
-/// The process that runs `site`.
-pub(super) fn process_of(site: u16) -> Option<ProcessId> {
-    topology()?.process_of_site(SiteId(site))
+/// The name of the process that runs `site`.
+pub(super) fn process_name_of(site: u16) -> Option<String> {
+    let topology = &configuration()?.topology;
+    Some(topology.name_of(topology.process_of_site(SiteId(site))?).to_owned())
 }
 
 /// The site of `process` in `partition`.
 pub(super) fn site_of(partition: u32, process: ProcessId) -> Option<u16> {
-    let SiteId(site) = topology()?.site_of(PartitionId(partition), process)?;
+    let SiteId(site) = configuration()?.topology.site_of(PartitionId(partition), process)?;
     Some(site)
 }
 
@@ -191,7 +188,7 @@ pub(super) fn not_ready() -> HelperError {
 
 /// Why [`port`] found nothing.
 pub(super) fn no_port(call: &str, partition: u32) -> HelperError {
-    match topology() {
+    match configuration().as_ref().map(|it| &it.topology) {
         Some(topology) if partition as usize >= topology.partitions.len() => HelperError::Invalid(format!(
             "{call}: partition {partition} does not exist; the shard has partitions 0 to {}",
             topology.partitions.len().saturating_sub(1)
@@ -238,7 +235,7 @@ pub(super) fn report_refusal(partition: u32, kind: RefusalKind) {
 
 /// This process will replicate it, from `setup2` on.
 fn is_served(partition: u32) -> bool {
-    topology().is_some_and(|topology| topology.site_of(PartitionId(partition), topology.me).is_some())
+    configuration().is_some_and(|it| it.topology.site_of(PartitionId(partition), it.topology.me).is_some())
 }
 
 /// Logs that were refused while there was no partition to count them for.

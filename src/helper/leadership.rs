@@ -1,9 +1,8 @@
 //! Who leads, who should, and the operator's act.
 
-use crate::config::topology::Role;
-use crate::ids::SiteId;
 use crate::replica::NeverLeads;
-use crate::runtime::{NoAnswer, NotRestored, NotSought, Runtime};
+use crate::runtime::NotSought;
+use crate::shard::unanswered;
 
 use super::{directory, lifecycle, HelperError};
 
@@ -24,23 +23,7 @@ pub fn leader_site(partition: u32) -> Option<u16> {
 /// `Invalid` for the site of a learner, which can't lead; `Order` before `setup2`, `ShutDown` after shutdown; `Internal`
 /// when the replica has stopped itself.
 pub fn set_preferred_leader(site: i32) -> Result<(), HelperError> {
-    let instance = lifecycle::running("set_preferred_leader")?;
-    let (configuration, runtime) = (instance.live.get(), &instance.runtime);
-    let topology = &configuration.topology;
-    let site_id = u16::try_from(site).ok().map(SiteId);
-    let process = site_id.and_then(|site| topology.process_of_site(site));
-    if let (Some(id), Some(Role::Learner)) = (site_id, process.map(|process| topology.process(process).role)) {
-        return Err(HelperError::Invalid(format!(
-            "set_preferred_leader: site {site} ({}) is a learner's; expected a voting site, or an id that is in no partition",
-            topology.site(id).name
-        )));
-    }
-    runtime.set_preferred(process).map_err(|no_answer| unanswered("set_preferred_leader", runtime, no_answer))?;
-    match process {
-        Some(process) => log::info!("preferred leader: {process}, which runs site {site}"),
-        None => log::info!("preferred leader: nobody (site {site} is in no partition)"),
-    }
-    Ok(())
+    Ok(lifecycle::running("set_preferred_leader")?.prefer_site(site)?)
 }
 
 /// Makes this process the preferred leader and asks for the transfer; submissions are queued from its
@@ -66,18 +49,8 @@ pub fn upgrade_to_leader() -> Result<(), HelperError> {
         NotSought::NeverLeads(NeverLeads::Witness) => HelperError::Order(format!(
             "{call}: this replica is a witness: its database misses logs that were dropped before it came, so it can't lead"
         )),
-        NotSought::NoAnswer(no_answer) => unanswered(call, runtime, no_answer),
+        NotSought::NoAnswer(no_answer) => unanswered(call, runtime, no_answer).into(),
     })
-}
-
-fn unanswered(call: &str, runtime: &Runtime, no_answer: NoAnswer) -> HelperError {
-    let text = format!("{call}: {no_answer}");
-    match (no_answer, runtime.failure()) {
-        (_, Some(reason)) => HelperError::Internal(format!("{call}: the replica stopped itself: {reason}")),
-        (NoAnswer::Ended, None) => HelperError::ShutDown,
-        (NoAnswer::TakenUp, None) => HelperError::Unfinished(text),
-        (NoAnswer::Late | NoAnswer::Itself, None) => HelperError::Order(text),
-    }
 }
 
 /// The operator's act for a survivor that can't find a majority of its members: it begins the next generation from its log, alone.
@@ -86,11 +59,7 @@ fn unanswered(call: &str, runtime: &Runtime, no_answer: NoAnswer) -> HelperError
 /// `Order` with the replica's reason when it is not in that state, and before `setup2`; `Unfinished` where it
 /// was begun and no answer came; `ShutDown`; `Internal` when the replica has stopped itself.
 pub fn restore_alone() -> Result<(), HelperError> {
-    let runtime = &lifecycle::running("restore_alone")?.runtime;
-    runtime.restore_alone().map_err(|why| match why {
-        NotRestored::Refused(reasons) => HelperError::Order(reasons),
-        NotRestored::NoAnswer(no_answer) => unanswered("restore_alone", runtime, no_answer),
-    })
+    Ok(lifecycle::running("restore_alone")?.force_new_cluster()?)
 }
 
 /// Starts a snapshot on the operator's command; the status shows its result. With `adopt`, this process's database
@@ -99,7 +68,5 @@ pub fn restore_alone() -> Result<(), HelperError> {
 /// # Errors
 /// `Order` with the replica's reason if it refuses. Otherwise as [`restore_alone`].
 pub fn request_snapshot(adopt: bool) -> Result<(), HelperError> {
-    let runtime = &lifecycle::running("snapshot")?.runtime;
-    let answer = runtime.request_snapshot(adopt).map_err(|no_answer| unanswered("snapshot", runtime, no_answer))?;
-    answer.map_err(HelperError::Order)
+    Ok(lifecycle::running("snapshot")?.request_snapshot(adopt)?)
 }

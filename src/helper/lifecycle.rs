@@ -6,25 +6,21 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, Once, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use crate::config::{self, Configuration};
-use crate::ids::{name_process, name_processes};
-use crate::runtime::{Bound, MembersConfig, Runtime, RuntimeConfig, StartError, Storage, SHUTDOWN_PATIENCE};
+use crate::config;
+use crate::shard::{Instance, Prepared, Shard};
 
-use super::members::LiveConfiguration;
 use super::registration::Forgotten;
-use super::status::{self, endpoint::StatusEndpoint};
-use super::{certificates, directory, epoch, network_client, refuse_in_callback, registration, run_id, runtime_config, HelperError};
+use super::{directory, epoch, network_client, refuse_in_callback, registration, HelperError};
 
 /// `action` of `setup2` for a process that leaves forming and the first campaign to others.
 const ACTION_DO_NOT_CAMPAIGN: i32 = 1;
-/// The drain is a part of shutdown's ten seconds. Where `raft.drain_ms` is longer than these, the threads
-/// still get the time that ending takes: of the log writers' most, a batch and their own patience.
-const JOIN_PATIENCE_MIN: Duration = Duration::from_secs(2);
 /// For callbacks that run when the process exits. Most take microseconds; one that waits for ever should not hold up the exit for long.
-const EXIT_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const EXIT_PATIENCE: Duration = Duration::from_secs(2);
+
+const MORE_SHARDS: &str = "To run several shards in one process, start each with mako_raft_shard_start, or in Rust with Shard::start";
 
 enum Life {
     /// Never set up, or cleanly shut down.
@@ -32,43 +28,21 @@ enum Life {
     /// `setup` succeeded.
     Ready(Box<Prepared>),
     /// `setup2` starts the threads and the endpoint. Everything can be asked of it: a callback may run already.
-    Starting(Arc<Instance>),
-    /// `setup2` succeeded. The endpoint answers until the threads have ended.
-    Running(Arc<Instance>, Option<StatusEndpoint>),
+    Starting(Arc<Shard>),
+    /// `setup2` succeeded.
+    Running(Arc<Shard>),
     /// Shutdown waits for what it ends. Nothing can be asked of it any more; its numbers can be read.
-    Ending(Arc<Instance>),
+    Ending(Arc<Shard>),
     /// A call is on its way between two of the others.
     Changing,
     /// Shutdown left a thread of the host's running: nothing can be started any more.
     Broken(String),
 }
 
-/// What `setup` leaves for `setup2`.
-struct Prepared {
-    configuration: Configuration,
-    config: RuntimeConfig,
-    /// `None` after a failed `setup2` used it up.
-    storage: Option<Storage>,
-}
-
 impl Life {
     /// A call has taken it, and leaves another.
     fn is_changing(&self) -> bool {
         matches!(self, Life::Changing | Life::Starting(_) | Life::Ending(_))
-    }
-}
-
-/// A running library.
-pub(super) struct Instance {
-    pub(super) live: Arc<LiveConfiguration>,
-    pub(super) runtime: Runtime,
-    drained: Once,
-}
-
-impl Instance {
-    /// `pre_shutdown_step`, once; a second caller waits for the first.
-    fn drain(&self) {
-        self.drained.call_once_force(|_| self.runtime.drain());
     }
 }
 
@@ -95,7 +69,7 @@ impl Transition {
     /// The same for the end of a life, which may take seconds: others see what is ending.
     fn to_the_end_of(mut life: MutexGuard<'static, Life>) -> (Life, Transition) {
         let meanwhile = match &*life {
-            Life::Running(instance, _) => Life::Ending(instance.clone()),
+            Life::Running(shard) => Life::Ending(shard.clone()),
             _ => Life::Changing,
         };
         (std::mem::replace(&mut *life, meanwhile), Transition)
@@ -130,7 +104,7 @@ impl Drop for Transition {
 /// `Order` before `setup2`, `ShutDown` from the beginning of shutdown on; the text names `call`.
 pub(super) fn running(call: &str) -> Result<Arc<Instance>, HelperError> {
     match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {
-        Life::Starting(instance) | Life::Running(instance, _) => Ok(instance.clone()),
+        Life::Starting(shard) | Life::Running(shard) => Ok(shard.instance.clone()),
         Life::Ending(_) => Err(HelperError::ShutDown),
         _ => Err(directory::not_running(call)),
     }
@@ -139,16 +113,8 @@ pub(super) fn running(call: &str) -> Result<Arc<Instance>, HelperError> {
 /// The library that runs, or that a shutdown is ending: to be looked at.
 pub(super) fn instance() -> Option<Arc<Instance>> {
     match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {
-        Life::Starting(instance) | Life::Running(instance, _) | Life::Ending(instance) => Some(instance.clone()),
+        Life::Starting(shard) | Life::Running(shard) | Life::Ending(shard) => Some(shard.instance.clone()),
         _ => None,
-    }
-}
-
-fn start_error(error: &StartError) -> HelperError {
-    let text = error.to_string();
-    match error {
-        StartError::Replica(_) => HelperError::Invalid(text),
-        _ => HelperError::Io(text),
     }
 }
 
@@ -166,10 +132,10 @@ pub fn setup(arguments: &[String]) -> Result<Vec<String>, HelperError> {
     }
     let (_, transition) = Transition::from(life);
     let prepared = prepare(arguments)?;
-    let names = prepared.configuration.topology.my_site_names();
-    let topology = Arc::new(prepared.configuration.topology.clone());
-    let forgotten = registration::keep_below(topology.partitions.len() as u32);
-    let former = directory::publish_topology(topology);
+    let configuration = prepared.live.get();
+    let names = configuration.topology.my_site_names();
+    let forgotten = registration::keep_below(configuration.topology.partitions.len() as u32);
+    let former = directory::publish_configuration(prepared.live.clone());
     transition.to(Life::Ready(Box::new(prepared)));
     // The host's destructors run here, when others wait no more.
     drop((forgotten, former));
@@ -179,8 +145,8 @@ pub fn setup(arguments: &[String]) -> Result<Vec<String>, HelperError> {
 fn why_not_down(life: &Life) -> Option<String> {
     match life {
         Life::Down => None,
-        Life::Ready(_) => Some("setup was called a second time; call setup2, or shut down first".into()),
-        Life::Running(..) => Some("setup was called while the library runs; shut down first".into()),
+        Life::Ready(_) => Some(format!("setup was called a second time; call setup2, or shut down first. {MORE_SHARDS}")),
+        Life::Running(..) => Some(format!("setup was called while the library runs; shut down first. {MORE_SHARDS}")),
         Life::Changing | Life::Starting(_) | Life::Ending(_) => {
             Some("setup was called while another call changes the library's life".into())
         }
@@ -197,40 +163,7 @@ fn prepare(arguments: &[String]) -> Result<Prepared, HelperError> {
     configuration.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     config::mistyped_variables(variables).for_each(|warning| log::warn!("{warning}"));
-    let topology = &configuration.topology;
-    name_processes(Vec::new());
-    topology.processes.iter().chain(&topology.taken_out).for_each(|process| name_process(process.id, &process.name));
-    let tls = certificates::load(&configuration).map_err(|error| HelperError::Invalid(error.to_string()))?;
-    certificates::plaintext_warning(&configuration).iter().for_each(|warning| log::warn!("{warning}"));
-    let config = RuntimeConfig { tls, ..runtime_config::runtime_config(&configuration, run_id::new_run()) };
-    let storage = Storage::open(&config).map_err(|error| start_error(&error))?;
-    log_what_is_set_up(&configuration, &config);
-    Ok(Prepared { configuration, config, storage: Some(storage) })
-}
-
-fn log_what_is_set_up(configuration: &Configuration, config: &RuntimeConfig) {
-    let topology = &configuration.topology;
-    let me = topology.process(topology.me);
-    let durable = config.disk.as_ref();
-    let processes: Vec<String> = topology
-        .processes
-        .iter()
-        .map(|process| format!("{} at {}:{}", process.name, process.host, process.listen_port))
-        .collect();
-    log::info!("the shard's processes: {}", processes.join(", "));
-    log::info!(
-        "this is {}, run {}: {} partitions, {} processes, groups {:?}; the others find it at {}:{}, the port of its first \
-         site ({}); the log is {}",
-        me.id,
-        config.run,
-        topology.partitions.len(),
-        topology.processes.len(),
-        config.groups.iter().map(|group| group.id.0).collect::<Vec<_>>(),
-        me.host,
-        me.listen_port,
-        topology.site(me.sites[0]).name,
-        durable.map_or("in memory only".into(), |(directory, _)| format!("in {}", directory.display())),
-    );
+    Ok(Prepared::open(configuration)?)
 }
 
 /// Contract 3.4: binds, starts to connect and elect, and returns without waiting for peers. `action` 1: do
@@ -252,42 +185,31 @@ pub fn setup2(action: i32, shard_index: i32) -> Result<(), HelperError> {
     let Life::Ready(mut prepared) = ready else { unreachable!("looked at it under the lock") };
     log::info!("starting: action {action}, shard index {shard_index}");
     match start(&mut prepared, action, &transition) {
-        Ok(instance) => {
-            let status = status::open(instance.clone());
-            transition.to(Life::Running(instance, status));
+        Ok(shard) => {
+            transition.to(Life::Running(shard));
             Ok(())
         }
         Err(error) => {
             directory::withdraw_ports();
             transition.to(Life::Ready(prepared));
-            Err(start_error(&error))
+            Err(error.into())
         }
     }
 }
 
-fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Result<Arc<Instance>, StartError> {
-    let mut config = prepared.config.clone();
-    config.campaign_at_start = action != ACTION_DO_NOT_CAMPAIGN;
-    let storage = match prepared.storage.take() {
-        Some(storage) => storage,
-        None => Storage::open(&config)?,
-    };
-    let partitions = prepared.configuration.topology.partitions.len() as u32;
-    let live = Arc::new(LiveConfiguration::new(prepared.configuration.clone()));
-    let has_one_group = prepared.configuration.topology.groups().len() == 1;
-    config.members = has_one_group.then(|| MembersConfig { table: live.table(), observer: live.clone() });
-    let bound = Bound::new(config, storage, &registration::callbacks(partitions))?;
-    let (runtime, threads) = bound.split();
-    let instance = Arc::new(Instance { live, runtime, drained: Once::new() });
+fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Result<Arc<Shard>, crate::Error> {
+    prepared.set_campaign_at_start(action != ACTION_DO_NOT_CAMPAIGN);
+    let partitions = prepared.live.get().topology.partitions.len() as u32;
+    let (shard, starter) = Shard::bind(prepared, &registration::callbacks(partitions))?;
+    let shard = Arc::new(shard);
     // Before the threads start: the election callback may submit, or ask for leadership, at once.
-    directory::publish_ports(instance.runtime.ports());
-    transition.meanwhile(Life::Starting(instance.clone()));
+    directory::publish_ports(shard.instance.runtime.ports());
+    transition.meanwhile(Life::Starting(shard.clone()));
     if EXITING.load(Ordering::SeqCst) {
         // The exit may have looked before there was anything to end.
-        instance.runtime.end_callbacks(Duration::ZERO);
+        shard.instance.runtime.end_callbacks(Duration::ZERO);
     }
-    instance.runtime.start(threads)?;
-    Ok(instance)
+    shard.run(starter).map(|()| shard)
 }
 
 /// Contract 3.7: stops accepting, drains for at most `raft.drain_ms`, reports the rest as lost. Deliveries
@@ -297,13 +219,11 @@ fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Resul
 /// `Order` inside a callback.
 pub fn pre_shutdown_step() -> Result<(), HelperError> {
     refuse_in_callback("pre_shutdown_step")?;
-    let instance = match &*settled_life() {
-        Life::Running(instance, _) => Some(instance.clone()),
+    let shard = match &*settled_life() {
+        Life::Running(shard) => Some(shard.clone()),
         _ => None,
     };
-    if let Some(instance) = instance {
-        instance.drain();
-    }
+    shard.iter().for_each(|shard| shard.drain());
     Ok(())
 }
 
@@ -317,7 +237,6 @@ pub fn shutdown() -> Result<(), HelperError> {
     refuse_in_callback("shutdown")?;
     network_client::close();
     let (former, transition) = Transition::to_the_end_of(settled_life());
-    let began = Instant::now();
     match former {
         Life::Down | Life::Changing | Life::Starting(_) | Life::Ending(_) => {
             transition.to(Life::Down);
@@ -335,28 +254,20 @@ pub fn shutdown() -> Result<(), HelperError> {
             drop(forgotten);
             Ok(())
         }
-        Life::Running(instance, status) => {
-            instance.drain();
-            let patience = SHUTDOWN_PATIENCE.saturating_sub(began.elapsed()).max(JOIN_PATIENCE_MIN);
-            match instance.runtime.shutdown_within(patience) {
-                Ok(()) => {
-                    instance.live.wait_until_saved();
-                    drop(status);
-                    let forgotten = end_life();
-                    transition.to(Life::Down);
-                    drop(forgotten);
-                    log::info!("shut down");
-                    Ok(())
-                }
-                Err(unfinished) => {
-                    status.into_iter().for_each(StatusEndpoint::leave);
-                    directory::note_shutdown();
-                    let left = unfinished.threads.join("; ");
-                    transition.to(Life::Broken(left.clone()));
-                    Err(HelperError::Unfinished(left))
-                }
+        Life::Running(shard) => match shard.shutdown() {
+            Ok(()) => {
+                let forgotten = end_life();
+                transition.to(Life::Down);
+                drop(forgotten);
+                log::info!("shut down");
+                Ok(())
             }
-        }
+            Err(error) => {
+                directory::note_shutdown();
+                transition.to(Life::Broken(error.to_string()));
+                Err(error.into())
+            }
+        },
     }
 }
 
@@ -392,20 +303,4 @@ fn end_life() -> Forgotten {
 /// `Invalid` when the file can't be read or has no such section.
 pub fn hosts(file: &str) -> Result<BTreeMap<String, String>, HelperError> {
     config::hosts(file).map_err(|error| HelperError::Invalid(error.to_string()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ids::GroupId;
-    use crate::replica::NotResumed;
-
-    #[test]
-    fn a_log_that_can_not_be_read_at_setup2_is_an_error_of_the_system_and_a_wrong_one_is_invalid() {
-        let error = |reason| start_error(&StartError::of_replica(GroupId(3), reason));
-        let unread = NotResumed::Unread("reading the term of index 7: Too many open files".into());
-        let text = "can't start: group 3: reading the term of index 7: Too many open files";
-        assert_eq!(error(unread), HelperError::Io(text.into()));
-        assert_eq!(error("wrong".to_owned().into()), HelperError::Invalid("group 3: wrong".into()));
-    }
 }

@@ -1,29 +1,20 @@
 //! What Mako's contract means: life cycle, which callback, epochs, status codes, waiting.
 //!
-//! One library per process; these functions are what `ffi` exposes one to one. None of them panics
+//! These functions act on one default [`crate::Shard`], and are what `ffi` exposes one to one. None of them panics
 //! or exits; each failure is a [`HelperError`] whose text names what was wrong and what would be right.
 //! No `unsafe` and no raw pointers here. Open `lifecycle.rs` first.
 
-mod backup;
-#[doc(hidden)]
-pub mod certificates;
 mod directory;
 mod epoch;
 mod leadership;
 mod lifecycle;
-mod members;
-mod memory_plan;
 mod microbench;
 pub mod network_client;
 mod noops;
 mod registration;
-mod run_id;
-mod runtime_config;
 mod stats;
-pub mod status;
 mod callback_value;
 mod submission;
-mod usable_memory;
 
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
 pub use crate::runtime::{
@@ -34,14 +25,18 @@ pub use crate::types::snapshot::OnStepDown;
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
 pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};
+pub(crate) use lifecycle::EXIT_PATIENCE;
 pub use lifecycle::{end_callbacks, hosts, pre_shutdown_step, setup, setup2, shutdown, shutdown_and_forget};
 pub use microbench::microbench;
 pub use noops::{send_no_ops_for_mark, send_no_ops_to_all_workers};
 pub use registration::{
     register_database, register_election, register_log, register_outcome, register_pause, set_on_step_down, set_persisted,
 };
-pub(crate) use stats::count_dropped_message;
-pub use stats::{counters, has_complete_database, outstanding, partitions, report, set_unreplayed, worker_info_stats};
+pub(crate) use crate::shard::status::text::count_dropped_message;
+pub use crate::shard::status::{self, text::report};
+#[doc(hidden)]
+pub use crate::shard::certificates;
+pub use stats::{counters, has_complete_database, outstanding, partitions, set_unreplayed, worker_info_stats};
 pub use callback_value::decode_value;
 pub use submission::{refuse, report_dropped, submit, submit_step, wait_for_submit, wait_for_submit_step};
 
@@ -82,8 +77,8 @@ impl fmt::Display for HelperError {
             | Self::Io(text)
             | Self::Unfinished(text)
             | Self::Internal(text) => f.write_str(text),
-            Self::NotLeader { leader: Some(site) } => match directory::process_of(*site) {
-                Some(process) => write!(f, "this process does not lead the partition; {process} does (site id {site})"),
+            Self::NotLeader { leader: Some(site) } => match directory::process_name_of(*site) {
+                Some(name) => write!(f, "this process does not lead the partition; process {name} does (site id {site})"),
                 None => write!(f, "this process does not lead the partition; the leader's site id is {site}"),
             },
             Self::NotLeader { leader: None } => {
@@ -95,6 +90,22 @@ impl fmt::Display for HelperError {
 }
 
 impl std::error::Error for HelperError {}
+
+impl From<crate::Error> for HelperError {
+    fn from(error: crate::Error) -> Self {
+        use crate::Error;
+        match error {
+            Error::Invalid(text) => Self::Invalid(text),
+            Error::Refused(text) | Error::Unavailable(text) => Self::Order(text),
+            Error::NotLeader { .. } => Self::NotLeader { leader: None },
+            Error::QueueFull(text) => Self::QueueFull(text),
+            Error::Lost | Error::Unfinished(_) => Self::Unfinished(error.to_string()),
+            Error::ShutDown => Self::ShutDown,
+            Error::Io(text) => Self::Io(text),
+            Error::Internal(text) => Self::Internal(text),
+        }
+    }
+}
 
 /// Refuses calls that would wait for the very callback, or destructor, that makes them.
 fn refuse_in_callback(call: &str) -> Result<(), HelperError> {

@@ -30,6 +30,7 @@ use super::logs::outbox::Outbox;
 use super::output::{Event, Outputs, Severity};
 use super::timing::own_disk::OwnDisk;
 use super::timing::pace::Pace;
+use super::reads::Barriers;
 use super::payload::{Chunk, Origin};
 use super::membership::peers::Peers;
 use super::membership::registry::Registry;
@@ -130,6 +131,7 @@ pub struct Replica {
     pub(super) incarnation: Incarnation,
     pub(super) peers: Peers,
     pub(super) registry: Registry,
+    pub(super) barriers: Barriers,
     pub(super) phase: Phase,
     pub(super) seats: Seats,
     pub(super) campaigns: Campaigns,
@@ -166,6 +168,7 @@ impl Replica {
             incarnation: Incarnation::default(),
             peers: Peers::new(others),
             registry: Registry::default(),
+            barriers: Barriers::default(),
             phase: Phase::Stopped,
             seats: Seats::default(),
             campaigns: Campaigns::new(&config.timing, now.plus_millis(config.timing.form_wait_ms)),
@@ -401,6 +404,7 @@ impl Replica {
     /// this group, are ignored.
     pub fn receive(&mut self, from: ProcessId, mut message: PeerMessage) {
         let (now, moment) = (self.clock.now, self.moment());
+        self.note_read_round(from, &mut message);
         let Some(peer) = self.peers.connected_mut(from) else { return };
         peer.heard = Some(now);
         peer.round_trips.receives(&mut message, moment);
@@ -423,6 +427,7 @@ impl Replica {
             PeerMessage::Fitness(theirs) => self.on_fitness(from, theirs),
             PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => self.on_snapshot_message(from, message),
             PeerMessage::Members(message) => self.on_member_message(from, *message),
+            PeerMessage::Read(lineage, message) => self.on_read_message(from, lineage, message),
             forming => self.on_forming(from, forming),
         }
     }

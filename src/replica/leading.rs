@@ -10,6 +10,7 @@ use super::lineage::Member;
 use super::logs::retention::Standpoint;
 use super::node::Node;
 use super::output::Survives;
+use super::reads::Confirmation;
 use super::stalls::CommitWatch;
 
 /// What a member has only while it leads.
@@ -40,6 +41,8 @@ pub(super) struct Leading {
     pub(super) commits: CommitWatch,
     /// The index of the last snapshot whose adoption this leader has proposed.
     pub(super) adopted: LogIndex,
+    /// The requests for a read index.
+    pub(super) confirmation: Confirmation,
 }
 
 impl Leading {
@@ -59,6 +62,7 @@ impl Leading {
             marks: Marks::default(),
             commits: CommitWatch::default(),
             adopted: LogIndex(0),
+            confirmation: Confirmation::default(),
         }
     }
 }

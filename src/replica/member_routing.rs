@@ -67,7 +67,9 @@ impl Replica {
         match message {
             MemberMessage::Table(theirs, table) => {
                 let ours = self.node().map(|node| node.lineage().id);
-                if theirs.zip(ours).is_none_or(|(theirs, ours)| theirs == ours) {
+                // A member gets any other table from its log.
+                let is_same_lineage = theirs.is_none() || theirs == ours;
+                if ours.is_none() || is_same_lineage && self.registry.is_ancestor_of(&table) {
                     self.learn_member_table(&table);
                 }
             }
@@ -182,6 +184,7 @@ impl Replica {
             votes: voter.is_some(),
             is_reachable: true,
             keeps_up: true,
+            is_witness: !self.has_database(),
             has_database: self.has_database() && !self.snapshots.database().is_unfit_to_lead(),
             supports_table: self.config.levels.contains(Level::MEMBERS),
         };
@@ -194,6 +197,7 @@ impl Replica {
                 && peer.heard.is_some_and(is_recent)
                 && !peer.is_leaving(),
             keeps_up: matched.is_some_and(|matched| self.has_the_end(node, matched)),
+            is_witness: peer.report.is_some_and(|it| it.is_witness),
             has_database: peer.report.is_some_and(|it| !it.is_witness && !it.lost_accepted),
             // A process that this one has never met is refused later if it lacks the level.
             supports_table: node.level() >= Level::MEMBERS

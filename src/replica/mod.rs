@@ -25,6 +25,8 @@ mod member_routing;
 mod membership;
 mod node;
 mod passes;
+mod read_routing;
+mod reads;
 mod snapshot;
 mod snapshot_routing;
 mod stalls;

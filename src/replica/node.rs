@@ -298,6 +298,11 @@ impl Node {
         }
     }
 
+    /// Sends heartbeats now, if this member leads.
+    pub fn send_heartbeats(&mut self) {
+        self.raw.ping();
+    }
+
     /// Ticks between two heartbeats.
     pub fn heartbeat_ticks(&self) -> usize {
         self.raw.raft.heartbeat_timeout()

@@ -16,6 +16,7 @@ use crate::types::link::LinkStatus;
 use crate::types::members::MemberTable;
 
 pub use super::flow::{FlowLimit, FlowStatus};
+use crate::types::read::ReadError;
 use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
 
 pub use crate::types::durable::Write;
@@ -201,6 +202,8 @@ pub enum Event {
     Level(Level),
     /// A newer member table is in effect: connect to these processes and no others, and store it.
     Members(Arc<MemberTable>),
+    /// The read barrier with this number has ended.
+    Read(u64, Result<(), ReadError>),
     /// A line for the operator.
     Notice(Severity, String),
     /// The replica can't keep its promises and must be stopped; it does nothing from now on.

@@ -45,6 +45,7 @@ impl Replica {
         self.replay_backlog();
         self.make_room();
         self.open_windows();
+        self.request_reads();
         for pass in 1.. {
             self.update_leadership();
             self.propose_queued();
@@ -59,6 +60,7 @@ impl Replica {
         }
         self.save_if_due();
         self.checkpoint_if_due();
+        self.finish_reads();
         if self.backlog.is_active() {
             // Otherwise this turn's entries could make the next turn refuse appends.
             self.make_room();
@@ -72,6 +74,7 @@ impl Replica {
                 peer.round_trips.sends(message, moment);
             }
         }
+        self.append_read_round();
         out.messages.append(&mut self.out.messages);
         out.writes.append(&mut self.out.writes);
         out.deliveries.append(&mut self.out.deliveries);
@@ -315,6 +318,9 @@ impl Replica {
 
     /// Contract section 6: from here on this run is not given leadership by preference.
     fn note_lost(&mut self) {
+        if self.snapshots.database().applies_after_commit() {
+            return;
+        }
         let had_lost = self.snapshots.database().has_lost_logs();
         self.snapshots.log_lost();
         if had_lost || self.incarnation.leaving {

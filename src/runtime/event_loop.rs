@@ -422,6 +422,10 @@ impl EventLoop {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().replica.change_members(request));
             }
+            Command::Read { timeout_ms, end } => {
+                let group = self.own_group();
+                group.reads.insert(group.replica.start_read(timeout_ms), end);
+            }
             Command::Holdings(question) => {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().replica.holdings());
@@ -592,6 +596,7 @@ impl EventLoop {
                 self.member_observer.iter().for_each(|observer| observer.members_changed(&table));
                 self.transport.set_peers(members::peers(&table, self.me));
             }
+            Event::Read(id, result) => group.reads.remove(&id).into_iter().for_each(|end| end(result)),
             Event::Level(level) => self.transport.require_level(level),
             Event::Notice(Severity::Info, text) => log::info!("{}: {text}", group.id),
             Event::Notice(Severity::Warning, text) => log::warn!("{}: {text}", group.id),

@@ -1,6 +1,7 @@
 //! One Raft group as the event loop runs it: its replica, and the queues and the log that other threads have a part in.
 //! What the loop asks of all groups alike is here; what it does with their outputs is in `event_loop.rs`.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
@@ -12,7 +13,7 @@ use crate::types::snapshot::{SnapshotEvent, SnapshotTask};
 use super::host::election::Announcement;
 use super::log_writer::LogWriter;
 use super::replica_process::NotRestored;
-use super::shared::{GroupView, Port};
+use super::shared::{GroupView, Port, ReadEnd};
 use super::snapshot::{Executor, ProfileSource};
 
 /// One group in the loop.
@@ -33,6 +34,8 @@ pub(super) struct GroupRun {
     /// This process may vote there. It does so in one group at most.
     pub(super) votes: bool,
     pub(super) gate: Gate,
+    /// The read barriers that have not ended, by number.
+    pub(super) reads: HashMap<u64, ReadEnd>,
     snapshots: Executor,
     profile: ProfileSource,
     /// How far the host's own files reach, as the replica was told, per port.
@@ -62,6 +65,7 @@ impl GroupRun {
             view,
             votes,
             gate: Gate::Closed { leader: None },
+            reads: HashMap::new(),
             snapshots,
             profile,
         };
@@ -223,7 +227,7 @@ impl GroupRun {
     /// waits for the logs of earlier leaders; or a replay waits for its callbacks.
     pub(super) fn waits_for_workers(&self, me: ProcessId) -> bool {
         let announcing = self.view.leader() == Some(me) && !matches!(self.gate, Gate::Open | Gate::Hold);
-        announcing || self.has_filled_intake() || self.replica.waits_for_deliveries()
+        announcing || self.has_filled_intake() || self.replica.waits_for_deliveries() || self.replica.read_awaits_delivery()
     }
 
     /// Nothing is left to wait for: everything accepted is decided, or can't be any more, and everything

@@ -48,5 +48,5 @@ pub use replica_process::{
     Threads, Unfinished, SHUTDOWN_PATIENCE,
 };
 pub use members::{MemberObserver, MembersConfig};
-pub use shared::Port;
+pub use shared::{Port, ReadEnd};
 pub use tls_threads::TlsConfig;

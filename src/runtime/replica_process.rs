@@ -45,7 +45,7 @@ use super::host::step_down::StepDownSlot;
 use super::snapshot::{ActiveJobs, Executor, Inbox, ProfileSource, SnapshotConfig, StoreThread};
 use super::log_writer::LogWriter;
 use super::threads::roster::{Lingering, Roster};
-use super::shared::{is_loop_thread, Command, GroupView, Port, Question, Shared};
+use super::shared::{is_loop_thread, Command, GroupView, Port, Question, ReadEnd, Shared};
 use super::threads::wakeup::Wakeup;
 
 /// How long shutdown waits for callbacks that are running (contract section 3.8).
@@ -552,6 +552,12 @@ impl Runtime {
         self.ask(|question| Command::Snapshot { adopt, question })
     }
 
+    /// Starts a read barrier on the group in which this process votes. See [`Replica::start_read`].
+    pub fn start_read(&self, timeout: Duration, end: ReadEnd) {
+        let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+        self.shared.command(Command::Read { timeout_ms, end });
+    }
+
     /// See [`Replica::change_members`].
     ///
     /// # Errors
@@ -722,7 +728,8 @@ impl Runtime {
         }
     }
 
-    fn stop(&self) {
+    /// Tells the threads to stop, and does not wait for them.
+    pub fn stop(&self) {
         self.shared.stop_election();
         self.shared.stop_intakes();
         self.shared.command(Command::Stop);

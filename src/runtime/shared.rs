@@ -9,6 +9,7 @@ use raft::eraftpb::Entry;
 
 use crate::ids::LogIndex;
 use crate::types::members::{MemberRequest, Verdict};
+use crate::types::read::ReadError;
 use crate::types::backup::Holdings;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
 use crate::replica::output::{PeerView, Status};
@@ -277,6 +278,9 @@ impl<T> Asked<T> {
     }
 }
 
+/// Runs on the event loop when a read barrier ends. It is dropped if the loop ends first.
+pub type ReadEnd = Box<dyn FnOnce(Result<(), ReadError>) + Send>;
+
 /// Whether leadership was asked for.
 pub(super) type Sought = Result<(), NeverLeads>;
 
@@ -296,6 +300,8 @@ pub(super) enum Command {
     Entries { lineage: u64, after: LogIndex, question: Question<Result<Vec<Entry>, String>> },
     /// See [`crate::replica::Replica::change_members`].
     ChangeMembers(MemberRequest, Question<Verdict>),
+    /// See [`crate::replica::Replica::start_read`].
+    Read { timeout_ms: u64, end: ReadEnd },
     /// A status per group.
     Status(Question<Vec<(GroupId, Status)>>),
     /// The other processes.

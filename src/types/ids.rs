@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::num::NonZeroU64;
-use std::sync::{PoisonError, RwLock};
 
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($inner:ty), $prefix:literal) => {
@@ -56,6 +55,8 @@ impl Level {
     pub const ADOPTION: Level = Level(4);
     /// The member table, in entries, log starts and messages.
     pub const MEMBERS: Level = Level(5);
+    /// Requests for a read index. They concern single links, so the shard need not be at this level.
+    pub const READS: Level = Level::MEMBERS;
 }
 
 /// The levels that a process speaks, both ends included.
@@ -94,28 +95,16 @@ impl fmt::Display for Levels {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId(pub u16);
 
-/// The names of the shard's processes, by number. Only messages read them.
-static PROCESS_NAMES: RwLock<Vec<String>> = RwLock::new(Vec::new());
-
-/// From now on messages call the processes by these names, in the order of their numbers.
+/// From now on messages call the processes by these names, in the order of their numbers. The threads of a
+/// running shard use that shard's own names instead.
 pub fn name_processes(names: Vec<String>) {
-    *PROCESS_NAMES.write().unwrap_or_else(PoisonError::into_inner) = names;
-}
-
-/// Adds or replaces the name of one process.
-pub(crate) fn name_process(process: ProcessId, name: &str) {
-    let mut names = PROCESS_NAMES.write().unwrap_or_else(PoisonError::into_inner);
-    let index = usize::from(process.0);
-    let unnamed = names.len()..=index;
-    names.extend(unnamed.map(|number| number.to_string()));
-    name.clone_into(&mut names[index]);
+    super::names::set_fallback((0..=u16::MAX).map(ProcessId).zip(names).collect());
 }
 
 impl ProcessId {
     /// As in the shard's files; the number where these were not read, as in the simulator.
     pub fn name(self) -> String {
-        let names = PROCESS_NAMES.read().unwrap_or_else(PoisonError::into_inner);
-        names.get(usize::from(self.0)).map_or_else(|| self.0.to_string(), String::clone)
+        super::names::lookup(self).unwrap_or_else(|| self.0.to_string())
     }
 }
 

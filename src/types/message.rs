@@ -8,6 +8,7 @@ use super::control::Preference;
 use super::lineage::Lineage;
 use super::link::Lane;
 use super::members::MemberMessage;
+use super::read::ReadMessage;
 use super::snapshot::SnapshotMessage;
 
 pub use super::host_state::StateMessage;
@@ -128,6 +129,8 @@ pub enum PeerMessage {
     Entries(u64, Vec<raft::eraftpb::Entry>),
     /// About the member table. To processes of level 5 and later.
     Members(Box<MemberMessage>),
+    /// About a read barrier in the lineage with this id. To processes of level 5 and later.
+    Read(u64, ReadMessage),
 }
 
 impl PeerMessage {

@@ -8,8 +8,10 @@
 //! - [`durable`]: what the log on disk is given, and gives back
 //! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
 //! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
+//! - [`read`]: the messages and errors of the read barrier
 //! - [`backup`]: what a replica offers to a backup
 //! - [`histogram`]: how long things took
+//! - `names.rs`: the names by which messages call processes
 //! - `checksum.rs`, `reader.rs`, `repeats.rs`: checksums; reading bytes; when a line about something that lasts is due again
 
 pub mod backup;
@@ -24,7 +26,9 @@ pub mod link;
 pub mod log_start;
 pub mod members;
 pub mod message;
+pub(crate) mod names;
 pub mod payload;
+pub mod read;
 pub(crate) mod reader;
 pub(crate) mod repeats;
 pub mod snapshot;

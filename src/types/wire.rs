@@ -16,6 +16,7 @@ use super::link::Lane;
 use super::log_start::LogStart;
 use super::members::MemberMessage;
 use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
+use super::read::ReadMessage;
 use super::reader::{Malformed, Reader};
 use super::snapshot::SnapshotMessage;
 
@@ -54,6 +55,8 @@ const STATE: u8 = 15;
 const SNAPSHOT: u8 = 16;
 const ENTRIES: u8 = 17;
 const MEMBERS: u8 = 18;
+const READ_REQUEST: u8 = 19;
+const READ_INDEX: u8 = 20;
 
 const UNFORMED: u8 = 0;
 const MEMBER: u8 = 1;
@@ -389,6 +392,14 @@ impl Encoder {
                 w.tail.put_u8(MEMBERS);
                 message.encode(w.tail);
             }
+            PeerMessage::Read(lineage, ReadMessage::Request(read)) => {
+                w.tail.put_u8(READ_REQUEST);
+                [*lineage, *read].into_iter().for_each(|field| w.tail.put_u64_le(field));
+            }
+            PeerMessage::Read(lineage, ReadMessage::Index(read, index)) => {
+                w.tail.put_u8(READ_INDEX);
+                [*lineage, *read, index.0].into_iter().for_each(|field| w.tail.put_u64_le(field));
+            }
             PeerMessage::Restore(lineage) => {
                 w.tail.put_u8(RESTORE);
                 w.tail.put_u64_le(*lineage);
@@ -610,6 +621,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),
         ENTRIES => PeerMessage::Entries(r.u64()?, r.list(ENTRY_HEADER_BYTES, |r| r.entry().map_err(|e| e.0))?),
         MEMBERS => PeerMessage::Members(Box::new(MemberMessage::decode(&mut r)?)),
+        READ_REQUEST => PeerMessage::Read(r.u64()?, ReadMessage::Request(r.u64()?)),
+        READ_INDEX => PeerMessage::Read(r.u64()?, ReadMessage::Index(r.u64()?, LogIndex(r.u64()?))),
         RESTORE => PeerMessage::Restore(r.u64()?),
         ASK_FITNESS => PeerMessage::AskFitness(r.fitness()?),
         FITNESS => PeerMessage::Fitness(r.fitness()?),

@@ -73,3 +73,30 @@ fn overload_fills_the_link_and_causes_no_election() {
         }
     }
 }
+
+#[test]
+fn read_barriers_complete_on_a_saturated_link() {
+    let limits =
+        Limits { window_min_bytes: 32 << 10, message_bytes: 16 << 10, ..Limits::default() };
+    let mut world = overloaded(50, true, limits);
+    assert!(keeps_its_leader(&mut world, 3));
+    for _ in 0..20 {
+        (0..3).for_each(|life| world.start_read(life));
+        assert!(keeps_its_leader(&mut world, 1));
+    }
+    assert_eq!((world.reads.succeeded, &world.reads.errors[..]), (60, &[][..]));
+}
+
+#[test]
+fn a_read_barrier_fails_if_the_leader_is_of_an_earlier_release() {
+    let mut plan = Plan::new(Request::new(1, Profile::Calm));
+    (plan.voters, plan.learners, plan.designated, plan.preferred) =
+        (3, 0, Some(ProcessId(0)), Some(ProcessId(0)));
+    let mut world = World::new(plan, Detail::Nothing);
+    world.processes[0].is_at_level_2 = true;
+    (0..3).for_each(|process| world.start(process).unwrap());
+    world.run_until(2 * SECOND_US).unwrap();
+    world.start_read(1);
+    world.run_until(3 * SECOND_US).unwrap();
+    assert_eq!(world.reads.errors, [mako_raft::types::read::ReadError::OldLeader]);
+}

@@ -67,7 +67,9 @@ fn invariants_hold_while_a_shard_grows_and_shrinks() {
 #[test]
 fn invariants_hold_when_faults_strike_during_membership_commands() {
     all_hold(Profile::Members, 586..587); // A leaving member is elected, and its host is not told yet.
-    let counts = all_hold(Profile::Members, 0..60).member_changes;
+    all_hold(Profile::Members, 1_204..1_205); // The leader has the only database, which has diverged.
+    let Figures { member_changes: counts, reads, .. } = all_hold(Profile::Members, 0..60);
+    assert!(reads > 10_000, "{reads} read barriers were checked");
     assert!(counts.iter().all(|&count| count >= 20), "additions, updates and removals: {counts:?}");
 }
 

@@ -12,19 +12,36 @@ mod saved;
 mod tests;
 mod topology;
 
+pub(super) use render::quote;
 pub use render::{render, rewrite, Rewritten};
 pub(super) use resolve::{embedded, resolve};
 pub use saved::save;
 
 pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
 
-/// The [`MemberTable::layout`] of the sections `site`, `process` and `host` in these files.
+/// The members in the sections `site`, `process` and `host` of these files.
 ///
 /// # Errors
 /// The first mistake in those sections.
-pub fn layout_in(files: &[String]) -> Result<u64, super::ConfigError> {
+pub fn written_in(files: &[String]) -> Result<std::sync::Arc<MemberTable>, super::ConfigError> {
     let (topology, _) = super::shard::topology(&super::sections::Sections::read(files)?, None)?;
-    Ok(topology.member_table().layout())
+    Ok(topology.member_table())
+}
+
+/// Checks the name and the address of a change that was not parsed from text.
+pub(crate) fn check(change: &MemberChange) -> Result<(), String> {
+    if !super::sections::is_name(change.name()) || change.name().len() > 255 {
+        let name = super::error::quoted(change.name());
+        return Err(format!(
+            "{name} cannot name a process; expected 1 to 255 bytes without blanks"
+        ));
+    }
+    match change {
+        MemberChange::Add(_, to) | MemberChange::Update(_, to) => {
+            parse_address(&to.to_string()).map(drop)
+        }
+        MemberChange::Remove(_) => Ok(()),
+    }
 }
 
 /// Parses `HOST:PORT`, where an IPv6 host is in brackets.

@@ -11,11 +11,14 @@ use crate::types::members::MemberTable;
 const RENDERED: [&str; 4] = ["site", "process", "host", "membership"];
 const LINE_DIGITS: usize = 96;
 
+/// `text` as a YAML scalar. Any JSON string is one.
+pub fn quote(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
 /// The sections `site`, `process`, `host` and `membership`. Members that are leaving appear only in
 /// the last.
 pub fn render(table: &MemberTable) -> String {
-    // A JSON string is a valid YAML scalar.
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let mut sites = Vec::new();
     for member in table.staying() {
         sites.extend(member.sites.iter().map(|site| (site, member)));
@@ -25,18 +28,18 @@ pub fn render(table: &MemberTable) -> String {
     let mut text = "site:\n  server:\n".to_owned();
     for row in sites.chunk_by(|(a, _), (b, _)| a.partition == b.partition) {
         let entries =
-            row.iter().map(|(site, it)| quoted(&format!("{}:{}", site.name, it.address.port)));
+            row.iter().map(|(site, it)| quote(&format!("{}:{}", site.name, it.address.port)));
         let _ = writeln!(text, "    - [{}]", entries.collect::<Vec<_>>().join(", "));
     }
     text += "process:\n";
     sites.sort_by_key(|(site, member)| (member.id, &site.name));
     sites.dedup_by_key(|(site, _)| &site.name);
     for (site, member) in sites {
-        let _ = writeln!(text, "  {}: {}", quoted(&site.name), quoted(&member.name));
+        let _ = writeln!(text, "  {}: {}", quote(&site.name), quote(&member.name));
     }
     text += "host:\n";
     for member in table.staying() {
-        let _ = writeln!(text, "  {}: {}", quoted(&member.name), quoted(&member.address.host));
+        let _ = writeln!(text, "  {}: {}", quote(&member.name), quote(&member.address.host));
     }
     let _ = writeln!(
         text,

@@ -103,9 +103,10 @@ fn translate_move(
     table: &MemberTable,
     names_its_shard: bool,
 ) -> Result<Option<MemberTable>, ConfigError> {
-    let takes_over = is_taken_over(files, table) && !table.has_had(wanted.layout());
-    let follows = former_layout(files) == Some(table.layout()) && wanted.layout() != table.layout();
-    if !takes_over && !follows {
+    let takes_over = is_taken_over(files, table);
+    let follows = former_layout(files) == Some(table.layout());
+    // A forgotten setting must not repeat its change after a command has reverted it.
+    if table.has_had(wanted.layout()) || !takes_over && !follows {
         return Ok(None);
     }
     let refused = |found: String| {
@@ -136,6 +137,8 @@ fn translate_move(
     if next.layout() != wanted.layout() {
         return Err(refused("other partitions than in the member table".to_owned()));
     }
+    // However much changes, it must not outrank a version that the shard has committed meanwhile.
+    next.version = table.next_version().version;
     if takes_over && !names_its_shard {
         // The directories may be copies of a shard that still runs, so this becomes another one.
         next = MemberTable { shard: ShardId { names: table.shard.names, ..wanted.shard }, ..next };

@@ -120,6 +120,8 @@ fn moved_from_becomes_a_table_change_exactly_once() {
     assert_eq!((load(&changed()), load(&moved)), (moved.clone(), moved.clone()));
     let later = change(&moved, MemberChange::Update, "p2", "10.0.0.7:7201");
     assert_eq!(load(&later), later);
+    let reverted = change(&moved, MemberChange::Update, "p2", "10.0.0.2:7201");
+    assert_eq!(load(&reverted), reverted);
 }
 
 #[test]

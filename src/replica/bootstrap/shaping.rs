@@ -28,7 +28,9 @@ impl Replica {
             .filter(|(process, peer)| peer.is_unformed() && founders.contains(process))
             .filter_map(|(process, peer)| Some((process, peer.run?)))
             .collect();
-        if self.config.voters.contains(&self.config.me) && !self.incarnation.leaving {
+        // Machines that were replaced must not form a shard of their own when they come back.
+        let is_replaced = self.registry.has_moved(self.config.me);
+        if self.config.voters.contains(&self.config.me) && !self.incarnation.leaving && !is_replaced {
             out.insert(self.config.me, self.config.run);
         }
         out

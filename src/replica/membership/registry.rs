@@ -1,9 +1,8 @@
 //! The member table as replicated state: which version is current, and which one the leader
 //! proposes next.
 //!
-//! A table can be adopted from any source, because only committed versions circulate and the
-//! highest one wins. A replica that missed changes therefore finds the present members as long as
-//! it reaches one of them. The leader keeps nothing about a change in progress. It derives the next
+//! The highest version wins, whether it comes from the log, a peer or a file. A replica that missed
+//! changes therefore finds the present members as long as it reaches one of them. The leader keeps nothing about a change in progress. It derives the next
 //! step from the table and the Raft configuration, so any leader can complete what another began.
 
 use std::sync::Arc;
@@ -41,6 +40,8 @@ pub enum Decision {
 pub struct Registry {
     /// `None` if the shard has several Raft groups.
     current: Option<Arc<MemberTable>>,
+    /// The table with which this process was started.
+    first: Option<Arc<MemberTable>>,
     /// The last table in the applied part of the log, and an index at or after its entry.
     logged: Option<(Arc<MemberTable>, LogIndex)>,
     /// The entry of the last table that this replica proposed.
@@ -68,6 +69,18 @@ impl Registry {
         self.table().is_some_and(|table| table.get(process).is_none())
     }
 
+    /// `process` has been given another address since this process was started.
+    pub fn has_moved(&self, process: ProcessId) -> bool {
+        let [first, current] =
+            [&self.first, &self.current].map(|table| Some(&table.as_ref()?.get(process)?.address));
+        first != current
+    }
+
+    /// Whether `table` continues the current one. One that was derived from stale files does not.
+    pub fn is_ancestor_of(&self, table: &MemberTable) -> bool {
+        self.current.as_ref().is_none_or(|current| table.has_had(current.layout()))
+    }
+
     /// The leader may have something to do. This is cheap enough for every tick.
     pub fn has_work(&self, inherited: LogIndex) -> bool {
         self.table().is_some_and(|table| {
@@ -78,6 +91,7 @@ impl Registry {
     /// Takes a table from the files or from a peer. Returns whether the members may have changed.
     pub fn learn(&mut self, table: &Arc<MemberTable>) -> bool {
         let is_newer = self.current.as_ref().is_none_or(|current| table.supersedes(current));
+        self.first.get_or_insert_with(|| table.clone());
         if is_newer {
             self.current = Some(table.clone());
         }
@@ -87,6 +101,8 @@ impl Registry {
     /// The same for a table in the entry or the log start at `index`.
     pub fn learn_from_log(&mut self, table: &Arc<MemberTable>, index: LogIndex) -> bool {
         self.logged = Some((table.clone(), index));
+        // Of two tables with one version, the committed one is right.
+        self.current.take_if(|current| current.version == table.version && current != table);
         self.learn(table)
     }
 

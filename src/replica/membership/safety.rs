@@ -15,6 +15,8 @@ pub struct MemberHealth {
     pub is_reachable: bool,
     /// It has the end of the log.
     pub keeps_up: bool,
+    /// Its database lacks logs.
+    pub is_witness: bool,
     /// Its database is complete and has not diverged.
     pub has_database: bool,
     /// False if it was last seen with a release or a `raft.level_max` that has no member table.
@@ -80,10 +82,9 @@ fn check_absence(
     if !health.iter().any(|it| it.process == target.id && it.votes) {
         return Ok(());
     }
-    let stays = |it: &&MemberHealth| {
-        it.process != target.id && table.get(it.process).is_some_and(|member| !member.is_leaving)
-    };
-    let others: Vec<&MemberHealth> = health.iter().filter(|it| it.votes).filter(stays).collect();
+    // A voter that is leaving still counts until it has left the Raft configuration.
+    let others: Vec<&MemberHealth> =
+        health.iter().filter(|it| it.votes && it.process != target.id).collect();
     let (healthy, unhealthy): (Vec<&MemberHealth>, Vec<_>) =
         others.iter().partition(|it| is_healthy(it));
     let (name, voters) = (&target.name, others.len() + usize::from(still_counts));
@@ -98,9 +99,15 @@ fn check_absence(
             healthy.len()
         ));
     }
-    let has_database = |it: &MemberHealth| it.is_reachable && it.has_database;
-    let is_last = health.iter().any(|it| it.process == target.id && has_database(it))
-        && !others.iter().any(|it| has_database(it));
+    // Even a diverged database can be adopted, which is better than having none.
+    let has_database = |it: &MemberHealth| {
+        it.is_reachable
+            && it.has_database
+            && table.get(it.process).is_some_and(|member| !member.is_leaving)
+    };
+    let is_last =
+        health.iter().any(|it| it.process == target.id && it.is_reachable && !it.is_witness)
+            && !others.iter().any(|it| has_database(it));
     if is_last {
         return Err(format!(
             "{name} has the last usable database; wait until another voter has a complete one"

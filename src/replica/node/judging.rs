@@ -46,7 +46,7 @@ impl Replica {
             PeerMessage::Promise(_, None) | PeerMessage::Accepted(_) | PeerMessage::Raft(..) => Ok(()),
             PeerMessage::CutOff { reason, .. } if reason.len() > REASON_BYTES_MAX => Err("a reason that is too long"),
             PeerMessage::CutOff { .. } | PeerMessage::Restore(_) => Ok(()),
-            PeerMessage::Snapshot(..) | PeerMessage::Entries(..) | PeerMessage::Members(_) => Ok(()),
+            PeerMessage::Snapshot(..) | PeerMessage::Entries(..) | PeerMessage::Members(_) | PeerMessage::Read(..) => Ok(()),
             PeerMessage::State(_, StateMessage::Over(Some(why)) | StateMessage::Refused(why))
                 if why.len() > REASON_BYTES_MAX =>
             {

@@ -49,6 +49,11 @@ impl Database {
         !self.host.partitions.is_empty()
     }
 
+    /// The database never contains a log before it is committed, so a lost log leaves no trace.
+    pub fn applies_after_commit(&self) -> bool {
+        self.host.applies_after_commit
+    }
+
     pub fn can_pause(&self) -> bool {
         self.host.can_pause
     }

@@ -22,9 +22,16 @@ pub struct StepDownSlot {
     declaration: Mutex<Option<OnStepDown>>,
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
+    pub(in crate::runtime) applies_after_commit: bool,
 }
 
 impl StepDownSlot {
+    /// For a host that changes its database only when a committed log is delivered.
+    pub fn after_commit() -> Self {
+        let declaration = Mutex::new(Some(OnStepDown::SavesAsLeader));
+        Self { declaration, applies_after_commit: true, ..Self::default() }
+    }
+
     /// Overrides `raft.on_step_down`.
     pub fn declare(&self, declaration: OnStepDown) {
         *locked(&self.declaration) = Some(declaration);

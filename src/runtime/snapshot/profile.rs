@@ -102,7 +102,9 @@ impl ProfileSource {
         } else {
             self.step_down.declaration().unwrap_or(self.configured)
         };
-        HostProfile { partitions, on_step_down, can_pause: self.step_down.can_pause() }
+        let (can_pause, applies_after_commit) =
+            (self.step_down.can_pause(), self.step_down.applies_after_commit);
+        HostProfile { partitions, on_step_down, can_pause, applies_after_commit }
     }
 
     /// A host that is not told of a step-down cannot have stopped its workers for a reload.

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, TryLockError};
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
+use crate::types::names::Scope;
 use crate::sys::joining::{is_this, join_before, rest};
 use crate::sys::{affinity, cancel, limits};
 
@@ -77,7 +78,9 @@ impl Roster {
         let (failure, own_name) = (self.failure.clone(), name.clone());
         let is_over = Arc::new(AtomicBool::new(false));
         let over = is_over.clone();
+        let scope = Scope::current();
         let thread = builder.name(name.clone()).spawn(move || {
+            let _scope = scope.enter();
             mark_own_thread();
             cancel::hold_off_for_good();
             affinity::inherit_from_process();

@@ -27,6 +27,8 @@ pub struct HostProfile {
     pub on_step_down: OnStepDown,
     /// The host has a pause/resume callback.
     pub can_pause: bool,
+    /// The host changes its database only when a committed log is delivered.
+    pub applies_after_commit: bool,
 }
 
 /// How the host learned that a log was not accepted.

@@ -6,6 +6,7 @@ use raft::eraftpb::Message;
 /// The message in a few words.
 pub fn describe(message: &PeerMessage) -> String {
     match message {
+        PeerMessage::Read(_, message) => format!("{message:?}"),
         PeerMessage::Members(message) => format!("{:.120}", format!("{message:?}")),
         PeerMessage::Standing(standing) => {
             let member = standing.member.as_ref().map_or("unformed".to_string(), |(lineage, id)| {

@@ -185,6 +185,11 @@ impl World {
     pub(super) fn member_step(&mut self) -> Checked {
         self.schedule.after(STEP_US, Event::MemberStep);
         self.repeat_request()?;
+        let readers: Vec<LifeId> = self.current_lives().map(|life| life.id).collect();
+        if !readers.is_empty() {
+            let reader = self.faults.random().pick(&readers);
+            self.start_read(reader);
+        }
         let table = self.membership().latest();
         for id in self.plan.voters..table.next_process {
             let port = table.get(ProcessId(id)).map_or(0, |member| member.address.port);

@@ -21,6 +21,7 @@ pub mod network;
 pub mod operator;
 pub mod plan;
 pub mod random;
+pub mod reads;
 pub mod replacing;
 pub mod run;
 pub mod schedule;

@@ -52,6 +52,8 @@ pub struct Figures {
     pub snapshots: [u64; SNAPSHOT_FIGURES.len()],
     /// Completed additions, updates and removals of members.
     pub member_changes: [u64; 3],
+    /// Read barriers that succeeded.
+    pub reads: u64,
 }
 
 impl Figures {
@@ -59,6 +61,7 @@ impl Figures {
     pub fn add(&mut self, other: &Figures) {
         self.ticks += other.ticks;
         self.turns += other.turns;
+        self.reads += other.reads;
         self.lives += other.lives;
         self.accepted += other.accepted;
         self.delivered += other.delivered;
@@ -115,6 +118,7 @@ fn figures(world: &World) -> Figures {
         faults: world.faults.counts.iter().sum(),
         simulated_ms: world.now() / 1_000,
         member_changes: world.membership.as_ref().map_or([0; 3], |it| it.completed),
+        reads: world.reads.succeeded,
         ..Figures::default()
     };
     for life in &world.lives {

@@ -210,6 +210,7 @@ impl World {
                 self.part_from_who_lacks_it(id);
             }
             Output::Members(table) => return self.on_member_table(id, table),
+            Output::Read(read, result) => return self.end_read(id, read, result),
             Output::Snapshot(task) => return self.on_snapshot_task(id, task),
             Output::Leader { .. } | Output::Notice(..) => {}
             Output::Released { partition, bytes } => {
@@ -400,6 +401,7 @@ impl World {
 /// An event as a line of the transcript.
 fn line(event: &Output) -> String {
     match event {
+        Output::Read(read, result) => format!("ends read {read}: {result:?}"),
         Output::Members(table) => {
             let members = table.members.iter().map(|it| format!("p{}:{}{}", it.id.0, it.address.port, if it.is_leaving { " leaving" } else { "" }));
             format!("adopts table {}: {}", table.version, members.collect::<Vec<_>>().join(", "))

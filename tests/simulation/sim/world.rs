@@ -20,6 +20,7 @@ use super::network::{Line, Network, Notice, Side};
 use super::operator::{Rescue, Restart};
 use super::plan::{Fault, Plan, Profile};
 use super::random::Random;
+use super::reads::Reads;
 use super::replacing::Replacing;
 use super::schedule::{Event, LifeId, Schedule};
 use super::snapshot::spill::MemorySpill;
@@ -109,6 +110,8 @@ pub struct World {
     pub(super) moving: Option<Moving>,
     /// The member table and the operator's commands, in the profile that has them.
     pub(super) membership: Option<Membership>,
+    /// The read barriers.
+    pub reads: Reads,
     /// A course of figure 8 under way.
     pub(super) figure8: Option<Figure8>,
     /// Such courses so far.
@@ -157,6 +160,7 @@ impl World {
             files: FileHistory::new(plan.voters),
             moving: None,
             membership: (plan.request.profile == Profile::Members).then(|| Membership::new(plan.voters)),
+            reads: Reads::default(),
             figure8: None,
             course_number: 0,
             disturbed_us: 0,

@@ -90,8 +90,9 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
     }
     let is_unchanged = change.is_done(&current_table(&replicas, &before));
-    if !matches!(change, MemberChange::Add(..)) {
-        // Otherwise the removal of a mistyped name would succeed.
+    // The removal of a mistyped name must not succeed, but that of a former member may be repeated.
+    let written = members::written_in(&options.shard.files).map_err(|error| error.to_string())?;
+    if !matches!(change, MemberChange::Add(..)) && written.named(change.name()).is_none() {
         replicas.updated_by(&before).process(change.name())?;
     }
     let request = MemberRequest { id: RandomState::new().hash_one(()), change };
@@ -157,6 +158,7 @@ fn report(change: &MemberChange, is_unchanged: bool, file: &str, status: &Value)
         MemberChange::Update(_, address) => {
             format!("Moved {name} to {address}. Start it there with {file}.")
         }
+        MemberChange::Remove(_) if is_unchanged => format!("{name} has already been removed."),
         MemberChange::Remove(_) => format!("Removed {name}. Stop it if it is still running."),
     };
     printable(&text) + "\n"

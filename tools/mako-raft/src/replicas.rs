@@ -64,7 +64,9 @@ impl Replicas {
     /// Tells the operator if the files do not have the members of `table`.
     pub fn note_if_stale(&self, table: &MemberTable) {
         let files = &self.configuration.arguments.files;
-        if config::members::layout_in(files).is_ok_and(|layout| layout != table.layout()) {
+        if config::members::written_in(files)
+            .is_ok_and(|written| written.layout() != table.layout())
+        {
             crate::complain(
                 "warning: the members have changed; update the file with mako-raft member list -o",
             );

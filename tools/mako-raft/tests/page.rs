@@ -193,7 +193,7 @@ fn metrics_with(shard: &Shard, process: &str, samples: &[&str]) -> String {
 
 fn assert_has_all_that_is_queried(metrics: &str) {
     // The test above covers the first, ctest/snapshots those of TLS, and the unit tests in
-    // src/helper/status/snapshot the rest.
+    // src/shard/status/snapshot the rest.
     let conditional = [
         "mako_raft_disk_left_seconds",
         "mako_raft_tls_certificate_expiry_timestamp_seconds",

@@ -76,6 +76,18 @@ impl Replica {
         new
     }
 
+    /// A stopped replica with this name and address, and files of its own.
+    pub fn set_aside(&self) -> Self {
+        let stem = self.stem.with_file_name(format!("old-{}", self.name));
+        Self {
+            stem,
+            name: self.name.clone(),
+            status_address: self.status_address,
+            host: None,
+            process: None,
+        }
+    }
+
     /// A command that runs in the same network as the replica.
     pub fn command(&self, program: &Path) -> Command {
         self.host.as_ref().map_or_else(|| Command::new(program), |host| host.command(program))

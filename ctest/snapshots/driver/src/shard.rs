@@ -303,9 +303,14 @@ impl Shard {
     /// Returns the index and the address of a new, stopped replica.
     pub fn add_replica(&mut self, name: &str) -> (usize, String) {
         let replica = self.new_machine(name);
-        let added = (self.replicas.len(), replica.address());
+        let address = replica.address();
+        (self.push_replica(replica), address)
+    }
+
+    /// Returns its index.
+    pub fn push_replica(&mut self, replica: Replica) -> usize {
         self.replicas.push(replica);
-        added
+        self.replicas.len() - 1
     }
 
     /// Stops replica `i` and forgets it. The later ones move down by one index.

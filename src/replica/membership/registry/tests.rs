@@ -8,6 +8,7 @@ fn healthy(process: u16) -> MemberHealth {
         votes: true,
         is_reachable: true,
         keeps_up: true,
+        is_witness: false,
         has_database: true,
         supports_table: true,
     }
@@ -83,6 +84,8 @@ fn the_last_usable_database_stays() {
     assert_refused(&registry, &remove("p0"), &view, "last usable database");
     assert_refused(&registry, &update("p0"), &view, "last usable database");
     assert!(matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_)));
+    view.members[0].has_database = false;
+    assert_refused(&registry, &remove("p0"), &view, "last usable database");
 }
 
 #[test]
@@ -159,4 +162,27 @@ fn a_follower_reports_only_the_answer_to_this_request() {
     assert!(matches!(registry.relayed_verdict(2, &update("p2")), Verdict::Pending(_)));
     registry.learn(&Arc::new(update("p2").apply(&seed(3)).unwrap()));
     assert_eq!(registry.relayed_verdict(2, &update("p2")), Verdict::Done);
+}
+
+#[test]
+fn a_leaving_voter_still_counts_towards_the_quorum() {
+    let (mut registry, mut view) = shard(3);
+    (view.members[1].keeps_up, view.members[2].is_reachable) = (false, false);
+    commit(&mut registry, &remove("p2"), &view);
+    assert_refused(&registry, &remove("p1"), &view, "1 of 2 voters");
+    (view.members[1].is_reachable, view.members[2].is_reachable) = (false, true);
+    commit(&mut registry, &update("p1"), &view);
+    assert!(registry.has_moved(ProcessId(1)) && !registry.has_moved(ProcessId(0)));
+}
+
+#[test]
+fn a_table_from_stale_files_yields_to_the_committed_one() {
+    let tables = ["p1", "p2"].map(|name| Arc::new(update(name).apply(&seed(3)).unwrap()));
+    for [derived, committed] in [[&tables[0], &tables[1]], [&tables[1], &tables[0]]] {
+        let mut registry = Registry::default();
+        registry.learn(derived);
+        assert!(registry.learn_from_log(committed, LogIndex(1)));
+        assert_eq!(registry.table(), Some(committed));
+        assert!(!registry.is_ancestor_of(derived));
+    }
 }

@@ -6,7 +6,12 @@ use crate::types::snapshot::{HostProfile, RefusalKind, SaveAbility};
 
 fn declaring(on_step_down: OnStepDown, can_pause: bool) -> Database {
     let mut database = Database::default();
-    database.set_host(HostProfile { partitions: vec![PartitionId(0)], on_step_down, can_pause });
+    database.set_host(HostProfile {
+        partitions: vec![PartitionId(0)],
+        on_step_down,
+        can_pause,
+        ..HostProfile::default()
+    });
     database
 }
 

@@ -79,7 +79,9 @@ impl World {
         let keeps_all = self.plan.durable && !self.plan.hosts_save && !self.plan.hosts_persist;
         let has_a_database = keeps_all || status.voter_members.iter().any(|voter| is_whole(&voter));
         let is_shrinking = self.membership.as_ref().is_some_and(|it| it.is_shrinking());
-        let needs_a_spare = self.waits_for_an_upgrade(id) || is_shrinking && status.voter_members.len() % 2 == 1;
+        // A new voter may be promoted just as it is lost.
+        let is_joining = self.membership.is_some() && status.learners.iter().any(|it| it.0 == life.process && !status.voters.contains(it));
+        let needs_a_spare = self.waits_for_an_upgrade(id) || (is_shrinking || is_joining) && status.voter_members.len() % 2 == 1;
         let still_led = kept > status.voter_members.len() / 2 + usize::from(needs_a_spare);
         // Where logs are dropped the leader says whether another database can take over.
         let is_last = (self.plan.faults.has(Fault::SmallLog) || self.plan.durable)

@@ -80,7 +80,7 @@ fn load(arguments: &Restore) -> Result<Replicas, Unfinished> {
     let files = &arguments.shard.files;
     let invalid = |error: config::ConfigError| Unfinished::Arguments(error.to_string());
     let configuration = config::load_shard(files, &environment).map_err(invalid)?;
-    let layout = config::members::layout_in(files).map_err(invalid)?;
+    let layout = config::members::written_in(files).map_err(invalid)?.layout();
     if layout != configuration.topology.member_table().layout() {
         let text =
             "the member table of the old shard would override the addresses in these files; \

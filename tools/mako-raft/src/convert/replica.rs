@@ -39,7 +39,8 @@ impl Replica {
                 MovedFrom { addressed_fingerprint, shard_fingerprint }
             });
         let topology = loaded.topology;
-        name_processes(topology.processes.iter().map(|process| process.name.clone()).collect());
+        let ids = 0..=topology.processes.last().map_or(0, |process| process.id.0);
+        name_processes(ids.map(|id| topology.name_of(ProcessId(id)).to_owned()).collect());
         let me = topology.process(topology.me);
         let mut groups = topology.groups().into_iter();
         let group = groups.find(|group| group.voters.contains(&me.id)).ok_or_else(|| {

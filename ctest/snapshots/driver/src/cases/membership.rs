@@ -9,6 +9,7 @@ cases! {
     every_machine_is_replaced_and_the_shard_grows_and_shrinks_in_memory,
     unsafe_membership_changes_are_refused_with_the_reason,
     replicas_with_stale_files_do_not_bootstrap_a_second_shard,
+    replaced_machines_that_come_back_do_not_bootstrap_a_second_shard,
     a_replica_that_missed_changes_rejoins_with_its_stale_file,
     moved_from_still_moves_a_process_of_a_shard_with_a_member_table,
 }
@@ -23,6 +24,12 @@ fn member(shard: &Shard, i: usize, words: &str, expected: i32) -> String {
 #[track_caller]
 fn assert_nothing_lost(shard: &Shard) {
     assert_eq!(["refused", "lost"].map(|field| shard.total(field)), [0; 2]);
+}
+
+/// Returns the output of `mako-raft status` once it reports no problem.
+fn await_health(shard: &Shard) -> String {
+    let status = || Some(shard.try_tool(0, "status -f shard.yml")).filter(|it| it.status.success());
+    String::from_utf8(shard.wait_for("a healthy status", status).stdout).unwrap()
 }
 
 fn join(shard: &mut Shard, i: usize) {
@@ -76,7 +83,7 @@ pub fn replace_grow_and_shrink(plan: Plan) {
     shard.await_commits(MIB);
     shard.converge();
     assert_nothing_lost(&shard);
-    shard.wait("a healthy status", || shard.try_tool(0, "status -f shard.yml").status.success());
+    await_health(&shard);
 }
 
 fn every_machine_is_replaced_and_the_shard_grows_and_shrinks_on_disk(plan: Plan) {
@@ -122,7 +129,7 @@ fn replicas_with_stale_files_do_not_bootstrap_a_second_shard(plan: Plan) {
     shard.transfer(4);
     let lineage = shard[4].status("/replica/lineage");
     fs::write(shard.path("shard.yml"), original).unwrap();
-    assert!(shard.tool(0, "status -f shard.yml", 0).contains("p4"));
+    assert!(await_health(&shard).contains("p4"));
 
     // Two of the original three restart while they cannot hear the others.
     (0..2).for_each(|i| shard[i].kill());
@@ -135,6 +142,32 @@ fn replicas_with_stale_files_do_not_bootstrap_a_second_shard(plan: Plan) {
     shard.await_voters();
     assert_eq!(shard[0].status("/replica/lineage"), lineage);
     shard.converge();
+}
+
+fn replaced_machines_that_come_back_do_not_bootstrap_a_second_shard(plan: Plan) {
+    let mut shard = plan.storage(Storage::Memory).rate(20).set("form_wait_ms", "0").start();
+    shard.transfer(0);
+    // Each old machine keeps the file that it had when it lost power.
+    let mut old_machines = Vec::new();
+    for i in [2, 1] {
+        shard[i].kill();
+        old_machines.push((shard[i].set_aside(), fs::read(shard.path("shard.yml")).unwrap()));
+        replace(&mut shard, i);
+    }
+    let lineage = shard[0].status("/replica/lineage");
+    let mut returned = Vec::new();
+    for (machine, file) in old_machines {
+        fs::write(shard.path("shard.yml"), file).unwrap();
+        let i = shard.push_replica(machine);
+        shard.start(i);
+        shard.await_log(i, "starting: action");
+        returned.push(i);
+    }
+    shard.await_log(returned[0], "this process now belongs at");
+    shard.await_log(returned[0], "voter processes are connected");
+    shard.await_commits(MIB);
+    assert!(returned.iter().all(|&i| shard[i].status("/replica/lineage").is_null()));
+    assert_eq!(shard[0].status("/replica/lineage"), lineage);
 }
 
 fn a_replica_that_missed_changes_rejoins_with_its_stale_file(plan: Plan) {
@@ -153,6 +186,7 @@ fn a_replica_that_missed_changes_rejoins_with_its_stale_file(plan: Plan) {
 
     shard.say("removing a process, which must not start again");
     member(&shard, 2, "remove localhost", 0);
+    assert!(member(&shard, 2, "remove localhost", 0).contains("already been removed"));
     shard.await_log(0, "has been removed from the shard");
     shard[0].shut_down();
     assert!(shard.failed_start(0).contains("is no member of the shard"));

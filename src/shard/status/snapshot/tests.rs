@@ -1,7 +1,7 @@
 use serde_json::json;
 
-use crate::helper::status::metrics::Metrics;
 use crate::ids::LogIndex;
+use crate::shard::status::metrics::Metrics;
 use crate::types::snapshot::{
     DatabaseState, RequestState, SnapshotCounters, Stall, StoredSnapshot,
 };

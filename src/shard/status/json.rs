@@ -2,7 +2,7 @@
 
 use serde_json::{json, Value};
 
-use crate::helper::stats::database_word;
+use super::text::database_word;
 use crate::ids::ProcessId;
 use crate::replica::output::PeerView;
 use crate::runtime::Port;
@@ -11,15 +11,9 @@ use crate::types::members::MemberTable;
 use super::health::Health;
 use super::links;
 use super::moment::Moment;
-use super::page::Page;
 use super::snapshot;
 
-pub(super) fn page(moment: &Moment<'_>, table: &MemberTable) -> Page {
-    let body = format!("{:#}\n", document(moment, table));
-    Page { status: 200, kind: "application/json", body }
-}
-
-fn document(moment: &Moment<'_>, table: &MemberTable) -> Value {
+pub(super) fn document(moment: &Moment<'_>, table: &MemberTable) -> Value {
     let (lives, accepts) = (moment.lives(), moment.shard_accepts());
     let report = moment.snapshot_report();
     let health = Health::of(moment);

@@ -1,11 +1,11 @@
 //! The metrics for the database state, snapshots and stalls.
 
-use crate::helper::status::metrics::{label, Metrics};
+use crate::shard::status::metrics::{label, Metrics};
 use crate::types::snapshot::DatabaseState;
 
 use super::{seconds, Operation, SnapshotReport};
 
-pub(in crate::helper::status) fn write(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+pub(in crate::shard::status) fn write(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
     database(metrics, report);
     stored(metrics, report);
     totals(metrics, report);

@@ -5,8 +5,8 @@ mod chart;
 use std::fmt::{Display, Write as _};
 use std::time::Duration;
 
+use super::text::database_word;
 use crate::config::topology::Process;
-use crate::helper::stats::database_word;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
 

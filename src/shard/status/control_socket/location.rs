@@ -11,8 +11,8 @@ use std::{env, fs, io};
 use rustix::process::geteuid;
 
 use crate::config::Configuration;
-use crate::helper::status::identity::Identity;
 use crate::ids::ProcessId;
+use crate::shard::status::identity::Identity;
 
 /// The default directories for this user and environment, the preferred one first.
 pub(crate) fn directories() -> Vec<PathBuf> {

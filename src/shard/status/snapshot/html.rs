@@ -1,6 +1,6 @@
 //! The snapshot parts of the status page.
 
-use crate::helper::status::overview::{escaped, grouped};
+use crate::shard::status::overview::{escaped, grouped};
 use crate::types::snapshot::DatabaseState;
 
 use super::{human_age, human_size, Operation, SnapshotReport};

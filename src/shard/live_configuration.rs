@@ -6,22 +6,36 @@ use std::thread::JoinHandle;
 
 use crate::config::members::{self, MemberTable};
 use crate::config::Configuration;
-use crate::ids::name_process;
 use crate::runtime::MemberObserver;
-
-use super::directory;
+use crate::types::names::{Names, Scope};
 
 /// The configuration with the present members.
-pub(super) struct LiveConfiguration {
+pub(crate) struct LiveConfiguration {
     current: RwLock<(Arc<Configuration>, Arc<MemberTable>)>,
     /// The thread of the last save, which first waits for the one before it.
     saver: Mutex<Option<JoinHandle<()>>>,
+    names: Names,
+    has_one_group: bool,
 }
 
 impl LiveConfiguration {
     pub fn new(configuration: Configuration) -> Self {
-        let table = configuration.topology.member_table();
-        Self { current: RwLock::new((Arc::new(configuration), table)), saver: Mutex::default() }
+        let (topology, names) = (&configuration.topology, Names::new());
+        let processes = topology.processes.iter().chain(&topology.taken_out);
+        names.extend(processes.map(|process| (process.id, process.name.clone())));
+        let (table, has_one_group) = (topology.member_table(), topology.groups().len() == 1);
+        let current = RwLock::new((Arc::new(configuration), table));
+        Self { current, saver: Mutex::default(), names, has_one_group }
+    }
+
+    /// The scope in which messages use the names of this shard's processes.
+    pub fn names(&self) -> Scope {
+        self.names.scope()
+    }
+
+    /// All partitions have the same voters.
+    pub fn has_one_group(&self) -> bool {
+        self.has_one_group
     }
 
     /// A removed process keeps the last configuration that had it as a member.
@@ -54,7 +68,7 @@ impl LiveConfiguration {
 
 impl MemberObserver for LiveConfiguration {
     fn members_changed(&self, table: &Arc<MemberTable>) {
-        table.members.iter().for_each(|member| name_process(member.id, &member.name));
+        self.names.extend(table.members.iter().map(|member| (member.id, member.name.clone())));
         let list = table.members.iter().map(|member| {
             let leaving = if member.is_leaving { " (leaving)" } else { "" };
             format!("{} at {}{leaving}", member.name, member.address)
@@ -71,7 +85,6 @@ impl MemberObserver for LiveConfiguration {
                 );
             }
             configuration = Arc::new(configuration.with_members(table.clone(), me.id));
-            directory::update_topology(Arc::new(configuration.topology.clone()));
         }
         match &configuration.members_file {
             Some(path) => self.save_in_background(path, table),

@@ -8,7 +8,7 @@ pub(super) mod json;
 pub(super) mod metrics;
 #[cfg(test)]
 mod tests;
-pub(in crate::helper) mod text;
+pub(in crate::shard) mod text;
 
 use crate::config::Topology;
 use crate::ids::ProcessId;
@@ -16,7 +16,7 @@ use crate::replica::output::Status;
 use crate::types::snapshot::{Activity, DatabaseState, Progress, SnapshotStatus};
 
 /// The snapshot figures of one replica, with process ids resolved to names.
-pub(in crate::helper) struct SnapshotReport<'a> {
+pub(in crate::shard) struct SnapshotReport<'a> {
     status: &'a SnapshotStatus,
     operations: Vec<Operation<'a>>,
     stalls: Vec<NamedStall<'a>>,

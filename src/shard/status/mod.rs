@@ -22,6 +22,7 @@ mod overview;
 mod page;
 pub mod request;
 pub(super) mod snapshot;
+pub(crate) mod text;
 mod tls;
 
 pub use snapshot::{human_age, human_size};
@@ -34,8 +35,7 @@ use crate::transport::{listen, own_addresses};
 use crate::types::tls::StatusTls;
 
 use super::backup::Backups;
-use super::lifecycle::Instance;
-use super::stats;
+use super::Instance;
 pub use client::Protocol;
 use control_socket::{location, ControlSocket};
 use endpoint::{Informant, StatusEndpoint};
@@ -92,6 +92,13 @@ pub(super) fn open(instance: Arc<Instance>) -> Option<StatusEndpoint> {
             None
         }
     }
+}
+
+/// The page `/status`.
+pub(super) fn json(instance: &Instance) -> String {
+    let configuration = instance.live.get();
+    let moment = Moment::now(&instance.runtime, &configuration);
+    format!("{:#}\n", json::document(&moment, &instance.live.table()))
 }
 
 /// Where the others find it, for the operator.
@@ -164,7 +171,7 @@ struct Pages {
 impl Informant for Pages {
     fn answer(&mut self, asked: Asked) -> Vec<u8> {
         let (runtime, configuration) = (&self.instance.runtime, &self.instance.live.get());
-        let text = || stats::report(runtime, &configuration.topology);
+        let text = || text::report(runtime, &configuration.topology);
         let moment = || Moment::now(runtime, configuration);
         let (path, is_head) = match asked {
             Asked::Text => return text().into_bytes(),
@@ -175,7 +182,7 @@ impl Informant for Pages {
                 }
                 return match path.strip_prefix("/backup/") {
                     Some(request) => orders::binary(self.backups.answer(request, runtime)),
-                    None => orders::obey(&path).into_bytes(false),
+                    None => orders::obey(&path, &self.instance).into_bytes(false),
                 };
             }
             Asked::Page { path, is_head } => (path, is_head),
@@ -185,7 +192,7 @@ impl Informant for Pages {
             "/live" => judged(moment().lives().map(drop)),
             "/health" => judged(moment().shard_accepts()),
             "/metrics" => metrics::page(&moment()),
-            "/status" => json::page(&moment(), &self.instance.live.table()),
+            "/status" => Page { status: 200, kind: "application/json", body: json(&self.instance) },
             "/text" => Page::text(200, text()),
             _ => Page::text(404, PAGES),
         };

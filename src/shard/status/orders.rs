@@ -1,6 +1,6 @@
 //! Orders, which come over the control socket only.
 
-use crate::helper::{leadership, request_snapshot, HelperError};
+use crate::shard::{Error, Instance};
 
 use super::page::Page;
 
@@ -16,15 +16,15 @@ const ADOPT: &str = "/snapshot/adopt";
 const NOBODY: i32 = -1;
 
 /// Obeys, and says what became of it: 409 with the reason where nothing was done.
-pub(super) fn obey(path: &str) -> Page {
+pub(super) fn obey(path: &str, instance: &Instance) -> Page {
     let obeyed = match path.strip_prefix(PREFER) {
-        Some("none") => leadership::set_preferred_leader(NOBODY),
+        Some("none") => instance.prefer_site(NOBODY),
         Some(site) => match site.parse::<u16>() {
-            Ok(site) => leadership::set_preferred_leader(site.into()),
+            Ok(site) => instance.prefer_site(site.into()),
             Err(_) => return Page::text(404, "no such site\n"),
         },
-        None if path == FORCE => leadership::restore_alone(),
-        None if path == SNAPSHOT || path == ADOPT => request_snapshot(path == ADOPT),
+        None if path == FORCE => instance.force_new_cluster(),
+        None if path == SNAPSHOT || path == ADOPT => instance.request_snapshot(path == ADOPT),
         None => {
             let known = format!("{PREFER}SITE, {FORCE}, {SNAPSHOT} and {ADOPT}");
             return Page::text(404, format!("no such order; known are {known}\n"));
@@ -33,7 +33,7 @@ pub(super) fn obey(path: &str) -> Page {
     match obeyed {
         Ok(()) => Page::text(200, "done\n"),
         // It may have been done.
-        Err(HelperError::Unfinished(text)) => Page::text(504, format!("{text}\n")),
+        Err(Error::Unfinished(text)) => Page::text(504, format!("{text}\n")),
         Err(error) => Page::text(409, format!("{error}\n")),
     }
 }

@@ -5,8 +5,8 @@
 //! same decimal ID, for as long as the answer is 202.
 
 use crate::config::members::parse_address;
-use crate::helper::lifecycle::Instance;
 use crate::runtime::NoAnswer;
+use crate::shard::instance::Instance;
 use crate::types::members::{MemberChange, MemberRequest, Verdict};
 
 use super::page::Page;

@@ -1,0 +1,173 @@
+//! A configuration that a program gives in code instead of files.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use super::members::{self, quote, MemberTable};
+use super::sections::Sections;
+use super::{Arguments, ConfigError, Configuration, Place};
+
+/// What error messages show in place of a file name.
+const SOURCE: &str = "Builder";
+
+/// Builds the [`Configuration`] of one replica. The variables `MAKO_RAFT_*` do not apply to it.
+///
+/// Every replica of a shard must be given the same members, in the same order, and the same number
+/// of partitions.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Builder {
+    me: String,
+    members: Vec<(String, String)>,
+    table: Option<String>,
+    partitions: u32,
+    settings: BTreeMap<String, String>,
+}
+
+impl Builder {
+    /// For the member named `me`, with one partition and the log in memory.
+    pub fn new(me: &str) -> Self {
+        let (members, settings) = Default::default();
+        Self { me: me.to_owned(), members, table: None, partitions: 1, settings }
+    }
+
+    /// Adds a member that listens at `HOST:PORT`. The first one is the preferred leader. A member
+    /// whose name begins with `learner` never votes.
+    pub fn member(mut self, name: &str, address: &str) -> Self {
+        self.members.push((name.to_owned(), address.to_owned()));
+        self
+    }
+
+    /// Takes the members and the partitions from the table of a running shard instead.
+    pub fn members(self, table: &MemberTable) -> Self {
+        Self { table: Some(members::render(table)), ..self }
+    }
+
+    /// The number of independent, ordered streams of logs.
+    pub fn partitions(self, partitions: u32) -> Self {
+        Self { partitions, ..self }
+    }
+
+    /// Keeps the Raft log and the snapshot in this directory, which no other replica may use.
+    pub fn data_dir(self, directory: impl AsRef<Path>) -> Self {
+        self.path("data_dir", directory.as_ref())
+    }
+
+    /// Sets a fixed election timeout. By default it follows the measured round trip.
+    pub fn election_timeout(self, timeout: Duration) -> Self {
+        self.set("election_ms", &timeout.as_millis().to_string())
+    }
+
+    /// Serves the status page and the metrics on this port.
+    pub fn status_port(self, port: u16) -> Self {
+        self.set("control_port", &port.to_string())
+    }
+
+    /// Requires mutual TLS between the replicas, with these PEM files.
+    pub fn tls(self, ca: impl AsRef<Path>, cert: impl AsRef<Path>, key: impl AsRef<Path>) -> Self {
+        self.path("tls.ca", ca.as_ref())
+            .path("tls.cert", cert.as_ref())
+            .path("tls.key", key.as_ref())
+    }
+
+    /// Sets any key of the `raft` section, such as `log_disk_bytes` to `1 GiB`.
+    pub fn set(mut self, key: &str, value: &str) -> Self {
+        self.settings.insert(key.to_owned(), value.to_owned());
+        self
+    }
+
+    /// A path that is not UTF-8 becomes a value that [`Builder::build`] refuses.
+    fn path(self, key: &str, path: &Path) -> Self {
+        self.set(key, path.to_str().unwrap_or("\0 (not UTF-8)"))
+    }
+
+    /// Checks the configuration, by the same rules as for files.
+    ///
+    /// # Errors
+    /// The first mistake, with its key.
+    pub fn build(&self) -> Result<Configuration, ConfigError> {
+        let mut text = self.table.clone().map_or_else(|| self.topology(), Ok)?;
+        text += "raft:\n";
+        for (key, value) in &self.settings {
+            let _ = writeln!(text, "  {}: {}", quote(key), quote(value));
+        }
+        let arguments = Arguments::of_process(vec![SOURCE.to_owned()], &self.me);
+        // The default directory for the member table still comes from the environment.
+        let environment =
+            |name: &str| std::env::var_os(name).filter(|_| !name.starts_with("MAKO_RAFT_"));
+        let sections = Sections::of_text(SOURCE, &text);
+        let built =
+            sections.and_then(|it| super::configure(arguments, it, Some(&self.me), &environment));
+        built.map_err(|error| match error.place {
+            Place::File { ref file, .. } if file != SOURCE => error,
+            _ => ConfigError { place: Place::whole(SOURCE), ..error },
+        })
+    }
+
+    /// Each site has the name of its process.
+    fn topology(&self) -> Result<String, ConfigError> {
+        let refused = |key, found: String, expected| {
+            ConfigError::new(Place::whole(SOURCE), key, found, expected)
+        };
+        let most = super::shard::PARTITIONS_MAX;
+        if !(1..=most).contains(&(self.partitions as usize)) {
+            return Err(refused("partitions", self.partitions.to_string(), format!("1 to {most}")));
+        }
+        if !self.members.iter().any(|(name, _)| *name == self.me) {
+            let expected = "the name of this replica among the members".to_owned();
+            return Err(refused("member", format!("no {}", quote(&self.me)), expected));
+        }
+        let (mut row, mut hosts) = (Vec::new(), "host:\n".to_owned());
+        for (name, address) in &self.members {
+            let address = members::parse_address(address);
+            let address =
+                address.map_err(|found| refused("member", found, "HOST:PORT".to_owned()))?;
+            row.push(quote(&format!("{name}:{}", address.port)));
+            let _ = writeln!(hosts, "  {}: {}", quote(name), quote(&address.host));
+        }
+        let rows = format!("    - [{}]\n", row.join(", ")).repeat(self.partitions as usize);
+        Ok(format!("site:\n  server:\n{rows}{hosts}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn two() -> Builder {
+        Builder::new("b").member("a", "10.0.0.1:1").member("b", "[::2]:2")
+    }
+
+    #[test]
+    fn values_stay_text_and_reach_the_settings() {
+        let directory = "/data/a: \"b\" # c\nd";
+        let built =
+            two().partitions(3).data_dir(directory).tls("/ca", "/cert", "key").build().unwrap();
+        let topology = &built.topology;
+        assert_eq!(
+            (topology.partitions.len(), topology.process(topology.me).host.as_str()),
+            (3, "::2")
+        );
+        assert_eq!(built.settings.data_dir.as_deref(), Some(Path::new(directory)));
+        assert_eq!(built.settings.tls.key.as_deref(), Some(Path::new("key")));
+        let again = Builder::new("a").members(&topology.member_table()).build().unwrap();
+        assert_eq!(again.topology.greeted_fingerprint(), topology.greeted_fingerprint());
+    }
+
+    #[test]
+    fn a_mistake_is_named() {
+        for (builder, words) in [
+            (Builder::new("a"), "member: no \"a\""),
+            (two().partitions(0), "partitions: 0"),
+            (two().member("c", "nowhere"), "is not HOST:PORT"),
+            (two().member("c", "10.0.0.1:1"), "is the address of another site"),
+            (two().set("tick", "1"), "the nearest is tick_ms"),
+            (two().election_timeout(Duration::ZERO), "raft.election_ms"),
+        ] {
+            let error = builder.build().unwrap_err().to_string();
+            assert!(error.starts_with("Builder: ") && error.contains(words), "{error}");
+        }
+    }
+}

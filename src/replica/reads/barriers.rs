@@ -1,0 +1,138 @@
+//! The reads that were started on this replica and have not ended.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{LogIndex, MemberId, Term, Time};
+use crate::types::read::ReadError;
+
+/// A request or its answer may be lost with a connection.
+const REPEAT_MS: u64 = 200;
+
+#[derive(Debug)]
+struct Read {
+    deadline: Time,
+    /// `None` until the leader has answered.
+    index: Option<LogIndex>,
+}
+
+/// The last request for a read index.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    read: u64,
+    leader: (Term, MemberId),
+    at: Time,
+}
+
+/// Reads are numbered in order, so one request covers all that began before it.
+#[derive(Debug, Default)]
+pub struct Barriers {
+    reads: BTreeMap<u64, Read>,
+    last: u64,
+    request: Option<Request>,
+}
+
+impl Barriers {
+    /// Returns the number of the new read.
+    pub fn start(&mut self, deadline: Time) -> u64 {
+        self.last += 1;
+        self.reads.insert(self.last, Read { deadline, index: None });
+        self.last
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.reads.is_empty()
+    }
+
+    /// A read has its index, and waits for the apply workers.
+    pub fn awaits_delivery(&self) -> bool {
+        self.reads.first_key_value().is_some_and(|(_, read)| read.index.is_some())
+    }
+
+    /// The read to ask `leader` about now, if any. The request then counts as sent.
+    pub fn due_request(&mut self, leader: (Term, MemberId), now: Time) -> Option<u64> {
+        let (&read, _) = self.reads.last_key_value().filter(|(_, it)| it.index.is_none())?;
+        let is_open = |it: Request| {
+            it.read >= read && it.leader == leader && now.millis_since(it.at) < REPEAT_MS
+        };
+        if self.request.is_some_and(is_open) {
+            return None;
+        }
+        self.request = Some(Request { read, leader, at: now });
+        Some(read)
+    }
+
+    /// The answer to the request for `read`.
+    pub fn set_index(&mut self, read: u64, index: LogIndex) {
+        let unanswered =
+            self.reads.range_mut(..=read).rev().take_while(|(_, it)| it.index.is_none());
+        unanswered.for_each(|(_, read)| read.index = Some(index));
+    }
+
+    /// Ends the reads that are complete or late. `obstacle` ends them all.
+    pub fn poll(
+        &mut self,
+        delivered: LogIndex,
+        obstacle: Option<ReadError>,
+        now: Time,
+        mut end: impl FnMut(u64, Result<(), ReadError>),
+    ) {
+        self.reads.retain(|&id, read| {
+            let result = match (obstacle, read.index) {
+                (Some(error), _) => Err(error),
+                (None, Some(index)) if index <= delivered => Ok(()),
+                _ if now < read.deadline => return true,
+                (None, Some(_)) => Err(ReadError::Behind),
+                (None, None) => Err(ReadError::NoLeader),
+            };
+            end(id, result);
+            false
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LATE: Time = Time(1_000_000);
+
+    fn leader(term: u64) -> (Term, MemberId) {
+        (Term(term), MemberId::new(1).unwrap())
+    }
+
+    fn poll(
+        barriers: &mut Barriers,
+        delivered: u64,
+        now: Time,
+    ) -> Vec<(u64, Result<(), ReadError>)> {
+        let mut ended = Vec::new();
+        barriers.poll(LogIndex(delivered), None, now, |id, result| ended.push((id, result)));
+        ended
+    }
+
+    #[test]
+    fn an_answer_does_not_cover_a_read_that_began_after_its_request() {
+        let mut barriers = Barriers::default();
+        let [_, second] = [LATE; 2].map(|deadline| barriers.start(deadline));
+        assert_eq!(barriers.due_request(leader(1), Time(0)), Some(second));
+        let third = barriers.start(LATE);
+        barriers.set_index(second, LogIndex(7));
+        assert_eq!(poll(&mut barriers, 6, Time(0)), []);
+        assert_eq!(poll(&mut barriers, 9, Time(0)), [(1, Ok(())), (2, Ok(()))]);
+        assert_eq!(poll(&mut barriers, 9, LATE), [(third, Err(ReadError::NoLeader))]);
+    }
+
+    #[test]
+    fn a_request_is_repeated_to_a_new_leader_or_after_a_while() {
+        let mut barriers = Barriers::default();
+        barriers.start(LATE);
+        let mut due = |term, ms| barriers.due_request(leader(term), Time(0).plus_millis(ms));
+        assert_eq!(
+            [due(1, 0), due(1, 1), due(2, 1), due(2, 200), due(2, 201)],
+            [Some(1), None, Some(1), None, Some(1)]
+        );
+        barriers.set_index(1, LogIndex(5));
+        assert_eq!(barriers.due_request(leader(3), LATE), None);
+        assert_eq!(poll(&mut barriers, 4, LATE), [(1, Err(ReadError::Behind))]);
+    }
+}

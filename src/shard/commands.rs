@@ -1,0 +1,58 @@
+//! The commands that both the host and the control socket can give.
+
+use crate::config::topology::Role;
+use crate::ids::SiteId;
+use crate::runtime::{NoAnswer, NotRestored, Runtime};
+
+use super::{Error, Instance};
+
+impl Instance {
+    /// Prefers the process of `site` as the leader, or nobody if there is no such site.
+    pub fn prefer_site(&self, site: i32) -> Result<(), Error> {
+        let configuration = self.live.get();
+        let topology = &configuration.topology;
+        let id = u16::try_from(site).ok().map(SiteId);
+        let process = id.and_then(|id| topology.process_of_site(id)).map(|it| topology.process(it));
+        if let Some(id) = id.filter(|_| process.is_some_and(|it| it.role == Role::Learner)) {
+            return Err(Error::Invalid(format!(
+                "set_preferred_leader: site {site} ({}) is a learner's; expected a voting site, or \
+                 an id that is in no partition",
+                topology.site(id).name
+            )));
+        }
+        let asked = self.runtime.set_preferred(process.map(|process| process.id));
+        asked.map_err(|why| unanswered("set_preferred_leader", &self.runtime, why))?;
+        match process {
+            Some(it) => log::info!("preferred leader: process {}, which runs site {site}", it.name),
+            None => log::info!("preferred leader: nobody (site {site} is in no partition)"),
+        }
+        Ok(())
+    }
+
+    pub fn force_new_cluster(&self) -> Result<(), Error> {
+        self.runtime.restore_alone().map_err(|why| match why {
+            NotRestored::Refused(reason) => Error::Refused(reason),
+            NotRestored::NoAnswer(why) => unanswered("restore_alone", &self.runtime, why),
+        })
+    }
+
+    /// Starts a snapshot, whose result appears in the status. With `adopt`, this replica's database
+    /// replaces all others.
+    pub fn request_snapshot(&self, adopt: bool) -> Result<(), Error> {
+        let answer = self.runtime.request_snapshot(adopt);
+        answer.map_err(|why| unanswered("snapshot", &self.runtime, why))?.map_err(Error::Refused)
+    }
+}
+
+/// The error for a call that the event loop has not answered.
+pub(crate) fn unanswered(call: &str, runtime: &Runtime, why: NoAnswer) -> Error {
+    let text = format!("{call}: {why}");
+    match (why, runtime.failure()) {
+        (_, Some(reason)) => {
+            Error::Internal(format!("{call}: the replica stopped itself: {reason}"))
+        }
+        (NoAnswer::Ended, None) => Error::ShutDown,
+        (NoAnswer::TakenUp, None) => Error::Unfinished(text),
+        (NoAnswer::Late | NoAnswer::Itself, None) => Error::Refused(text),
+    }
+}

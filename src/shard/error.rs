@@ -1,0 +1,100 @@
+//! Why an operation on a shard failed.
+
+use std::fmt;
+
+use crate::config::ConfigError;
+use crate::runtime::StartError;
+use crate::types::read::ReadError;
+
+/// Why an operation on a [`super::Shard`] failed. `Display` gives the cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Error {
+    /// An argument or a setting is wrong. Nothing was changed.
+    Invalid(String),
+    /// The operation is not possible in the present state. Nothing was changed.
+    Refused(String),
+    /// This replica does not lead, so the log was not accepted.
+    NotLeader {
+        /// The name of the leader, if it is known.
+        leader: Option<String>,
+    },
+    /// The partition's queue stayed full for `raft.submit_wait_ms`, so the log was not accepted.
+    QueueFull(String),
+    /// The log was accepted and will never be applied on this replica. If the replica has shut down
+    /// or lost its database, the others may have committed the log all the same.
+    Lost,
+    /// This replica cannot serve a linearizable read now.
+    Unavailable(String),
+    /// The operation did not end in time, and may still take effect.
+    Unfinished(String),
+    /// The replica is shutting down, or has shut down.
+    ShutDown,
+    /// An address cannot be bound, or a directory cannot be used.
+    Io(String),
+    /// The replica has stopped itself, because of a failed disk or a defect.
+    Internal(String),
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Invalid(text)
+            | Self::Refused(text)
+            | Self::QueueFull(text)
+            | Self::Unavailable(text)
+            | Self::Unfinished(text)
+            | Self::Io(text)
+            | Self::Internal(text) => f.write_str(text),
+            Self::NotLeader { leader: Some(leader) } => {
+                write!(f, "this replica does not lead; {leader} does")
+            }
+            Self::NotLeader { leader: None } => {
+                f.write_str("this replica does not lead, and knows no leader")
+            }
+            Self::Lost => f.write_str("the log was accepted, but will never be applied here"),
+            Self::ShutDown => f.write_str("the replica is shutting down or has shut down"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<ConfigError> for Error {
+    fn from(error: ConfigError) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
+impl From<StartError> for Error {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Replica(_) => Self::Invalid(error.to_string()),
+            _ => Self::Io(error.to_string()),
+        }
+    }
+}
+
+impl From<ReadError> for Error {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::ShuttingDown => Self::ShutDown,
+            _ => Self::Unavailable(error.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::GroupId;
+    use crate::replica::NotResumed;
+
+    #[test]
+    fn an_unreadable_log_is_an_io_error_and_a_wrong_one_is_invalid() {
+        let error = |reason| Error::from(StartError::of_replica(GroupId(3), reason));
+        let unread = NotResumed::Unread("Too many open files".into());
+        assert_eq!(error(unread), Error::Io("can't start: group 3: Too many open files".into()));
+        assert_eq!(error("wrong".to_owned().into()), Error::Invalid("group 3: wrong".into()));
+    }
+}

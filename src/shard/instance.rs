@@ -1,0 +1,83 @@
+//! What a running replica consists of, and the steps by which it starts.
+
+use std::sync::Arc;
+
+use crate::config::Configuration;
+use crate::runtime::{
+    Bound, Callbacks, ElectionCodes, MembersConfig, Runtime, RuntimeConfig, Storage, Threads,
+};
+
+use super::live_configuration::LiveConfiguration;
+use super::{certificates, run_id, runtime_config, Error};
+
+/// The part of a replica that its handle shares with its status endpoint.
+pub(crate) struct Instance {
+    pub live: Arc<LiveConfiguration>,
+    pub runtime: Runtime,
+}
+
+/// A replica whose certificates are loaded and whose storage is open. It has no port or thread yet.
+pub(crate) struct Prepared {
+    pub live: Arc<LiveConfiguration>,
+    config: RuntimeConfig,
+    /// `None` after a failed start has used it up.
+    storage: Option<Storage>,
+}
+
+impl Prepared {
+    pub fn open(configuration: Configuration) -> Result<Self, Error> {
+        let live = Arc::new(LiveConfiguration::new(configuration));
+        let (_scope, configuration) = (live.names().enter(), live.get());
+        let tls =
+            certificates::load(&configuration).map_err(|it| Error::Invalid(it.to_string()))?;
+        certificates::plaintext_warning(&configuration).iter().for_each(|it| log::warn!("{it}"));
+        let members = MembersConfig { table: live.table(), observer: live.clone() };
+        let config = RuntimeConfig {
+            tls,
+            members: live.has_one_group().then_some(members),
+            ..runtime_config::runtime_config(&configuration, run_id::new_run())
+        };
+        let storage = Some(Storage::open(&config)?);
+        describe(&configuration, &config);
+        Ok(Self { live, config, storage })
+    }
+
+    /// With `false`, the replica leaves the bootstrap and the first campaign to the others.
+    pub fn set_campaign_at_start(&mut self, campaigns: bool) {
+        self.config.campaign_at_start = campaigns;
+    }
+
+    pub(super) fn set_election_codes(&mut self, codes: ElectionCodes) {
+        self.config.election_codes = codes;
+    }
+
+    /// Listens on the replica's port. After an error it may be called again.
+    pub(super) fn bind(&mut self, callbacks: &Callbacks) -> Result<(Instance, Threads), Error> {
+        let _scope = self.live.names().enter();
+        let storage = self.storage.take().map_or_else(|| Storage::open(&self.config), Ok)?;
+        let (runtime, threads) = Bound::new(self.config.clone(), storage, callbacks)?.split();
+        Ok((Instance { live: self.live.clone(), runtime }, threads))
+    }
+}
+
+fn describe(configuration: &Configuration, config: &RuntimeConfig) {
+    let topology = &configuration.topology;
+    let me = topology.process(topology.me);
+    let processes = topology.processes.iter();
+    let processes = processes.map(|it| format!("{} at {}:{}", it.name, it.host, it.listen_port));
+    log::info!("the shard's processes: {}", processes.collect::<Vec<_>>().join(", "));
+    let place = config.disk.as_ref().map(|(directory, _)| format!("in {}", directory.display()));
+    log::info!(
+        "this is {}, run {}: {} partitions, {} processes, groups {:?}; the others find it at {}:{}, \
+         the port of its first site ({}); the log is {}",
+        me.id,
+        config.run,
+        topology.partitions.len(),
+        topology.processes.len(),
+        config.groups.iter().map(|group| group.id.0).collect::<Vec<_>>(),
+        me.host,
+        me.listen_port,
+        topology.site(me.sites[0]).name,
+        place.as_deref().unwrap_or("in memory only"),
+    );
+}

@@ -1,0 +1,41 @@
+//! One replica of one shard, as an owned value. A program may hold any number of them.
+//!
+//! - `handle.rs`: [`Shard`], and everything that a host can ask of it. Read this first
+//! - `host.rs`: the trait that the host implements
+//! - `pending.rs`, `receipts.rs`: results that arrive later
+//! - `instance.rs`: what a running replica consists of, and how it starts
+//! - `commands.rs`: the commands that both the host and the control socket can give
+//! - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
+//! - `live_configuration.rs`: the configuration as membership changes leave it
+//! - `status/`, `backup.rs`: the status endpoint and the control socket
+
+mod backup;
+#[doc(hidden)]
+pub mod certificates;
+mod commands;
+mod error;
+mod handle;
+mod host;
+mod instance;
+mod live_configuration;
+mod memory_plan;
+mod pending;
+mod receipts;
+mod run_id;
+mod runtime_config;
+#[doc(hidden)]
+pub mod status;
+mod usable_memory;
+
+pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
+pub use crate::types::snapshot::{DatabaseState, OnStepDown};
+pub use error::Error;
+pub use handle::{Shard, Status};
+pub use host::{Execution, Host, Log};
+pub use pending::Pending;
+pub use receipts::Applied;
+
+pub(crate) use commands::unanswered;
+pub(crate) use handle::Starter;
+pub(crate) use instance::{Instance, Prepared};
+pub(crate) use live_configuration::LiveConfiguration;

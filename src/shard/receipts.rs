@@ -1,0 +1,82 @@
+//! Matches the outcomes of one partition's logs with their submitters.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+
+use super::pending::{pending, Completer, Pending};
+use super::Error;
+use crate::runtime::Outcome;
+
+/// A log that is committed, and has been applied on the replica that accepted it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Applied {
+    /// Its number in its partition.
+    pub slot: u64,
+    /// What [`super::Host::apply`] returned for it.
+    pub response: Vec<u8>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The submitter and the outcome each come once, in either order. The first leaves its half.
+    waiting: HashMap<u64, Completer<Applied>>,
+    early: HashMap<u64, Pending<Applied>>,
+    /// The log whose outcome comes next.
+    applied: Applied,
+}
+
+#[derive(Default)]
+pub(super) struct Receipts(Mutex<State>);
+
+impl Receipts {
+    /// The result of the log that was accepted with `ticket`.
+    pub fn claim(&self, ticket: u64) -> Pending<Applied> {
+        let mut state = self.0.lock();
+        state.early.remove(&ticket).unwrap_or_else(|| {
+            let (completer, result) = pending();
+            state.waiting.insert(ticket, completer);
+            result
+        })
+    }
+
+    /// The host has applied a log of this replica. Its outcome follows on the same thread.
+    pub fn applied(&self, slot: u64, response: Vec<u8>) {
+        self.0.lock().applied = Applied { slot, response };
+    }
+
+    pub fn decide(&self, ticket: u64, outcome: Outcome) {
+        let mut state = self.0.lock();
+        let result = match outcome {
+            Outcome::Delivered => Ok(std::mem::take(&mut state.applied)),
+            Outcome::Lost => Err(Error::Lost),
+        };
+        let completer = state.waiting.remove(&ticket).unwrap_or_else(|| {
+            let (completer, result) = pending();
+            state.early.insert(ticket, result);
+            completer
+        });
+        // A waker is the host's code, and may submit.
+        drop(state);
+        completer.complete(result);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outcome_reaches_its_submitter_whichever_comes_first() {
+        let receipts = Receipts::default();
+        let first = receipts.claim(1);
+        receipts.applied(9, b"ok".into());
+        receipts.decide(1, Outcome::Delivered);
+        receipts.decide(2, Outcome::Lost);
+        assert_eq!(first.wait(), Ok(Applied { slot: 9, response: b"ok".into() }));
+        assert_eq!(receipts.claim(2).wait(), Err(Error::Lost));
+        let state = receipts.0.lock();
+        assert!(state.waiting.is_empty() && state.early.is_empty());
+    }
+}
