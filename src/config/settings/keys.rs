@@ -58,58 +58,57 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "tick_ms",
         default: "10",
-        about: "How often a replica's clock ticks; up to `heartbeat_ms` apart while nothing happens. The other times of \
-                elections are rounded to it.",
+        about: "The interval of a replica's clock. Election timers are rounded to it. An idle replica may tick as rarely as \
+                every `heartbeat_ms`.",
         kind: Kind::Time { min: 1, max: 1_000, field: |settings| &mut settings.tick_ms },
     },
     Key {
         name: "heartbeat_ms",
         default: "50",
-        about: "How often a leader says that it is alive. At least `tick_ms`.",
+        about: "The interval between the leader's heartbeats. It must be at least `tick_ms`.",
         kind: Kind::Time { min: 1, max: MINUTE_MS, field: |settings| &mut settings.heartbeat_ms },
     },
     Key {
         name: "election_ms",
         default: "300",
-        about: "How long a replica hears no leader before it campaigns; randomised up to twice that. At least \
-                `heartbeat_ms` and two ticks; three heartbeats or more, or one lost heartbeat ends a leadership. Unless it is set, \
-                it grows to ten times the measured round trip.",
+        about: "The election timeout. A replica campaigns after it has heard no leader for a random time between this and \
+                twice this. It must be at least `heartbeat_ms` and at least two ticks. Allow three heartbeats or more, or one \
+                lost heartbeat can depose the leader. If it is not set, it grows to ten times the measured round trip.",
         kind: Kind::Time { min: 3, max: 10 * MINUTE_MS, field: |settings| &mut settings.election_ms },
     },
     Key {
         name: "fast_failover",
         default: "true",
-        about: "Whether a refused connection to the leader's port starts an election at once. Turn it off if a firewall or a load \
-                balancer may refuse connections to a live replica: see [networking](networking.md#failure-detection). Versions \
-                without this key or the next one refuse a file that has them, and ignore their variables.",
+        about: "Whether a refused connection to the leader's port starts an election immediately. Turn it off if a firewall or \
+                a load balancer may refuse connections to a live replica: see [networking](networking.md#failure-detection).",
         kind: Kind::Switch { field: |settings| &mut settings.fast_failover },
     },
     Key {
         name: "compression",
         default: "off",
-        about: "How this process compresses the entries and snapshots that it sends. Replicas may differ in it. A peer of an \
-                earlier release gets uncompressed data.",
+        about: "How this process compresses the entries and snapshots that it sends. Replicas may use different values. A peer \
+                that does not support compression receives uncompressed data.",
         kind: Kind::Compression,
     },
     Key {
         name: "form_wait_ms",
         default: "5000",
-        about: "How long after their start the other processes leave the designated one the first move.",
+        about: "How long the other processes wait after they start, so that the designated process can bootstrap the shard and \
+                become its first leader.",
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.form_wait_ms },
     },
     Key {
         name: "absent_ms",
         default: "30000",
-        about: "A member that was silent for so long is said to be missing, and the log in memory is no longer kept for it. At \
-                least twice `election_ms`.",
+        about: "How long a member may be silent before it is reported as missing and the Raft log in memory is no longer \
+                retained for it. It must be at least twice `election_ms`.",
         kind: Kind::Time { min: 6, max: 24 * HOUR_MS, field: |settings| &mut settings.absent_ms },
     },
     Key {
         name: "slow_member_ms",
         default: "5000",
-        about: "How long submitters wait for a silent or slow member while the log in memory is at its bound. Then the log is cut \
-                without it, and it may become a witness. Versions without this key refuse a file that has it, and ignore its \
-                variable.",
+        about: "How long submitters wait for a silent or slow member while the Raft log in memory is full. After that the log \
+                is compacted anyway, and the member may become a witness.",
         kind: Kind::Time { min: 100, max: 24 * HOUR_MS, field: |settings| &mut settings.slow_member_ms },
     },
     Key {
@@ -121,87 +120,86 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "submit_wait_ms",
         default: "30000",
-        about: "How long a submission waits at a full queue before its log is refused.",
+        about: "How long a submission waits for space in a full queue before its log is refused.",
         kind: Kind::Time { min: 0, max: HOUR_MS, field: |settings| &mut settings.submit_wait_ms },
     },
     Key {
         name: "busy_poll_us",
         default: "60",
-        about: "How long the replica's event loop looks for work before it sleeps, while the waits of a busy shard are no \
-                longer than this. Other threads may run meanwhile. 0: it always sleeps at once.",
+        about: "How long the event loop polls for work before it sleeps. It polls only while work keeps arriving within this \
+                time, and yields to other threads meanwhile. 0 turns polling off.",
         kind: Kind::ShortTime { min: 0, max: 10_000, field: |settings| &mut settings.busy_poll_us },
     },
     Key {
         name: "preferred_leader",
         default: "designated",
-        about: "Who should lead: the process that Mako submits on (`designated`), nobody in particular (`none`), or \
-                the process that runs the named site.",
+        about: "Which process should lead: the one on which Mako submits (`designated`), any process (`none`), or the one that \
+                runs the named site.",
         kind: Kind::PreferredLeader,
     },
     Key {
         name: "grouping",
         default: "shard",
-        about: "Accepted for older files, without effect, as `--raft-groups` is: all partitions of a shard share one Raft group. \
-                Take it out.",
+        about: "Obsolete, like `--raft-groups`. It is accepted for older files and has no effect, because all partitions of a \
+                shard share one Raft group.",
         kind: Kind::Grouping,
     },
     Key {
         name: "election_codes",
         default: "{first: 1, gained: 1, lost: 0}",
-        about: "What the election callback is called with at the first leadership of a fresh shard, at any later \
-                one, and when leadership is lost; `null` silences one. 2, 3 and 4 start fail-over actions in Mako \
-                and are refused.",
+        about: "The values passed to the election callback: `first` for the first leadership of a new shard, `gained` for any \
+                later one, and `lost` for a step-down. `null` suppresses the call. 2, 3 and 4 are refused because they start \
+                failover actions in Mako.",
         kind: Kind::ElectionCodes,
     },
     Key {
         name: "queue_bytes",
         default: "",
-        about: "Accepted and not yet committed, for each partition. A full queue makes submitters wait. By default the queues of \
-                all partitions take at most an eighth of what the process may use.",
+        about: "The limit for each partition's logs that are accepted but not yet committed. Submitters wait while the queue \
+                is full. By default, all queues together use at most an eighth of the [available memory](#available-memory).",
         kind: Kind::MemorySize { min: 64 * KIB, max: TIB, usual: QUEUE_BYTES, field: |settings| &mut settings.queue_bytes },
     },
     Key {
         name: "log_memory_bytes",
         default: "",
-        about: "The Raft log in memory. While it holds all logs, a replica that lost its memory gets them again; later it comes \
-                back as a witness. By default at most an eighth of what the process may use: of the least limit of its cgroups, \
-                `ulimit -v` and `-d`, and the machine's memory.",
+        about: "The limit for the Raft log in memory. A replica that restarts without its data can catch up from the Raft log \
+                as long as nothing has been compacted; after that it returns as a witness. The default is at most an eighth of \
+                the [available memory](#available-memory).",
         kind: Kind::MemorySize { min: MIB, max: TIB, usual: LOG_MEMORY_BYTES, field: |settings| &mut settings.log_memory_bytes },
     },
     Key {
         name: "max_log_bytes",
         default: "1 GiB",
-        about: "The longest log that is accepted.",
+        about: "The size of the largest log that is accepted.",
         kind: Kind::Size { min: KIB, max: GIB, field: |settings| &mut settings.max_log_bytes },
     },
     Key {
         name: "fragment_bytes",
         default: "512 KiB",
-        about: "A longer log travels in pieces of this size, between which logs of other partitions find room. At \
-                most `log_memory_bytes`.",
+        about: "A larger log is sent in fragments of this size, so that logs of other partitions can pass it. It must not \
+                exceed `log_memory_bytes`.",
         kind: Kind::Size { min: 4 * KIB, max: 4 * MIB, field: |settings| &mut settings.fragment_bytes },
     },
     Key {
         name: "state_bytes_per_s",
         default: "256 MiB",
-        about: "How much of the host's database travels in a second to a process that needs it, at most. Less leaves more for the \
-                shard's logs. Versions without this key refuse a file that has it, and ignore its variable.",
+        about: "The highest average rate at which a snapshot is sent to another replica. A lower value leaves more bandwidth \
+                for logs.",
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.state_bytes_per_s },
     },
     Key {
         name: "log_disk_bytes",
         default: "4 GiB",
-        about: "Once the log on disk has grown by so much, and by as much as the host's database has, the database is saved there and \
-                the log is cut: it takes up to three times as much. Only for hosts that register what saves and loads it. Versions \
-                without this key refuse a file that has it, and ignore its variable.",
+        about: "How much the Raft log on disk grows between [checkpoints](snapshots.md#compaction), at which it can be \
+                compacted. If the snapshot is larger, its size is used instead. The Raft log can occupy three times this much. \
+                Compaction needs a host with snapshot callbacks or its own files.",
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.log_disk_bytes },
     },
     Key {
         name: "on_step_down",
         default: "unknown",
         about: "What the host does with executed transactions when it stops leading: see [snapshots](snapshots.md). \
-                `mako_raft_set_on_step_down` overrides it. Versions without this key or the next three refuse a file that has \
-                them, and ignore their variables.",
+                `mako_raft_set_on_step_down` overrides it.",
         kind: Kind::OnStepDown,
     },
     Key {
@@ -213,15 +211,17 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "state_dir",
         default: "",
-        about: "Without `data_dir`, the directory in which a process keeps the member table after a membership change. It must \
-                survive a reboot. The default is `$STATE_DIRECTORY`, `$XDG_STATE_HOME/mako-raft` or `~/.local/state/mako-raft`.",
+        about: "The directory in which a process without `data_dir` keeps the member table after a membership change. It must \
+                survive a reboot. The default is `$STATE_DIRECTORY`, `$XDG_STATE_HOME/mako-raft` or \
+                `~/.local/state/mako-raft`.",
         kind: Kind::Directory { field: |settings| &mut settings.state_dir },
     },
     Key {
         name: "spill_dir",
         default: "",
-        about: "Without `data_dir`, the directory for the unlinked files that hold snapshots, the entries that arrive during a \
-                save or a load, and those that a leader keeps for a follower whose port refuses connections. It must be writable and not on tmpfs. The default is the first such directory among `$TMPDIR`, \
+        about: "The directory for the unlinked temporary files of a process without `data_dir`. They hold snapshots, entries \
+                that arrive during a save or a load, and entries that the leader keeps for a follower whose port refuses \
+                connections. It must be writable and not on tmpfs. The default is the first such directory among `$TMPDIR`, \
                 `/var/tmp` and `/tmp`.",
         kind: Kind::Directory { field: |settings| &mut settings.spill_dir },
     },
@@ -235,56 +235,57 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "data_dir",
         default: "",
-        about: "The directory for durable logs; without it the log lives in memory only. `-r` wins over it.",
+        about: "The directory for the durable Raft log and snapshots. Without it, the Raft log is kept in memory only. `-r` \
+                overrides it.",
         kind: Kind::Directory { field: |settings| &mut settings.data_dir },
     },
     Key {
         name: "durability",
         default: "fsync",
-        about: "What a durable log waits for before it is acknowledged: the disk (`fsync`, survives a power cut), \
-                or the operating system (`os`, survives the death of the process only).",
+        about: "When an entry counts as written to `data_dir`. `fsync` waits for the disk, and survives a power failure. `os` \
+                waits only for the operating system, and survives only a crash of the process.",
         kind: Kind::Durability,
     },
     Key {
         name: "listen",
         default: "",
-        about: "Where the process listens, for its peers and for the status endpoint. Without it: at every address of this machine \
-                that its own entry in `host` names, and on all interfaces where that is none, as in a container or behind NAT.",
+        about: "The addresses on which the process listens for peers and status requests. By default it uses every local \
+                address to which its entry in `host` resolves. If there is none, as in a container or behind NAT, it uses all \
+                interfaces.",
         kind: Kind::Listen,
     },
     Key {
         name: "status_listen",
         default: "",
-        about: "Where the status endpoint listens; without it, where the process does. `off` turns it off. An address without a \
-                port has that of `control_port`.",
+        about: "The addresses on which the status endpoint listens, or `off` to disable it. By default it uses the same \
+                addresses as the process. An address without a port uses `control_port`.",
         kind: Kind::StatusListen,
     },
     Key {
         name: "status_text",
         default: "true",
-        about: "Whether a client of the status port that sends no HTTP request, such as `nc`, gets plain text after 900 ms or at the \
-                end of its input. Turn it off if HTTP requests can arrive later than that. Versions without this key refuse a file \
-                that has it, and ignore its variable.",
+        about: "Whether a client of the status port that sends no HTTP request, such as `nc`, gets plain text after 900 ms or \
+                at the end of its input. Turn it off if HTTP requests can arrive later than that.",
         kind: Kind::Switch { field: |settings| &mut settings.status_text },
     },
     Key {
         name: "control_port",
         default: "",
-        about: "The status endpoint's port; without it, and with `-b`, the process's port + 10000.",
+        about: "The port of the status endpoint. If it is not set, `-b` opens the endpoint on the process's port + 10000.",
         kind: Kind::ControlPort,
     },
     Key {
         name: "control_socket",
         default: "",
-        about: "The Unix socket over which `mako-raft` sends commands. Each process on a machine needs its own. By default it is \
-                [in a run directory](#the-control-socket). `off`: none.",
+        about: "The Unix socket over which `mako-raft` sends commands, or `off` to disable it. Each process on a machine needs \
+                its own. By default it is [in a run directory](#the-control-socket).",
         kind: Kind::ControlSocket,
     },
     Key {
         name: "tls.ca",
         default: "",
-        about: "The PEM file with the CAs that issue the replicas' certificates: see [security](security.md). The keys that begin \
-                with `tls.` are written in a map `tls`. Versions without them refuse a file that has them, and ignore their variables.",
+        about: "The PEM file with the CAs that issue the replicas' certificates: see [security](security.md). Keys that begin \
+                with `tls.` are written inside a map named `tls`.",
         kind: Kind::File { field: |settings| &mut settings.tls.ca },
     },
     Key {
@@ -315,27 +316,26 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "restore",
         default: "",
-        about: "The operator's act after more replicas were lost than the shard tolerates: given to a process that is started \
-                again, it lets the named survivor begin the next generation from its log, alone. The survivor's own line \
-                says the value; it is good for once, since the next generation is another lineage.",
+        about: "Lets the named process [continue the shard alone](backup.md#continue-from-one-survivor) after a majority is \
+                lost for good. The survivor logs the value to use. A value works only once, because the shard then has a new \
+                lineage.",
         kind: Kind::Restore,
     },
     Key {
         name: "moved_from",
         default: "",
-        about: "The operator's order after hosts, ports or processes of the shard have changed. With the former files, which are \
-                named as seen from this one, processes that have them and processes that have the new ones are one shard: see \
-                [membership](membership.md). With 16 digits only a data directory that bears this fingerprint is taken; the line that \
-                refuses it says them. Either way the directory bears the present fingerprint from then on, and needs no order.",
+        about: "Declares that the shard's hosts, ports or processes have [changed](moved-from.md). If it names the former \
+                files, relative to this file, processes with the old and the new files form one shard. If it is a fingerprint, \
+                it only lets the process open a data directory with that fingerprint, which the error about the directory \
+                gives. In both cases the directory is updated to the new fingerprint.",
         kind: Kind::MovedFrom,
     },
     Key {
         name: "level_max",
         default: "",
-        about: "The highest level that this process offers to speak; more than it knows means all that it knows. With a lower one \
-                the shard does nothing that needs a newer version, so the earlier version can come back. 2 is offered as 3, \
-                which changes nothing that is stored; both forbid adopting a database, and levels below 5 forbid `mako-raft member`. Versions without this \
-                key refuse a file that has it, and ignore its variable, `MAKO_RAFT_LEVEL_MAX`.",
+        about: "The highest [level](upgrading.md#levels) that this process offers. A lower value keeps a rollback to an \
+                earlier release possible, and a value above the newest level means the newest. 2 is offered as 3, which stores \
+                nothing new. Adopting a database needs level 4, and `mako-raft member` needs level 5.",
         kind: Kind::LevelMax,
     },
 ];
