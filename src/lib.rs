@@ -25,20 +25,28 @@
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
+mod compat;
 pub mod config;
 pub mod helper;
 #[doc(hidden)]
 pub mod memory;
+#[doc(hidden)]
 pub mod replica;
+#[doc(hidden)]
 pub mod runtime;
+#[doc(hidden)]
 pub mod storage;
 mod sys;
 #[doc(hidden)]
 pub mod tls;
+#[doc(hidden)]
 pub mod transport;
+#[doc(hidden)]
 pub mod types;
 
+#[doc(inline)]
 pub use types::ids;
 
 #[allow(unsafe_code)]
+#[doc(hidden)]
 pub mod ffi;

@@ -4,18 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
-const LAYERS: [(&str, &[&str]); 11] = [
+const LAYERS: [(&str, &[&str]); 12] = [
     ("types", &[]),
     ("sys", &[]),
     ("memory", &["sys"]),
-    ("storage", &["types", "sys"]),
+    ("storage", &["types", "sys", "compat"]),
     ("tls", &["types", "sys"]),
     ("transport", &["types", "sys", "memory", "tls"]),
-    ("config", &["types"]),
-    ("replica", &["types", "storage"]),
+    ("config", &["types", "compat"]),
+    ("replica", &["types", "storage", "compat"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
-    ("helper", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
+    (
+        "helper",
+        &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config", "compat"],
+    ),
     ("ffi", &["types", "sys", "helper"]),
+    // Deprecated aliases. The folders above import them only to re-export them at their old paths.
+    ("compat", &["types", "storage", "replica", "helper"]),
 ];
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {

@@ -25,6 +25,8 @@ mod callback_value;
 mod submission;
 mod usable_memory;
 
+pub use crate::compat::status_endpoint;
+pub use crate::runtime::HostLog;
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
 pub use crate::runtime::{
     in_callback, Attempt, CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback,

@@ -45,3 +45,6 @@ pub use submission_gate::NeverLeads;
 #[doc(hidden)]
 pub use crate::types::wire;
 pub use crate::types::{control, lineage, log_start, message, payload};
+
+#[allow(deprecated)]
+pub use crate::compat::replica::formation;

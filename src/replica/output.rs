@@ -20,6 +20,9 @@ use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
 
 pub use crate::types::durable::Write;
 
+#[allow(deprecated)]
+pub use crate::compat::replica::{LaneItem, Wish};
+
 /// Everything that one [`super::Replica::advance`] asks for. Reused between calls: the caller drains it.
 #[derive(Default, Debug)]
 pub struct Outputs {

@@ -16,7 +16,9 @@ pub use render::{render, rewrite, Rewritten};
 pub(super) use resolve::{embedded, resolve};
 pub use saved::save;
 
-pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
+pub use crate::types::members::{
+    Address, MemberChange, MemberRecord, MemberRequest, MemberTable, ShardId, SiteRecord, Version,
+};
 
 /// The [`MemberTable::layout`] of the sections `site`, `process` and `host` in these files.
 ///

@@ -21,6 +21,8 @@ use super::sections::Table;
 use super::topology::Topology;
 use super::yaml;
 use super::{Arguments, ConfigError, Place};
+#[allow(deprecated)]
+pub use crate::compat::config::Grouping;
 use crate::ids::{Level, ProcessId, SiteId};
 pub use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
@@ -39,6 +41,7 @@ type Given = HashMap<&'static str, (Place, String)>;
 pub type Places = Vec<(String, Option<u16>)>;
 
 /// The checked settings. Times in milliseconds where nothing else is said, sizes in bytes.
+#[allow(deprecated, reason = "the type of `grouping`")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// How often a replica's clock ticks.
@@ -69,6 +72,9 @@ pub struct Settings {
     pub preferred_leader: PreferredLeader,
     /// `raft.grouping` is `partition`, which has no effect any more.
     pub asks_for_groups: bool,
+    /// The value of `raft.grouping` or `--raft-groups`.
+    #[deprecated(note = "the setting has no effect")]
+    pub grouping: Grouping,
     /// What the election callback is called with.
     pub election_codes: ElectionCodes,
     /// Accepted and not yet committed, per partition; `None`: by what the process may use.
@@ -124,6 +130,9 @@ pub struct RestoreOrder {
     pub survivor: ProcessId,
     /// The lineages (one per group) that it may continue alone.
     pub lineages: Vec<u64>,
+    /// A copy of `lineages`.
+    #[deprecated(note = "renamed to `lineages`")]
+    pub formations: Vec<u64>,
 }
 
 /// `raft.moved_from`.
@@ -212,6 +221,8 @@ impl Default for Settings {
             busy_poll_us: 0,
             preferred_leader: PreferredLeader::Designated,
             asks_for_groups: false,
+            #[allow(deprecated)]
+            grouping: Grouping::Shard,
             election_codes: ElectionCodes { first: None, gained: None, lost: None },
             queue_bytes: None,
             log_memory_bytes: None,
@@ -287,6 +298,10 @@ impl Settings {
                     quoted(groups)
                 )),
             }
+        }
+        #[allow(deprecated)]
+        if asking.is_some() {
+            settings.grouping = Grouping::Partition;
         }
         warnings.extend(asking.map(|asking| {
             format!("{asking} has no effect: all partitions share one Raft group now, and the setting can be taken out")

@@ -35,6 +35,8 @@ fn the_defaults_are_those_of_the_contract() {
         busy_poll_us: 60,
         preferred_leader: PreferredLeader::Designated,
         asks_for_groups: false,
+        #[allow(deprecated)]
+        grouping: super::Grouping::Shard,
         election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
         queue_bytes: None,
         log_memory_bytes: None,
@@ -91,6 +93,8 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         busy_poll_us: 0,
         preferred_leader: PreferredLeader::Site(SiteId(4)),
         asks_for_groups: true,
+        #[allow(deprecated)]
+        grouping: super::Grouping::Partition,
         election_codes: ElectionCodes { first: None, gained: Some(0), lost: None },
         queue_bytes: Some(1 << 20),
         log_memory_bytes: Some(2 << 30),
@@ -117,7 +121,12 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         status_text: false,
         control_port: Some(9_100),
         control_socket: Some(ControlPlace::At("/run/mine.sock".into())),
-        restore: Some(RestoreOrder { survivor: ProcessId(1), lineages: vec![0x00ab_cdef_0123_4567, 1] }),
+        #[allow(deprecated)]
+        restore: Some(RestoreOrder {
+            survivor: ProcessId(1),
+            lineages: vec![0x00ab_cdef_0123_4567, 1],
+            formations: vec![0x00ab_cdef_0123_4567, 1],
+        }),
         moved_from: Some(MovedFrom::Fingerprint(0x123)),
         level_max: Level(0),
     };

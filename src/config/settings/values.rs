@@ -208,7 +208,9 @@ fn restore_order(
         });
     };
     let lineages: Option<Vec<u64>> = lineages.split(',').map(|digits| sixteen_digits(digits.trim())).collect();
-    Ok(RestoreOrder { survivor: survivor.id, lineages: lineages.ok_or_else(&refused)? })
+    let lineages = lineages.ok_or_else(&refused)?;
+    #[allow(deprecated)]
+    Ok(RestoreOrder { survivor: survivor.id, formations: lineages.clone(), lineages })
 }
 
 /// A lineage or a fingerprint, as our lines have it.

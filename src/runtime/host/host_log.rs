@@ -38,7 +38,7 @@ impl HostBuffer {
 }
 
 /// One log, as the host gets it: nothing else reads this memory, so the host may write there.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct HostLog<'a> {
     with_nul: &'a mut [u8],
 }
@@ -53,6 +53,11 @@ impl<'a> HostLog<'a> {
     /// The log itself.
     pub fn bytes(&self) -> &[u8] {
         &self.with_nul[..self.with_nul.len() - 1]
+    }
+
+    /// The log and its terminating NUL.
+    pub fn with_nul(&self) -> &[u8] {
+        self.with_nul
     }
 
     /// The log and the NUL behind it, to be written to.

@@ -56,6 +56,8 @@ pub use files::{FileSystem, RealFiles};
 pub use room::RoomLeft;
 pub use directory::layout::{check_layout, group_directory, logged_groups, make_private, RESTORE_DIRECTORY};
 pub use directory::presence::Presence;
+#[allow(deprecated)]
+pub use crate::compat::storage::PartReader;
 
 /// What an acknowledged write has survived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,23 @@
+//! Deprecated names that keep Rust programs written against an earlier release compiling.
+//!
+//! Each item is re-exported at its released path by one `pub use crate::compat::...` line, and the
+//! library's behaviour depends on none of them. `tests/releases/` uses them as a host does.
+//!
+//! - `config.rs`: `config::settings::Grouping`
+//! - `status_endpoint.rs`: `helper::status_endpoint`
+//! - `replica.rs`, `storage.rs`: internal items that were public and have been renamed or moved
+//!
+//! Deprecated fields and methods are with their types: `Settings::grouping`,
+//! `RestoreOrder::formations` and `LogBytes::new`.
+//!
+//! If two releases gave one name different types, the later release is followed. This concerns
+//! `Topology::groups` and `Topology::greeted_fingerprint`, which no longer take a `Grouping`; the
+//! settings `queue_bytes`, `log_memory_bytes` and `moved_from`; and `LogCall::log`, which is
+//! writable and therefore not `Copy`.
+
+#![allow(deprecated, reason = "this module defines the deprecated items")]
+
+pub mod config;
+pub mod replica;
+pub mod status_endpoint;
+pub mod storage;
