@@ -284,11 +284,12 @@ add_test(NAME surface.exported_symbols
   COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/surface/exported_symbols.sh" "${CMAKE_NM}" "${MAKO_RAFT_LIBRARY}"
           "${MAKO_RAFT_ROOT}/include/mako_raft.h")
 
-# Nothing that commit 6391976 exported is missing or changed.
+# Nothing that a release exported is missing or changed.
 add_test(NAME surface.hosts_of_earlier_versions_find_what_they_use
   COMMAND "${CMAKE_COMMAND}" -E env "CC=${CMAKE_C_COMPILER}" "CXX=${CMAKE_CXX_COMPILER}" "NM=${CMAKE_NM}"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface.sh" "${MAKO_RAFT_ROOT}/include" "${MAKO_RAFT_LIBRARY}"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_6391976.txt")
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_6391976.txt"
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d8e1c2c.txt")
 
 # --- monitoring ---------------------------------------------------------------------------------
 

@@ -2,11 +2,11 @@
 # What hosts compile and link against, a fact a line: declarations, values, layouts, symbols.
 #
 #   interface.sh INCLUDE                          lists it for the headers in this folder
-#   interface.sh INCLUDE LIBRARY REFERENCE        fails where a line of REFERENCE is missing from that list, or a
+#   interface.sh INCLUDE LIBRARY REFERENCE...     fails if a line of a REFERENCE is missing from that list, or a
 #                                                 function of it from the exports of LIBRARY; new lines are welcome
 #
-# interface_6391976.txt is the reference, made from that commit:
-#   git archive 6391976 include | tar -x -C FOLDER && ctest/surface/interface.sh FOLDER/include
+# Each release has a reference, interface_COMMIT.txt, made with:
+#   git archive COMMIT include | tar -x -C FOLDER && ctest/surface/interface.sh FOLDER/include
 #
 # CC, CXX and NM name the tools.
 set -euo pipefail
@@ -74,17 +74,22 @@ if [ $# -eq 1 ]; then
   cat "$work/now"
   exit
 fi
+: "${3:?expected a reference after the library}"
 
-library=$2 reference=$3
-missing=$(LC_ALL=C comm -23 "$reference" "$work/now")
-"$NM" -D --defined-only "$library" | awk '{ print $3 }' >"$work/exported"
-functions=$(grep -v '^[A-Z]' "$reference" | grep -o '\bmako_raft_[a-z0-9_]*(' | tr -d '(' | sort -u)
-for function in $functions; do
-  grep -qx "$function" "$work/exported" || missing+=$'\n'"$function, which the library no longer exports"
+"$NM" -D --defined-only "$2" | awk '{ print $3 }' >"$work/exported"
+failed=0
+for reference in "${@:3}"; do
+  missing=$(LC_ALL=C comm -23 "$reference" "$work/now")
+  functions=$(grep -v '^[A-Z]' "$reference" | grep -o '\bmako_raft_[a-z0-9_]*(' | tr -d '(' | sort -u)
+  for function in $functions; do
+    grep -qx "$function" "$work/exported" || missing+=$'\n'"$function, which the library no longer exports"
+  done
+  if [ -n "$missing" ]; then
+    echo "These parts of $(basename "$reference") are missing or have changed, and hosts rely on them:"
+    echo "$missing"
+    failed=1
+  else
+    echo "all $(wc -l <"$reference") facts of $(basename "$reference") hold, $(wc -w <<<"$functions") functions among them"
+  fi
 done
-if [ -n "$missing" ]; then
-  echo "Hosts that were built earlier rely on these, which are missing or otherwise now:"
-  echo "$missing"
-  exit 1
-fi
-echo "all $(wc -l <"$reference") facts of $(basename "$reference") hold, $(wc -w <<<"$functions") functions among them"
+exit "$failed"
