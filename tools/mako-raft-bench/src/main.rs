@@ -101,6 +101,9 @@ struct Measured<'a> {
 
 fn print_cell(options: &RunOptions) -> Result<(), Wrong> {
     let cell = options.cell().map_err(Wrong::Line)?;
+    if let Some(warning) = options.warning() {
+        eprintln!("warning: {warning}");
+    }
     let figures = run::measure(options.node.as_ref(), &cell)?;
     say!("{}", text::line(&cell, &figures));
     let bound_mib = cell.memory_bound_bytes() as f64 / f64::from(1 << 20);

@@ -52,6 +52,9 @@ pub struct RunOptions {
     /// Loaded before the others in each replica: the host's allocator
     #[arg(long, value_name = "LIBRARY", value_parser = arguments::file)]
     preload: Option<PathBuf>,
+    /// Accepted for earlier scripts, and without effect: all partitions share one Raft group
+    #[arg(long, value_name = "G", value_parser = ["shard", "partition"])]
+    grouping: Option<String>,
 }
 
 /// How logs are submitted. There is one pace.
@@ -83,6 +86,12 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 impl RunOptions {
+    /// A warning if the options ask for something that will not be measured.
+    pub fn warning(&self) -> Option<&'static str> {
+        (self.grouping.as_deref() == Some("partition"))
+            .then_some("--grouping partition has no effect: all partitions share one Raft group")
+    }
+
     /// The cell.
     ///
     /// # Errors
@@ -139,11 +148,23 @@ mod tests {
     use crate::arguments::{Command, Line};
     use clap::Parser;
 
-    fn cell(line: &str) -> Result<Cell, String> {
+    fn options(line: &str) -> Result<RunOptions, String> {
         let words = ["mako-raft-bench", "run"].into_iter().chain(line.split_whitespace());
         let line = Line::try_parse_from(words).map_err(|error| error.to_string())?;
         let Command::Run(options) = line.command else { panic!("{line:?}") };
-        options.cell()
+        Ok(options)
+    }
+
+    fn cell(line: &str) -> Result<Cell, String> {
+        options(line)?.cell()
+    }
+
+    #[test]
+    fn grouping_is_accepted_and_warns_if_it_asks_for_several_groups() {
+        for (line, warns) in [("--grouping shard", false), ("--grouping partition", true)] {
+            assert_eq!(cell(line), Ok(Cell::default()), "{line}");
+            assert_eq!(options(line).unwrap().warning().is_some(), warns, "{line}");
+        }
     }
 
     #[test]
@@ -179,6 +200,7 @@ mod tests {
     #[test]
     fn what_is_wrong_is_named() {
         for (line, named) in [
+            ("--grouping both", "shard, partition"),
             ("--siez 3", "'--siez'"),
             ("--size 3", "from 16 on, not \"3\""),
             ("--rate fast", "'fast'"),
