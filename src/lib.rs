@@ -15,22 +15,30 @@
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
+mod compat;
 pub mod config;
 pub mod helper;
 #[doc(hidden)]
 pub mod memory;
+#[doc(hidden)]
 pub mod replica;
+#[doc(hidden)]
 pub mod runtime;
 pub mod shard;
+#[doc(hidden)]
 pub mod storage;
 mod sys;
 #[doc(hidden)]
 pub mod tls;
+#[doc(hidden)]
 pub mod transport;
+#[doc(hidden)]
 pub mod types;
 
 pub use shard::{Applied, Error, Execution, Host, Log, Pending, Shard};
+#[doc(inline)]
 pub use types::ids;
 
 #[allow(unsafe_code)]
+#[doc(hidden)]
 pub mod ffi;

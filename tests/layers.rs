@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
-const LAYERS: [(&str, &[&str]); 12] = [
+const LAYERS: [(&str, &[&str]); 13] = [
     ("types", &[]),
     ("sys", &[]),
     ("memory", &["sys"]),
-    ("storage", &["types", "sys"]),
+    ("storage", &["types", "sys", "compat"]),
     ("tls", &["types", "sys"]),
     ("transport", &["types", "sys", "memory", "tls"]),
-    ("config", &["types"]),
-    ("replica", &["types", "storage"]),
+    ("config", &["types", "compat"]),
+    ("replica", &["types", "storage", "compat"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
     ("shard", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
-    ("helper", &["types", "sys", "replica", "runtime", "config", "shard"]),
-    ("ffi", &["types", "sys", "config", "shard", "helper"]),
+    ("helper", &["types", "sys", "replica", "runtime", "config", "shard", "compat"]),
+    ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),
+    // Deprecated aliases. The folders above import them only to re-export them at their old paths.
+    ("compat", &["types", "storage", "replica", "shard", "helper", "ffi"]),
 ];
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {

@@ -16,6 +16,8 @@ mod stats;
 mod callback_value;
 mod submission;
 
+pub use crate::compat::status_endpoint;
+pub use crate::runtime::HostLog;
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
 pub use crate::runtime::{
     in_callback, Attempt, CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback,

@@ -17,7 +17,9 @@ pub use render::{render, rewrite, Rewritten};
 pub(super) use resolve::{embedded, resolve};
 pub use saved::save;
 
-pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
+pub use crate::types::members::{
+    Address, MemberChange, MemberRecord, MemberRequest, MemberTable, ShardId, SiteRecord, Version,
+};
 
 /// The members in the sections `site`, `process` and `host` of these files.
 ///
