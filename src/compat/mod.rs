@@ -5,7 +5,7 @@
 //!
 //! - `config.rs`: `config::settings::Grouping`
 //! - `status_endpoint.rs`: `helper::status_endpoint`
-//! - `replica.rs`, `storage.rs`: internal items that were public and have been renamed or moved
+//! - `ffi.rs`, `replica.rs`, `storage.rs`: public internal items that have been renamed or moved
 //!
 //! Deprecated fields and methods are with their types: `Settings::grouping`,
 //! `RestoreOrder::formations` and `LogBytes::new`.
@@ -18,6 +18,7 @@
 #![allow(deprecated, reason = "this module defines the deprecated items")]
 
 pub mod config;
+pub mod ffi;
 pub mod replica;
 pub mod status_endpoint;
 pub mod storage;

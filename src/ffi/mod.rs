@@ -37,3 +37,6 @@ mod exiting;
 pub mod modules;
 
 pub use status::mako_raft_status;
+
+#[allow(deprecated)]
+pub use crate::compat::ffi::{database, host_state};

@@ -170,4 +170,6 @@ fn a_status_endpoint_passes_requests_to_the_host() {
 #[test]
 fn moved_internal_items_are_found_at_their_old_paths() {
     let _: Option<mako_raft::storage::disk::PartReader> = None;
+    let _: mako_raft::ffi::host_state::mako_raft_save_callback = None;
+    let _ = mako_raft::ffi::database::mako_raft_get_database_state;
 }
