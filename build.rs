@@ -43,7 +43,9 @@ fn ffi_sources(root: &Path) -> Vec<PathBuf> {
         .lines()
         .filter_map(|line| line.strip_prefix("pub mod ").or_else(|| line.strip_prefix("mod ")))
         .filter_map(|rest| rest.strip_suffix(';'))
-        .map(|module| room.join(format!("{module}.rs")))
+        .flat_map(|module| [format!("{module}.rs"), format!("{module}/mod.rs")])
+        .map(|file| room.join(file))
+        .filter(|file| file.exists())
         .collect()
 }
 

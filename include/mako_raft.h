@@ -12,6 +12,10 @@
  *   mako_raft_pre_shutdown_step and mako_raft_shutdown. After a shutdown that returned
  *   MAKO_RAFT_OK, mako_raft_setup works again in the same process, as a new run.
  *
+ *   Those functions act on one default shard. A host that needs several shards in one process,
+ *   a response to each log, or linearizable reads calls mako_raft_shard_start instead, and then the
+ *   mako_raft_shard_ functions with its handle.
+ *
  * CONVENTIONS, for every function unless it says otherwise
  *   Threads    Any function may be called from any thread, several at once. "Inside a callback" is
  *              named where it is an error.
@@ -21,7 +25,7 @@
  *              and no exception or panic leaves a function of this header; only memory that can't
  *              be had ends the process. Allow for raft.log_memory_bytes, twice the longest log, and
  *              raft.queue_bytes for each partition.
- *   fork       A child that was forked while the library is set up can only call exec or _exit: there
+ *   fork       A child that was forked while the library is set up, or a shard handle is open, can only call exec or _exit: there
  *              a function with a status fails with MAKO_RAFT_ORDER, and one without does nothing and
  *              returns what it says of nothing (0, false, null, MAKO_RAFT_UNKNOWN_SITE). As ever work
  *              those that need no setup and no lock of ours: mako_raft_version, mako_raft_last_error,
@@ -189,6 +193,11 @@ enum mako_raft_status
     // A defect of the library: a panic was stopped at this boundary, or the replica has stopped
     // itself. Please report it with the text.
     MAKO_RAFT_INTERNAL = 8,
+    // Only from mako_raft_receipt_wait: the log was accepted and will never be applied here. If this
+    // replica has shut down or lost its database, the others may have committed it all the same.
+    MAKO_RAFT_LOST = 9,
+    // Only from mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now.
+    MAKO_RAFT_UNAVAILABLE = 10,
 };
 #ifndef __cplusplus
 typedef int32_t mako_raft_status;
@@ -198,6 +207,9 @@ typedef int32_t mako_raft_status;
 // mako_raft_hosts_free.
 typedef struct mako_raft_hosts mako_raft_hosts;
 
+// Gives the state of a partition. Valid during the callback that was given it.
+typedef struct mako_raft_input mako_raft_input;
+
 // The names of this process's sites, the last site of the file first. Made by mako_raft_setup,
 // given back by mako_raft_names_free.
 typedef struct mako_raft_names mako_raft_names;
@@ -205,6 +217,16 @@ typedef struct mako_raft_names mako_raft_names;
 // Requests of network clients, the oldest first. Made by mako_raft_nc_take_requests, given back by
 // mako_raft_nc_requests_free.
 typedef struct mako_raft_nc_requests mako_raft_nc_requests;
+
+// Takes a response or the state of a partition. Valid during the callback that was given it.
+typedef struct mako_raft_output mako_raft_output;
+
+// The outcome of one log. It stays valid after its shard has been freed.
+typedef struct mako_raft_receipt mako_raft_receipt;
+
+// One running replica of a shard. A process may hold any number of them, with or without the
+// default shard of mako_raft_setup. A `timeout_ms` below 0 means no limit.
+typedef struct mako_raft_shard mako_raft_shard;
 
 // Gives the state of a partition to the host that loads it. Valid during the call of its
 // mako_raft_load_callback, on its thread.
@@ -282,6 +304,76 @@ typedef bool (*mako_raft_load_callback)(void *context,
 
 // Stops or restarts the host's workers. See mako_raft_register_pause.
 typedef void (*mako_raft_pause_callback)(void *context);
+
+// A committed log. It and its bytes are valid during the call of `apply`.
+typedef struct mako_raft_committed_log {
+    // The partition that it was submitted to.
+    uint32_t partition;
+    // Its number there: 1, 2, 3 and so on, the same on every replica.
+    uint64_t slot;
+    // What was submitted. Read-only.
+    const char *bytes;
+    // The number of bytes.
+    size_t length;
+    // It was submitted through this handle.
+    bool is_own;
+} mako_raft_committed_log;
+
+// Applies a committed log. What it writes to `response` goes to the receipt of a log that was
+// submitted through this handle.
+typedef void (*mako_raft_apply_callback)(void *context,
+                                         const struct mako_raft_committed_log *log,
+                                         struct mako_raft_output *response);
+
+// Writes the state of a partition, while no log of any partition is applied. After false, the
+// snapshot is discarded and another one is attempted later.
+typedef bool (*mako_raft_write_state_callback)(void *context,
+                                               uint32_t partition,
+                                               struct mako_raft_output *output);
+
+// Replaces the state of a partition with what was saved, on this replica or another. It must read
+// all of it. After false it is called again later, and no log is applied meanwhile.
+typedef bool (*mako_raft_read_state_callback)(void *context,
+                                              uint32_t partition,
+                                              struct mako_raft_input *input);
+
+// The database that a shard handle replicates. Zero it, then set `size` and `apply`, and the rest
+// as needed. Each partition has a thread that calls `apply`, `save` and `load`. The other
+// callbacks run in order on one more thread.
+typedef struct mako_raft_host {
+    // sizeof(mako_raft_host). Later releases may add fields at the end.
+    size_t size;
+    // The first argument of every callback.
+    void *context;
+    // Called once: by mako_raft_shard_free, or before a start that fails returns.
+    mako_raft_destructor destructor;
+    // Required.
+    mako_raft_apply_callback apply;
+    // Give both `save` and `load`, or neither. Without them the log on disk is never compacted.
+    mako_raft_write_state_callback save;
+    // See `save`.
+    mako_raft_read_state_callback load;
+    // Gets 1 when this replica has become the leader and 0 when another has taken over.
+    mako_raft_election_callback leadership_changed;
+    // False: the database changes only in `apply`. True: the leader executes a transaction and
+    // then submits its log, as Mako does.
+    bool executes_before_submit;
+    // With `executes_before_submit` and without `pause`: one of MAKO_RAFT_STEP_DOWN_....
+    int32_t on_step_down;
+    // With `executes_before_submit`: both `pause` and `resume`, or neither. They work as in
+    // mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD.
+    mako_raft_pause_callback pause;
+    // See `pause`.
+    mako_raft_pause_callback resume;
+} mako_raft_host;
+
+// A name and its value.
+typedef struct mako_raft_pair {
+    // The name of a member, or a key of the `raft` section.
+    const char *name;
+    // The member's HOST:PORT, or the value of the setting.
+    const char *value;
+} mako_raft_pair;
 
 // One partition's counters. submitted = accepted + refused, and
 // accepted = delivered_own + lost + outstanding.
@@ -689,6 +781,148 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
+// Appends a copy of `length` bytes to a response or to a saved state.
+//
+// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed.
+mako_raft_status mako_raft_output_write(struct mako_raft_output *output,
+                                        const void *bytes,
+                                        size_t length);
+
+// Reads the next `capacity` bytes of a saved state, and stores in `*length` how many there were.
+// That is less than `capacity` only at the end.
+//
+// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load has been cancelled.
+mako_raft_status mako_raft_input_read(struct mako_raft_input *input,
+                                      void *buffer,
+                                      size_t capacity,
+                                      size_t *length);
+
+// Starts the replica named `process` of the shard that the YAML `files` describe, and returns
+// without waiting for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is
+// stored before the first callback can run, and is null after an error.
+//
+// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
+// the data directory cannot be used.
+mako_raft_status mako_raft_shard_start(const char *process,
+                                       const char *const *files,
+                                       size_t file_count,
+                                       const struct mako_raft_host *host,
+                                       struct mako_raft_shard **shard);
+
+// The same without files, and without the variables MAKO_RAFT_*. Every replica must be given the
+// same `members` in the same order; the first one is the preferred leader. `settings` are keys of
+// the `raft` section, such as "data_dir" or "tls.ca".
+mako_raft_status mako_raft_shard_start_with(const char *process,
+                                            uint32_t partitions,
+                                            const struct mako_raft_pair *members,
+                                            size_t member_count,
+                                            const struct mako_raft_pair *settings,
+                                            size_t setting_count,
+                                            const struct mako_raft_host *host,
+                                            struct mako_raft_shard **shard);
+
+// Stops accepting logs, waits at most raft.drain_ms for the accepted ones, and ends the replica's
+// threads. Other threads may use the handle meanwhile. A repeated call returns the same status.
+//
+// Errors: MAKO_RAFT_UNFINISHED if a callback is still running after 10 s; MAKO_RAFT_ORDER inside a
+// callback.
+mako_raft_status mako_raft_shard_shutdown(const struct mako_raft_shard *shard);
+
+// Shuts the replica down if it is still running, calls the host's destructor and frees the handle.
+// Callbacks may use the handle until the shutdown has ended; other threads must not. If a callback
+// cannot be waited for, the replica is stopped and the handle is never freed. Null is ignored.
+void mako_raft_shard_free(struct mako_raft_shard *shard);
+
+// Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
+// they were accepted. If the queue is full, this waits at most raft.submit_wait_ms.
+//
+// `*receipt` is a new handle for the outcome; `receipt` may be null.
+// Errors, after which the log was not accepted: MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL,
+// MAKO_RAFT_SHUT_DOWN, and MAKO_RAFT_INVALID for an unknown partition or a log that is too long.
+mako_raft_status mako_raft_shard_submit(const struct mako_raft_shard *shard,
+                                        uint32_t partition,
+                                        const void *log,
+                                        size_t length,
+                                        struct mako_raft_receipt **receipt);
+
+// Waits until the log is committed and has been applied here. A `timeout_ms` of 0 only polls.
+//
+// Stores the log's slot, and what `apply` wrote as its response. Those bytes live as long as the
+// receipt. `slot`, `response` and `length` may be null.
+// Errors: MAKO_RAFT_LOST if it will never be applied here; MAKO_RAFT_UNFINISHED after the timeout,
+// when the wait may be repeated; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER if it would have to wait
+// inside a callback.
+mako_raft_status mako_raft_receipt_wait(const struct mako_raft_receipt *receipt,
+                                        int64_t timeout_ms,
+                                        uint64_t *slot,
+                                        const char **response,
+                                        size_t *length);
+
+// Frees a receipt, which does not cancel its log. Null is ignored.
+void mako_raft_receipt_free(struct mako_raft_receipt *receipt);
+
+// Returns once every log that was committed before this call has been applied here. A read of the
+// local database is then linearizable. It works on the leader and on followers.
+//
+// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
+// local database is missing, loading or diverged; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
+// callback.
+mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
+                                              int64_t timeout_ms);
+
+// Whether this replica leads and accepts logs; false for null. Another replica may have taken over
+// without its knowledge, so this does not replace mako_raft_shard_read_barrier.
+bool mako_raft_shard_is_leader(const struct mako_raft_shard *shard);
+
+// Stores the status as JSON, as the status endpoint serves it. Free it with mako_raft_text_free.
+mako_raft_status mako_raft_shard_status(const struct mako_raft_shard *shard,
+                                        char **json);
+
+// Stores the member table as YAML. A process that has been added or moved starts with this text
+// as its file. Free it with mako_raft_text_free.
+mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard, char **yaml);
+
+// Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
+void mako_raft_text_free(char *text);
+
+// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
+//
+// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
+// MAKO_RAFT_ORDER inside a callback.
+mako_raft_status mako_raft_shard_transfer_leadership(const struct mako_raft_shard *shard,
+                                                     const char *process,
+                                                     int64_t timeout_ms);
+
+// Adds a member at `address` (HOST:PORT), and waits until the change is committed. Any member may
+// ask, and a change may be repeated.
+//
+// Errors: MAKO_RAFT_ORDER if the change would cost the quorum or the last usable database, and
+// inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
+mako_raft_status mako_raft_shard_add_member(const struct mako_raft_shard *shard,
+                                            const char *process,
+                                            const char *address,
+                                            int64_t timeout_ms);
+
+// Gives a member another address. Otherwise as mako_raft_shard_add_member.
+mako_raft_status mako_raft_shard_update_member(const struct mako_raft_shard *shard,
+                                               const char *process,
+                                               const char *address,
+                                               int64_t timeout_ms);
+
+// Removes a member. Otherwise as mako_raft_shard_add_member.
+mako_raft_status mako_raft_shard_remove_member(const struct mako_raft_shard *shard,
+                                               const char *process,
+                                               int64_t timeout_ms);
+
+// Takes a snapshot of everything applied here so far, and waits until this replica has stored it.
+// `*index` is its last entry of the Raft log; `index` may be null.
+//
+// Errors: MAKO_RAFT_ORDER if no replica can save, and inside a callback; MAKO_RAFT_UNFINISHED after
+// the timeout.
+mako_raft_status mako_raft_shard_snapshot(const struct mako_raft_shard *shard,
+                                          int64_t timeout_ms,
+                                          uint64_t *index);
+
 // Fills `*counters` for `partition`. After a shutdown they are the last run's, until the next setup.
 // Errors: MAKO_RAFT_INVALID for a null pointer, a `size` that is not set, a partition that the shard
 // does not have, or one that has no replica in this process while the library runs; MAKO_RAFT_ORDER
@@ -806,7 +1040,8 @@ void mako_raft_nc_requests_free(struct mako_raft_nc_requests *requests);
 //
 // Mako's C++ functions do so by themselves. At exit() it is not needed, and does nothing.
 //
-// Errors: MAKO_RAFT_ORDER inside a callback; MAKO_RAFT_UNFINISHED when a function of the module is
+// Errors: MAKO_RAFT_ORDER inside a callback, and while a shard handle has callbacks in the module;
+// MAKO_RAFT_UNFINISHED when a function of the module is
 // still running after 10 s: the module must not be unloaded then.
 mako_raft_status mako_raft_withdraw_module(const void *inside);
 

@@ -17,6 +17,19 @@ pub(super) fn checked(body: impl FnOnce() -> Result<(), HelperError>) -> mako_ra
     status_of(body)
 }
 
+/// The same for a body that gives the status and the text of its error itself.
+pub(super) fn checked_with(body: impl FnOnce() -> Result<(), (mako_raft_status, String)>) -> mako_raft_status {
+    let mut failure = None;
+    let status = checked(|| {
+        failure = body().err();
+        Ok(())
+    });
+    failure.map_or(status, |(status, text)| {
+        last_error::set(&text);
+        status
+    })
+}
+
 /// The same for what may wait for long: in steps, until one has a result. Before each the thread ends here if it was
 /// cancelled. The hot path goes through this, so the steps hold cancellation off themselves, where they reach a
 /// cancellation point.

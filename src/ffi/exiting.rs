@@ -87,6 +87,7 @@ fn end_callbacks() {
     EXITS_FIRST.set(true);
     super::boundary::infallible((), || {
         helper::end_callbacks();
+        super::shard::registry::end_callbacks();
         // SAFETY: all may be null: what is said from now on goes to standard error.
         unsafe { logging::mako_raft_set_log_sink(None, null_mut(), None) };
         // It would wait for itself.

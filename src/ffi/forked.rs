@@ -7,13 +7,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Once;
 
-use crate::helper::{self, HelperError};
+use crate::helper::HelperError;
 
 static IN_CHILD: AtomicBool = AtomicBool::new(false);
 
 /// Runs in the child, before fork returns there: two atomics and nothing else.
 extern "C" fn note_child() {
-    if helper::is_set_up() {
+    if super::is_in_use() {
         IN_CHILD.store(true, Ordering::Relaxed);
     }
 }

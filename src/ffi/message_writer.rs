@@ -134,7 +134,7 @@ impl MessageWriter {
         let mut state = self.lock();
         loop {
             state = self.write_all(state);
-            if !helper::is_set_up() {
+            if !super::is_in_use() {
                 state.is_running = false;
                 return;
             }
@@ -202,7 +202,7 @@ impl MessageWriter {
     /// [`Self::flush`]; and where the library is not set up, no thread is left either.
     pub fn settle(&self) {
         self.flush();
-        if helper::is_set_up() || IS_WRITING.get() {
+        if super::is_in_use() || IS_WRITING.get() {
             return;
         }
         let thread = self.lock().thread.take();

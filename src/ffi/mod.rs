@@ -27,6 +27,7 @@ pub mod submission;
 pub mod leadership;
 pub mod snapshot;
 pub mod step_down;
+pub mod shard;
 pub mod counters;
 pub mod logging;
 pub mod network_client;
@@ -37,6 +38,11 @@ mod exiting;
 pub mod modules;
 
 pub use status::mako_raft_status;
+
+/// Whether the default shard is set up or a shard handle is open. It only reads atomics.
+fn is_in_use() -> bool {
+    crate::helper::is_set_up() || shard::registry::is_any_open()
+}
 
 #[allow(deprecated)]
 pub use crate::compat::ffi::{database, host_state};

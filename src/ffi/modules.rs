@@ -21,6 +21,8 @@ pub(super) enum Purpose {
     Election,
     Outcome,
     Sink,
+    /// The callbacks of a shard handle.
+    Shard,
 }
 
 /// A function that the library may call.
@@ -96,7 +98,8 @@ pub(super) fn wait_until_unused(which: impl Fn(&Held) -> bool, deadline: Instant
 ///
 /// Mako's C++ functions do so by themselves. At exit() it is not needed, and does nothing.
 ///
-/// Errors: MAKO_RAFT_ORDER inside a callback; MAKO_RAFT_UNFINISHED when a function of the module is
+/// Errors: MAKO_RAFT_ORDER inside a callback, and while a shard handle has callbacks in the module;
+/// MAKO_RAFT_UNFINISHED when a function of the module is
 /// still running after 10 s: the module must not be unloaded then.
 #[no_mangle]
 pub extern "C" fn mako_raft_withdraw_module(inside: *const c_void) -> mako_raft_status {
@@ -113,6 +116,10 @@ pub extern "C" fn mako_raft_withdraw_module(inside: *const c_void) -> mako_raft_
             return Err(HelperError::Order(
                 "withdraw_module was called inside a callback, which it would wait for".into(),
             ));
+        }
+        if held().values().any(|held| held.module == module && held.purpose == Purpose::Shard) {
+            let text = "withdraw_module: the module is the host of a shard handle; call mako_raft_shard_free first";
+            return Err(HelperError::Order(text.into()));
         }
         if held().values().any(|held| held.module == module && held.purpose == Purpose::Log) {
             helper::shutdown_and_forget()?;

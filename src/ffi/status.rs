@@ -28,9 +28,23 @@ pub enum mako_raft_status {
     /// A defect of the library: a panic was stopped at this boundary, or the replica has stopped
     /// itself. Please report it with the text.
     MAKO_RAFT_INTERNAL = 8,
+    /// Only from mako_raft_receipt_wait: the log was accepted and will never be applied here. If this
+    /// replica has shut down or lost its database, the others may have committed it all the same.
+    MAKO_RAFT_LOST = 9,
+    /// Only from mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now.
+    MAKO_RAFT_UNAVAILABLE = 10,
 }
 
 impl mako_raft_status {
+    /// The code for the error of a shard handle.
+    pub(super) fn of_shard(error: &crate::Error) -> Self {
+        match error {
+            crate::Error::Lost => Self::MAKO_RAFT_LOST,
+            crate::Error::Unavailable(_) => Self::MAKO_RAFT_UNAVAILABLE,
+            other => Self::of(&other.clone().into()),
+        }
+    }
+
     /// The code for `error`.
     pub(super) fn of(error: &HelperError) -> Self {
         match error {

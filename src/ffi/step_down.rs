@@ -34,21 +34,21 @@ pub const MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER: i32 = 3;
 /// Errors: MAKO_RAFT_INVALID for any other value.
 #[no_mangle]
 pub extern "C" fn mako_raft_set_on_step_down(declaration: i32) -> mako_raft_status {
-    checked(|| {
-        helper::set_on_step_down(match declaration {
-            MAKO_RAFT_STEP_DOWN_UNKNOWN => OnStepDown::Unknown,
-            MAKO_RAFT_STEP_DOWN_UNDO => OnStepDown::Undo,
-            MAKO_RAFT_STEP_DOWN_RELOAD => OnStepDown::Reload,
-            MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER => OnStepDown::SavesAsLeader,
-            _ => {
-                return Err(HelperError::Invalid(format!(
-                    "set_on_step_down: {declaration} is not a declaration; expected 0 (unknown), \
-                     1 (undo), 2 (reload) or 3 (saves_as_leader)"
-                )))
-            }
-        });
-        Ok(())
-    })
+    checked(|| declaration_of(declaration, "set_on_step_down").map(helper::set_on_step_down))
+}
+
+/// `name` is what an error message calls the value.
+pub(super) fn declaration_of(value: i32, name: &str) -> Result<OnStepDown, HelperError> {
+    match value {
+        MAKO_RAFT_STEP_DOWN_UNKNOWN => Ok(OnStepDown::Unknown),
+        MAKO_RAFT_STEP_DOWN_UNDO => Ok(OnStepDown::Undo),
+        MAKO_RAFT_STEP_DOWN_RELOAD => Ok(OnStepDown::Reload),
+        MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER => Ok(OnStepDown::SavesAsLeader),
+        _ => Err(HelperError::Invalid(format!(
+            "{name}: {value} is not a declaration; expected 0 (unknown), 1 (undo), 2 (reload) or \
+             3 (saves_as_leader)"
+        ))),
+    }
 }
 
 /// Stops or restarts the host's workers. See mako_raft_register_pause.

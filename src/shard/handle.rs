@@ -302,6 +302,12 @@ impl Shard {
         self.drained.call_once_force(|_| self.instance.runtime.drain());
     }
 
+    /// Tells the threads to stop, and does not wait for them.
+    pub(crate) fn abandon(&self) {
+        self.instance.runtime.stop();
+        self.endpoint.lock().take().into_iter().for_each(StatusEndpoint::leave);
+    }
+
     fn stop(&self) -> Result<(), Error> {
         let began = Instant::now();
         self.drain();
@@ -351,10 +357,9 @@ impl Shard {
 
 impl Drop for Shard {
     fn drop(&mut self) {
-        // Inside a callback the threads are told to stop, but cannot be waited for.
+        // This fails inside a callback.
         if self.shutdown().is_err() {
-            self.instance.runtime.stop();
-            self.endpoint.lock().take().into_iter().for_each(StatusEndpoint::leave);
+            self.abandon();
         }
     }
 }

@@ -36,6 +36,5 @@ pub use pending::Pending;
 pub use receipts::Applied;
 
 pub(crate) use commands::unanswered;
-pub(crate) use handle::Starter;
 pub(crate) use instance::{Instance, Prepared};
 pub(crate) use live_configuration::LiveConfiguration;

@@ -1,0 +1,171 @@
+//! The status, leadership, members and snapshots of a shard handle.
+
+use std::ffi::{c_char, CString};
+
+use crate::config::members;
+use crate::ffi::boundary::reading;
+use crate::ffi::{c_text, mako_raft_status};
+use crate::shard::{Address, MemberChange};
+use crate::{Error, Shard};
+
+use super::lifecycle::mako_raft_shard;
+use super::{checked, not_null, required, store, string, timeout};
+
+/// Whether this replica leads and accepts logs; false for null. Another replica may have taken over
+/// without its knowledge, so this does not replace mako_raft_shard_read_barrier.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_is_leader(shard: *const mako_raft_shard) -> bool {
+    // SAFETY: null or a live handle.
+    reading(false, || unsafe { shard.as_ref() }.is_some_and(|handle| handle.shard.is_leader()))
+}
+
+/// Stores the status as JSON, as the status endpoint serves it. Free it with mako_raft_text_free.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_status(
+    shard: *const mako_raft_shard,
+    json: *mut *mut c_char,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and a variable.
+    unsafe { store_text(shard, json, Shard::status_json) }
+}
+
+/// Stores the member table as YAML. A process that has been added or moved starts with this text
+/// as its file. Free it with mako_raft_text_free.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_members(
+    shard: *const mako_raft_shard,
+    yaml: *mut *mut c_char,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and a variable.
+    unsafe { store_text(shard, yaml, |shard| members::render(&shard.members())) }
+}
+
+/// # Safety
+/// `shard` is null or a live handle, and `target` is null or writable.
+unsafe fn store_text(
+    shard: *const mako_raft_shard,
+    target: *mut *mut c_char,
+    text: impl FnOnce(&Shard) -> String,
+) -> mako_raft_status {
+    // SAFETY: by the caller's promise.
+    checked(|| unsafe {
+        let handle = required(shard, "shard")?;
+        not_null(target, "the pointer for the text")?;
+        store(target, || c_text::own(&text(&handle.shard)).into_raw());
+        Ok(())
+    })
+}
+
+/// Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_text_free(text: *mut c_char) {
+    if !text.is_null() {
+        // SAFETY: made by `CString::into_raw`, and given back once with its length unchanged.
+        drop(unsafe { CString::from_raw(text) });
+    }
+}
+
+/// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
+///
+/// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
+/// MAKO_RAFT_ORDER inside a callback.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_transfer_leadership(
+    shard: *const mako_raft_shard,
+    process: *const c_char,
+    timeout_ms: i64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and a C string.
+    checked(|| unsafe {
+        let handle = required(shard, "shard")?;
+        handle.shard.transfer_leadership(&string(process, "process")?, timeout(timeout_ms))
+    })
+}
+
+/// Adds a member at `address` (HOST:PORT), and waits until the change is committed. Any member may
+/// ask, and a change may be repeated.
+///
+/// Errors: MAKO_RAFT_ORDER if the change would cost the quorum or the last usable database, and
+/// inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_add_member(
+    shard: *const mako_raft_shard,
+    process: *const c_char,
+    address: *const c_char,
+    timeout_ms: i64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and C strings.
+    unsafe {
+        change(shard, process, timeout_ms, |name| {
+            Ok(MemberChange::Add(name, read_address(address)?))
+        })
+    }
+}
+
+/// Gives a member another address. Otherwise as mako_raft_shard_add_member.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_update_member(
+    shard: *const mako_raft_shard,
+    process: *const c_char,
+    address: *const c_char,
+    timeout_ms: i64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and C strings.
+    unsafe {
+        change(shard, process, timeout_ms, |name| {
+            Ok(MemberChange::Update(name, read_address(address)?))
+        })
+    }
+}
+
+/// Removes a member. Otherwise as mako_raft_shard_add_member.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_remove_member(
+    shard: *const mako_raft_shard,
+    process: *const c_char,
+    timeout_ms: i64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle and a C string.
+    unsafe { change(shard, process, timeout_ms, |name| Ok(MemberChange::Remove(name))) }
+}
+
+/// # Safety
+/// `shard` is null or a live handle, and `process` is null or a C string.
+unsafe fn change(
+    shard: *const mako_raft_shard,
+    process: *const c_char,
+    timeout_ms: i64,
+    change: impl FnOnce(String) -> Result<MemberChange, Error>,
+) -> mako_raft_status {
+    // SAFETY: by the caller's promise.
+    checked(|| unsafe {
+        let handle = required(shard, "shard")?;
+        handle.shard.change_members(change(string(process, "process")?)?, timeout(timeout_ms))
+    })
+}
+
+/// # Safety
+/// `address` is null or a C string.
+unsafe fn read_address(address: *const c_char) -> Result<Address, Error> {
+    // SAFETY: by the caller's promise.
+    members::parse_address(&unsafe { string(address, "address") }?).map_err(Error::Invalid)
+}
+
+/// Takes a snapshot of everything applied here so far, and waits until this replica has stored it.
+/// `*index` is its last entry of the Raft log; `index` may be null.
+///
+/// Errors: MAKO_RAFT_ORDER if no replica can save, and inside a callback; MAKO_RAFT_UNFINISHED after
+/// the timeout.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_snapshot(
+    shard: *const mako_raft_shard,
+    timeout_ms: i64,
+    index: *mut u64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle, and null or a variable.
+    checked(|| unsafe {
+        let last = required(shard, "shard")?.shard.snapshot(timeout(timeout_ms))?;
+        store(index, || last);
+        Ok(())
+    })
+}

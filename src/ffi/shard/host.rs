@@ -1,0 +1,307 @@
+//! The callbacks of a C host, as an implementation of [`Host`].
+
+use std::ffi::{c_char, c_void};
+use std::io::{self, Read, Write};
+use std::sync::atomic::AtomicBool;
+
+use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_election_callback, Context};
+use crate::ffi::modules::Purpose;
+use crate::ffi::step_down::{self, mako_raft_pause_callback};
+use crate::ffi::{exiting, mako_raft_status};
+use crate::shard::OnStepDown;
+use crate::{Error, Execution, Host, Log};
+
+use super::{checked, elements, not_null, required};
+
+/// Takes a response or the state of a partition. Valid during the callback that was given it.
+pub struct mako_raft_output<'a>(Stream<&'a mut dyn Write>);
+
+/// Gives the state of a partition. Valid during the callback that was given it.
+pub struct mako_raft_input<'a>(Stream<&'a mut dyn Read>);
+
+/// A committed log. It and its bytes are valid during the call of `apply`.
+#[repr(C)]
+pub struct mako_raft_committed_log {
+    /// The partition that it was submitted to.
+    pub partition: u32,
+    /// Its number there: 1, 2, 3 and so on, the same on every replica.
+    pub slot: u64,
+    /// What was submitted. Read-only.
+    pub bytes: *const c_char,
+    /// The number of bytes.
+    pub length: usize,
+    /// It was submitted through this handle.
+    pub is_own: bool,
+}
+
+/// Applies a committed log. What it writes to `response` goes to the receipt of a log that was
+/// submitted through this handle.
+pub type mako_raft_apply_callback = Option<
+    unsafe extern "C" fn(
+        context: *mut c_void,
+        log: *const mako_raft_committed_log,
+        response: *mut mako_raft_output<'_>,
+    ),
+>;
+
+/// Writes the state of a partition, while no log of any partition is applied. After false, the
+/// snapshot is discarded and another one is attempted later.
+pub type mako_raft_write_state_callback = Option<
+    unsafe extern "C" fn(
+        context: *mut c_void,
+        partition: u32,
+        output: *mut mako_raft_output<'_>,
+    ) -> bool,
+>;
+
+/// Replaces the state of a partition with what was saved, on this replica or another. It must read
+/// all of it. After false it is called again later, and no log is applied meanwhile.
+pub type mako_raft_read_state_callback = Option<
+    unsafe extern "C" fn(
+        context: *mut c_void,
+        partition: u32,
+        input: *mut mako_raft_input<'_>,
+    ) -> bool,
+>;
+
+/// The database that a shard handle replicates. Zero it, then set `size` and `apply`, and the rest
+/// as needed. Each partition has a thread that calls `apply`, `save` and `load`. The other
+/// callbacks run in order on one more thread.
+#[repr(C)]
+pub struct mako_raft_host {
+    /// sizeof(mako_raft_host). Later releases may add fields at the end.
+    pub size: usize,
+    /// The first argument of every callback.
+    pub context: *mut c_void,
+    /// Called once: by mako_raft_shard_free, or before a start that fails returns.
+    pub destructor: mako_raft_destructor,
+    /// Required.
+    pub apply: mako_raft_apply_callback,
+    /// Give both `save` and `load`, or neither. Without them the log on disk is never compacted.
+    pub save: mako_raft_write_state_callback,
+    /// See `save`.
+    pub load: mako_raft_read_state_callback,
+    /// Gets 1 when this replica has become the leader and 0 when another has taken over.
+    pub leadership_changed: mako_raft_election_callback,
+    /// False: the database changes only in `apply`. True: the leader executes a transaction and
+    /// then submits its log, as Mako does.
+    pub executes_before_submit: bool,
+    /// With `executes_before_submit` and without `pause`: one of MAKO_RAFT_STEP_DOWN_....
+    pub on_step_down: i32,
+    /// With `executes_before_submit`: both `pause` and `resume`, or neither. They work as in
+    /// mako_raft_register_pause, and imply MAKO_RAFT_STEP_DOWN_RELOAD.
+    pub pause: mako_raft_pause_callback,
+    /// See `pause`.
+    pub resume: mako_raft_pause_callback,
+}
+
+/// The callbacks of a [`mako_raft_host`], with its context.
+pub(super) struct ForeignHost {
+    context: Context,
+    apply: mako_raft_apply_callback,
+    save: mako_raft_write_state_callback,
+    load: mako_raft_read_state_callback,
+    leadership_changed: mako_raft_election_callback,
+    pause: mako_raft_pause_callback,
+    resume: mako_raft_pause_callback,
+    execution: Execution,
+    /// For each callback above, whether it has returned once.
+    has_returned: [AtomicBool; 6],
+}
+
+impl ForeignHost {
+    /// Takes over the context, which is destroyed on an error unless `host` cannot be read at all.
+    ///
+    /// # Safety
+    /// `host` is null, or points at as many bytes as its first field says.
+    pub unsafe fn new(host: *const mako_raft_host) -> Result<Self, Error> {
+        // SAFETY: the size is the first field of every version of the structure.
+        let size = *unsafe { required(host.cast::<usize>(), "host") }?;
+        if size != size_of::<mako_raft_host>() {
+            return Err(Error::Invalid(format!(
+                "host.size is {size}; expected sizeof(mako_raft_host), which is {} in this release",
+                size_of::<mako_raft_host>()
+            )));
+        }
+        // SAFETY: not null, and large enough.
+        let host = unsafe { &*host };
+        let function = host.apply.map_or(std::ptr::null(), |apply| apply as *const c_void);
+        let context = Context::new(host.context, host.destructor).with(function, Purpose::Shard);
+        let mako_raft_host { apply, save, load, leadership_changed, pause, resume, .. } = *host;
+        let (execution, has_returned) = (execution_of(host)?, Default::default());
+        Ok(Self {
+            context,
+            apply,
+            save,
+            load,
+            leadership_changed,
+            pause,
+            resume,
+            execution,
+            has_returned,
+        })
+    }
+
+    /// Calls the callback with this number, unless it is null or the host's static objects are gone.
+    fn call<F: Copy, T: Copy>(
+        &self,
+        number: usize,
+        callback: Option<F>,
+        call: impl FnOnce(F, *mut c_void) -> T + Copy,
+    ) -> Option<T> {
+        let (callback, context) =
+            (callback.filter(|_| !exiting::is_over())?, self.context.pointer());
+        let result = exiting::call_host(move || call(callback, context));
+        exiting::note_first(&self.has_returned[number]);
+        Some(result)
+    }
+}
+
+/// Also checks that the fields agree with each other.
+fn execution_of(host: &mako_raft_host) -> Result<Execution, Error> {
+    let invalid = |text: &str| Err(Error::Invalid(text.to_owned()));
+    let declaration = step_down::declaration_of(host.on_step_down, "host.on_step_down");
+    let declaration = declaration.map_err(|error| Error::Invalid(error.to_string()))?;
+    if host.apply.is_none() {
+        return invalid("host.apply is null");
+    }
+    if host.save.is_some() != host.load.is_some() {
+        return invalid("only one of host.save and host.load is null; give both or neither");
+    }
+    if host.pause.is_some() != host.resume.is_some() {
+        return invalid("only one of host.pause and host.resume is null; give both or neither");
+    }
+    match (host.executes_before_submit, host.pause, declaration) {
+        (false, None, OnStepDown::Unknown) => Ok(Execution::AfterCommit),
+        (false, ..) => invalid("host.pause and host.on_step_down need host.executes_before_submit"),
+        (true, None, _) => Ok(Execution::BeforeSubmit(declaration)),
+        (true, _, OnStepDown::Unknown | OnStepDown::Reload) => Ok(Execution::BeforeSubmitWithPause),
+        (true, ..) => {
+            invalid("host.pause implies MAKO_RAFT_STEP_DOWN_RELOAD, and host.on_step_down differs")
+        }
+    }
+}
+
+// SAFETY, for every call below: the host gave the function for this context, which lives as long as
+// `self`. The other pointers are to local variables, and the header limits their use to the call.
+impl Host for ForeignHost {
+    fn apply(&self, Log { partition, slot, bytes, is_own }: Log<'_>) -> Vec<u8> {
+        let (length, bytes) = (bytes.len(), bytes.as_ptr().cast());
+        let log = mako_raft_committed_log { partition, slot, bytes, length, is_own };
+        let mut response = Vec::new();
+        let mut output = mako_raft_output(Stream::new(&mut response));
+        let (log, output) = (&raw const log, &raw mut output);
+        self.call(0, self.apply, |apply, context| unsafe { apply(context, log, output) });
+        response
+    }
+
+    fn save(&self, partition: u32, output: &mut dyn Write) -> io::Result<()> {
+        let mut output = mako_raft_output(Stream::new(output));
+        let pointer = &raw mut output;
+        let saved =
+            self.call(1, self.save, |save, context| unsafe { save(context, partition, pointer) });
+        output.0.result(saved, "save")
+    }
+
+    fn load(&self, partition: u32, input: &mut dyn Read) -> io::Result<()> {
+        let mut input = mako_raft_input(Stream::new(input));
+        let pointer = &raw mut input;
+        let loaded =
+            self.call(2, self.load, |load, context| unsafe { load(context, partition, pointer) });
+        input.0.result(loaded, "load")
+    }
+
+    fn leadership_changed(&self, is_leader: bool) {
+        let code = i32::from(is_leader);
+        self.call(3, self.leadership_changed, |changed, context| unsafe { changed(context, code) });
+    }
+
+    fn execution(&self) -> Execution {
+        self.execution
+    }
+
+    fn has_snapshots(&self) -> bool {
+        self.save.is_some()
+    }
+
+    fn pause(&self) {
+        self.call(4, self.pause, |pause, context| unsafe { pause(context) });
+    }
+
+    fn resume(&self) {
+        self.call(5, self.resume, |resume, context| unsafe { resume(context) });
+    }
+}
+
+/// Keeps the first error, so that a callback that ignores a status cannot report success.
+struct Stream<T> {
+    inner: T,
+    error: Option<io::Error>,
+}
+
+impl<T> Stream<T> {
+    fn new(inner: T) -> Self {
+        Self { inner, error: None }
+    }
+
+    fn attempt<R>(&mut self, operation: impl FnOnce(&mut T) -> io::Result<R>) -> Result<R, Error> {
+        let result = operation(&mut self.inner);
+        result.map_err(|error| Error::Unfinished(self.error.get_or_insert(error).to_string()))
+    }
+
+    /// The result of the callback that has used the stream.
+    fn result(self, returned: Option<bool>, callback: &str) -> io::Result<()> {
+        match (self.error, returned) {
+            (Some(error), _) => Err(error),
+            (None, Some(true)) => Ok(()),
+            (None, _) => Err(io::Error::other(format!("the {callback} callback returned false"))),
+        }
+    }
+}
+
+/// Appends a copy of `length` bytes to a response or to a saved state.
+///
+/// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_output_write(
+    output: *mut mako_raft_output<'_>,
+    bytes: *const c_void,
+    length: usize,
+) -> mako_raft_status {
+    checked(|| {
+        not_null(output, "output")?;
+        // SAFETY: the output of the running callback, and `length` bytes.
+        let (output, bytes) = unsafe { (&mut *output, elements(bytes.cast(), length, "bytes")?) };
+        output.0.attempt(|output| output.write_all(bytes))
+    })
+}
+
+/// Reads the next `capacity` bytes of a saved state, and stores in `*length` how many there were.
+/// That is less than `capacity` only at the end.
+///
+/// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load has been cancelled.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_input_read(
+    input: *mut mako_raft_input<'_>,
+    buffer: *mut c_void,
+    capacity: usize,
+    length: *mut usize,
+) -> mako_raft_status {
+    checked(|| {
+        not_null(input, "input")?;
+        not_null(buffer, "buffer")?;
+        not_null(length, "length")?;
+        // SAFETY: the input of the running callback, and room for `capacity` bytes, which are only written.
+        let (input, mut rest) =
+            unsafe { (&mut *input, std::slice::from_raw_parts_mut(buffer.cast::<u8>(), capacity)) };
+        while !rest.is_empty() {
+            match input.0.attempt(|input| input.read(rest))? {
+                0 => break,
+                read => rest = &mut rest[read..],
+            }
+        }
+        // SAFETY: not null, so the caller's variable.
+        unsafe { *length = capacity - rest.len() };
+        Ok(())
+    })
+}

@@ -1,0 +1,148 @@
+//! Starts and ends a shard handle.
+
+use std::ffi::c_char;
+use std::sync::Arc;
+
+use crate::config::{self, Builder, Configuration};
+use crate::ffi::boundary::infallible;
+use crate::ffi::{exiting, forked, logging, mako_raft_status};
+use crate::sys::signals;
+use crate::{Error, Shard};
+
+use super::host::{mako_raft_host, ForeignHost};
+use super::registry::Registration;
+use super::{checked, elements, not_null, required, string};
+
+/// One running replica of a shard. A process may hold any number of them, with or without the
+/// default shard of mako_raft_setup. A `timeout_ms` below 0 means no limit.
+pub struct mako_raft_shard {
+    pub(super) shard: Arc<Shard>,
+    _registration: Registration,
+}
+
+/// A name and its value.
+#[repr(C)]
+pub struct mako_raft_pair {
+    /// The name of a member, or a key of the `raft` section.
+    pub name: *const c_char,
+    /// The member's HOST:PORT, or the value of the setting.
+    pub value: *const c_char,
+}
+
+/// Starts the replica named `process` of the shard that the YAML `files` describe, and returns
+/// without waiting for its peers. The variables MAKO_RAFT_* apply. `*host` is copied. `*shard` is
+/// stored before the first callback can run, and is null after an error.
+///
+/// Errors: MAKO_RAFT_INVALID for a wrong argument, file or setting; MAKO_RAFT_IO if the port or
+/// the data directory cannot be used.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_start(
+    process: *const c_char,
+    files: *const *const c_char,
+    file_count: usize,
+    host: *const mako_raft_host,
+    shard: *mut *mut mako_raft_shard,
+) -> mako_raft_status {
+    // SAFETY: the caller gives C strings, an array of `file_count`, a host and a variable.
+    unsafe {
+        start(host, shard, || {
+            let files =
+                elements(files, file_count, "files")?.iter().map(|&file| string(file, "a file"));
+            let files = files.collect::<Result<Vec<_>, _>>()?;
+            Ok(config::from_files(&files, &string(process, "process")?)?)
+        })
+    }
+}
+
+/// The same without files, and without the variables MAKO_RAFT_*. Every replica must be given the
+/// same `members` in the same order; the first one is the preferred leader. `settings` are keys of
+/// the `raft` section, such as "data_dir" or "tls.ca".
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_start_with(
+    process: *const c_char,
+    partitions: u32,
+    members: *const mako_raft_pair,
+    member_count: usize,
+    settings: *const mako_raft_pair,
+    setting_count: usize,
+    host: *const mako_raft_host,
+    shard: *mut *mut mako_raft_shard,
+) -> mako_raft_status {
+    // SAFETY: the caller gives C strings, arrays with these counts, a host and a variable.
+    unsafe {
+        start(host, shard, || {
+            let mut builder = Builder::new(&string(process, "process")?).partitions(partitions);
+            for member in elements(members, member_count, "members")? {
+                let name = string(member.name, "the name of a member")?;
+                builder = builder.member(&name, &string(member.value, "the address of a member")?);
+            }
+            for setting in elements(settings, setting_count, "settings")? {
+                let key = string(setting.name, "the key of a setting")?;
+                builder = builder.set(&key, &string(setting.value, "the value of a setting")?);
+            }
+            Ok(builder.build()?)
+        })
+    }
+}
+
+/// # Safety
+/// `host` is as [`ForeignHost::new`] requires, and `handle` is null or writable.
+unsafe fn start(
+    host: *const mako_raft_host,
+    handle: *mut *mut mako_raft_shard,
+    configure: impl FnOnce() -> Result<Configuration, Error>,
+) -> mako_raft_status {
+    forked::watch();
+    logging::settled(checked(|| {
+        logging::install();
+        // SAFETY: by the caller's promise, here and for each use of `handle`.
+        let host = unsafe {
+            super::store(handle, std::ptr::null_mut);
+            Arc::new(ForeignHost::new(host)?)
+        };
+        not_null(handle, "shard")?;
+        exiting::watch();
+        signals::blocked(|| {
+            let (shard, starter) = Shard::bind_host(configure()?, host)?;
+            let shard = Arc::new(shard);
+            let owned =
+                mako_raft_shard { _registration: Registration::new(&shard)?, shard: shard.clone() };
+            let owned = Box::into_raw(Box::new(owned));
+            unsafe { *handle = owned };
+            // SAFETY: a failed start has ended its threads, so nothing else uses the handle.
+            shard.run(starter).inspect_err(|_| unsafe {
+                *handle = std::ptr::null_mut();
+                drop(Box::from_raw(owned));
+            })
+        })
+    }))
+}
+
+/// Stops accepting logs, waits at most raft.drain_ms for the accepted ones, and ends the replica's
+/// threads. Other threads may use the handle meanwhile. A repeated call returns the same status.
+///
+/// Errors: MAKO_RAFT_UNFINISHED if a callback is still running after 10 s; MAKO_RAFT_ORDER inside a
+/// callback.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_shutdown(
+    shard: *const mako_raft_shard,
+) -> mako_raft_status {
+    // SAFETY: null or a live handle.
+    logging::settled(checked(|| unsafe { required(shard, "shard") }?.shard.shutdown()))
+}
+
+/// Shuts the replica down if it is still running, calls the host's destructor and frees the handle.
+/// Callbacks may use the handle until the shutdown has ended; other threads must not. If a callback
+/// cannot be waited for, the replica is stopped and the handle is never freed. Null is ignored.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
+    logging::settled(infallible((), || {
+        // SAFETY: null or a live handle.
+        let Some(handle) = (unsafe { shard.as_ref() }) else { return };
+        match handle.shard.shutdown() {
+            // SAFETY: made by `Box::into_raw` in `start`, and no callback is left that could use it.
+            Ok(()) => drop(unsafe { Box::from_raw(shard) }),
+            Err(_) => handle.shard.abandon(),
+        }
+    }));
+}
