@@ -1,30 +1,31 @@
-//! The committed C header against what cbindgen makes of `src/ffi` now.
+//! Compares the committed C header with the one that `build.rs` generates from `src/ffi`.
 
 use std::fs;
-use std::path::Path;
 
-const GENERATED: &str = env!("MAKO_RAFT_GENERATED_HEADER");
+const GENERATED: &str = include_str!(env!("MAKO_RAFT_GENERATED_HEADER"));
+const COMMITTED_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/include/mako_raft.h");
 
-fn committed() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("include/mako_raft.h");
-    fs::read_to_string(path).expect("include/mako_raft.h is committed")
-}
-
-/// A build updates the committed file, so that this fails only where it was told not to
-/// (`MAKO_RAFT_HEADER=check`, as scripts/test.sh does) or could not.
 #[test]
-fn the_committed_header_is_what_the_source_says() {
-    let generated = fs::read_to_string(GENERATED).expect("build.rs wrote it");
-    assert!(
-        committed() == generated,
-        "include/mako_raft.h differs from src/ffi: build without MAKO_RAFT_HEADER=check and commit it"
+fn the_committed_header_matches_the_source() {
+    let committed = fs::read_to_string(COMMITTED_PATH).unwrap_or_default();
+    if committed == GENERATED {
+        return;
+    }
+    if std::env::var_os("MAKO_RAFT_ACCEPT").is_some() {
+        fs::write(COMMITTED_PATH, GENERATED).expect("include/mako_raft.h is writable");
+        return;
+    }
+    let equal = committed.lines().zip(GENERATED.lines()).take_while(|(old, new)| old == new);
+    panic!(
+        "include/mako_raft.h does not match src/ffi, starting at line {}. \
+         Update it with: MAKO_RAFT_ACCEPT=1 cargo test --workspace --test header",
+        equal.count() + 1
     );
 }
 
 #[test]
 fn every_function_of_the_header_is_documented() {
-    let header = committed();
-    let lines: Vec<&str> = header.lines().collect();
+    let lines: Vec<&str> = GENERATED.lines().collect();
     let mut functions = 0;
     for (at, line) in lines.iter().enumerate() {
         let declares = line.contains(" mako_raft_") || line.contains("*mako_raft_");
