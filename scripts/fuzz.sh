@@ -1,63 +1,107 @@
-#!/bin/sh
-# Fuzzes what reads bytes of others (docs/testing.md, "Fuzzing").
-#   scripts/fuzz.sh [TARGET...] [--minutes M]     each target for M minutes (1), from its committed corpus
-# Works with a stable toolchain. New inputs go to fuzz/work/TARGET, a find to fuzz/artifacts/TARGET; copy a find to
-# fuzz/corpus/TARGET once its cause is fixed. Ends with 1 on a find: a panic, an overflow, an input that takes more than
-# 20 s, one allocation of more than 64 MiB, or more than 1 GiB in all; with 2 if nothing could be fuzzed.
-set -eu
-cd "$(dirname "$0")/.."
-export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
-export RUSTC_BOOTSTRAP=1
-minutes=1
-targets=
-wrong_line() {
-    echo "fuzz.sh: $1" >&2
-    echo "usage: scripts/fuzz.sh [TARGET...] [--minutes M]; targets:" $(ls fuzz/fuzz_targets | sed 's/\.rs$//') >&2
-    exit 2
+#!/usr/bin/env bash
+# Fuzzes the code that parses external input (docs/testing.md, "Fuzzing"). Works with a stable toolchain.
+#   scripts/fuzz.sh [TARGET...] [--minutes M]     fuzzes each target for M minutes (default 1), starting from its corpus
+#   scripts/fuzz.sh --add TARGET FILE...          adds these inputs to the corpus, fuzz/corpus/TARGET.txt
+# New inputs go to fuzz/work/TARGET, and failing ones to fuzz/artifacts/TARGET. A failure is a panic, an overflow, an
+# input that takes more than 20 s, an allocation of more than 64 MiB, or more than 1 GiB in total.
+# The exit status is 1 after a failure, and 2 if nothing could be fuzzed.
+set -euo pipefail
+# shellcheck source=scripts/tools.sh
+. "$(dirname "$0")/tools.sh"
+
+all_targets=()
+for file in "$root_dir"/fuzz/fuzz_targets/*.rs; do all_targets+=("$(basename "$file" .rs)"); done
+
+check_target() {
+  [ -e "$root_dir/fuzz/fuzz_targets/$1.rs" ] || wrong_line "no such target: \"$1\". The targets are: ${all_targets[*]}"
 }
+
+# A corpus has one line per input: a name, a space, and the bytes in hexadecimal.
+add_inputs() { # TARGET FILE...
+  local corpus=$root_dir/fuzz/corpus/$1.txt file name
+  shift
+  for file in "$@"; do
+    [[ -f $file && -r $file ]] || wrong_line "cannot read the file \"$file\""
+  done
+  touch "$corpus"
+  for file in "$@"; do
+    name=$(basename -- "$file")
+    echo "${name//[^A-Za-z0-9._-]/_} $(od -An -v -tx1 <"$file" | tr -d ' \n')" >>"$corpus"
+  done
+  LC_ALL=C sort -u -o "$corpus" "$corpus"
+}
+
+# Writes one file per input, as libFuzzer expects. The line number keeps inputs with the same name apart.
+unpack_corpus() { # TARGET DIRECTORY
+  local name bytes line=0
+  rm -rf "$2"
+  mkdir -p "$2"
+  while read -r name bytes; do
+    line=$((line + 1))
+    printf '%b' "$bytes" >"$2/$line-$name"
+  done < <(awk '{ gsub(/../, "\\\\x&", $2); print }' "fuzz/corpus/$1.txt")
+}
+
+if [ "${1:-}" = --add ]; then
+  [ $# -ge 3 ] || wrong_line "--add needs a target and at least one file"
+  check_target "$2"
+  add_inputs "${@:2}"
+  exit
+fi
+
+minutes=1
+targets=()
 while [ $# -gt 0 ]; do
-    case "$1" in
-        --minutes)
-            [ $# -gt 1 ] || wrong_line "--minutes needs a value"
-            minutes=$2
-            shift 2
-            ;;
-        -*) wrong_line "no such option: \"$1\"" ;;
-        *)
-            [ -e "fuzz/fuzz_targets/$1.rs" ] || wrong_line "no such target: \"$1\""
-            targets="$targets $1"
-            shift
-            ;;
-    esac
+  case "$1" in
+    --minutes)
+      [ $# -gt 1 ] || wrong_line "--minutes needs a value"
+      minutes=$2
+      shift
+      ;;
+    -*) wrong_line "no such option: \"$1\"" ;;
+    *)
+      check_target "$1"
+      targets+=("$1")
+      ;;
+  esac
+  shift
 done
 case "$minutes" in
-    "" | . | *[!0-9.]* | *.*.*) wrong_line "--minutes takes a number, not \"$minutes\"" ;;
+  "" | . | *[!0-9.]* | *.*.*) wrong_line "--minutes takes a number, not \"$minutes\"" ;;
 esac
-[ -n "$targets" ] || targets=$(ls fuzz/fuzz_targets | sed 's/\.rs$//')
+[ ${#targets[@]} -gt 0 ] || targets=("${all_targets[@]}")
 seconds=$(awk "BEGIN { print int($minutes * 60) }")
-# To libFuzzer 0 is no limit.
+# libFuzzer treats 0 as no limit.
 [ "$seconds" -gt 0 ] || wrong_line "--minutes takes more than a second, not \"$minutes\""
+
+cd "$root_dir"
+export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
+export RUSTC_BOOTSTRAP=1
 if ! cargo fuzz --version >/dev/null 2>&1; then
-    echo "cargo-fuzz is missing; install it with: cargo install --locked cargo-fuzz" >&2
-    exit 2
+  echo "cargo-fuzz is missing; install it with: cargo install --locked cargo-fuzz" >&2
+  exit 2
 fi
 mkdir -p fuzz/work
+# No sanitizer: the targets reach only safe code, and these builds check overflows and bounds.
 if ! cargo fuzz build --sanitizer none --dev >fuzz/work/build.log 2>&1; then
-    tail -30 fuzz/work/build.log >&2
-    echo "fuzz.sh: the targets can't be built; nothing was fuzzed" >&2
-    exit 2
+  tail -30 fuzz/work/build.log >&2
+  echo "fuzz.sh: the targets cannot be built; nothing was fuzzed" >&2
+  exit 2
 fi
-found=0
-for target in $targets; do
-    mkdir -p "fuzz/work/$target"
-    log="fuzz/work/$target.log"
-    # No sanitizer: safe code, and overflows and bounds are checked in these builds anyway.
-    if cargo fuzz run --sanitizer none --dev "$target" "fuzz/work/$target" "fuzz/corpus/$target" -- \
-        -max_total_time="$seconds" -timeout=20 -malloc_limit_mb=64 -rss_limit_mb=1024 -max_len=4096 \
-        -print_final_stats=1 >"$log" 2>&1
-    then result="no find"; else result="FIND, see fuzz/artifacts/$target and $log"; found=1; fi
-    executions=$(sed -n 's/^stat::number_of_executed_units: *//p' "$log" | tail -1)
-    coverage=$(sed -n 's/^#.* cov: \([0-9]*\) .*/\1/p' "$log" | tail -1)
-    echo "$target: ${executions:-no} executions, ${coverage:-?} edges, $result"
+status=0
+for target in "${targets[@]}"; do
+  work=fuzz/work/$target
+  mkdir -p "$work"
+  unpack_corpus "$target" "$work.corpus"
+  result="no failure"
+  if ! cargo fuzz run --sanitizer none --dev "$target" "$work" "$work.corpus" -- \
+    -max_total_time="$seconds" -timeout=20 -malloc_limit_mb=64 -rss_limit_mb=1024 -max_len=4096 \
+    -print_final_stats=1 >"$work.log" 2>&1; then
+    result="FAILED, see fuzz/artifacts/$target and $work.log"
+    status=1
+  fi
+  executions=$(sed -n 's/^stat::number_of_executed_units: *//p' "$work.log" | tail -1)
+  coverage=$(sed -n 's/^#.* cov: \([0-9]*\) .*/\1/p' "$work.log" | tail -1)
+  echo "$target: ${executions:-no} executions, ${coverage:-?} edges, $result"
 done
-exit $found
+exit "$status"

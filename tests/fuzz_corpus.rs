@@ -1,11 +1,11 @@
-//! Replays the committed corpus of every fuzz target (`fuzz/`, docs/testing.md), and bounds what one input may make us
-//! allocate. A find of the fuzzer becomes a file in `fuzz/corpus/TARGET/`. One test only: the counters are global.
+//! Replays the committed corpus of every fuzz target, and limits the memory that one input may
+//! need. There is only one test, because the allocation counters are global.
 
 #[path = "../fuzz/src/lib.rs"]
 mod fuzz;
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Live memory that one input may need at most. `scripts/fuzz.sh` gives libFuzzer the same bound for one allocation.
@@ -33,30 +33,32 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-fn inputs(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));
-    let mut out: Vec<PathBuf> = entries.map(|entry| entry.expect("it can be listed").path()).collect();
-    out.sort();
-    out
+/// Parses a line of a corpus file: a name, a space, and the input in hexadecimal.
+fn parse_input(line: &str) -> Option<(&str, Vec<u8>)> {
+    // An editor may have removed the space before an empty input.
+    let (name, hex) = line.split_once(' ').unwrap_or((line, ""));
+    let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+    Some((name, (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?))
 }
 
 #[test]
 fn no_input_of_the_corpus_panics_or_takes_much_memory() {
-    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus");
-    for (name, target) in fuzz::TARGETS {
-        let inputs = inputs(&corpus.join(name));
-        assert!(inputs.len() >= 10, "{name}: only {} inputs", inputs.len());
-        let mut most = 0;
-        for path in &inputs {
-            let input = std::fs::read(path).expect("it can be read");
+    for (target, run) in fuzz::TARGETS {
+        let file = format!("fuzz/corpus/{target}.txt");
+        let corpus = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(&file))
+            .unwrap_or_else(|error| panic!("{file}: {error}"));
+        assert!(corpus.lines().count() >= 10, "{file} has fewer than 10 inputs");
+        for (line, number) in corpus.lines().zip(1..) {
+            let (name, input) = parse_input(line).unwrap_or_else(|| {
+                panic!("{file}:{number}: expected a name and hexadecimal bytes")
+            });
+            // If the target panics, the last line of the output names the input.
+            println!("{file}:{number}: {name}");
             let before = LIVE.load(Ordering::Relaxed);
             PEAK.store(before, Ordering::Relaxed);
-            // A panic names the input by what was printed last.
-            println!("{}", path.display());
-            target(&input);
-            most = most.max(PEAK.load(Ordering::Relaxed) - before);
-            assert!(most <= LIVE_BYTES_MAX, "{}: {most} bytes", path.display());
+            run(&input);
+            let peak = PEAK.load(Ordering::Relaxed) - before;
+            assert!(peak <= LIVE_BYTES_MAX, "{file}:{number}: {name} needs {peak} bytes");
         }
-        println!("{name}: {} inputs, at most {most} bytes live", inputs.len());
     }
 }

@@ -19,7 +19,7 @@ mod said;
 /// One target.
 pub type Target = fn(&[u8]);
 
-/// Every target by its name, which is also its corpus folder's.
+/// Every target by its name, which is also the name of its file in `corpus/`.
 pub const TARGETS: [(&str, Target); 13] = [
     ("arguments", arguments::run),
     ("c_abi", c_abi::run),
