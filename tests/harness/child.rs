@@ -1,12 +1,11 @@
 //! A test that needs a process to itself: it closes descriptors, gives up rights, counts memory, or
 //! leaves threads behind.
 
-use std::any::type_name;
 use std::io::Write;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::path::Path;
-use std::process::Command;
 
+use super::process::this_test;
 use super::SOON;
 
 /// Where the child writes why it failed.
@@ -14,25 +13,15 @@ const REPORT: &str = "MAKO_RAFT_TEST_REPORT";
 
 /// Runs `body` in a process of its own, which is this program with the calling test alone. `body`
 /// gets a path for a data directory, where nothing is yet.
-pub fn in_a_process<Body: Fn(&Path)>(body: Body) {
+pub fn in_a_process(body: impl Fn(&Path)) {
     if let Some(report) = std::env::var_os(REPORT) {
         be_the_child(Path::new(&report), &body);
     }
     let place = tempfile::tempdir().unwrap();
     let report = place.path().join("report");
-    let child = this_test_alone::<Body>().env(REPORT, &report).output().unwrap();
+    let child = this_test().env(REPORT, &report).output().unwrap();
     let ended = std::fs::read_to_string(&report).unwrap_or_else(|error| error.to_string());
     assert_eq!(ended, "passed", "{child:?}");
-}
-
-/// This program with one test, which is the function that `Body` was written in.
-pub fn this_test_alone<Body>() -> Command {
-    // "program::module::test::{{closure}}"
-    let path = type_name::<Body>().trim_end_matches("::{{closure}}");
-    let (_, test) = path.split_once("::").expect("a test is in a program");
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", test, "--nocapture"]);
-    command
 }
 
 fn be_the_child(report: &Path, body: &impl Fn(&Path)) -> ! {

@@ -7,6 +7,7 @@
 //! | `cluster.rs` | replica processes with their threads and sockets, several in one test process |
 //! | `library.rs` | the library as a host calls it, with a configuration file |
 //! | `child.rs` | a test that needs a process to itself, on any level |
+//! | `process.rs` | the one place that starts a test program again as a child process |
 
 #![allow(dead_code, reason = "no test program uses all of it")]
 
@@ -17,6 +18,7 @@ pub mod child;
 pub mod cluster;
 pub mod library;
 pub mod lines;
+pub mod process;
 pub mod replicas;
 
 /// By when what a test waits for must have happened, also on a busy machine.

@@ -4,7 +4,7 @@
 use std::ffi::{c_char, c_void, CString};
 use std::io::{BufRead, BufReader, PipeReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::{ChildStdout, Stdio};
 use std::ptr::null_mut;
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use mako_raft::ffi::setup::{mako_raft_setup, mako_raft_setup2};
 use mako_raft::ffi::submission::{mako_raft_submit, mako_raft_wait_for_submit};
 
 use crate::harness::address::own_address;
-use crate::harness::child::this_test_alone;
 use crate::harness::library::{Shard, SHOWS_STATUS, STATUS_PORT};
+use crate::harness::process::{this_test, Process};
 
 /// Set in the replica, to the address that it listens on.
 const ROLE: &str = "HUNG_STDERR_REPLICA";
@@ -67,11 +67,10 @@ fn be_the_replica(host: &str) -> ! {
 }
 
 /// A replica that has delivered a log, the end of its standard error that nobody has read yet, and
-/// the rest of its output. It is this program with the calling test alone, which gets here as well;
-/// `body` is what it does then.
-fn replica<Body: Fn(&str)>(body: Body) -> (Child, PipeReader, BufReader<ChildStdout>, String) {
+/// the rest of its output. It is this program with the calling test alone, which gets here as well.
+fn replica() -> (Process, PipeReader, BufReader<ChildStdout>, String) {
     if let Ok(host) = std::env::var(ROLE) {
-        body(&host);
+        be_the_replica(&host);
     }
     let host = own_address();
     let (stderr, full) = std::io::pipe().unwrap();
@@ -79,14 +78,14 @@ fn replica<Body: Fn(&str)>(body: Body) -> (Child, PipeReader, BufReader<ChildStd
     while (&full).write(&[b'\n'; 4096]).is_ok() {}
     while (&full).write(b"\n").is_ok() {}
     rustix::io::ioctl_fionbio(&full, false).unwrap();
-    let mut child = this_test_alone::<Body>()
-        .env(ROLE, &host)
-        .env_remove("RUST_LOG")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(full)
-        .spawn()
-        .unwrap();
+    let mut child = Process::spawn(
+        this_test()
+            .env(ROLE, &host)
+            .env_remove("RUST_LOG")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(full),
+    );
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
     while line != "delivered\n" {
@@ -98,7 +97,7 @@ fn replica<Body: Fn(&str)>(body: Body) -> (Child, PipeReader, BufReader<ChildStd
 
 #[test]
 fn a_replica_whose_log_collector_hangs_delivers_and_says_later_what_was_dropped() {
-    let (mut child, stderr, _output, host) = replica(|host| be_the_replica(host));
+    let (mut child, stderr, _output, host) = replica();
     let mut status = String::new();
     TcpStream::connect((host.as_str(), STATUS_PORT)).unwrap().read_to_string(&mut status).unwrap();
     let dropped: u32 =
@@ -125,7 +124,7 @@ fn a_replica_whose_log_collector_hangs_delivers_and_says_later_what_was_dropped(
 
 #[test]
 fn a_process_whose_log_collector_hangs_for_good_ends_all_the_same() {
-    let (mut child, _stderr, _output, _) = replica(|host| be_the_replica(host));
+    let (mut child, _stderr, _output, _) = replica();
     child.stdin.take().unwrap().write_all(b"go on\n").unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(7));
 }

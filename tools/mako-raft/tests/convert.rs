@@ -5,19 +5,22 @@
 //! for a while. In the end localhost alone had one more log of partition 0, and the beginning of a
 //! long one of partition 1.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+#[path = "../../../tests/harness/process.rs"]
+mod process;
+
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use mako_raft::helper::{self, CallbackRole, HelperError};
 
+use process::Process;
+
 const SOON: Duration = Duration::from_secs(30);
 /// Complete logs of each partition.
 const LOGS: [u64; 3] = [17, 12, 6];
-/// The arguments of a replica: this program becomes one with them.
-const REPLICA: &str = "MAKO_RAFT_TEST_REPLICA";
 
 /// As it was submitted then.
 fn log(partition: u32, slot: u64) -> Vec<u8> {
@@ -98,19 +101,14 @@ fn text(output: &Output) -> String {
 
 /// A replica in a process of its own.
 struct Replica {
-    child: Child,
+    _process: Process,
     /// Partition and slot of each log that a callback got, in the order of the calls.
     delivered: Receiver<(usize, u64)>,
 }
 
 impl Replica {
-    fn start(test: &str, arguments: &[String]) -> Self {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", test])
-            .env(REPLICA, arguments.join("\n"))
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+    fn start(arguments: &[String]) -> Self {
+        let mut child = Process::spawn(process::replica(arguments).stdout(Stdio::piped()));
         let (tell, delivered) = mpsc::channel();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         std::thread::spawn(move || {
@@ -123,7 +121,7 @@ impl Replica {
                 }
             }
         });
-        Self { child, delivered }
+        Self { _process: child, delivered }
     }
 
     /// Each partition's callbacks get its logs in order, through one that was submitted after the
@@ -138,26 +136,17 @@ impl Replica {
     }
 }
 
-impl Drop for Replica {
-    fn drop(&mut self) {
-        self.child.kill().expect("it runs to the end");
-        self.child.wait().unwrap();
-    }
-}
-
 /// Says which logs its callbacks get, and submits one to each partition when it leads.
-fn be_a_replica(arguments: &str) -> ! {
-    let arguments = std::iter::once("").chain(arguments.split('\n'));
-    helper::setup(&arguments.map(String::from).collect::<Vec<_>>()).unwrap();
+fn be_a_replica(arguments: &[String]) -> ! {
+    helper::setup(arguments).unwrap();
     for (partition, logs) in (0..).zip(LOGS) {
         for role in [CallbackRole::Leader, CallbackRole::Follower] {
             let say = move |call: helper::LogCall<'_>| {
                 assert_eq!(call.log.bytes(), log(partition, call.slot));
                 let is_new = call.slot > logs;
                 assert!(is_new || role == CallbackRole::Follower, "nobody here has executed it");
-                // Not `println!`, which the test harness keeps.
-                let line = format!("log {partition} {}\n", call.slot);
-                std::io::stdout().write_all(line.as_bytes()).unwrap();
+                // On a single core, the test runner leaves its own line unfinished.
+                println!("\nlog {partition} {}", call.slot);
                 0
             };
             helper::register_log(role, partition, Box::new(say)).unwrap();
@@ -177,8 +166,7 @@ fn be_a_replica(arguments: &str) -> ! {
 
 #[test]
 fn a_converted_replica_has_all_logs_and_the_others_get_them_from_it() {
-    const NAME: &str = "a_converted_replica_has_all_logs_and_the_others_get_them_from_it";
-    if let Ok(arguments) = std::env::var(REPLICA) {
+    if let Some(arguments) = process::replica_arguments() {
         be_a_replica(&arguments);
     }
     let shard = Shard::new();
@@ -194,10 +182,10 @@ fn a_converted_replica_has_all_logs_and_the_others_get_them_from_it() {
     // seconds.
     let segment = shard.path("localhost/group-0/segment-0000000001.log");
     std::fs::File::options().write(true).open(segment).unwrap().set_len(64 << 10).unwrap();
-    let first = Replica::start(NAME, &shard.arguments("localhost", "localhost"));
+    let first = Replica::start(&shard.arguments("localhost", "localhost"));
     first.expect_all("localhost");
     let others = ["p1", "p2"]
-        .map(|name| (name, Replica::start(NAME, &shard.arguments(name, &format!("{name}.empty")))));
+        .map(|name| (name, Replica::start(&shard.arguments(name, &format!("{name}.empty")))));
     others.iter().for_each(|(name, replica)| replica.expect_all(name));
 }
 

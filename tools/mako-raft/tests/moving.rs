@@ -3,12 +3,14 @@
 
 #[path = "../../../tests/harness/address.rs"]
 mod address;
+#[path = "../../../tests/harness/process.rs"]
+mod process;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -16,9 +18,9 @@ use std::time::{Duration, Instant};
 use mako_raft::helper::{self, CallbackRole};
 use serde_json::Value;
 
+use process::Process;
+
 const SOON: Duration = Duration::from_secs(60);
-/// The arguments of a replica: this program becomes one with them.
-const REPLICA: &str = "MAKO_RAFT_TEST_REPLICA";
 /// Where a replica writes what it is given and what it accepts.
 const RECORDS: &str = "MAKO_RAFT_TEST_RECORDS";
 /// In the order of the files.
@@ -65,17 +67,13 @@ impl Shard {
         let name = PROCESSES[process];
         let (file, data) = (self.path(file), self.path(&format!("data-{name}")));
         let [file, data] = [file, data].map(|path| path.display().to_string());
-        let arguments = ["", "-b", "-f", &file, "-P", name, "-r", &data].join("\n");
-        let test = std::thread::current().name().expect("the test's").to_owned();
-        let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "--nocapture", &test])
-            .env(REPLICA, arguments)
-            .env(RECORDS, self.path(name))
-            .env("XDG_RUNTIME_DIR", self.place.path())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .spawn();
-        Replica(child.unwrap())
+        Replica(Process::spawn(
+            process::replica(&["-b", "-f", &file, "-P", name, "-r", &data])
+                .env(RECORDS, self.path(name))
+                .env("XDG_RUNTIME_DIR", self.place.path())
+                .stdin(Stdio::piped())
+                .stdout(Stdio::null()),
+        ))
     }
 
     /// What the operator types between two steps, until all processes of the file are well, and the
@@ -132,7 +130,7 @@ impl Shard {
 }
 
 /// A running replica.
-struct Replica(Child);
+struct Replica(Process);
 
 impl Replica {
     /// As a host ends in order.
@@ -142,24 +140,15 @@ impl Replica {
     }
 }
 
-impl Drop for Replica {
-    fn drop(&mut self) {
-        // It may have ended.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// A replica that is told to end by the end of its standard input.
 fn be_one_if_told() {
-    let Ok(arguments) = std::env::var(REPLICA) else { return };
+    let Some(arguments) = process::replica_arguments() else { return };
     env_logger::init();
     let records = PathBuf::from(std::env::var_os(RECORDS).expect("given with the arguments"));
     let given = Arc::new(Mutex::new(File::create(records.with_extension("given")).unwrap()));
     let accepted =
         OpenOptions::new().create(true).append(true).open(records.with_extension("accepted"));
     let mut accepted = accepted.unwrap();
-    let arguments: Vec<String> = arguments.split('\n').map(String::from).collect();
     helper::setup(&arguments).unwrap();
     for partition in 0..PARTITIONS {
         for role in [CallbackRole::Leader, CallbackRole::Follower] {

@@ -3,17 +3,19 @@
 #[path = "../../../../tests/harness/address.rs"]
 mod address;
 pub mod database;
+#[path = "../../../../tests/harness/process.rs"]
+pub mod process;
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mako_raft::helper::{self, CallbackRole};
 
+pub use process::Process as Replica;
+
 pub const SOON: Duration = Duration::from_secs(30);
-/// The arguments of a replica: this program becomes one with them.
-const REPLICA: &str = "MAKO_RAFT_TEST_REPLICA";
 /// The shard's directory, if the replica is to register snapshot callbacks.
 const DATABASE: &str = "MAKO_RAFT_TEST_DATABASE";
 /// In the order of the files.
@@ -77,16 +79,12 @@ impl Shard {
     /// Its log is on disk.
     pub fn start(&self, process: &str) -> Replica {
         let data = self.data(process).display().to_string();
-        let arguments = ["", "-b", "-f", &self.file(), "-P", process, "-r", &data].join("\n");
-        let test = std::thread::current().name().expect("the test's").to_owned();
-        let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", &test])
-            .env(REPLICA, arguments)
-            .envs(self.has_snapshots.then_some((DATABASE, self.place.path())))
-            .env("XDG_RUNTIME_DIR", self.place.path())
-            .stdout(Stdio::null())
-            .spawn();
-        Replica(child.unwrap())
+        Replica::spawn(
+            process::replica(&["-b", "-f", &self.file(), "-P", process, "-r", &data])
+                .envs(self.has_snapshots.then_some((DATABASE, self.place.path())))
+                .env("XDG_RUNTIME_DIR", self.place.path())
+                .stdout(Stdio::null()),
+        )
     }
 
     /// The command, as the operator gives it.
@@ -115,32 +113,11 @@ pub fn said(output: &Output) -> String {
     [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes)).concat()
 }
 
-/// A running replica. Dropped: killed.
-pub struct Replica(Child);
-
-impl Replica {
-    /// Stops it with SIGSTOP, and returns when it has stopped.
-    pub fn freeze(&self) {
-        use rustix::process::{kill_process, waitpid, Pid, Signal, WaitOptions};
-        let pid = Pid::from_child(&self.0);
-        kill_process(pid, Signal::STOP).unwrap();
-        waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
-    }
-}
-
-impl Drop for Replica {
-    fn drop(&mut self) {
-        self.0.kill().expect("it runs to the end");
-        self.0.wait().unwrap();
-    }
-}
-
 /// First in each test: a replica that it starts is this program, with this test.
 pub fn be_one_if_told() {
-    let Ok(arguments) = std::env::var(REPLICA) else { return };
+    let Some(arguments) = process::replica_arguments() else { return };
     // With RUST_LOG=info they tell what they do.
     env_logger::init();
-    let arguments: Vec<String> = arguments.split('\n').map(String::from).collect();
     helper::setup(&arguments).unwrap();
     for partition in 0..2 {
         for role in [CallbackRole::Leader, CallbackRole::Follower] {
