@@ -10,6 +10,8 @@
 #   MAKO_USE_RAFT         ON when this is the top project, OFF otherwise; with OFF nothing is defined here.
 #   MAKO_RAFT_TLS         ON by default; with OFF, TLS is left out and the raft.tls settings are an error.
 #   MAKO_RAFT_TESTS       ON: our own tests and examples, under ctest.
+#   MAKO_RAFT_LIBRARY_ONLY
+#                         ON: the top project builds only the library, and installs and packages nothing.
 #   MAKO_RAFT_CARGO       the cargo to call; found on PATH and in ~/.cargo/bin otherwise.
 #   MAKO_RAFT_CARGO_TARGET_DIR
 #                         where cargo builds: its own target folder when this is the top project, else in the build tree.
@@ -38,12 +40,17 @@ if(NOT MAKO_USE_RAFT)
 endif()
 option(MAKO_RAFT_TLS "Build mako-raft with TLS" ON)
 option(MAKO_RAFT_TESTS "Build mako-raft's own tests" OFF)
+if(MAKO_RAFT_IS_TOP)
+  option(MAKO_RAFT_LIBRARY_ONLY "Build only the library: no command, installation or packages" OFF)
+else()
+  # A project that adds us decides itself what it installs.
+  set(MAKO_RAFT_LIBRARY_ONLY ON)
+endif()
 
 set(MAKO_RAFT_ROOT "${CMAKE_CURRENT_SOURCE_DIR}")
 include(cmake/cargo_library.cmake)
 include(cmake/targets.cmake)
-if(MAKO_RAFT_IS_TOP)
-  # A project that adds us decides itself what it installs.
+if(NOT MAKO_RAFT_LIBRARY_ONLY)
   include(cmake/install.cmake)
   include(cmake/package.cmake)
 endif()

@@ -1,4 +1,4 @@
-# Builds libmako_raft with cargo, and as the top project the command mako-raft.
+# Builds libmako_raft with cargo, and the command mako-raft unless MAKO_RAFT_LIBRARY_ONLY is set.
 #
 # Sets: MAKO_RAFT_SONAME, MAKO_RAFT_LIBRARY_DIR, MAKO_RAFT_LIBRARY (the shared library), MAKO_RAFT_COMMAND. A static
 # library is not offered: it would show the symbols of every crate in it, and clash with
@@ -67,7 +67,7 @@ endfunction()
 set(mako_raft_what --lib)
 set(mako_raft_copies "libmako_raft.so=${MAKO_RAFT_LIBRARY}")
 set(mako_raft_byproducts "${MAKO_RAFT_LIBRARY}" "${MAKO_RAFT_LIBRARY_DIR}/libmako_raft.so")
-if(MAKO_RAFT_IS_TOP)
+if(NOT MAKO_RAFT_LIBRARY_ONLY)
   string(APPEND mako_raft_what " --bin=mako-raft")
   list(APPEND mako_raft_copies "mako-raft=${MAKO_RAFT_COMMAND}")
   list(APPEND mako_raft_byproducts "${MAKO_RAFT_COMMAND}")
@@ -75,7 +75,7 @@ endif()
 mako_raft_run_cargo(mako_raft_build "${mako_raft_what}" ${mako_raft_copies})
 set(mako_raft_write_files "")
 # A command for another machine can't print them here.
-if(MAKO_RAFT_IS_TOP AND NOT CMAKE_CROSSCOMPILING)
+if(NOT MAKO_RAFT_LIBRARY_ONLY AND NOT CMAKE_CROSSCOMPILING)
   set(MAKO_RAFT_COMMAND_FILES "${CMAKE_CURRENT_BINARY_DIR}/command_files")
   set(mako_raft_write_files COMMAND "${CMAKE_COMMAND}" -D "COMMAND=${MAKO_RAFT_COMMAND}"
     -D "TO=${MAKO_RAFT_COMMAND_FILES}" -P "${MAKO_RAFT_ROOT}/cmake/command_files.cmake")

@@ -8,10 +8,11 @@ set -euo pipefail
 no_arguments "$@"
 # shellcheck disable=SC2119
 need_tools
-echo "Building (release; the first time takes a few minutes) ..."
+echo "Building (the first time takes a few minutes) ..."
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-(build_tests Release snapshot_test) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
+# The Debug build is optimised enough for the demo, needs no link-time optimisation, and is shared with the tests.
+(build_tests Debug snapshot_test) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
 echo
-cd "$root_dir/build/release"
+cd "$root_dir/build/debug"
 timeout 180 ctest/snapshots/snapshot-test ctest/snapshots/snapshot_host bin/mako-raft demo

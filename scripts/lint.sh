@@ -49,13 +49,14 @@ while read -r file; do has_format "$file" rustfmt --edition 2021; done < <(linte
 while read -r file; do
   has_format "$file" clang-format --assume-filename="$file"
 done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
-while read -r file; do
-  clang-tidy --quiet "$file" -- -std=c++17 -Iinclude 2>/dev/null || failed=1
-done < <(linted '*.cc')
+# In the background, because clang-tidy uses one core, and so does clippy for much of its time.
+linted '*.cc' | xargs -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude 2>/dev/null &
+tidy=$!
 mapfile -t scripts < <(linted '*.sh' .ci/run)
 shellcheck -x "${scripts[@]}" || failed=1
 cargo clippy --quiet --locked --workspace --all-targets -- -D warnings || failed=1
 cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1
+wait "$tidy" || failed=1
 
-[ "$failed" -eq 0 ] || echo "scripts/lint.sh --fix mends the format; the rest is for you" >&2
+[ "$failed" -eq 0 ] || echo "scripts/lint.sh --fix corrects the format. Other findings must be fixed by hand." >&2
 exit "$failed"

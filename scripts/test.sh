@@ -1,80 +1,126 @@
 #!/usr/bin/env bash
-# Runs every test: cargo's, then the C and C++ ones under ctest. Installs cmake, a C++ compiler and, for the status page,
-# Chromium where they are missing. The last line is "N passed, N failed", where steps that do not compile or hang count as a failure.
-# Takes some twenty minutes on two cores.
+# Runs the tests.
+#   scripts/test.sh            all of them: Rust, C and C++, planted bugs, the demo and the release library
+#   scripts/test.sh --quick    the unit tests and the faster Rust tests, in under two minutes once they are built
+# Installs cmake, a C++ compiler and Chromium if the full run lacks them. The last line is "N passed, N failed".
+# A step that does not compile, or hangs, counts as one failure.
 set -uo pipefail
+# shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
-no_arguments "$@"
-need_tools chromium chromedriver=chromium-driver openssl curl
-# The network tests report themselves as skipped without these, or without the right to use them.
-[ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
-cd "$root_dir"
+mode=${1:-}
+case "$mode" in
+  "" | --quick) ;;
+  *) wrong_line "no such option: \"$mode\"" ;;
+esac
+[ $# -le 1 ] || wrong_line "unexpected argument: \"$2\""
+cd "$root_dir" || exit 1
+# With this variable, tests overwrite their expected output instead of comparing it.
+unset MAKO_RAFT_ACCEPT
+
+# The limit for one step, so that nothing hangs forever.
+step_seconds=2400
+passed=0 failed=0 skipped=0
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'jobs -pr | xargs -r kill; rm -rf "$work"' EXIT
 
-# The header is compared, not rewritten.
-export MAKO_RAFT_HEADER=check
-# Longest for one step, in seconds: nothing here may hang for ever.
-cargo_limit=2400 build_limit=1200 ctest_limit=1500
+# record STATUS PASSED FAILED SKIPPED: adds the results of a step to the totals.
+record() {
+  passed=$((passed + $2)) failed=$((failed + $3)) skipped=$((skipped + $4))
+  if [ "$1" -ne 0 ] && [ "$3" -eq 0 ]; then failed=$((failed + 1)); fi
+}
 
-echo "== cargo test"
-timeout "$cargo_limit" cargo test --locked --workspace --no-fail-fast 2>&1 | tee "$work/cargo.txt"
-cargo_ok=${PIPESTATUS[0]}
-# What is measured by hand now and then is not forgotten by a change.
-timeout "$cargo_limit" cargo check --locked --benches || cargo_ok=1
+# step COMMAND...: a step that has no test results of its own.
+step() {
+  "$@" && return
+  record 1 0 0 0
+  return 1
+}
 
-echo "== cmake"
-# In a shell of its own: `timeout` runs programs, and `set -e` ends it at the first command that fails.
-timeout "$build_limit" bash -c 'set -e; . scripts/tools.sh; build_tests Debug; echo "$build" >"$1/build"' build "$work"
-ctest_ok=$?
+# cargo_test ARGUMENT...: always of the whole workspace, because a smaller selection of packages
+# changes the features of the dependencies, and cargo would compile them again.
+cargo_test() {
+  timeout "$step_seconds" cargo test --locked --workspace --no-fail-fast "$@" 2>&1 | tee "$work/output"
+  local status=$? counts
+  # "test result: ok. 3 passed; 0 failed; 1 ignored; ..."
+  read -ra counts < <(awk '/^test result:/ { p += $4; f += $6; i += $8 } END { print p + 0, f + 0, i + 0 }' "$work/output")
+  record "$status" "${counts[@]}"
+}
 
-echo "== planted bugs, and mends taken out: does the simulator find them?"
-scripts/plant.sh \
-  && timeout "$cargo_limit" cargo test --locked --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}" \
-    --test simulation -- planted mends 2>&1 | tee -a "$work/cargo.txt"
-planted_ok=${PIPESTATUS[0]}
-if [ "$planted_ok" -ne 0 ]; then cargo_ok=$planted_ok; fi
-
-: >"$work/ctest.txt"
-if [ "$ctest_ok" -eq 0 ]; then
-  echo "== ctest"
-  # Not --test-dir, which is younger than the cmake that is asked for.
-  cd "$(cat "$work/build")"
-  timeout "$ctest_limit" ctest --output-on-failure --parallel 2 --no-tests=error 2>&1 | tee "$work/ctest.txt"
-  ctest_ok=${PIPESTATUS[0]}
-  cd "$root_dir"
-fi
-
-echo "== the demo, and the library as hosts have it: optimised, and linked at once"
-timeout "$build_limit" scripts/demo.sh
-release_ok=$?
-if [ "$release_ok" -eq 0 ]; then
-  timeout "$build_limit" bash -c 'set -e; . scripts/tools.sh; build_tests Release c_abi_test thread_local_destructors unreplayed_freed' build
-  release_ok=$?
-fi
-: >"$work/release.txt"
-if [ "$release_ok" -eq 0 ]; then
-  cd build/release
-  surface='exported_symbols|c_program|thread_local_destructor|unreplayed'
-  timeout "$ctest_limit" ctest --output-on-failure --no-tests=error -R "^surface\..*($surface)" 2>&1 | tee "$work/release.txt"
-  release_ok=${PIPESTATUS[0]}
-  cd "$root_dir"
-fi
-
-sum() { awk -v name="$1" '/^test result:/ { for (i = 2; i <= NF; ++i) if ($i ~ "^" name) total += $(i - 1) } END { print total + 0 }' "$work/cargo.txt"; }
-passed=$(sum passed)
-failed=$(sum failed)
-# A step that ended otherwise (does not compile, hangs) counts as one failure.
-if [ "$cargo_ok" -ne 0 ] && [ "$failed" -eq 0 ]; then failed=1; fi
-for part in ctest release; do
+# run_ctest DIRECTORY ARGUMENT...
+run_ctest() {
+  # CMake 3.18 has no --test-dir.
+  (cd "$1" && timeout "$step_seconds" ctest --output-on-failure --no-tests=error "${@:2}") 2>&1 | tee "$work/output"
+  local status=$? failures total skips
   # "97% tests passed, 1 tests failed out of 40"
-  read -r part_failed part_total < <(sed -n 's/^[0-9]*% tests passed, \([0-9]*\) tests failed out of \([0-9]*\)$/\1 \2/p' "$work/$part.txt")
-  if [ -z "${part_total:-}" ]; then part_failed=1 part_total=1; fi
+  read -r failures total < <(sed -n 's/^[0-9]*% tests passed, \([0-9]*\) tests failed out of \([0-9]*\)$/\1 \2/p' "$work/output")
+  [ -n "$total" ] || status=1 failures=0 total=0
   # ctest counts a skipped test as passed.
-  part_skipped=$(grep -c '(Skipped)$' "$work/$part.txt")
-  [ "$part_skipped" -eq 0 ] || echo "$part_skipped skipped"
-  passed=$((passed + part_total - part_failed - part_skipped))
-  failed=$((failed + part_failed))
-done
+  skips=$(grep -c '(Skipped)$' "$work/output")
+  record "$status" $((total - failures - skips)) "$failures" "$skips"
+}
+
+quick_tests() {
+  need_cargo
+  local program programs=()
+  for program in fuzz_corpus header host_calls hostile_peers layers leadership operator readme replication \
+    resources restart snapshots; do
+    programs+=(--test "$program")
+  done
+  cargo_test --exclude mako-raft-library --lib "${programs[@]}"
+  cargo_test --test simulation -- scenarios a_calm_shard
+}
+
+all_tests() {
+  need_tools
+  echo "== cargo test"
+  # Compiles while the remaining tools are installed. If it fails, cargo_test reports that.
+  timeout "$step_seconds" cargo test --locked --workspace --no-run &
+  need_tools chromium chromedriver=chromium-driver openssl curl
+  # The network tests report themselves as skipped without these, or without the right to use them.
+  [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
+  wait
+  cargo_test
+  if [ "$(id -u)" -eq 0 ]; then
+    # These need root, so they are marked as ignored and were counted as skipped above.
+    local before=$((passed + failed))
+    cargo_test --test data_directory -- --ignored
+    skipped=$((skipped - (passed + failed - before)))
+  fi
+
+  # Most of the release build uses one core, so it overlaps with the other builds and with the planted
+  # bugs, which run in simulated time. It must end before ctest starts, whose tests use real timers.
+  timeout "$step_seconds" bash -c '. scripts/tools.sh
+    configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
+      build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
+  local release_build=$!
+
+  echo "== cmake"
+  step timeout "$step_seconds" bash -c '. scripts/tools.sh; build_tests Debug'
+  local debug_status=$?
+
+  echo "== planted bugs"
+  step scripts/plant.sh &&
+    cargo_test --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}" \
+      --test simulation -- planted mends
+
+  echo "== building the release library"
+  step wait "$release_build"
+  local release_status=$?
+  cat "$work/release"
+
+  if [ "$debug_status" -eq 0 ]; then
+    echo "== ctest"
+    run_ctest build/debug --parallel 2
+    echo "== demo"
+    step timeout "$step_seconds" scripts/demo.sh
+  fi
+  if [ "$release_status" -eq 0 ]; then
+    echo "== the release library, with link-time optimisation"
+    run_ctest build/library -R '^surface\..*(exported_symbols|c_program|thread_local_destructor|unreplayed)'
+  fi
+}
+
+if [ "$mode" = --quick ]; then quick_tests; else all_tests; fi
+[ "$skipped" -eq 0 ] || echo "$skipped skipped"
 echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ] && [ "$cargo_ok" -eq 0 ] && [ "$ctest_ok" -eq 0 ] && [ "$release_ok" -eq 0 ]
+[ "$failed" -eq 0 ]

@@ -20,13 +20,19 @@ whole_number() {
   case "$2" in "" | *[!0-9]*) wrong_line "$1 takes a whole number, not \"$2\"" ;; esac
 }
 
-# need_tools [PROGRAM]...: cargo, what a build needs, and these, each in the Debian package of its name, or as PROGRAM=PACKAGE.
-need_tools() {
+# need_cargo: puts cargo on the PATH, or exits.
+need_cargo() {
   export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
   if ! command -v cargo >/dev/null; then
     echo "No cargo: install a Rust toolchain first, see https://rustup.rs" >&2
     exit 1
   fi
+}
+
+# need_tools [PROGRAM]...: cargo, the build tools and these programs. Each comes from the Debian package of the same name,
+# unless it is given as PROGRAM=PACKAGE.
+need_tools() {
+  need_cargo
   local missing=()
   local program
   for program in cmake g++ make "$@"; do
@@ -47,20 +53,24 @@ need_tools() {
     || { echo "That failed. Please run:  $install" >&2; exit 1; }
 }
 
-# build_tests BUILD_TYPE [TARGET]...: configures and builds everything, or these targets, into build/<type>, and sets `build`
-# to it.
-build_tests() {
-  local type=$1 targets=()
+# configure_tests NAME [CMAKE_OPTION]...: configures build/NAME with the tests, and sets `build` to that directory.
+configure_tests() {
+  build=$root_dir/build/$1
   shift
-  if [ $# -gt 0 ]; then targets=(--target "$@"); fi
-  build=$root_dir/build/$(echo "$type" | tr '[:upper:]' '[:lower:]')
   local generator=()
-  if command -v ninja >/dev/null; then generator=(-G Ninja); fi
-  if [ -e "$build/CMakeCache.txt" ]; then generator=(); fi
-  # Cargo's folder follows CARGO_TARGET_DIR, not what that was when the build tree was made.
-  cmake -S "$root_dir" -B "$build" "${generator[@]}" -DCMAKE_BUILD_TYPE="$type" -DMAKO_RAFT_TESTS=ON \
-    -UMAKO_RAFT_CARGO_TARGET_DIR >/dev/null
-  cmake --build "$build" --parallel "$(nproc)" "${targets[@]}"
+  if command -v ninja >/dev/null && [ ! -e "$build/CMakeCache.txt" ]; then generator=(-G Ninja); fi
+  # Cargo's directory follows CARGO_TARGET_DIR, not the value it had when the build tree was created.
+  cmake -S "$root_dir" -B "$build" "${generator[@]}" -DMAKO_RAFT_TESTS=ON -UMAKO_RAFT_CARGO_TARGET_DIR "$@" >/dev/null
+}
+
+# build_targets [TARGET]...: builds these targets, or everything, in `build`.
+build_targets() {
+  cmake --build "$build" --parallel "$(nproc)" ${1:+--target} "$@"
+}
+
+# build_tests BUILD_TYPE [TARGET]...: both steps, in build/debug or build/release.
+build_tests() {
+  configure_tests "${1,,}" -DCMAKE_BUILD_TYPE="$1" && build_targets "${@:2}"
 }
 
 root_dir=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)

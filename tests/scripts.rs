@@ -1,13 +1,15 @@
-//! The scripts as people call them: a wrong line is answered at once, with what is wrong and how it should be.
+//! Tests the scripts: their usage errors, how results are counted, and the fuzz corpus format.
 
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 #[test]
 fn a_wrong_line_is_answered_before_anything_is_built() {
     for (line, answer) in [
         ("demo.sh now", "takes no arguments, not \"now\""),
-        ("test.sh --quick", "takes no arguments"),
+        ("test.sh --fast", "no such option: \"--fast\""),
+        ("test.sh --quick header", "unexpected argument: \"header\""),
         ("run_mako_raft_tests.sh smoke", "takes no arguments"),
         ("run_mako_mako_raft_smoke.sh all", "takes no arguments"),
         ("bench.sh --against", "--against needs a commit"),
@@ -26,38 +28,153 @@ fn a_wrong_line_is_answered_before_anything_is_built() {
         ("fuzz.sh --minutes long", "--minutes takes a number, not \"long\""),
         ("fuzz.sh --minutes 0", "more than a second"),
         ("fuzz.sh nothing", "no such target: \"nothing\""),
+        ("fuzz.sh --add wire", "--add needs a target and at least one file"),
+        ("fuzz.sh --add wire no-such-file", "cannot read the file \"no-such-file\""),
         ("fuzz.sh --fast", "no such option: \"--fast\""),
     ] {
         let mut words = line.split(' ');
-        let script = format!("{}/scripts/{}", env!("CARGO_MANIFEST_DIR"), words.next().expect("a script"));
+        let script =
+            format!("{}/scripts/{}", env!("CARGO_MANIFEST_DIR"), words.next().expect("a script"));
         let output = Command::new(script).args(words).output().expect("it starts");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.code() == Some(2) && said.contains(answer), "{line}: {:?} {said}", output.status);
+        assert!(
+            output.status.code() == Some(2) && said.contains(answer),
+            "{line}: {:?} {said}",
+            output.status
+        );
     }
 }
 
 #[test]
 fn help_that_is_asked_for_is_no_error() {
-    let output = Command::new(format!("{}/scripts/bench.sh", env!("CARGO_MANIFEST_DIR"))).arg("--help").output().expect("it starts");
-    assert!(output.status.success() && String::from_utf8_lossy(&output.stdout).contains("scripts/bench.sh --against COMMIT"));
+    let output = Command::new(format!("{}/scripts/bench.sh", env!("CARGO_MANIFEST_DIR")))
+        .arg("--help")
+        .output()
+        .expect("it starts");
+    assert!(
+        output.status.success()
+            && String::from_utf8_lossy(&output.stdout)
+                .contains("scripts/bench.sh --against COMMIT")
+    );
 }
 
-/// With a cargo and a cmake that only say how it went; that there are others, so that nothing is installed.
-#[test]
-fn tests_that_can_not_be_built_are_a_failure_in_the_last_line() {
-    let tools = tempfile::tempdir().unwrap();
-    let cargo = "echo 'test result: ok. 3 passed; 0 failed'";
-    let [cmake, compiler, make, installer] = ["exit 1"; 4];
-    let fakes = [("cargo", cargo), ("cmake", cmake), ("g++", compiler), ("make", make), ("apt-get", installer), ("sudo", installer)];
-    for (name, script) in fakes {
-        let path = tools.path().join(name);
-        std::fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
+/// A temporary source tree with copies of some scripts, in which fakes replace the build tools.
+struct Sandbox(tempfile::TempDir);
+
+impl Sandbox {
+    fn new() -> Self {
+        let sandbox = Self(tempfile::tempdir().unwrap());
+        for script in ["scripts/fuzz.sh", "scripts/test.sh", "scripts/tools.sh"] {
+            let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(script);
+            sandbox.write(script, fs::read(source).unwrap());
+        }
+        // With all of these present, nothing is installed.
+        for tool in
+            ["chromedriver", "chromium", "cmake", "curl", "g++", "ip", "make", "nft", "openssl"]
+        {
+            sandbox.fake(&format!("bin/{tool}"), "exit 0");
+        }
+        sandbox
     }
-    let path = format!("{}:{}", tools.path().display(), std::env::var("PATH").unwrap());
-    let script = format!("{}/scripts/test.sh", env!("CARGO_MANIFEST_DIR"));
-    let output = Command::new(script).env("PATH", path).output().expect("it starts");
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_eq!(said.lines().last(), Some("6 passed, 2 failed"), "{said}");
-    assert_eq!(output.status.code(), Some(1), "{said}");
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.0.path().join(file)
+    }
+
+    fn write(&self, file: &str, contents: impl AsRef<[u8]>) {
+        let path = self.path(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, contents).unwrap();
+    }
+
+    /// Another process writes the program. A descriptor opened here could be inherited by another
+    /// test's child, and executing the file would then fail with ETXTBSY.
+    fn fake(&self, file: &str, script: &str) {
+        self.write("source", format!("#!/bin/sh\n{script}\n"));
+        let mut install = Command::new("install");
+        install.args(["-D", "source", file]).current_dir(self.0.path());
+        assert!(install.status().unwrap().success());
+    }
+
+    /// Returns the exit status and the standard output.
+    fn run(&self, line: &str) -> (Option<i32>, String) {
+        let path = format!("{}:{}", self.path("bin").display(), std::env::var("PATH").unwrap());
+        let mut bash = Command::new("bash");
+        bash.args(line.split(' ')).current_dir(self.0.path()).env("PATH", path);
+        let output = bash.output().expect("bash starts");
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+/// Every step passes: cargo reports 3 tests per call, and ctest 5 and a skipped one.
+fn passing_suite() -> Sandbox {
+    let sandbox = Sandbox::new();
+    sandbox.fake("bin/id", "echo 1000");
+    sandbox.fake("bin/cargo", "echo 'test result: ok. 3 passed; 0 failed; 0 ignored'");
+    sandbox.fake(
+        "bin/ctest",
+        "echo '100% tests passed, 0 tests failed out of 6'; echo '1 - a (Skipped)'",
+    );
+    sandbox.fake("scripts/plant.sh", "exit 0");
+    sandbox.fake("scripts/demo.sh", "exit 0");
+    sandbox.write("build/debug/CMakeCache.txt", "");
+    sandbox.write("build/library/CMakeCache.txt", "");
+    sandbox
+}
+
+#[test]
+fn a_failure_of_any_step_shows_in_the_last_line_and_the_exit_status() {
+    let failing_tests = "echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 101";
+    for (line, file, script, summary) in [
+        ("scripts/test.sh", "bin/make", "exit 0", "16 passed, 0 failed"),
+        ("scripts/test.sh", "bin/cargo", "exit 101", "10 passed, 2 failed"),
+        ("scripts/test.sh", "bin/cargo", failing_tests, "12 passed, 4 failed"),
+        ("scripts/test.sh", "bin/cmake", "exit 1", "6 passed, 2 failed"),
+        ("scripts/test.sh", "bin/ctest", "exit 0", "6 passed, 2 failed"),
+        ("scripts/test.sh", "scripts/plant.sh", "exit 1", "13 passed, 1 failed"),
+        ("scripts/test.sh", "scripts/demo.sh", "exit 1", "16 passed, 1 failed"),
+        ("scripts/test.sh --quick", "bin/cmake", "exit 1", "6 passed, 0 failed"),
+        ("scripts/test.sh --quick", "bin/cargo", failing_tests, "2 passed, 4 failed"),
+    ] {
+        let sandbox = passing_suite();
+        sandbox.fake(file, script);
+        let (status, output) = sandbox.run(line);
+        assert_eq!(output.lines().last(), Some(summary), "{line}, {file}: {script}\n{output}");
+        assert_eq!(status, Some(i32::from(!summary.ends_with(" 0 failed"))), "{output}");
+    }
+}
+
+#[test]
+fn a_test_that_needs_root_runs_for_root_and_is_reported_as_skipped_for_others() {
+    for (user, ending) in
+        [(0, "\n2 skipped\n14 passed, 0 failed\n"), (1000, "\n3 skipped\n13 passed, 0 failed\n")]
+    {
+        let sandbox = passing_suite();
+        sandbox.fake("bin/id", &format!("echo {user}"));
+        let cargo = "case $* in
+            *--ignored) echo 'test result: ok. 1 passed; 0 failed; 0 ignored' ;;
+            *planted* | *--no-run) ;;
+            *) echo 'test result: ok. 3 passed; 0 failed; 1 ignored' ;;
+            esac";
+        sandbox.fake("bin/cargo", cargo);
+        let (_, output) = sandbox.run("scripts/test.sh");
+        assert!(output.ends_with(ending), "user {user}: {output}");
+    }
+}
+
+#[test]
+fn inputs_added_to_a_corpus_reach_the_fuzzer_unchanged() {
+    let sandbox = Sandbox::new();
+    sandbox.fake("bin/cargo", "exit 0");
+    sandbox.write("fuzz/fuzz_targets/wire.rs", "");
+    sandbox.write("fuzz/corpus/wire.txt", "old 5c6e00\n");
+    let all_bytes: Vec<u8> = (0..=255).collect();
+    sandbox.write("all", &all_bytes);
+    sandbox.write("empty", "");
+    assert_eq!(sandbox.run("scripts/fuzz.sh --add wire all empty all").0, Some(0));
+    assert_eq!(sandbox.run("scripts/fuzz.sh wire").0, Some(0));
+    let unpacked = |name| fs::read(sandbox.path("fuzz/work/wire.corpus").join(name)).unwrap();
+    assert_eq!(unpacked("1-all"), all_bytes);
+    assert_eq!(unpacked("2-empty"), b"");
+    assert_eq!(unpacked("3-old"), b"\\n\0");
 }

@@ -74,11 +74,11 @@ fn become_nobody() {
     assert_eq!(unsafe { libc::setresuid(NOBODY, NOBODY, NOBODY) }, 0);
 }
 
+/// `scripts/test.sh` runs this test if it is started by root.
 #[test]
+#[ignore = "needs root"]
 fn a_data_directory_of_the_later_user_serves_before_and_after_root_becomes_that_user() {
-    if !rustix::process::geteuid().is_root() {
-        return;
-    }
+    assert!(rustix::process::geteuid().is_root(), "only root can change its user");
     in_a_process(|data| {
         std::fs::create_dir(data).unwrap();
         std::os::unix::fs::chown(data, Some(NOBODY), Some(NOBODY)).unwrap();
