@@ -1,0 +1,40 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      # The scripts install Debian packages. The Rust version is fixed because each one adds lints.
+      image: rust:1.95-bookworm
+      # The network tests create namespaces and TUN devices, and are skipped without the privilege.
+      options: --privileged --init
+    env:
+      CARGO_INCREMENTAL: "0"
+      RUST_BACKTRACE: "1"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The compatibility checks refer to earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Set up
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup component add rustfmt clippy
+      - name: Lint
+        run: scripts/lint.sh
+      - name: Test
+        run: scripts/test.sh
