@@ -34,7 +34,8 @@ file(MAKE_DIRECTORY "${mako_raft_staging}")
 install(DIRECTORY "${MAKO_RAFT_ROOT}/examples" "${MAKO_RAFT_ROOT}/configs" DESTINATION "${mako_raft_data_dir}")
 install(DIRECTORY "${MAKO_RAFT_ROOT}/tools/grafana" "${MAKO_RAFT_ROOT}/tools/prometheus"
   DESTINATION "${mako_raft_data_dir}/tools")
-install(FILES "${MAKO_RAFT_ROOT}/README.md" DESTINATION "${mako_raft_doc_dir}")
+install(FILES "${MAKO_RAFT_ROOT}/README.md" "${MAKO_RAFT_ROOT}/CHANGELOG.md" "${MAKO_RAFT_ROOT}/CONTRIBUTING.md"
+  DESTINATION "${mako_raft_doc_dir}")
 install(DIRECTORY "${MAKO_RAFT_ROOT}/docs" DESTINATION "${mako_raft_doc_dir}")
 # With these, the manual's relative links and paths work as they do in the source tree.
 foreach(folder configs examples tools)

@@ -152,6 +152,12 @@ mako_raft_surface_program(c_abi_test surface/c_abi_test.c MakoRaft::mako_raft Th
 add_test(NAME surface.c_program COMMAND c_abi_test)
 set_tests_properties(surface.c_program PROPERTIES TIMEOUT 60)
 
+mako_raft_surface_program(two_shards surface/two_shards.c MakoRaft::mako_raft)
+set_target_properties(two_shards PROPERTIES C_STANDARD 11)
+add_test(NAME surface.two_shards_in_one_process
+  COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:two_shards>)
+set_tests_properties(surface.two_shards_in_one_process PROPERTIES TIMEOUT 120)
+
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)
 set_tests_properties(surface.info_and_above_go_to_standard_error PROPERTIES

@@ -63,7 +63,7 @@ quick_tests() {
   need_cargo
   local program programs=()
   for program in fuzz_corpus header host_calls hostile_peers layers leadership operator readme replication \
-    resources restart snapshots; do
+    resources restart shard snapshots; do
     programs+=(--test "$program")
   done
   cargo_test --exclude mako-raft-library --lib "${programs[@]}"

@@ -1,0 +1,47 @@
+//! The commands of `examples/kv.rs`.
+
+#[allow(dead_code, reason = "the test replaces its main function")]
+#[path = "../../examples/kv.rs"]
+mod kv;
+
+use crate::fixture::{eventually, Layout, NAMES};
+
+#[test]
+fn the_store_survives_a_restart_of_all_replicas() {
+    let layout = Layout::new();
+    let start = |name: &str| {
+        let directory = layout.directory.path().join(name).display().to_string();
+        let members =
+            NAMES.iter().enumerate().map(|(at, name)| format!("{name}={}", layout.address(at)));
+        kv::Server::start(
+            &[name.to_owned(), directory].into_iter().chain(members).collect::<Vec<_>>(),
+        )
+        .unwrap()
+    };
+    let stop = |servers: [kv::Server; 3]| {
+        std::thread::scope(|scope| {
+            servers.into_iter().for_each(|it| drop(scope.spawn(|| drop(it))))
+        });
+    };
+    let servers = NAMES.map(start);
+    let set = |command| {
+        eventually(|| servers.iter().find_map(|it| it.execute(command).ok()).ok_or(command))
+    };
+    set("set colour dark blue");
+    eventually(|| servers[1].execute("snapshot"));
+    set("set size 7");
+    assert!(servers[2]
+        .execute("set size")
+        .is_err_and(|it| it.to_string().contains("set KEY VALUE")));
+    stop(servers);
+
+    let servers = NAMES.map(start);
+    for (command, answer) in
+        [("get colour", "dark blue"), ("get size", "7"), ("get x", "not found")]
+    {
+        servers
+            .iter()
+            .for_each(|server| assert_eq!(eventually(|| server.execute(command)), answer));
+    }
+    stop(servers);
+}

@@ -1,0 +1,12 @@
+//! The `Shard` API, as a Rust host uses it, with several replicas in one process.
+
+#[path = "../harness/mod.rs"]
+mod harness;
+
+mod administration;
+mod example;
+mod fixture;
+mod linearizability;
+mod network;
+mod submission;
+mod two_shards;

@@ -1,0 +1,91 @@
+//! The outcome of each log, and the errors of a start and a submission.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use mako_raft::{Error, Execution, Shard};
+
+use crate::fixture::{shut_down, shut_down_all, Layout, Lists, Replica};
+use crate::harness::SOON;
+
+/// The smallest executor: it polls again only when it is woken.
+fn block_on<T>(future: impl Future<Output = T>) -> T {
+    struct Unpark(Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    let (waker, mut future) = (Waker::from(Arc::new(Unpark(thread::current()))), Box::pin(future));
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(result) => return result,
+            Poll::Pending => thread::park(),
+        }
+    }
+}
+
+#[test]
+fn each_submitter_gets_the_slot_and_the_response_of_its_own_log() {
+    let layout = Layout::new();
+    let replicas = layout.start(Execution::AfterCommit);
+    let submit = |writer| {
+        let logs = (0..200).map(|number| format!("{writer}-{number}"));
+        let submitted = logs.map(|log| (replicas[0].shard.submit(0, log.as_bytes()).unwrap(), log));
+        let submitted: Vec<_> = submitted.collect();
+        submitted
+            .into_iter()
+            .map(|(pending, log)| (block_on(pending).unwrap(), log))
+            .collect::<Vec<_>>()
+    };
+    let results = thread::scope(|scope| {
+        [0, 1, 2].map(|writer| scope.spawn(move || submit(writer))).map(|it| it.join().unwrap())
+    });
+    let list = replicas[2].read(0);
+    assert_eq!(list.len(), 600);
+    for (applied, log) in results.concat() {
+        assert_eq!(list[applied.slot as usize - 1], log);
+        assert_eq!(applied.response, format!("{} logs", applied.slot).into_bytes());
+    }
+    assert_eq!(replicas[1].read(0), list);
+    assert_eq!(replicas[1].write(0, "x"), Err(Error::NotLeader { leader: Some("a".into()) }));
+    assert_eq!(
+        replicas[0].write(2, "x"),
+        Err(Error::Invalid("this replica has no partition 2".into()))
+    );
+    shut_down_all(&replicas);
+}
+
+#[test]
+fn without_a_quorum_nothing_completes_until_the_shutdown() {
+    let layout = Layout::new();
+    let alone = Replica::start(&layout.builder("a").set("drain_ms", "0"), Execution::AfterCommit);
+    let read = alone.shard.read_barrier(Duration::from_millis(50)).wait();
+    assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
+    let waiting = alone.shard.read_barrier(SOON);
+    shut_down([&alone.shard]);
+    assert!(waiting
+        .wait_timeout(Duration::ZERO)
+        .is_err_and(|it| !matches!(it, Error::Unfinished(_))));
+    assert_eq!(alone.shard.read_barrier(SOON).wait_timeout(SOON), Err(Error::ShutDown));
+    assert_eq!(alone.shard.status(), Err(Error::ShutDown));
+}
+
+#[test]
+fn a_port_or_a_directory_that_is_in_use_is_named() {
+    let layout = Layout::new();
+    let _running = Replica::start(&layout.builder("a"), Execution::AfterCommit);
+    let other = layout.directory.path().join("other");
+    for (builder, cause) in [
+        (layout.builder("a"), layout.directory.path().join("a").display().to_string()),
+        (layout.builder("a").data_dir(other), layout.address(0)),
+    ] {
+        let host = Arc::new(Lists::default());
+        let error = Shard::start(builder.build().unwrap(), host.clone()).err().unwrap();
+        assert!(matches!(&error, Error::Io(text) if text.contains(&cause)), "{error:?}");
+        assert_eq!(Arc::strong_count(&host), 1);
+    }
+}
