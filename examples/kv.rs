@@ -48,7 +48,7 @@ impl Host for Store {
         self.table().iter().try_for_each(|(key, value)| writeln!(output, "{key} {value}"))
     }
 
-    /// It loads one after a restart, and when this replica has fallen too far behind.
+    /// It loads one after a restart with a compacted log, and when this replica has fallen too far behind.
     fn load(&self, _partition: u32, input: &mut dyn Read) -> io::Result<()> {
         let mut table = BTreeMap::new();
         for line in BufReader::new(input).split(b'\n') {

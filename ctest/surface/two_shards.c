@@ -25,7 +25,7 @@ struct replica {
 static void apply(void *context, const mako_raft_committed_log *log, mako_raft_output *response) {
   struct replica *replica = context;
   uint64_t number = 0;
-  CHECK(log->length == sizeof number && log->partition == 0);
+  CHECK(log->length >= sizeof number && log->partition == 0);
   memcpy(&number, log->bytes, sizeof number);
   const uint64_t sum = replica->sum += number;
   CHECK(mako_raft_output_write(response, &sum, sizeof sum) == MAKO_RAFT_OK);
@@ -75,9 +75,9 @@ static void start(struct replica *replica, int shard, int number, const char *di
     members[at] = (mako_raft_pair){names[at], addresses[at]};
   }
   snprintf(data_dir, sizeof data_dir, "%s/%d%s", directory, shard, names[number]);
-  const mako_raft_pair settings[] = {{"data_dir", data_dir}, {"election_ms", "5000"}};
+  const mako_raft_pair settings[] = {{"data_dir", data_dir}, {"election_ms", "5000"}, {"log_disk_bytes", "1MiB"}};
   const mako_raft_host host = host_of(replica);
-  CHECK(mako_raft_shard_start_with(names[number], 1, members, REPLICAS, settings, 2, &host, &replica->shard) ==
+  CHECK(mako_raft_shard_start_with(names[number], 1, members, REPLICAS, settings, 3, &host, &replica->shard) ==
         MAKO_RAFT_OK);
 }
 
@@ -128,6 +128,21 @@ static void a_forked_child_is_refused(const struct replica *leader) {
   CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == MAKO_RAFT_ORDER);
 }
 
+// Until its log has been compacted, a replica replays the log instead of loading its snapshot.
+static void restart_from_a_snapshot(struct replica *shard, const char *directory) {
+  static const char zeros[1 << 20];
+  const uint64_t sum = read_sum(&shard[2]);
+  for (int round = 1; shard[2].loads == 0; ++round) {
+    CHECK(round < 20 && mako_raft_shard_submit(shard[0].shard, 0, zeros, sizeof zeros, NULL) == MAKO_RAFT_OK);
+    CHECK(add(&shard[0], 0) == sum && read_sum(&shard[2]) == sum);
+    CHECK(mako_raft_shard_snapshot(shard[2].shard, TIMEOUT_MS, NULL) == MAKO_RAFT_OK);
+    mako_raft_shard_free(shard[2].shard);
+    shard[2].sum = 0;
+    start(&shard[2], 0, 2, directory);
+    CHECK(read_sum(&shard[2]) == sum && shard[2].destructions == round);
+  }
+}
+
 static void administration(struct replica *shard) {
   char *text = NULL;
   CHECK(mako_raft_shard_submit(shard[1].shard, 0, "", 0, NULL) == MAKO_RAFT_NOT_LEADER);
@@ -156,11 +171,7 @@ int main(int argc, char **argv) {
   for (int at = 0; at < REPLICAS; ++at) CHECK(read_sum(&stopped[at]) == 5 && read_sum(&running[at]) == 70);
   CHECK(mako_raft_withdraw_module(shards) == MAKO_RAFT_ORDER);
 
-  CHECK(mako_raft_shard_snapshot(stopped[2].shard, TIMEOUT_MS, NULL) == MAKO_RAFT_OK);
-  mako_raft_shard_free(stopped[2].shard);
-  stopped[2].sum = 0;
-  start(&stopped[2], 0, 2, argv[1]);
-  CHECK(read_sum(&stopped[2]) == 5 && stopped[2].loads > 0 && stopped[2].destructions == 1);
+  restart_from_a_snapshot(stopped, argv[1]);
 
   for (int at = REPLICAS - 1; at >= 0; --at) {
     CHECK(mako_raft_shard_shutdown(stopped[at].shard) == MAKO_RAFT_OK);

@@ -154,6 +154,10 @@ fn configure(
     misplaced::check(&sections, &topology)?;
     warnings.extend(odd);
     warnings.extend(mode::warnings(&sections.mode));
+    let embedded = members::embedded(&sections)?;
+    if embedded.is_some() {
+        warnings.extend(members::drop_removed_preference(&mut sections, &topology));
+    }
     let (settings, odd) = Settings::read(&sections.raft, environment, &arguments, &topology)?;
     warnings.extend(odd);
     if let Some(replication) = arguments.replication.as_deref().filter(|name| !name.eq_ignore_ascii_case("raft")) {
@@ -167,7 +171,7 @@ fn configure(
     let behind = topology.processes.len();
     topology.taken_out = former.iter().flat_map(|former| former.processes.iter().skip(behind)).cloned().collect();
     let files = Configuration { topology, former, settings, arguments, warnings, members_file: None };
-    let mut configuration = members::resolve(files, members::embedded(&sections)?, me.is_some(), environment)?;
+    let mut configuration = members::resolve(files, embedded, me.is_some(), environment)?;
     if configuration.topology.table.is_none() {
         may_follow?;
     }

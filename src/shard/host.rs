@@ -46,6 +46,13 @@ pub struct Log<'a> {
     pub is_own: bool,
 }
 
+impl<'a> Log<'a> {
+    /// A log of another replica, for the unit tests of a host.
+    pub fn new(partition: u32, slot: u64, bytes: &'a [u8]) -> Self {
+        Self { partition, slot, bytes, is_own: false }
+    }
+}
+
 /// The database that a [`super::Shard`] replicates.
 ///
 /// Each partition has a thread that calls `apply`, `save` and `load`, one call at a time. The other

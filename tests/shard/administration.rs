@@ -34,16 +34,22 @@ fn a_host_that_executes_first_is_paused_for_a_transfer_and_stays_clean() {
 #[test]
 fn a_restarted_replica_loads_its_snapshot_and_applies_the_rest() {
     let layout = Layout::new();
-    let [a, b, c] = layout.start(Execution::AfterCommit);
-    a.write(0, "before").unwrap();
-    assert_eq!(c.read(0), ["before"]);
-    let applied = c.shard.status().unwrap().applied_index;
-    assert!(c.shard.snapshot(SOON).unwrap() >= applied);
-    drop(c);
-    a.write(0, "after").unwrap();
-    let c = Replica::start(&layout.builder("c"), Execution::AfterCommit);
-    assert_eq!(c.read(0), ["before", "after"]);
-    assert!(c.host.loads.load(Ordering::SeqCst) > 0);
+    let [a, b, mut c] = layout.start(Execution::AfterCommit);
+    let mut written = Vec::new();
+    // Until its log has been compacted, a replica replays the log instead.
+    while c.host.loads.load(Ordering::SeqCst) == 0 {
+        assert!(written.len() < 40, "the log is not compacted");
+        written.extend(["x".repeat(1 << 20), "rest".to_owned()]);
+        a.write(0, &written[0]).unwrap();
+        c.read(0);
+        let applied = c.shard.status().unwrap().applied_index;
+        assert!(c.shard.snapshot(SOON).unwrap() >= applied);
+        drop(c);
+        a.write(0, "rest").unwrap();
+        let builder = layout.builder("c").set("log_disk_bytes", "1MiB");
+        c = Replica::start(&builder, Execution::AfterCommit);
+        assert!(c.read(0) == written);
+    }
     shut_down([&a.shard, &b.shard, &c.shard]);
 }
 

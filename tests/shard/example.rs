@@ -4,6 +4,8 @@
 #[path = "../../examples/kv.rs"]
 mod kv;
 
+use mako_raft::{Host, Log};
+
 use crate::fixture::{eventually, Layout, NAMES};
 
 #[test]
@@ -44,4 +46,15 @@ fn the_store_survives_a_restart_of_all_replicas() {
             .for_each(|server| assert_eq!(eventually(|| server.execute(command)), answer));
     }
     stop(servers);
+}
+
+#[test]
+fn a_loaded_snapshot_replaces_the_whole_store() {
+    let (source, target, mut snapshot) = (kv::Store::default(), kv::Store::default(), Vec::new());
+    source.apply(Log::new(0, 1, b"colour dark blue"));
+    target.apply(Log::new(0, 1, b"size 7"));
+    source.save(0, &mut snapshot).unwrap();
+    target.load(0, &mut &snapshot[..]).unwrap();
+    assert_eq!(target.apply(Log::new(0, 2, b"colour red")), b"dark blue");
+    assert_eq!(target.apply(Log::new(0, 3, b"size 8")), b"");
 }

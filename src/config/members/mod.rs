@@ -14,7 +14,7 @@ mod topology;
 
 pub(super) use render::quote;
 pub use render::{render, rewrite, Rewritten};
-pub(super) use resolve::{embedded, resolve};
+pub(super) use resolve::{drop_removed_preference, embedded, resolve};
 pub use saved::save;
 
 pub use crate::types::members::{

@@ -10,6 +10,7 @@ use super::saved::Location;
 use crate::config::error::quoted;
 use crate::config::sections::Sections;
 use crate::config::settings::MovedFrom;
+use crate::config::topology::Topology;
 use crate::config::yaml::Value;
 use crate::config::{ConfigError, Configuration, Place};
 use crate::types::members::{MemberChange, MemberTable, ShardId};
@@ -26,6 +27,22 @@ pub fn embedded(sections: &Sections) -> Result<Option<MemberTable>, ConfigError>
     };
     let expected = format!("the section as {PRINT} prints it");
     table.map(Some).map_err(|found| ConfigError::new(given.place(), KEY, found, expected))
+}
+
+/// A file that `mako-raft member remove` has written must load, even if `raft.preferred_leader` still
+/// names a site of that member. Takes such a setting out, and returns the warning.
+pub fn drop_removed_preference(sections: &mut Sections, topology: &Topology) -> Option<String> {
+    let given = sections.raft.get("preferred_leader")?;
+    let Value::Scalar(name) = &given.node.value else { return None };
+    let is_word = ["designated", "none"].iter().any(|word| name.eq_ignore_ascii_case(word));
+    if is_word || topology.sites.iter().any(|site| site.name == *name) {
+        return None;
+    }
+    let (place, name) = (given.place(), quoted(name));
+    sections.raft.remove("preferred_leader");
+    Some(format!(
+        "{place}: raft.preferred_leader: no member has the site {name}, so the setting is ignored"
+    ))
 }
 
 /// Returns `files` with the members of the newest table, or unchanged if there is none.

@@ -52,6 +52,15 @@ fn a_rendered_table_keeps_the_shard_and_every_id() {
 }
 
 #[test]
+fn a_preference_for_a_removed_member_is_ignored_with_a_warning() {
+    let site = seed().named("p1").unwrap().sites[0].name.clone();
+    let text = format!("raft:\n  preferred_leader: {site}\n{}", render(&changed()));
+    let loaded = Files::with(&text).load(&[]).unwrap();
+    assert_eq!(loaded.settings.preferred_leader, PreferredLeader::Designated);
+    assert!(loaded.warnings.iter().any(|it| it.contains(&site)), "{:?}", loaded.warnings);
+}
+
+#[test]
 fn the_saved_table_wins_over_the_original_and_over_edited_files() {
     let moved = change(&seed(), MemberChange::Update, "p2", "10.0.0.9:7201");
     let latest = change(&moved, MemberChange::Add, "p3", "10.0.0.3:1");

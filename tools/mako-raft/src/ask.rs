@@ -116,7 +116,7 @@ pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
     match peer.answer(head)?.status {
         _ if !is_whole => Err(peer.unreached("its answer was cut off").into()),
         200 => Ok(body),
-        404 => Err("it runs an earlier version; back up its data directory with -r".to_owned()),
+        404 => Err("it runs an earlier version; upgrade it, or back up its data directory with -r if it has one".to_owned()),
         _ => Err(printable(String::from_utf8_lossy(&body).trim_end())),
     }
 }

@@ -1,7 +1,7 @@
 //! `mako-raft member`: lists and changes the members of a running shard.
 
 use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
@@ -95,6 +95,11 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     if !matches!(change, MemberChange::Add(..)) && written.named(change.name()).is_none() {
         replicas.updated_by(&before).process(change.name())?;
     }
+    if let Some(path) = &options.output {
+        let files = &options.shard.files;
+        let rewritten = members::rewrite(files, &written).map_err(|error| error.to_string())?;
+        output_target(files, &rewritten, path)?;
+    }
     let request = MemberRequest { id: RandomState::new().hash_one(()), change };
     let (path, deadline) = (member_commands::path(&request), Instant::now() + options.timeout);
     let change = printable(&request.change.to_string());
@@ -126,7 +131,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     if voters % 2 == 0 && !matches!(request.change, MemberChange::Update(..)) {
         let fewer = voters - 1;
         text += &format!(
-            "The shard has {voters} voters, which tolerate no more failures than {fewer}.\n"
+            "The shard has {voters} voters, which tolerate no more failures than {fewer} would.\n"
         );
     }
     if let Some(path) = &options.output {
@@ -174,10 +179,12 @@ fn yaml(files: &[String], table: &MemberTable) -> Result<members::Rewritten, Str
     Ok(rewritten)
 }
 
-/// Replaces `path` in one step, since it may be one of the shard's files.
-fn write_file(files: &[String], table: &MemberTable, path: &Path) -> Result<String, String> {
-    let rewritten = yaml(files, table)?;
-    // A link is followed, so that everything that shares the file gets the new one.
+/// The file behind `path`. A link is followed, so that everything that shares the file gets the new one.
+fn output_target(
+    files: &[String],
+    rewritten: &members::Rewritten,
+    path: &Path,
+) -> Result<PathBuf, String> {
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let is_target = |file: &String| fs::canonicalize(file).is_ok_and(|file| file == target);
     let is_safe = rewritten.omitted.is_empty() && rewritten.replaces.iter().any(is_target);
@@ -185,6 +192,14 @@ fn write_file(files: &[String], table: &MemberTable, path: &Path) -> Result<Stri
         let path = path.display();
         return Err(format!("{path} has settings that would be lost; choose another output file."));
     }
+    Ok(target)
+}
+
+/// Replaces `path` in one step, since it may be one of the shard's files.
+fn write_file(files: &[String], table: &MemberTable, path: &Path) -> Result<String, String> {
+    let rewritten = yaml(files, table)?;
+    let target = output_target(files, &rewritten, path)?;
+    let is_target = |file: &String| fs::canonicalize(file).is_ok_and(|file| file == target);
     let temporary = target.with_extension(format!("new-{}", std::process::id()));
     let write = || -> io::Result<()> {
         let existing = fs::metadata(&target).ok();

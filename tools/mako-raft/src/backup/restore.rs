@@ -11,7 +11,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mako_raft::config::{self, topology::Role};
+use mako_raft::config::{self, topology::Role, Configuration};
 use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::log_start::LogStart;
@@ -87,7 +87,27 @@ fn load(arguments: &Restore) -> Result<Replicas, Unfinished> {
                     delete their membership section, and use an empty data directory";
         return Err(Unfinished::Arguments(text.to_owned()));
     }
+    check_no_saved_table(files, &configuration)?;
     Ok(Replicas::new(configuration))
+}
+
+/// The processes that keep their log in memory would follow a table that the old shard has saved on
+/// this machine, and could form an empty shard without the restored replica.
+fn check_no_saved_table(files: &[String], restored: &Configuration) -> Result<(), Unfinished> {
+    let Ok(others) = config::load_shard(files, &|name| std::env::var_os(name)) else {
+        return Ok(());
+    };
+    let differs = others.topology.member_table() != restored.topology.member_table();
+    let is_stale = differs && others.settings.data_dir.is_none();
+    match others.members_file.as_deref().and_then(Path::parent).filter(|_| is_stale) {
+        None => Ok(()),
+        Some(directory) => Err(Unfinished::Arguments(format!(
+            "the old shard has saved a member table for these files, which the other processes \
+             would follow; delete {}/{:016x}-*.members.yml, on every machine. Nothing was changed",
+            directory.display(),
+            others.topology.member_table().shard.fingerprint
+        ))),
+    }
 }
 
 fn check_empty(data_dir: &Path) -> Result<(), String> {

@@ -142,6 +142,10 @@ fn replicas_with_stale_files_do_not_bootstrap_a_second_shard(plan: Plan) {
     shard.await_voters();
     assert_eq!(shard[0].status("/replica/lineage"), lineage);
     shard.converge();
+
+    // The saved table would take the other processes away from a restored one, too.
+    let refusal = shard.tool(0, "restore -f shard.yml -P localhost -r new backup", 2);
+    assert!(refusal.contains("-*.members.yml, on every machine"), "{refusal}");
 }
 
 fn replaced_machines_that_come_back_do_not_bootstrap_a_second_shard(plan: Plan) {
