@@ -1,5 +1,6 @@
 //! What a replica is told when it starts.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::types::members::MemberTable;
@@ -9,11 +10,13 @@ use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
 
 use super::flow::WindowBounds;
-use super::membership::moving::FormerMembers;
 use super::node::MESSAGE_BYTES_MAX;
 
 /// Mako's highest rate for 400 ms, which is the window at a round trip of 50 ms.
 pub(super) const WINDOW_BYTES_MAX: usize = 256 << 20;
+
+/// A process repeats its standing at this interval, in case a message was lost.
+pub(super) const STANDING_MS: u64 = 500;
 
 /// One group as this process sees it, and the limits it keeps.
 pub struct ReplicaConfig {
@@ -60,6 +63,73 @@ pub struct ReplicaConfig {
     pub seed: u64,
     /// The clock now.
     pub now: Time,
+}
+
+/// Who had a part in the group by the files that the shard had before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerMembers {
+    /// As [`ReplicaConfig::voters`].
+    pub voters: Vec<ProcessId>,
+    /// As [`ReplicaConfig::learners`].
+    pub learners: Vec<ProcessId>,
+}
+
+/// All processes that have a part in a group, by the present or the former files.
+pub(crate) fn processes(
+    voters: &[ProcessId],
+    learners: &[ProcessId],
+    former: Option<&FormerMembers>,
+) -> Vec<ProcessId> {
+    let former = former.iter().flat_map(|former| former.voters.iter().chain(&former.learners));
+    let all: BTreeSet<ProcessId> = voters.iter().chain(learners).chain(former).copied().collect();
+    all.into_iter().collect()
+}
+
+impl ReplicaConfig {
+    /// The voting processes of the present and the former files.
+    pub(super) fn founders(&self) -> Vec<ProcessId> {
+        let former = self.former.iter().flat_map(|former| &former.voters);
+        let gone = former.filter(|process| !self.voters.contains(process));
+        self.voters.iter().chain(gone).copied().collect()
+    }
+
+    /// Some processes count other voters than this one, and two majorities need not meet. A new shard then takes all.
+    pub(super) fn forms_with_all(&self) -> bool {
+        let former = self.former.as_ref().map(|former| former.voters.len());
+        former.is_some_and(|former| former != self.voters.len())
+    }
+
+    /// So many of the founders are the members that a lineage begins with.
+    pub(super) fn founding_quorum(&self) -> usize {
+        let founders = self.founders().len();
+        if self.forms_with_all() {
+            founders
+        } else {
+            majority_of(founders)
+        }
+    }
+
+    /// With fewer no process begins one, whatever files it has.
+    pub(super) fn least_quorum(&self) -> usize {
+        let former = self.former.as_ref().map_or(usize::MAX, |former| former.voters.len());
+        majority_of(former.min(self.voters.len()))
+    }
+
+    pub(super) fn belongs(&self, process: ProcessId) -> bool {
+        self.voters.contains(&process) || self.learners.contains(&process)
+    }
+
+    /// The former files lack it.
+    pub(super) fn is_new(&self, process: ProcessId) -> bool {
+        let had = |former: &FormerMembers| {
+            former.voters.contains(&process) || former.learners.contains(&process)
+        };
+        self.former.as_ref().is_some_and(|former| !had(former))
+    }
+}
+
+pub(super) fn majority_of(voters: usize) -> usize {
+    voters / 2 + 1
 }
 
 /// After too many were lost at once: who may go on alone, and from what.

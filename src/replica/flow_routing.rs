@@ -135,7 +135,7 @@ impl Replica {
         let Some(node) = self.node().filter(|node| node.is_leader()) else { return };
         let member = self.peers.get(from).and_then(|peer| peer.member_in(node.lineage().id));
         let matched = member.and_then(|id| node.progress(id)).map_or(0, |it| it.matched);
-        let holds_log = self.memory_bytes() >= self.config.limits.log_memory_bytes
+        let holds_log = self.memory().bytes() >= self.config.limits.log_memory_bytes
             && self.retention.holding().is_some_and(|holding| Some(holding.member) == member)
             && matched.saturating_sub(report.delivered.0) > node.last_index().0 - matched;
         if let Some(peer) = self.peers.connected_mut(from) {

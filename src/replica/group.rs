@@ -3,8 +3,6 @@
 //! The subjects have files and folders of their own, which `docs/architecture.md` lists. Here they meet: one owner, one
 //! order of events.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -14,16 +12,16 @@ use crate::storage::memory::MemoryLog;
 
 use super::election::campaigns::Campaigns;
 use super::election::timeout::ElectionTimeout;
-use super::config::{NotResumed, Recovered, ReplicaConfig};
+use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::control::Preference;
 use super::lineage::Lineage;
-use super::bootstrap::forming::{Forming, Unformed};
+use super::bootstrap::{Bootstrap, Seats};
 use super::node::judging;
 use super::submission_gate::{Leadership, NeverLeads, RaftView};
 use super::leading::Leading;
 use super::lines::Lines;
 use super::membership::members;
-use super::membership::moving::processes;
+use super::membership::View;
 use super::message::{PeerMessage, Standing};
 use super::node::Node;
 use super::logs::outbox::Outbox;
@@ -44,40 +42,11 @@ use super::waiting::Waiting;
 /// What this replica is in the life of the shard.
 pub(super) enum Phase {
     /// Belongs to no lineage yet.
-    Unformed(Box<Shaping>),
+    Unformed(Box<Bootstrap>),
     /// A member of a lineage.
     Member(Box<Node>),
     /// Can't keep its promises: acknowledges nothing any more.
     Stopped,
-}
-
-/// What an unformed run knows.
-pub(super) struct Shaping {
-    pub(super) forming: Forming,
-    /// Formed runs that were met and have not said goodbye: who met one does not form.
-    pub(super) formed_met: BTreeMap<ProcessId, RunId>,
-    /// An operator's order says that a lineage has a survivor, met or not.
-    pub(super) survivor_told: Option<ProcessId>,
-    /// Since when a majority of voters has been connected and unformed.
-    pub(super) majority_since: Option<Time>,
-    /// When the current round began, and after how many milliseconds it is given up where answers are quick.
-    pub(super) round: (Time, u64),
-    /// A round has shown that what it would have to carry forward can't work while voters are missing.
-    pub(super) needs_all: bool,
-    /// When the designated process was last connected.
-    pub(super) designated_seen: Option<Time>,
-    /// Writes through this one were of a lineage that this run has left.
-    pub(super) former_writes: u64,
-}
-
-impl Shaping {
-    /// A formed run was met, did not say goodbye, and may hold logs, or an operator's order names one: some
-    /// voter process is not connected as an unformed run.
-    pub(super) fn knows_of_a_lineage(&self, unformed: &Unformed) -> bool {
-        let is_told = self.survivor_told.is_some();
-        let has_heard_of_one = is_told || !self.formed_met.is_empty();
-        has_heard_of_one && !self.forming.all_unformed(unformed)
-    }
 }
 
 /// The time as it was handed in.
@@ -104,16 +73,6 @@ pub(super) struct Incarnation {
     pub(super) restored: bool,
 }
 
-/// What this process was, and is, in which lineage.
-#[derive(Default)]
-pub(super) struct Seats {
-    /// The membership that is on disk, or in memory where logs are there: this run tells of no other. What was told and is
-    /// gone after a crash would have made others give way to it.
-    pub(super) taken: Option<(Lineage, MemberId)>,
-    /// Lineages that this run has left, and what it was there.
-    pub(super) left: BTreeSet<(u64, MemberId)>,
-}
-
 /// When the others were last told where this one stands.
 pub(super) struct Told {
     pub(super) standing_at: Time,
@@ -121,6 +80,14 @@ pub(super) struct Told {
     /// What the last report said.
     pub(super) delivered: LogIndex,
     pub(super) granted_no_credit: bool,
+}
+
+/// See [`Replica::with_view`].
+pub(super) struct Parts<'a> {
+    pub(super) phase: &'a mut Phase,
+    pub(super) seats: &'a mut Seats,
+    pub(super) rng: &'a mut SmallRng,
+    pub(super) leading: Option<&'a mut Leading>,
 }
 
 /// One replica of one Raft group, without I/O.
@@ -193,7 +160,7 @@ impl Replica {
         replica.config.members.take().iter().for_each(|table| replica.learn_member_table(table));
         match recovered {
             Some(recovered) => replica.resume(recovered)?,
-            None => replica.phase = Phase::Unformed(Box::new(replica.new_shaping())),
+            None => replica.phase = Phase::Unformed(Box::new(Bootstrap::new(&replica.view(), 0))),
         }
         Ok(replica)
     }
@@ -203,17 +170,24 @@ impl Replica {
         Origin { process: self.config.me, run: self.config.run }
     }
 
-    pub(super) fn new_shaping(&self) -> Shaping {
-        Shaping {
-            forming: Forming::new(self.config.me, self.config.founders(), self.config.founding_quorum()),
-            formed_met: BTreeMap::new(),
-            survivor_told: self.config.restore.as_ref().map(|order| order.survivor),
-            majority_since: None,
-            round: (self.clock.now, 0),
-            needs_all: self.config.forms_with_all(),
-            designated_seen: None,
-            former_writes: 0,
+    pub(super) fn view(&self) -> View<'_> {
+        View {
+            config: &self.config,
+            peers: &self.peers,
+            registry: &self.registry,
+            now: self.clock.now,
+            election_ms: self.clock.election.ms(),
+            round_trip_ms: self.round_trip_ms(),
+            is_leaving: self.incarnation.leaving,
+            has_database: self.has_database(),
         }
+    }
+
+    /// The view, together with the parts that may be changed while it is borrowed.
+    pub(super) fn with_view(&mut self) -> (View<'_>, Parts<'_>) {
+        let View { now, election_ms, round_trip_ms, is_leaving, has_database, .. } = self.view();
+        let Self { config, peers, registry, phase, seats, rng, leading, .. } = self;
+        (View { config, peers, registry, now, election_ms, round_trip_ms, is_leaving, has_database }, Parts { phase, seats, rng, leading: leading.as_mut() })
     }
 
     /// Continues as the member that the data directory describes.
@@ -252,7 +226,7 @@ impl Replica {
     /// Starts the node of a new member, from the lineage's first index.
     pub(super) fn join(&mut self, lineage: Lineage, id: MemberId) {
         self.incarnation.superseded = false;
-        let former_writes = if let Phase::Unformed(shaping) = &self.phase { shaping.former_writes } else { 0 };
+        let former_writes = if let Phase::Unformed(bootstrap) = &self.phase { bootstrap.last_write() } else { 0 };
         let older = self.config.older.take();
         let log = MemoryLog::new(members::initial_conf_state(&lineage), older);
         match Node::new(lineage, id, log, 0, &self.config.timing, &self.config.limits, self.config.durable) {
@@ -275,13 +249,10 @@ impl Replica {
 
     /// Tells of a new membership as soon as it is on disk.
     fn take_seat(&mut self) {
-        let Some(node) = self.node().filter(|node| node.is_seated()) else { return };
-        let lineage = node.lineage();
-        if self.seats.taken.as_ref().is_some_and(|(known, id)| (known.id, *id) == (lineage.id, node.id())) {
-            return;
+        let Phase::Member(node) = &self.phase else { return };
+        if self.seats.take(node) {
+            self.announce_standing();
         }
-        self.seats.taken = Some((lineage.clone(), node.id()));
-        self.announce_standing();
     }
 
     pub(super) fn node(&self) -> Option<&Node> {
@@ -363,8 +334,8 @@ impl Replica {
             self.ask_anew(peer);
             self.forget_leader_at(peer);
         }
-        if let Phase::Unformed(shaping) = &mut self.phase {
-            shaping.forming.forget(peer);
+        if let Phase::Unformed(bootstrap) = &mut self.phase {
+            bootstrap.link_changed(peer);
         }
         // First, so that a peer with stale files counts the right voters when it learns that this one is unformed.
         self.send_member_table(peer);
@@ -381,7 +352,7 @@ impl Replica {
         self.peers.down(peer);
         self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
         match &mut self.phase {
-            Phase::Unformed(shaping) => shaping.forming.forget(peer),
+            Phase::Unformed(bootstrap) => bootstrap.link_changed(peer),
             Phase::Member(node) => {
                 if let Some(member) = member {
                     node.unreachable(member);
@@ -682,12 +653,12 @@ impl Replica {
     pub(super) fn standing(&self) -> Standing {
         let log_end = self.node().map_or_else(Default::default, Node::log_end);
         let is_witness = self.node().is_some() && !self.has_database();
-        Standing { member: self.seats.taken.clone(), blank: self.is_blank(), leaving: self.incarnation.leaving, is_witness, log_end }
+        Standing { member: self.seats.taken().cloned(), blank: self.is_blank(), leaving: self.incarnation.leaving, is_witness, log_end }
     }
 
     /// It stands in a lineage, and has nothing of it.
     pub(super) fn is_blank(&self) -> bool {
-        self.seats.taken.is_some() && self.node().is_some_and(Node::is_blank)
+        self.seats.taken().is_some() && self.node().is_some_and(Node::is_blank)
     }
 
     pub(super) fn announce_standing(&mut self) {

@@ -7,7 +7,9 @@ use crate::ids::{LogIndex, MemberId, Term, Time};
 use super::flow::FlowController;
 use super::group::{Phase, Replica};
 use super::lineage::Member;
+use super::logs::refused::RefusedMembers;
 use super::logs::retention::Standpoint;
+use super::membership::admission::Admission;
 use super::node::Node;
 use super::output::Survives;
 use super::reads::Confirmation;
@@ -25,14 +27,11 @@ pub(super) struct Leading {
     pub(super) absent: BTreeSet<MemberId>,
     /// Since when nothing is undecided here, of a leader that is about to hand over.
     pub(super) through_since: Option<Time>,
-    /// An entry that raises the shard's level is in the log.
-    pub(super) has_raised_level: bool,
-    /// Behind which entries the logs begin that this leader gave to members.
-    pub(super) given: BTreeMap<MemberId, LogIndex>,
+    pub(super) admission: Admission,
     /// What each member had acknowledged when it last held a backlog. Its reports may still be behind that.
     pub(super) backlogged: BTreeMap<MemberId, LogIndex>,
     /// The members whose port has refused connections, until they have caught up or are given up.
-    pub(super) refused: BTreeSet<MemberId>,
+    pub(super) refused: RefusedMembers,
     /// The window that a majority needs, in bytes.
     pub(super) window: usize,
     /// Who keeps up with the log.
@@ -54,10 +53,9 @@ impl Leading {
             since,
             absent: BTreeSet::new(),
             through_since: None,
-            has_raised_level: false,
-            given: BTreeMap::new(),
+            admission: Admission::default(),
             backlogged: BTreeMap::new(),
-            refused: BTreeSet::new(),
+            refused: RefusedMembers::default(),
             window: 0,
             marks: Marks::default(),
             commits: CommitWatch::default(),
@@ -86,9 +84,9 @@ impl Marks {
         }
     }
 
-    /// `matched` reaches the log's end as it was at the mark.
-    fn keeps_up(&self, matched: u64) -> bool {
-        self.older.is_some_and(|(last, _)| matched >= last.0)
+    /// The log's end at the mark.
+    pub(super) fn recent_end(&self) -> Option<LogIndex> {
+        self.older.map(|(last, _)| last)
     }
 
     /// `delivered` reaches the commit index as it was at the mark.
@@ -98,11 +96,6 @@ impl Marks {
 }
 
 impl Replica {
-    /// `matched` reaches this leader's log as it ended a moment ago.
-    pub(super) fn keeps_up(&self, matched: u64) -> bool {
-        self.leading.as_ref().is_some_and(|leading| leading.marks.keeps_up(matched))
-    }
-
     /// `delivered` reaches what this leader had committed a moment ago.
     pub(super) fn keeps_delivering(&self, delivered: LogIndex) -> bool {
         self.leading.as_ref().is_some_and(|leading| leading.marks.keeps_delivering(delivered))
@@ -221,7 +214,9 @@ mod tests {
     #[test]
     fn nobody_is_known_to_keep_up_before_there_was_time_to_see_it() {
         let (mut marks, ms) = (Marks::default(), |ms| Time(0).plus_millis(ms));
-        let keeps_up = |marks: &Marks| (marks.keeps_up(7), marks.keeps_delivering(LogIndex(5)));
+        let keeps_up = |marks: &Marks| {
+            (marks.recent_end().is_some_and(|end| end.0 <= 7), marks.keeps_delivering(LogIndex(5)))
+        };
         assert_eq!(keeps_up(&marks), (false, false));
         marks.note(ms(0), 150, LogIndex(7), LogIndex(5));
         marks.note(ms(140), 150, LogIndex(9), LogIndex(9));

@@ -1,14 +1,20 @@
-//! Connects the member table (`membership/registry.rs`) to the Raft node and the peers.
+//! Connects the components in `membership/` to the Raft node and the peers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use raft::eraftpb::Message;
 
 use crate::ids::{Files, Level, LogIndex, MemberId, ProcessId};
 use crate::types::members::{MemberMessage, MemberRequest, MemberTable, Verdict};
 
 use super::control::Control;
 use super::group::{Phase, Replica};
+use super::log_start::LogStart;
+use super::membership::admission::{self, Admission};
 use super::membership::registry::{pending, Decision, LeaderView};
 use super::membership::safety::MemberHealth;
+use super::membership::{moving, Leader};
 use super::message::PeerMessage;
 use super::node::Node;
 use super::output::{Event, Severity};
@@ -16,6 +22,7 @@ use super::payload::encode_control;
 
 /// A request is refused after this many election timeouts without a majority.
 const NO_QUORUM_TIMEOUTS: u64 = 4;
+const WELCOME_REPEAT_MS: u64 = 200;
 
 impl Replica {
     /// Starts a membership change, or reports its progress. Call it again while it is pending.
@@ -105,14 +112,148 @@ impl Replica {
         }
     }
 
+    /// After `peer_up`: that incarnation was started with these files.
+    pub fn peer_has_files(&mut self, peer: ProcessId, files: Files) {
+        self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.files = files);
+    }
+
+    fn as_leader(&self) -> Option<(Leader<'_>, &Admission)> {
+        let (node, leading) = (self.node()?, self.leading.as_ref()?);
+        let leader = Leader { view: self.view(), node, recent_end: leading.marks.recent_end() };
+        Some((leader, &leading.admission))
+    }
+
     /// Called on each tick of a leader.
-    pub(super) fn propose_due_table(&mut self) {
+    pub(super) fn tend_members(&mut self) {
+        self.welcome_admitted();
+        self.raise_the_level();
+        self.offer_log_starts();
+        self.propose_due_table();
+        let Some((leader, admission)) = self.as_leader() else { return };
+        let Some(change) = admission.due_change(&leader, || self.due_departure(leader.node)) else {
+            return;
+        };
+        self.node_mut().into_iter().for_each(|node| change.propose(node));
+        self.observe();
+        // One change follows another within milliseconds, so only a repeated one is held back.
+        self.remind("membership", change.to_string(), Severity::Info, change.to_string());
+    }
+
+    fn welcome_admitted(&mut self) {
+        let Some((leader, _)) = self.as_leader() else { return };
+        let welcome =
+            |(process, id)| (process, PeerMessage::Welcome(leader.node.lineage().clone(), id));
+        let welcomes: Vec<_> =
+            admission::unaware_members(&leader).into_iter().map(welcome).collect();
+        for (process, welcome) in welcomes {
+            if self.may_repeat(process, WELCOME_REPEAT_MS) {
+                self.send(process, welcome);
+            }
+        }
+    }
+
+    fn raise_the_level(&mut self) {
+        if self
+            .as_leader()
+            .is_some_and(|(leader, it)| it.is_level_due(&leader, self.will_compact()))
+        {
+            let entry = encode_control(self.origin(), &Control::encode_level(Level::LOG_STARTS));
+            if self.node_mut().is_some_and(|node| node.propose(std::iter::once(entry)).is_some()) {
+                self.leading.iter_mut().for_each(|leading| leading.admission.level_proposed());
+            }
+        }
+        if let Some(process) = self.as_leader().and_then(|(leader, it)| it.held_back(&leader)) {
+            let text = format!(
+                "{process} can't be admitted yet: the log no longer reaches back to its start, and a member does not know log \
+                 starts, or raft.level_max holds it back; upgrade all replicas"
+            );
+            self.remind("level", "", Severity::Warning, text);
+        }
+    }
+
+    fn offer_log_starts(&mut self) {
+        let due = self.as_leader().map(|(leader, _)| admission::due_log_starts(&leader));
+        let Some(members) = due.filter(|members| !members.is_empty()) else { return };
+        let (Some(start), Phase::Member(node), Some(leading)) =
+            (self.log_start(), &mut self.phase, &mut self.leading)
+        else {
+            return;
+        };
+        leading.admission.starts_offered(&members, start.index);
+        node.offer_start(start, members);
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn explain_moves(&mut self) {
+        let notice = match self.as_leader() {
+            Some((leader, _)) => moving::leader_notice(&leader),
+            None => self
+                .leader_process()
+                .and_then(|leader| moving::follower_notice(leader, &self.view()))
+                .map(|text| (text.clone(), text)),
+        };
+        if let Some((key, text)) = notice {
+            self.remind("moves", key, Severity::Info, text);
+        }
+    }
+
+    /// The state after the last applied entry, or `None` before the first.
+    pub(super) fn log_start(&self) -> Option<LogStart> {
+        let node = self.node()?;
+        let configuration = node.log().conf_state().clone();
+        let ids = [&configuration.voters, &configuration.learners, &configuration.voters_outgoing];
+        let ids: BTreeSet<u64> = ids.into_iter().flatten().copied().collect();
+        let (index, term) = self.head().last_applied();
+        (index > LogIndex(0)).then(|| LogStart {
+            index,
+            term,
+            level: node.level(),
+            members: ids.iter().filter_map(|&id| node.members().get(id)).copied().collect(),
+            highest_member: node.members().highest(),
+            streams: self.head().starts(),
+            preferred: self.wishes.preferred(),
+            wishes: self.wishes.seen(),
+            table: self.registry.logged(),
+            configuration,
+        })
+    }
+
+    /// `peer` has restarted, and may have lost acknowledged entries with an old copy of its directory.
+    pub(super) fn ask_anew(&mut self, peer: ProcessId) {
+        let Some(node) = self.node_mut() else { return };
+        let conf = node.log().conf_state();
+        let ids: Vec<u64> = conf
+            .voters
+            .iter()
+            .chain(&conf.voters_outgoing)
+            .chain(&conf.learners)
+            .copied()
+            .collect();
+        let members: Vec<MemberId> = node.members().of_process(&ids, peer, None).collect();
+        members.into_iter().for_each(|member| node.ask_anew(member));
+    }
+
+    pub(super) fn note_forgotten(&mut self, from: ProcessId, lineage: u64, answer: &Message) {
+        let Some(node) = self.node_mut() else { return };
+        let Some(acknowledged) = node.has_forgotten(answer) else { return };
+        let reproach = node.reproach(answer.from);
+        self.send(from, PeerMessage::Raft(lineage, Box::new(reproach)));
+        let text = format!(
+            "{from} acknowledged entries through {} and came back with those through {}: its data directory is an older copy, or \
+             it lost what was not synced. What it forgot doesn't count and is sent to it again; until now it could have voted \
+             for a leader without it",
+            acknowledged.0, answer.reject_hint
+        );
+        self.remind("forgotten", "", Severity::Warning, text);
+    }
+
+    fn propose_due_table(&mut self) {
         let due = self.view_for_work().and_then(|view| self.registry.due_table(&view));
         due.iter().for_each(|table| _ = self.propose_table(table));
     }
 
     /// A Raft member whose process is leaving, and that the shard can now do without.
-    pub(super) fn due_departure(&self, node: &Node) -> Option<(MemberId, ProcessId)> {
+    fn due_departure(&self, node: &Node) -> Option<(MemberId, ProcessId)> {
         let process = self.registry.due_removal(&self.view_for_work()?)?;
         let conf = node.log().conf_state();
         let ids = [&conf.learners[..], &conf.voters[..]].concat();
@@ -153,7 +294,8 @@ impl Replica {
     }
 
     fn leader_view(&self) -> Option<LeaderView> {
-        let (node, leading) = (self.node()?, self.leading.as_ref()?);
+        let ((leader, _), leading) = (self.as_leader()?, self.leading.as_ref()?);
+        let node = leader.node;
         let (conf, applied) = (node.log().conf_state(), self.head().applied());
         let processes = || self.config.voters.iter().chain(&self.config.learners);
         let configured = node.members().processes(&[&conf.voters[..], &conf.learners[..]].concat());
@@ -170,11 +312,12 @@ impl Replica {
             has_mixed_files: self.registry.table().is_none()
                 && (self.peers.connected().any(|(_, peer)| peer.files != Files::Same)
                     || configured.iter().any(|process| !processes().any(|it| it == process))),
-            members: processes().map(|&process| self.member_health(node, process)).collect(),
+            members: processes().map(|&process| self.member_health(&leader, process)).collect(),
         })
     }
 
-    fn member_health(&self, node: &Node, process: ProcessId) -> MemberHealth {
+    fn member_health(&self, leader: &Leader, process: ProcessId) -> MemberHealth {
+        let node = leader.node;
         let conf = node.log().conf_state();
         let voter = node.members().of_process(&conf.voters, process, None).next();
         let member = voter.or(node.members().of_process(&conf.learners, process, None).next());
@@ -196,7 +339,7 @@ impl Replica {
                 && peer.member_in(node.lineage().id) == member
                 && peer.heard.is_some_and(is_recent)
                 && !peer.is_leaving(),
-            keeps_up: matched.is_some_and(|matched| self.has_the_end(node, matched)),
+            keeps_up: matched.is_some_and(|matched| leader.has_the_end(matched)),
             is_witness: peer.report.is_some_and(|it| it.is_witness),
             has_database: peer.report.is_some_and(|it| !it.is_witness && !it.lost_accepted),
             // A process that this one has never met is refused later if it lacks the level.
@@ -236,11 +379,9 @@ impl Replica {
         self.snapshots.set_alone(peers.is_empty());
 
         let is_removed = self.is_removed();
-        match &mut self.phase {
-            Phase::Unformed(shaping) => {
-                shaping.forming.set_voters(self.config.founders(), self.config.founding_quorum());
-                shaping.formed_met.retain(|process, _| peers.contains(process));
-            }
+        let (view, parts) = self.with_view();
+        match parts.phase {
+            Phase::Unformed(bootstrap) => bootstrap.members_changed(&view),
             Phase::Member(node) if is_removed && node.is_leader() => node.step_down(),
             Phase::Member(_) | Phase::Stopped => {}
         }

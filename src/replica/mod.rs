@@ -12,14 +12,14 @@ pub mod config;
 pub mod group;
 pub mod output;
 
-mod backup;
 mod bootstrap;
+mod bootstrap_routing;
 mod election;
 mod flow;
 mod flow_routing;
-mod force_new_cluster;
 mod leading;
 mod lines;
+mod log_routing;
 mod logs;
 mod member_routing;
 mod membership;
@@ -39,8 +39,8 @@ mod waiting;
 
 pub use config::{Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, Timing};
 pub use group::Replica;
-pub(crate) use membership::moving::processes;
-pub use membership::moving::FormerMembers;
+pub(crate) use config::processes;
+pub use config::FormerMembers;
 pub use submission_gate::NeverLeads;
 
 // For the simulator and the fuzz targets, which encode messages as the runtime does.

@@ -262,7 +262,7 @@ impl Replica {
     pub(super) fn may_propose(&self) -> bool {
         let limits = &self.config.limits;
         self.node().is_some_and(Node::is_leader)
-            && self.memory_bytes() < limits.log_memory_bytes
+            && self.memory().bytes() < limits.log_memory_bytes
             && self.leadership.is_announced()
             && !self.transfer.has_called()
             && !self.backlog.is_outpaced()

@@ -33,7 +33,8 @@ impl Replica {
     /// The reason why it cannot start.
     pub fn request_snapshot(&mut self, adopt: bool) -> Result<(), String> {
         self.snapshots.policy().check_request(adopt, &self.snapshot_view())?;
-        if adopt && !self.node().is_some_and(|node| self.all_speak(node, Level::ADOPTION)) {
+        if adopt && !self.node().is_some_and(|node| self.view().all_support(node, Level::ADOPTION))
+        {
             return Err(format!(
                 "adoption needs {} on every member; start and upgrade all replicas, and remove \
                  raft.level_max",
@@ -204,7 +205,7 @@ impl Replica {
 
     fn propose_adoption(&mut self, index: LogIndex) {
         let is_possible = index <= self.head().applied()
-            && self.node().is_some_and(|node| self.all_speak(node, Level::ADOPTION));
+            && self.node().is_some_and(|node| self.view().all_support(node, Level::ADOPTION));
         let origin = self.origin();
         let (Phase::Member(node), Some(leading)) = (&mut self.phase, &mut self.leading) else {
             return;

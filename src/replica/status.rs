@@ -2,16 +2,23 @@
 
 use crate::ids::{LogIndex, MemberId, ProcessId};
 
+use super::bootstrap::Obstacle;
 use super::group::{Phase, Replica};
-use super::node::Node;
+use super::lineage::Member;
 use super::membership::peers::Peer;
-use super::output::{PeerView, Status};
+use super::node::Node;
+use super::output::{PeerView, Severity, Status, WaitsFor};
+use super::waiting::Situation;
 use super::{snapshot, stalls};
 
 impl Replica {
     /// A moment's view.
     pub fn status(&self) -> Status {
-        let (snapshot, transfer) = snapshot::report(self.snapshots.policy(), self.backlog.spilled_bytes(), &self.snapshot_view());
+        let (snapshot, transfer) = snapshot::report(
+            self.snapshots.policy(),
+            self.backlog.spilled_bytes(),
+            &self.snapshot_view(),
+        );
         let mut status = Status {
             election_ms: self.clock.election.ms(),
             role: "stopped",
@@ -20,7 +27,11 @@ impl Replica {
             waits_for: self.waits_for(),
             leaving: self.incarnation.leaving,
             restored: self.incarnation.restored,
-            absent: self.leading.iter().flat_map(|leading| leading.absent.iter().copied()).collect(),
+            absent: self
+                .leading
+                .iter()
+                .flat_map(|leading| leading.absent.iter().copied())
+                .collect(),
             is_witness: self.node().is_some() && !self.has_database(),
             survives: self.survives(),
             transfer,
@@ -40,6 +51,137 @@ impl Replica {
             (status.role, status.leader) = ("removed", None);
         }
         status
+    }
+
+    /// The state in which nothing goes on here until somebody else, or the operator, does something.
+    pub fn waits_for(&self) -> WaitsFor {
+        match &self.phase {
+            Phase::Stopped => WaitsFor::Nothing,
+            _ if self.is_removed() => WaitsFor::Shutdown,
+            _ if self.incarnation.superseded => WaitsFor::Restart,
+            Phase::Unformed(bootstrap) => match bootstrap.obstacle(&self.view()) {
+                Obstacle::Admission => WaitsFor::Admission,
+                Obstacle::Survivor(_) => WaitsFor::Survivor,
+                Obstacle::AllVoters => WaitsFor::AllVoters,
+                Obstacle::Majority => WaitsFor::MajorityToForm,
+            },
+            Phase::Member(_) if self.waiting.stuck_since.is_some() => WaitsFor::Majority,
+            Phase::Member(node) if node.leader().is_none() && node.applies_from_disk() => {
+                WaitsFor::Replay
+            }
+            Phase::Member(_) if self.disk_stands_for(1) => WaitsFor::Disk,
+            Phase::Member(node) if node.leader().is_none() => WaitsFor::Election,
+            Phase::Member(_) if self.transfer.is_active() => WaitsFor::HandOver,
+            Phase::Member(node) if node.is_leader() && !self.has_database() => WaitsFor::Database,
+            Phase::Member(_) if self.is_loading() => WaitsFor::HostState,
+            Phase::Member(_) if self.refuses_payload() => WaitsFor::Callbacks,
+            Phase::Member(node) if node.is_leader() && self.memory().is_full() => {
+                self.whom_the_bound_waits_for(node)
+            }
+            Phase::Member(node)
+                if !node.is_voter()
+                    && self.config.voters.contains(&self.config.me)
+                    && !self.registry.is_leaving(self.config.me) =>
+            {
+                WaitsFor::Promotion
+            }
+            Phase::Member(_) => WaitsFor::Nothing,
+        }
+    }
+
+    /// A log on disk leaves memory once it is delivered here; one in memory only, once the others have it too.
+    fn whom_the_bound_waits_for(&self, node: &Node) -> WaitsFor {
+        let delivered = self.held_index();
+        if delivered < node.commit_index()
+            && (node.log().has_older() || self.retention.droppable() >= delivered)
+        {
+            WaitsFor::Callbacks
+        } else if !node.log().has_older() && self.retention.droppable() < delivered {
+            let is_needed = self.retention.holding().is_some_and(|holding| holding.is_needed);
+            if is_needed {
+                WaitsFor::NeededMember
+            } else {
+                WaitsFor::SlowMember
+            }
+        } else {
+            // A tail that is not committed yet: acknowledgements are on their way, or the election is lost.
+            WaitsFor::Nothing
+        }
+    }
+
+    /// Called on each tick: reports a wait that has lasted, and the end of one that was reported.
+    pub(super) fn mind_waiting(&mut self) {
+        let (what, now) = (self.waits_for(), self.clock.now);
+        if let Some(text) = self.waiting.observe(what, now) {
+            self.say(Severity::Info, text);
+        }
+        let lasted_ms = self.waiting.lasted_ms(now);
+        let has_lasted = || {
+            self.situation().patience_ms(what).is_some_and(|patience_ms| lasted_ms >= patience_ms)
+        };
+        if what != WaitsFor::Nothing
+            && !self.incarnation.leaving
+            && has_lasted()
+            && self.lines.take_turn("waits", what.to_string(), now)
+        {
+            self.waiting.reported();
+            let text = self.situation().explain(what, lasted_ms);
+            self.say(Severity::Warning, text);
+        }
+    }
+
+    fn situation(&self) -> Situation<'_> {
+        Situation {
+            view: self.view(),
+            bootstrap: if let Phase::Unformed(bootstrap) = &self.phase {
+                Some(bootstrap)
+            } else {
+                None
+            },
+            node: self.node(),
+            holder: self.retention.holding().map(|holding| holding.member),
+            delivered: self.streams.delivered_index(),
+            is_blank: self.is_blank(),
+            is_loading: self.is_loading(),
+            leaves_the_first_move: self.campaigns.leaves_the_first_move(self.clock.now),
+            long_round_trips: Box::new(|| self.describe_long_ways()),
+        }
+    }
+
+    /// Called on each tick of a leader: says which members are not heard any more, and that they are again.
+    pub(super) fn mind_absent(&mut self) {
+        let Phase::Member(node) = &self.phase else { return };
+        let (conf, absent_ms) = (node.log().conf_state(), self.config.timing.absent_ms);
+        let what_for_it = if node.log().has_older() {
+            "what it misses meanwhile is on this disk"
+        } else {
+            "at its bound (raft.log_memory_bytes) the log is not kept for it"
+        };
+        let others =
+            conf.voters.iter().chain(&conf.learners).filter_map(|&id| node.members().get(id));
+        let others: Vec<Member> = others.filter(|member| member.id != node.id()).copied().collect();
+        if let Some(leading) = &mut self.leading {
+            leading.absent.retain(|id| others.iter().any(|member| member.id == *id));
+        }
+        for Member { process, id, .. } in others {
+            let heard =
+                self.peers.get(process).and_then(|peer| peer.heard).unwrap_or(self.config.now);
+            let quiet_ms = self.clock.now.millis_since(heard);
+            let Some(leading) = &mut self.leading else { return };
+            if quiet_ms < absent_ms {
+                if leading.absent.remove(&id) {
+                    self.say(Severity::Info, format!("{id} of {process} is heard again"));
+                }
+            } else if leading.absent.insert(id) {
+                let (log, databases) =
+                    self.survives().map_or((0, 0), |survives| (survives.log, survives.databases));
+                let text = format!(
+                    "{id} of {process} has not been heard for {quiet_ms} ms (raft.absent_ms): {what_for_it}; start it, or look \
+                     at its machine; further failures that the log survives: {log}, and a database: {databases}"
+                );
+                self.say(Severity::Warning, text);
+            }
+        }
     }
 
     /// How the other processes are, as far as this one knows.
@@ -70,7 +212,9 @@ impl Replica {
                 round_trips: peer.round_trips.took(),
                 link: peer.link,
                 flow: peer.flow.status(leads, self.config.limits.window_bounds(), self.clock.now),
-                lag_entries: node.zip(acknowledged(process)).map(|(node, has)| node.last_index().0.saturating_sub(has.0)),
+                lag_entries: node
+                    .zip(acknowledged(process))
+                    .map(|(node, has)| node.last_index().0.saturating_sub(has.0)),
             }
         };
         self.peers.all().filter(|(process, _)| *process != self.config.me).map(view).collect()
@@ -89,11 +233,7 @@ impl Replica {
             Follower => "learner",
         };
         status.term = node.term();
-        status.leader = if node.is_leader() {
-            Some(self.config.me)
-        } else {
-            self.leader_process()
-        };
+        status.leader = if node.is_leader() { Some(self.config.me) } else { self.leader_process() };
         status.commit = node.commit_index();
         status.last = node.last_index();
         status.droppable = self.retention.droppable();
@@ -105,9 +245,13 @@ impl Replica {
         status.voter_members = conf.voters.iter().filter_map(|&id| MemberId::new(id)).collect();
         // raft-rs keeps them in no order.
         status.voter_members.sort_unstable();
-        status.changing_members = !conf.voters_outgoing.is_empty()
-            || (node.is_leader() && !node.may_change_members());
-        status.foreign = self.peers.connected().filter(|(_, peer)| peer.is_foreign_to(node.lineage().id)).count();
+        status.changing_members =
+            !conf.voters_outgoing.is_empty() || (node.is_leader() && !node.may_change_members());
+        status.foreign = self
+            .peers
+            .connected()
+            .filter(|(_, peer)| peer.is_foreign_to(node.lineage().id))
+            .count();
         status.lineage = Some((node.lineage().generation, node.lineage().id));
     }
 }

@@ -3,13 +3,11 @@
 
 use crate::ids::{LogIndex, MemberId, ProcessId, Time};
 
+use super::config::STANDING_MS;
 use super::group::{Phase, Replica};
 use super::message::{PeerMessage, Report};
 use super::node::Node;
 use super::output::WaitsFor;
-
-/// Where a process stands is repeated, so that a lost message heals.
-pub(super) const STANDING_MS: u64 = 500;
 
 impl Replica {
     /// The clock moved. Call every `tick_ms`, or as rarely as [`Replica::ticks_until_due`] says; a late call is one
@@ -101,7 +99,7 @@ impl Replica {
         let Some(node) = self.node() else { return false };
         let conf = node.log().conf_state();
         let lineage = node.lineage().id;
-        if node.is_blank() && !self.sees_enough_to_begin(node) {
+        if node.is_blank() && !self.seats.are_enough_to_begin(node, &self.view()) {
             return false;
         }
         let is_here =
@@ -139,7 +137,7 @@ impl Replica {
         let delivered = self.streams.delivered_index();
         // Where memory is short every tick counts: what is not known to be delivered stays, unless it is on disk.
         let goes_by_it = !node.log().has_older() || node.is_leader();
-        let is_short = goes_by_it && self.memory_bytes() >= self.room_ends_at();
+        let is_short = goes_by_it && self.memory().is_nearly_full();
         let credit = self.credit();
         let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
         let is_urgent = is_short && delivered > self.told.delivered

@@ -535,7 +535,7 @@ impl Runtime {
         self.ask(Command::SeekLeadership).map_err(NotSought::NoAnswer)?.map_err(NotSought::NeverLeads)
     }
 
-    /// The operator's act for a survivor (`replica/force_new_cluster.rs`). It may be repeated: who has gone on
+    /// The operator's act for a survivor (`replica/bootstrap/survivor.rs`). It may be repeated: who has gone on
     /// alone is left as it is.
     ///
     /// # Errors

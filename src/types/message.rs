@@ -39,7 +39,7 @@ pub struct Standing {
     /// The lineage that the sender belongs to, and its id there, both on its disk where it has one; `None` while unformed,
     /// and until a first membership is on disk.
     pub member: Option<(Lineage, MemberId)>,
-    /// Of a member: it has no term, no vote and no entry of its lineage (`beginning.rs`).
+    /// Of a member: it has no term, no vote and no entry of its lineage (`replica/bootstrap/seats.rs`).
     pub blank: bool,
     /// The sender said goodbye: it is shutting down and does not campaign.
     pub leaving: bool,

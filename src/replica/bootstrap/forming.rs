@@ -17,11 +17,6 @@ pub type Unformed = BTreeMap<ProcessId, RunId>;
 
 type Accepted = Option<(Ballot, Lineage)>;
 
-/// So many of the voter processes agree on a lineage, and so many are its members before its first election.
-pub(in crate::replica) fn majority_of(voters: usize) -> usize {
-    voters / 2 + 1
-}
-
 #[derive(Debug)]
 enum Step {
     Preparing { promises: BTreeMap<ProcessId, Accepted>, fresh: u64 },
@@ -202,7 +197,7 @@ impl Forming {
 
     /// The value of phase 2: the one accepted under the highest ballot, as Paxos demands, or a new one.
     ///
-    /// A value of whose members too few are left to begin (`beginning.rs`) would form a shard that never elects a leader. It is
+    /// A value of whose members too few are left to begin (`seats.rs`) would form a shard that never elects a leader. It is
     /// given up where it has not begun for sure: so many of its very runs have promised, which makes them no members yet, that
     /// the rest is too few; or every voter process has. Else `None`: wait for all.
     fn choose(
@@ -236,6 +231,7 @@ impl Forming {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::replica::config::majority_of;
 
     fn voters(n: u16) -> Vec<ProcessId> {
         (0..n).map(ProcessId).collect()

@@ -1,8 +1,18 @@
-//! How processes without history agree on a shard.
+//! How a process becomes a member of a lineage.
 //!
-//! Open `forming.rs` first: who proposes, promises and accepts the first membership. `shaping.rs` judges which processes
-//! it takes, and `beginning.rs` follows it until its first election, on which the shard begins.
+//! - `coordinator.rs`: when a process without a lineage proposes one. Read this first
+//! - `forming.rs`: the Paxos instance that decides the first members
+//! - `seats.rs`: the process's place in a lineage, and when it gives that up
+//! - `survivor.rs`: whether a member may force a new cluster
+//! - `notices.rs`: what the operator is told about lineages
 
-pub(super) mod beginning;
-pub(super) mod forming;
-pub(super) mod shaping;
+mod coordinator;
+mod forming;
+pub(super) mod notices;
+mod seats;
+mod survivor;
+
+pub(super) use coordinator::{unformed, Bootstrap, Obstacle};
+pub(super) use forming::Progress;
+pub(super) use seats::Seats;
+pub(super) use survivor::{better_survivor, pending_command, Survivor};

@@ -1,12 +1,13 @@
 //! The logs of the partitions, on their way into the Raft log and out of it.
 //!
-//! `outbox.rs` has what was accepted and is not decided, `streams.rs` the slots of what was committed. How much of the log
-//! stays in memory is counted by `log_memory.rs` and decided by `retention.rs`. `backlog.rs` holds the entries that wait for a
-//! save or a load, and `replay.rs` delivers them afterwards.
+//! - `outbox.rs`: the logs that were accepted and are not decided yet
+//! - `streams.rs`: the slots of the committed logs
+//! - `backlog.rs`: the entries that wait for a save or a load
+//! - `memory.rs`, `retention.rs`, `refused.rs`: how much of the Raft log stays in memory, and for whom
 
 pub(super) mod backlog;
-pub(super) mod log_memory;
+pub(super) mod memory;
 pub(super) mod outbox;
-mod replay;
+pub(super) mod refused;
 pub(super) mod retention;
 pub(super) mod streams;

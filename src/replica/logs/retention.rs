@@ -8,7 +8,9 @@
 //! it has: a lost machine must not stop the shard. A distant member that takes the log as fast as its network allows is
 //! not slow, unless that network is far slower than the best one: overload must slow submitters down, not cost a database.
 
-use crate::ids::{LogIndex, MemberId, Time};
+use crate::ids::{Level, LogIndex, MemberId, Time};
+use crate::replica::membership::View;
+use crate::replica::node::Node;
 
 /// How one other member stands, as the leader knows it.
 #[derive(Debug, Clone, Copy)]
@@ -52,6 +54,23 @@ pub struct Rule {
     pub companions: usize,
     /// The log has been full for so long.
     pub patience_ms: u64,
+}
+
+impl Rule {
+    /// The rule at the shard's present level. `others` are changed if none of them may be cut off.
+    pub fn of(node: &Node, others: &mut [Standpoint], view: &View) -> Self {
+        let timing = &view.config.timing;
+        if node.level() >= Level::LOG_STARTS {
+            Self { companions: 1, patience_ms: timing.slow_member_ms }
+        } else if !node.log().has_older() && view.can_raise_the_level(node) {
+            // In a moment every member can be given a log start, so none is cut off before.
+            others.iter_mut().for_each(|other| other.is_awaited = true);
+            Self { companions: 1, patience_ms: u64::MAX }
+        } else {
+            // A member that cannot be given a log start would be lost to the majority.
+            Self { companions: node.log().conf_state().voters.len() / 2, patience_ms: timing.absent_ms }
+        }
+    }
 }
 
 impl Retention {

@@ -4,11 +4,17 @@
 //! - `members.rs`: the Raft members by id
 //! - `admission.rs`: how the leader admits, promotes and removes Raft members
 //! - `peers.rs`: what this process knows of the others
+//! - `view.rs`: what the components here and in `bootstrap/` read
 //! - `moving.rs`: changes by `raft.moved_from` in a shard that has no member table yet
 
 pub(super) mod admission;
+#[cfg(test)]
+pub(super) mod fixture;
 pub(super) mod members;
 pub(super) mod moving;
 pub(super) mod peers;
 pub(super) mod registry;
 pub(super) mod safety;
+mod view;
+
+pub(super) use view::{Leader, View};

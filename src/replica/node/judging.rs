@@ -69,7 +69,7 @@ impl Replica {
         if proposer.is_some_and(|process| process.0 != ballot.process) {
             return Err("a ballot of another process");
         }
-        if ballot.round > shaping.forming.highest_round().saturating_add(JUMP_MAX) {
+        if ballot.round > shaping.highest_round().saturating_add(JUMP_MAX) {
             return Err("a ballot that can't be");
         }
         Ok(())

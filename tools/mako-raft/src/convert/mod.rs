@@ -3,7 +3,7 @@
 //! An election decides which logs survive, and so does this command. The replica whose log is the
 //! longest in *every* group keeps all that it has, the tail behind the last known commit index too.
 //! What it has becomes the log of a sole member. The other replicas come to it empty, as they come
-//! to a survivor that went on alone (`replica/force_new_cluster.rs`).
+//! to a survivor that went on alone (`replica/bootstrap/survivor.rs`).
 //!
 //! Open this file first, then `log_ends.rs` for who is converted, and `complete_logs.rs` for what.
 

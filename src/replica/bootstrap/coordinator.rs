@@ -1,0 +1,265 @@
+//! Decides when a process without a lineage proposes one, and when it helps another to.
+//!
+//! A process that knows of an existing lineage does neither, until every voter has said that it
+//! has none. Otherwise a minority that restarts behind a partition could bootstrap a second shard.
+
+use std::collections::BTreeSet;
+
+use rand::Rng;
+
+use crate::ids::{ProcessId, Time};
+use crate::replica::membership::View;
+use crate::replica::message::{PeerMessage, Standing};
+
+use super::forming::{Forming, Progress, Unformed};
+
+/// With a majority connected, the designated process waits this long for the rest. At a normal
+/// start all voters then are members from the first entry on.
+const GATHER_MS: u64 = 150;
+/// A Paxos round without a majority is repeated after one to two times this.
+const ROUND_MS: u64 = 150;
+/// A round needs two round trips. On a slow network it gets this many instead of [`ROUND_MS`].
+const ROUND_TRIPS: u64 = 3;
+/// After this many times `form_wait_ms`, the others no longer wait for a connected designated process.
+const PATIENCE_WAITS: u64 = 3;
+
+/// The connected voters that have no lineage, including this process if it may take part.
+pub fn unformed(view: &View) -> Unformed {
+    let founders = view.config.founders();
+    let peers = view
+        .peers
+        .connected()
+        .filter(|(process, peer)| peer.is_unformed() && founders.contains(process));
+    let mut unformed: Unformed =
+        peers.filter_map(|(process, peer)| Some((process, peer.run?))).collect();
+    // Machines that were replaced must not form a shard of their own when they come back.
+    if view.may_vote() && !view.is_leaving && !view.registry.has_moved(view.config.me) {
+        unformed.insert(view.config.me, view.config.run);
+    }
+    unformed
+}
+
+/// Why a process has no lineage yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// It has met members of a lineage, whose leader must admit it.
+    Admission,
+    /// `raft.restore` names this survivor.
+    Survivor(ProcessId),
+    /// A majority is not enough this time.
+    AllVoters,
+    /// Too few voters are connected, or they have not agreed yet.
+    Majority,
+}
+
+/// The state of a process that belongs to no lineage. It is dropped when the process joins one.
+pub struct Bootstrap {
+    paxos: Forming,
+    /// Members of a lineage that this process has met, and that have not announced a shutdown.
+    members_met: BTreeSet<ProcessId>,
+    /// The survivor that `raft.restore` names.
+    survivor: Option<ProcessId>,
+    /// Since when a majority of the voters has been connected and without a lineage.
+    majority_since: Option<Time>,
+    round_began: Time,
+    /// How long the round may take on a fast network.
+    round_ms: u64,
+    needs_all: bool,
+    /// When the designated process was last connected.
+    designated_seen: Option<Time>,
+    last_write: u64,
+}
+
+impl Bootstrap {
+    /// `last_write` is the number of the last write in a lineage that this process has left, or 0.
+    pub fn new(view: &View, last_write: u64) -> Self {
+        let config = view.config;
+        let has_lineage = |standing: &Standing| standing.member.is_some();
+        let members =
+            view.peers.connected().filter(|(_, it)| it.standing.as_ref().is_some_and(has_lineage));
+        Self {
+            paxos: Forming::new(config.me, config.founders(), config.founding_quorum()),
+            members_met: members.map(|(process, _)| process).collect(),
+            survivor: config.restore.as_ref().map(|command| command.survivor),
+            majority_since: None,
+            round_began: view.now,
+            round_ms: 0,
+            needs_all: config.forms_with_all(),
+            designated_seen: None,
+            last_write,
+        }
+    }
+
+    pub fn last_write(&self) -> u64 {
+        self.last_write
+    }
+
+    pub fn highest_round(&self) -> u64 {
+        self.paxos.highest_round()
+    }
+
+    pub fn members_met(&self) -> impl Iterator<Item = ProcessId> + '_ {
+        self.members_met.iter().copied()
+    }
+
+    pub fn has_majority(&self, view: &View) -> bool {
+        self.paxos.has_majority(&unformed(view))
+    }
+
+    pub fn obstacle(&self, view: &View) -> Obstacle {
+        match self.survivor {
+            _ if !self.members_met.is_empty() && self.knows_of_a_lineage(&unformed(view)) => {
+                Obstacle::Admission
+            }
+            Some(survivor) => Obstacle::Survivor(survivor),
+            None if self.needs_all => Obstacle::AllVoters,
+            None => Obstacle::Majority,
+        }
+    }
+
+    /// The connection to `peer` has come up or gone down.
+    pub fn link_changed(&mut self, peer: ProcessId) {
+        self.paxos.forget(peer);
+    }
+
+    /// A new member table is in effect.
+    pub fn members_changed(&mut self, view: &View) {
+        self.paxos.set_voters(view.config.founders(), view.config.founding_quorum());
+        self.members_met.retain(|&process| view.peers.get(process).is_some());
+    }
+
+    pub fn on_standing(&mut self, from: ProcessId, standing: &Standing) {
+        if standing.leaving {
+            self.members_met.remove(&from);
+        } else if standing.member.is_some() {
+            self.members_met.insert(from);
+        }
+    }
+
+    /// Starts a round if one is due.
+    pub fn tick(&mut self, view: &View, rng: &mut impl Rng) -> Progress {
+        let unformed = unformed(view);
+        let designated = view.config.designated.and_then(|process| view.peers.get(process));
+        if designated.is_some_and(|peer| peer.run.is_some()) {
+            self.designated_seen = Some(view.now);
+        }
+        let has_majority = self.paxos.has_majority(&unformed);
+        self.majority_since = has_majority.then(|| self.majority_since.unwrap_or(view.now));
+        let round_ms = self.round_ms * view.at_least_round_trips(ROUND_TRIPS, ROUND_MS) / ROUND_MS;
+        let is_due =
+            view.ms_since(self.round_began) >= round_ms && self.may_propose(&unformed, view);
+        if !is_due || !unformed.contains_key(&view.config.me) {
+            return Progress::default();
+        }
+        let lineage_id = rng.gen();
+        (self.round_began, self.round_ms) = (view.now, ROUND_MS + rng.gen::<u64>() % ROUND_MS);
+        let progress = self.paxos.propose(&unformed, lineage_id);
+        self.needs_all |= progress.waits_for_all;
+        progress
+    }
+
+    /// A Paxos message.
+    pub fn on_message(&mut self, from: ProcessId, message: PeerMessage, view: &View) -> Progress {
+        let unformed = unformed(view);
+        // A proposer that has met nobody must not get its majority while a member may be alive.
+        let is_request = matches!(message, PeerMessage::Prepare(_) | PeerMessage::Accept(..));
+        let refuses = is_request && self.knows_of_a_lineage(&unformed);
+        let lacks_voters = view.config.forms_with_all() && !self.paxos.all_unformed(&unformed);
+        if refuses || lacks_voters || !unformed.contains_key(&view.config.me) {
+            return Progress::default();
+        }
+        let reply = |message| Progress { messages: vec![(from, message)], ..Progress::default() };
+        let progress = match message {
+            PeerMessage::Prepare(ballot) => reply(self.paxos.on_prepare(ballot)),
+            PeerMessage::Accept(ballot, lineage) => reply(self.paxos.on_accept(ballot, lineage)),
+            PeerMessage::Promise(ballot, accepted) => {
+                self.paxos.on_promise(from, ballot, accepted, &unformed)
+            }
+            PeerMessage::Accepted(ballot) => self.paxos.on_accepted(from, ballot),
+            PeerMessage::Refused(ballot) => {
+                self.paxos.on_refused(ballot);
+                Progress::default()
+            }
+            _ => Progress::default(),
+        };
+        self.needs_all |= progress.waits_for_all;
+        progress
+    }
+
+    /// A lineage that may hold logs has been met or named, and not every voter has denied having one.
+    fn knows_of_a_lineage(&self, unformed: &Unformed) -> bool {
+        let is_named = self.survivor.is_some();
+        (is_named || !self.members_met.is_empty()) && !self.paxos.all_unformed(unformed)
+    }
+
+    fn may_propose(&self, unformed: &Unformed, view: &View) -> bool {
+        let Some(since) = self.majority_since.filter(|_| !self.knows_of_a_lineage(unformed)) else {
+            return false;
+        };
+        let (config, wait_ms) = (view.config, view.config.timing.form_wait_ms);
+        if !config.campaign_at_start {
+            // Later than all others, but not never: every process may have been told to stand back.
+            return view.ms_since(config.now) >= (PATIENCE_WAITS + 1) * wait_ms;
+        }
+        if config.designated == Some(config.me) {
+            return self.paxos.all_unformed(unformed)
+                || view.ms_since(since) >= view.at_least_round_trips(1, GATHER_MS);
+        }
+        let alone_since = self.designated_seen.unwrap_or(config.now).max(config.now);
+        view.ms_since(alone_since) >= wait_ms
+            || view.ms_since(config.now) >= PATIENCE_WAITS * wait_ms
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::mock::StepRng;
+
+    use super::*;
+    use crate::replica::membership::fixture::{lineage, member, standing, World};
+    use crate::replica::message::Ballot;
+
+    fn proposes(bootstrap: &mut Bootstrap, world: &World) -> bool {
+        !bootstrap.tick(&world.view(), &mut StepRng::new(7, 1)).messages.is_empty()
+    }
+
+    #[test]
+    fn the_designated_process_waits_briefly_for_the_last_voter() {
+        let mut world = World::new(0);
+        let mut bootstrap = Bootstrap::new(&world.view(), 0);
+        world.connect(1, standing(None));
+        assert!(!proposes(&mut bootstrap, &world));
+        world.pass_ms(GATHER_MS);
+        assert!(proposes(&mut bootstrap, &world));
+        assert!(!proposes(&mut bootstrap, &world), "a round is running");
+    }
+
+    #[test]
+    fn the_others_wait_longer_for_a_designated_process_that_is_connected() {
+        for (peer, waits) in [(2, 1), (0, PATIENCE_WAITS)] {
+            let mut world = World::new(1);
+            let mut bootstrap = Bootstrap::new(&world.view(), 0);
+            world.connect(peer, standing(None));
+            world.pass_ms(waits * world.config.timing.form_wait_ms - 1);
+            assert!(!proposes(&mut bootstrap, &world));
+            world.pass_ms(1);
+            assert!(proposes(&mut bootstrap, &world));
+        }
+    }
+
+    #[test]
+    fn a_process_that_has_met_a_member_stays_out_until_all_voters_are_empty() {
+        let mut world = World::new(0);
+        let mut bootstrap = Bootstrap::new(&world.view(), 0);
+        bootstrap.on_standing(ProcessId(2), &standing(Some((lineage(9, 3), member(2)))));
+        world.connect(1, standing(None));
+        proposes(&mut bootstrap, &world);
+        world.pass_ms(60_000);
+        let prepare = PeerMessage::Prepare(Ballot { round: 1, process: 1 });
+        assert!(bootstrap.on_message(ProcessId(1), prepare, &world.view()).messages.is_empty());
+        assert!(!proposes(&mut bootstrap, &world));
+        assert_eq!(bootstrap.obstacle(&world.view()), Obstacle::Admission);
+        world.connect(2, standing(None));
+        assert!(proposes(&mut bootstrap, &world));
+    }
+}

@@ -1,0 +1,177 @@
+//! Decides whether a member may force a new cluster: continue alone, as the next generation of its
+//! lineage, after more members were lost than the shard tolerates.
+//!
+//! The operator asks the survivor directly, or starts a process with `raft.restore`. That setting
+//! names the survivor and its lineage, so it takes effect at most once.
+//!
+//! The later generation wins. A member of an earlier one that meets it stops serving, because two
+//! leaders would let two hosts execute. It keeps its data for the operator until it is restarted.
+
+use crate::ids::ProcessId;
+use crate::replica::config::STANDING_MS;
+use crate::replica::membership::peers::Peer;
+use crate::replica::membership::View;
+use crate::replica::node::Node;
+
+use super::seats::may_still_begin;
+
+/// `raft.restore` takes effect after this many election timeouts without a majority. A late election
+/// or a reconnection is not a loss of members.
+const STUCK_ELECTIONS: u64 = 4;
+
+/// A member that has been asked to force a new cluster.
+pub struct Survivor<'a> {
+    pub view: View<'a>,
+    pub node: &'a Node,
+    /// For how long it has seen neither a leader nor a majority.
+    pub stuck_ms: u64,
+    pub is_superseded: bool,
+    pub sees_a_majority: bool,
+    /// A connected member was admitted after the end of this one's log.
+    pub sees_a_later_member: bool,
+}
+
+impl Survivor<'_> {
+    /// For a direct command. The error says why it is refused.
+    pub fn check(&self) -> Result<(), String> {
+        self.check_state()?;
+        // What the others have reported about their logs may be out of date.
+        if self.stuck_ms < fresh_ms(&self.view) {
+            return Err("the members are out of reach for less than a second: ask again".into());
+        }
+        let is_silent = |peer: &Peer| {
+            let is_old = self.view.ms_since(peer.standing_heard) > fresh_ms(&self.view);
+            peer.standing.is_none() || peer.member_in(self.node.lineage().id).is_some() && is_old
+        };
+        match other_survivors(&self.view).find(|(_, peer)| is_silent(peer)) {
+            Some((other, _)) => Err(format!("{other}, which is connected, has not said just now what it has: ask again, or end it first")),
+            None => Ok(()),
+        }
+    }
+
+    /// For `raft.restore`, which is repeated: a leader may still appear, so it is not acted on yet.
+    pub fn should_wait(&self) -> bool {
+        self.check_state().is_ok() && self.stuck_ms < STUCK_ELECTIONS * self.view.election_ms
+    }
+
+    fn check_state(&self) -> Result<(), String> {
+        let (view, node) = (&self.view, self.node);
+        if view.registry.is_removed(view.config.me) {
+            return Err(
+                "this process has been removed from the shard; choose another survivor".into()
+            );
+        }
+        if !view.may_vote() {
+            return Err(
+                "this process is a learner, which never leads: let a survivor that votes go on"
+                    .into(),
+            );
+        }
+        if view.is_leaving {
+            return Err("this replica has said goodbye and campaigns no more: restart it, or let another survivor go on".into());
+        }
+        if self.is_superseded {
+            return Err("another survivor went on alone: that generation wins over this one".into());
+        }
+        if node.is_leader() || node.leader().is_some() {
+            return Err("the shard has a leader: nothing has to be restored".into());
+        }
+        if !view.has_database {
+            return Err("this replica keeps the log, but its database misses some of it: let one that has all go on".into());
+        }
+        if !node.knows_the_members() {
+            return Err("this replica still replays its log, and does not know the members of now: ask again".into());
+        }
+        // This includes a replica that has just forced a new cluster and does not lead yet.
+        if self.sees_a_majority {
+            return Err("a majority of the members is in reach: nothing has to be restored".into());
+        }
+        if may_still_begin(node, view) {
+            return Err("the processes with which this one formed are in reach: the first election is still to come".into());
+        }
+        if self.sees_a_later_member {
+            return Err("a member is in reach that was admitted after what this one has: let that one go on".into());
+        }
+        if let Some(other) = better_survivor(node, view) {
+            return Err(format!(
+                "{other} is in reach and has more of the log: let that one go on, or end it first"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// A standing that is younger than this is current.
+fn fresh_ms(view: &View) -> u64 {
+    view.at_least_round_trips(2, 2 * STANDING_MS)
+}
+
+/// The survivor that this process's `raft.restore` names, and its lineage, while the setting applies to it.
+pub fn pending_command(view: &View) -> Option<(ProcessId, u64)> {
+    let command = view.config.restore.as_ref()?;
+    let lineage =
+        command.lineages.iter().find(|&&it| view.member_of(command.survivor, it).is_some())?;
+    Some((command.survivor, *lineage))
+}
+
+/// A connected member whose log would win an election against this one's, and may hold committed
+/// logs that this one lacks. A witness does not count, because it cannot serve.
+pub fn better_survivor(node: &Node, view: &View) -> Option<ProcessId> {
+    let members =
+        other_survivors(view).filter(|(_, peer)| peer.member_in(node.lineage().id).is_some());
+    let standings = members.filter_map(|(process, peer)| Some((peer.standing.as_ref()?, process)));
+    let log_ends =
+        standings.filter(|(its, _)| !its.is_witness).map(|(its, process)| (its.log_end, process));
+    log_ends.filter(|&(log_end, _)| log_end > node.log_end()).max().map(|(_, process)| process)
+}
+
+fn other_survivors<'a>(view: &View<'a>) -> impl Iterator<Item = (ProcessId, &'a Peer)> {
+    let voters = &view.config.voters;
+    view.peers
+        .connected()
+        .filter(move |(process, peer)| voters.contains(process) && !peer.is_leaving())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{LogIndex, Term};
+    use crate::replica::membership::fixture::{lineage, member, standing, World};
+    use crate::replica::message::Standing;
+
+    fn survivor<'a>(world: &'a World, node: &'a Node, stuck_ms: u64) -> Survivor<'a> {
+        Survivor {
+            view: world.view(),
+            node,
+            stuck_ms,
+            is_superseded: false,
+            sees_a_majority: false,
+            sees_a_later_member: false,
+        }
+    }
+
+    #[test]
+    fn a_brief_loss_of_the_majority_is_not_enough() {
+        let world = World::new(0);
+        let node = world.node(lineage(7, 3));
+        let verdict = |ms| {
+            (survivor(&world, &node, ms).check().is_ok(), survivor(&world, &node, ms).should_wait())
+        };
+        assert_eq!([999, 1_000, 1_200].map(verdict), [(false, true), (true, true), (true, false)]);
+        let connected = Survivor { sees_a_majority: true, ..survivor(&world, &node, 9_000) };
+        assert!(connected.check().is_err_and(|why| why.contains("majority")));
+    }
+
+    #[test]
+    fn a_longer_log_wins_unless_it_is_a_witness() {
+        for (is_witness, better) in [(false, Some(ProcessId(2))), (true, None)] {
+            let mut world = World::new(0);
+            let log_end = (Term(1), LogIndex(5));
+            world.connect(
+                2,
+                Standing { is_witness, log_end, ..standing(Some((lineage(7, 3), member(2)))) },
+            );
+            assert_eq!(better_survivor(&world.node(lineage(7, 3)), &world.view()), better);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The surroundings of one process, for the unit tests of components that read a [`View`].
+
+use crate::ids::{GroupId, Level, Levels, MemberId, ProcessId, RunId, Time};
+use crate::replica::config::{Limits, ReplicaConfig, Timing};
+use crate::replica::lineage::{Lineage, Member};
+use crate::replica::message::Standing;
+use crate::replica::node::Node;
+use crate::storage::memory::MemoryLog;
+
+use super::peers::Peers;
+use super::registry::Registry;
+use super::{members, View};
+
+const LEVELS: Levels = Levels { min: Level(0), max: Level::LOG_STARTS };
+
+/// One of three voters, of which process 0 is designated. Every incarnation has the number 1.
+pub struct World {
+    pub config: ReplicaConfig,
+    pub peers: Peers,
+    registry: Registry,
+    now: Time,
+}
+
+pub fn member(process: u16) -> MemberId {
+    MemberId::new(u64::from(process) + 1).unwrap()
+}
+
+/// A first generation whose members are the processes below `members`.
+pub fn lineage(id: u64, members: u16) -> Lineage {
+    let members =
+        (0..members).map(|it| Member { process: ProcessId(it), run: RunId(1), id: member(it) });
+    Lineage { generation: 1, id, ancestors: Vec::new(), inherited: 0, members: members.collect() }
+}
+
+/// The standing of a member, or of a process that has no lineage.
+pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
+    Standing {
+        member,
+        blank: false,
+        leaving: false,
+        is_witness: false,
+        log_end: Default::default(),
+    }
+}
+
+impl World {
+    pub fn new(me: u16) -> Self {
+        let voters: Vec<ProcessId> = (0..3).map(ProcessId).collect();
+        let peers = Peers::new(voters.iter().copied().filter(|process| process.0 != me));
+        let config = ReplicaConfig {
+            group: GroupId(0),
+            me: ProcessId(me),
+            run: RunId(1),
+            voters,
+            learners: Vec::new(),
+            former: None,
+            members: None,
+            levels: LEVELS,
+            partitions: Vec::new(),
+            own_partitions: Vec::new(),
+            designated: Some(ProcessId(0)),
+            preferred: None,
+            campaign_at_start: true,
+            durable: false,
+            older: None,
+            spill: None,
+            restore: None,
+            timing: Timing::default(),
+            limits: Limits::default(),
+            seed: 0,
+            now: Time(0),
+        };
+        Self { config, peers, registry: Registry::default(), now: Time(0) }
+    }
+
+    pub fn view(&self) -> View<'_> {
+        View {
+            config: &self.config,
+            peers: &self.peers,
+            registry: &self.registry,
+            now: self.now,
+            election_ms: self.config.timing.election_ms,
+            round_trip_ms: 0,
+            is_leaving: false,
+            has_database: true,
+        }
+    }
+
+    pub fn connect(&mut self, process: u16, standing: Standing) {
+        self.peers.up(ProcessId(process), RunId(1), LEVELS, self.now);
+        self.peers.connected_mut(ProcessId(process)).unwrap().standing = Some(standing);
+    }
+
+    /// Time passes, and the connected processes keep repeating their standing.
+    pub fn pass_ms(&mut self, ms: u64) {
+        self.now = self.now.plus_millis(ms);
+        for (_, peer) in self.peers.all_connected_mut() {
+            (peer.heard, peer.standing_heard) = (Some(self.now), self.now);
+        }
+    }
+
+    /// This process as a new member of `lineage`.
+    pub fn node(&self, lineage: Lineage) -> Node {
+        let (log, config) =
+            (MemoryLog::new(members::initial_conf_state(&lineage), None), &self.config);
+        Node::new(lineage, member(config.me.0), log, 0, &config.timing, &config.limits, false)
+            .unwrap()
+    }
+}
