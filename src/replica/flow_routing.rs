@@ -53,7 +53,7 @@ impl Replica {
         let of_voters = self.peers.all().filter(|(process, _)| voters.contains(process));
         let slowest_us = of_voters.map(|(_, peer)| peer.link.round_trip_us).max();
         self.clock.election.follow(slowest_us.unwrap_or(0) / 1_000);
-        self.campaigns.set_timeout_ms(self.clock.election.ms());
+        self.election.set_timeout_ms(self.clock.election.ms());
     }
 
     /// The bytes that may be proposed and not committed. A larger amount would only let a long log

@@ -210,7 +210,7 @@ impl Replica {
             node.lineage().inherited
         );
         self.say(Severity::Warning, text);
-        self.campaigns.formed_the_shard = true;
+        self.election.bootstrapped();
         self.incarnation.restored = true;
         self.waiting.stuck_since = None;
         // The next wait is another one: its line names another lineage to go on from.

@@ -12,13 +12,11 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use crate::ids::{Level, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time};
 use crate::storage::memory::MemoryLog;
 
-use super::election::campaigns::Campaigns;
-use super::election::timeout::ElectionTimeout;
+use super::election::{Election, ElectionTimeout};
 use super::config::{NotResumed, Recovered, ReplicaConfig};
-use super::control::Preference;
 use super::lineage::Lineage;
 use super::bootstrap::forming::{Forming, Unformed};
-use super::node::judging;
+use super::node::validation;
 use super::submission_gate::{Leadership, NeverLeads, RaftView};
 use super::leading::Leading;
 use super::lines::Lines;
@@ -28,13 +26,13 @@ use super::message::{PeerMessage, Standing};
 use super::node::Node;
 use super::logs::outbox::Outbox;
 use super::output::{Event, Outputs, Severity};
-use super::timing::own_disk::OwnDisk;
+use super::timing::disk_monitor::DiskMonitor;
 use super::timing::pace::Pace;
 use super::reads::Barriers;
 use super::payload::{Chunk, Origin};
 use super::membership::peers::Peers;
 use super::membership::registry::Registry;
-use super::transfer::{Transfer, Wishes};
+use super::transfer::{Transfer, TransferRequests};
 use super::logs::retention::Retention;
 use super::logs::streams::Streams;
 use super::logs::backlog::Backlog;
@@ -84,8 +82,6 @@ impl Shaping {
 pub(super) struct Clock {
     /// At the last tick.
     pub(super) now: Time,
-    /// It ticked, and whether to campaign was not looked at since.
-    pub(super) ticked: bool,
     /// When anything but what is repeated by the clock last came or went.
     pub(super) stirred: Time,
     /// The time between ticks, and how closely logs follow each other.
@@ -134,16 +130,16 @@ pub struct Replica {
     pub(super) barriers: Barriers,
     pub(super) phase: Phase,
     pub(super) seats: Seats,
-    pub(super) campaigns: Campaigns,
+    pub(super) election: Election,
     /// What this member has while it leads.
     pub(super) leading: Option<Leading>,
     pub(super) leadership: Leadership,
-    pub(super) wishes: Wishes,
+    pub(super) transfer_requests: TransferRequests,
     pub(super) transfer: Transfer,
     pub(super) retention: Retention,
     pub(super) streams: Streams,
     pub(super) outbox: Outbox,
-    pub(super) disk: OwnDisk,
+    pub(super) disk: DiskMonitor,
     pub(super) backlog: Backlog,
     pub(super) snapshots: Snapshots,
     pub(super) compaction: Compaction,
@@ -163,7 +159,7 @@ impl Replica {
         let others = all.into_iter().filter(|&p| p != config.me);
         let is_designated = config.designated == Some(config.me);
         let mut replica = Self {
-            clock: Clock { now, ticked: false, stirred: now, pace: Pace::new(config.timing.commit_wait_us), election: ElectionTimeout::new(&config.timing) },
+            clock: Clock { now, stirred: now, pace: Pace::new(config.timing.commit_wait_us), election: ElectionTimeout::new(&config.timing) },
             rng: SmallRng::seed_from_u64(config.seed),
             incarnation: Incarnation::default(),
             peers: Peers::new(others),
@@ -171,15 +167,15 @@ impl Replica {
             barriers: Barriers::default(),
             phase: Phase::Stopped,
             seats: Seats::default(),
-            campaigns: Campaigns::new(&config.timing, now.plus_millis(config.timing.form_wait_ms)),
+            election: Election::new(&config.timing, now),
             leading: None,
             leadership: Leadership::new(is_designated),
-            wishes: Wishes::new(config.preferred, config.voters.clone()),
+            transfer_requests: TransferRequests::new(config.preferred, config.voters.clone()),
             transfer: Transfer::default(),
             retention: Retention::default(),
             streams: Streams::new(&config.partitions, &config.own_partitions),
             outbox: Outbox::new(&config.partitions),
-            disk: OwnDisk::default(),
+            disk: DiskMonitor::new(config.timing.tick_ms),
             backlog: Backlog::new(config.spill.take(), config.limits.log_memory_bytes),
             snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
             compaction: Compaction::default(),
@@ -219,7 +215,7 @@ impl Replica {
     /// Continues as the member that the data directory describes.
     fn resume(&mut self, recovered: Recovered) -> Result<(), NotResumed> {
         let Recovered { lineage, member, mut hard_state, start, last_index, tail, older, state, host_has, checkpoints } = recovered;
-        judging::lineage(&lineage).map_err(str::to_owned)?;
+        validation::lineage(&lineage).map_err(str::to_owned)?;
         let conf_state = members::initial_conf_state(&lineage);
         let older = older.or(self.config.older.take());
         // The commit index is not synced, but a snapshot proves that its last entry is committed. Otherwise the load
@@ -319,7 +315,7 @@ impl Replica {
     /// Whom leadership should go to.
     pub(super) fn preferred(&self) -> Option<ProcessId> {
         let stays = |&process: &ProcessId| !self.registry.is_leaving(process) && !self.registry.is_removed(process);
-        self.wishes.preferred().filter(stays)
+        self.transfer_requests.preferred().filter(stays)
     }
 
     /// The shard continues without this replica.
@@ -354,14 +350,14 @@ impl Replica {
         self.stir();
         let is_another = self.peers.get(peer).and_then(|p| p.last_run).is_some_and(|last| last != run);
         if self.peers.get(peer).is_some_and(|p| p.last_run == Some(run)) {
-            self.wait_for_other_links();
+            self.on_link_restored();
         }
         // On a former connection that was replaced.
         self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
         self.peers.up(peer, run, levels, self.clock.now);
         if is_another {
             self.ask_anew(peer);
-            self.forget_leader_at(peer);
+            self.on_process_ended(peer);
         }
         if let Phase::Unformed(shaping) = &mut self.phase {
             shaping.forming.forget(peer);
@@ -396,7 +392,7 @@ impl Replica {
         self.stir();
         self.peers.ended(peer);
         if self.config.timing.fast_failover && self.peers.get(peer).is_some_and(|peer| peer.has_ended) {
-            self.forget_leader_at(peer);
+            self.on_process_ended(peer);
         }
     }
 
@@ -408,23 +404,25 @@ impl Replica {
         let Some(peer) = self.peers.connected_mut(from) else { return };
         peer.heard = Some(now);
         peer.round_trips.receives(&mut message, moment);
-        let is_repeated = peer.is_repeated(&message);
+        let (is_repeated, run) = (peer.is_repeated(&message), peer.run);
         if !is_repeated {
             self.stir();
         }
-        if let Err(why) = self.judge(from, &message) {
+        let highest_round = if let Phase::Unformed(shaping) = &self.phase { Some(shaping.forming.highest_round()) } else { None };
+        let view = validation::View { me: self.config.me, from, run, highest_round };
+        if let Err(why) = view.validate(&message) {
             return self.note_refused(from, why);
         }
         match message {
             PeerMessage::Standing(standing) => self.on_standing(from, standing),
             PeerMessage::Raft(lineage, message) => self.on_raft(from, lineage, *message),
             PeerMessage::Report(report) => self.on_report(from, report),
-            PeerMessage::Prefer(wish) => self.propose_wish(wish),
+            PeerMessage::Prefer(request) => self.propose_transfer_request(request),
             PeerMessage::Welcome(lineage, id) => self.on_welcome(from, lineage, id),
             PeerMessage::CutOff { lineage, term, reason } => self.on_cut_off(from, lineage, term, reason),
             PeerMessage::Restore(lineage) => self.on_restore(from, lineage),
-            PeerMessage::AskFitness(theirs) => self.on_asked(from, theirs),
-            PeerMessage::Fitness(theirs) => self.on_fitness(from, theirs),
+            PeerMessage::AskFitness(theirs) => self.on_survey(from, theirs),
+            PeerMessage::Fitness(theirs) => self.on_survey_answer(from, theirs),
             PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => self.on_snapshot_message(from, message),
             PeerMessage::Members(message) => self.on_member_message(from, *message),
             PeerMessage::Read(lineage, message) => self.on_read_message(from, lineage, message),
@@ -448,14 +446,11 @@ impl Replica {
             return;
         }
         self.note_forgotten(from, lineage, &message);
-        let Phase::Member(node) = &mut self.phase else { return };
         let (kind, term) = (message.get_msg_type(), Term(message.term));
-        if matches!(kind, MessageType::MsgRequestPreVote | MessageType::MsgRequestVote) {
-            self.campaigns.saw_a_campaign(node, &message, self.clock.now);
-        }
-        if kind == MessageType::MsgRequestPreVote && !self.campaigns.lets_ask(node, &message) {
+        if matches!(kind, MessageType::MsgRequestPreVote | MessageType::MsgRequestVote) && !self.on_vote_request(&message) {
             return;
         }
+        let Phase::Member(node) = &mut self.phase else { return };
         match kind {
             MessageType::MsgAppend if refuses && !message.entries.is_empty() => return,
             MessageType::MsgTimeoutNow if declines => return,
@@ -567,7 +562,7 @@ impl Replica {
     /// Contract section 6, `set_preferred_leader`: repeated until it is seen in the log. Who may not vote is never preferred.
     pub fn set_preferred(&mut self, preferred: Option<ProcessId>) {
         self.stir();
-        self.wishes.ask(self.origin(), preferred);
+        self.transfer_requests.request(self.origin(), preferred);
     }
 
     /// Whether the host's database can have every log. `None` until that is known: a replica that has nothing yet may have to
@@ -699,15 +694,15 @@ impl Replica {
         }
     }
 
-    /// Puts a wish into the log, when leading.
-    pub(super) fn propose_wish(&mut self, wish: Preference) {
-        let entry = super::payload::encode_control(self.origin(), &wish.encode());
-        let Phase::Member(node) = &mut self.phase else { return };
-        if !self.wishes.is_new_in(node.term(), &wish) {
-            return;
-        }
-        if node.propose(std::iter::once(entry)).is_some() {
-            self.wishes.was_proposed(&wish);
+    /// Logs an event.
+    pub(super) fn say(&mut self, severity: Severity, text: impl Into<String>) {
+        self.out.events.push(Event::Notice(severity, text.into()));
+    }
+
+    /// Logs a lasting or recurring condition, at growing intervals. `what` distinguishes conditions with the same `subject`.
+    pub(super) fn remind(&mut self, subject: &'static str, what: impl Into<String>, severity: Severity, text: String) {
+        if self.lines.take_turn(subject, what.into(), self.clock.now) {
+            self.say(severity, text);
         }
     }
 
@@ -742,7 +737,7 @@ impl Replica {
         let leader = self.node().and_then(|node| Some((node.term(), node.leader()?)));
         leader.into_iter().for_each(|(term, leader)| self.peers.note_leader(term, leader));
         if view != RaftView::Leaderless && self.node().is_some() {
-            self.campaigns.heard_leader();
+            self.election.leader_known();
         }
         // At once: this process may be given leadership back before its next tick.
         if matches!(view, RaftView::Following { .. }) && !self.leads() {

@@ -12,6 +12,7 @@ use super::node::Node;
 use super::output::Survives;
 use super::reads::Confirmation;
 use super::stalls::CommitWatch;
+use super::transfer::Resignation;
 
 /// What a member has only while it leads.
 pub(super) struct Leading {
@@ -23,8 +24,8 @@ pub(super) struct Leading {
     pub(super) elected_at: Time,
     /// Members that were not heard for `absent_ms`.
     pub(super) absent: BTreeSet<MemberId>,
-    /// Since when nothing is undecided here, of a leader that is about to hand over.
-    pub(super) through_since: Option<Time>,
+    /// Used if this leader must resign.
+    pub(super) resignation: Resignation,
     /// An entry that raises the shard's level is in the log.
     pub(super) has_raised_level: bool,
     /// Behind which entries the logs begin that this leader gave to members.
@@ -53,7 +54,7 @@ impl Leading {
             term,
             since,
             absent: BTreeSet::new(),
-            through_since: None,
+            resignation: Resignation::default(),
             has_raised_level: false,
             given: BTreeMap::new(),
             backlogged: BTreeMap::new(),

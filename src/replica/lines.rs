@@ -5,9 +5,6 @@ use std::collections::BTreeMap;
 use crate::ids::Time;
 use crate::types::repeats::Repeats;
 
-use super::group::Replica;
-use super::output::{Event, Severity};
-
 /// Beyond so many subjects all are news again: peers must not fill memory with names of theirs.
 const SUBJECTS_MAX: usize = 64;
 
@@ -29,26 +26,6 @@ impl Lines {
     /// The next line about `subject` is news.
     pub(super) fn forget(&mut self, subject: &'static str) {
         self.said.retain(|(known, _), _| *known != subject);
-    }
-}
-
-impl Replica {
-    /// Something happened.
-    pub(super) fn say(&mut self, severity: Severity, text: impl Into<String>) {
-        self.out.events.push(Event::Notice(severity, text.into()));
-    }
-
-    /// Something lasts, or may come again and again: `what` tells it from others of its `subject`.
-    pub(super) fn remind(
-        &mut self,
-        subject: &'static str,
-        what: impl Into<String>,
-        severity: Severity,
-        text: String,
-    ) {
-        if self.lines.take_turn(subject, what.into(), self.clock.now) {
-            self.say(severity, text);
-        }
     }
 }
 

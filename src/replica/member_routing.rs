@@ -232,7 +232,7 @@ impl Replica {
         let peers: Vec<ProcessId> = peers.collect();
         connected.into_iter().filter(|id| !peers.contains(id)).for_each(|id| self.peer_down(id));
         self.peers.set_processes(&peers);
-        self.wishes.set_voters(self.config.voters.clone());
+        self.transfer_requests.set_voters(self.config.voters.clone());
         self.snapshots.set_alone(peers.is_empty());
 
         let is_removed = self.is_removed();

@@ -18,6 +18,7 @@ mod election;
 mod flow;
 mod flow_routing;
 mod force_new_cluster;
+mod leadership_routing;
 mod leading;
 mod lines;
 mod logs;

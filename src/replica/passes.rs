@@ -6,7 +6,7 @@ use raft::eraftpb::{Entry, EntryType, Message};
 
 use crate::ids::{Level, LogIndex, MemberId, Term};
 
-use super::control::{Control, Preference};
+use super::control::Control;
 use super::group::{Phase, Replica};
 use super::log_start::LogStart;
 use super::message::PeerMessage;
@@ -14,7 +14,6 @@ use super::node::{Applying, Node, MESSAGE_BYTES_MAX};
 use super::logs::outbox::Decided;
 use super::output::{Event, Leadership, WorkItem, Outputs, Severity};
 use super::payload::Payload;
-use super::transfer::Applied;
 
 /// Read from disk, handed to the apply workers and not delivered yet: at most so much and one pass.
 const REPLAYED_BYTES: usize = 16 << 20;
@@ -158,7 +157,7 @@ impl Replica {
         true
     }
 
-    /// The log begins anew, now or in an earlier life: streams, wishes and level are what the log start says.
+    /// The log begins anew, now or in an earlier life: streams, transfer requests and level are what the log start says.
     pub(super) fn restart_from(&mut self, start: &LogStart) {
         let was_complete = self.streams.is_complete();
         // The host's own files may reach further than what it was given since its start.
@@ -167,7 +166,7 @@ impl Replica {
         self.backlog.keep_after(None);
         self.compaction.restart(self.node().map_or(0, Node::last_write));
         self.streams.restart(start);
-        self.wishes.restart(start);
+        self.transfer_requests.restart(start);
         start.table.iter().for_each(|table| self.apply_member_table(table, start.index));
         let mut decided = self.outbox.buffer();
         self.outbox.lose_through(start.index, &mut decided);
@@ -231,7 +230,7 @@ impl Replica {
         let payload = Payload::parse(&data).map_err(|e| format!("entry {}: {e}", entry.index))?;
         if let Payload::Control(body) = &payload {
             match Control::decode(body).map_err(|e| format!("entry {}: {e}", entry.index))? {
-                Control::Prefer(wish) => self.obey_wish(wish),
+                Control::Prefer(request) => self.apply_transfer_request(request),
                 // Only processes that had several groups wrote it.
                 Control::Void => {}
                 Control::Members(table) => self.apply_member_table(&table, LogIndex(entry.index)),
@@ -245,18 +244,6 @@ impl Replica {
             self.out.deliveries.push(WorkItem::Deliver(delivery));
         }
         Ok(())
-    }
-
-    fn obey_wish(&mut self, wish: Preference) {
-        let applied = self.wishes.apply(wish);
-        if applied != Applied::Void {
-            self.transfer.forgive();
-        }
-        if applied == Applied::Changes {
-            let whom = wish.preferred.map_or("nobody".to_owned(), |p| p.to_string());
-            let text = format!("the preferred leader is now {whom}, as {} asked", wish.origin.process);
-            self.say(Severity::Info, text);
-        }
     }
 
     pub(super) fn may_propose(&self) -> bool {

@@ -53,14 +53,16 @@ impl Replica {
         let ticks = if node.is_leader() {
             node.ticks_to_heartbeat()
         } else {
-            self.campaigns.ticks_left(node).min(node.heartbeat_ticks())
+            self.election
+                .ticks_left(node.term(), node.election_elapsed_ticks())
+                .min(node.heartbeat_ticks())
         };
         u32::try_from(ticks).unwrap_or(1).max(1)
     }
 
     fn tick_member(&mut self) {
         let exchange_ms = self.round_trip_ms();
-        self.transfer.exchange_takes(exchange_ms);
+        self.transfer.set_round_trip_ms(exchange_ms);
         if let (Phase::Member(node), Some(leading)) = (&self.phase, &mut self.leading) {
             // What others say of themselves is a way old, and what they had heard another one.
             let every_ms = (self.clock.election.ms() / 2).max(2 * exchange_ms);
@@ -68,21 +70,21 @@ impl Replica {
             let logs_wait = self.outbox.undecided_logs() > 0 || !self.leadership.is_announced();
             leading.commits.observe(node.commit_index(), logs_wait, self.clock.now);
         }
-        self.clock.ticked = true;
-        self.send_wish();
+        self.election.tick();
+        self.send_transfer_request();
         self.send_reports();
         self.keep_entries_for_refused();
         self.decide_droppable();
         self.make_room();
         self.look_at_a_replay();
-        self.mind_own_disk();
+        self.check_disk_writes();
         self.tick_snapshots();
-        self.mind_unread();
-        self.mind_put_off();
+        self.check_follower_reads();
+        self.check_own_reads();
         if self.leads() {
             self.tend_members();
             self.mind_absent();
-            self.advance_hand_over();
+            self.tick_transfer();
         } else if self.leadership.is_suspended() {
             self.transfer.await_leader(self.clock.now, self.clock.election.ms());
         } else {
@@ -92,7 +94,7 @@ impl Replica {
         self.explain_moves();
         self.mind_being_stuck();
         self.mind_a_vain_lineage();
-        self.mind_long_ways();
+        self.check_round_trips();
     }
 
     /// A majority of the voters, this one included, is connected; while a membership change runs, of the former ones too. For
@@ -112,16 +114,6 @@ impl Replica {
                 here.count() > voters.len() / 2
             },
         )
-    }
-
-    fn send_wish(&mut self) {
-        let Some(wish) = self.wishes.due(self.clock.now) else { return };
-        let Some(node) = self.node() else { return };
-        if node.is_leader() {
-            self.propose_wish(wish);
-        } else if let Some(leader) = self.leader_process() {
-            self.send(leader, PeerMessage::Prefer(wish));
-        }
     }
 
     /// The leader's process. A member that is still catching up may not have applied the leader's admission:
@@ -212,7 +204,7 @@ impl Replica {
     }
 
     fn mind_being_stuck(&mut self) {
-        self.forget_a_silent_leader();
+        self.check_leader();
         let Some(node) = self.node() else { return };
         let is_led = node.leader().is_some();
         let knows_who_decides =

@@ -161,7 +161,7 @@ impl Replica {
                 Some(self.clock.election.ms() / 2)
             }
             // No election has failed yet.
-            WaitsFor::Election if self.campaigns.leaves_the_first_move(self.clock.now) => None,
+            WaitsFor::Election if self.election.awaits_first_campaign(self.clock.now) => None,
             WaitsFor::Election | WaitsFor::Replay => Some(LATE_ELECTIONS * self.clock.election.ms()),
             WaitsFor::Database if self.is_loading() => None,
             WaitsFor::Promotion | WaitsFor::Database => Some(CATCHING_UP_MS),

@@ -31,9 +31,8 @@
 //! why leaving permits nothing by itself: a run that has met a lineage forms only when all voter processes *have said
 //! since* that they are unformed, and each says that of what it is then.
 
-use crate::ids::{MemberId, ProcessId, RunId, Time};
+use crate::ids::{MemberId, ProcessId, RunId};
 
-use crate::replica::election::campaigns::Campaigns;
 use crate::replica::lineage::Lineage;
 use crate::replica::group::{Phase, Replica};
 use crate::replica::node::Node;
@@ -149,8 +148,6 @@ impl Replica {
         // All of it was said of the member that is no more.
         self.incarnation.superseded = false;
         self.lines.forget("waits");
-        self.campaigns.formed_the_shard = false;
-        let first_move_after: Time = self.clock.now.plus_millis(self.config.timing.form_wait_ms);
-        self.campaigns = Campaigns::new(&self.config.timing, first_move_after);
+        self.election.restart(&self.config.timing, self.clock.now);
     }
 }

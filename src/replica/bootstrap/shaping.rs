@@ -114,7 +114,7 @@ impl Replica {
         }
         if let Some(id) = lineage.member_of(self.config.me, self.config.run) {
             self.note_lineage(&lineage);
-            self.campaigns.formed_the_shard = true;
+            self.election.bootstrapped();
             self.join(lineage, id);
         }
     }

@@ -174,8 +174,8 @@ impl Replica {
             members: ids.iter().filter_map(|&id| node.members().get(id)).copied().collect(),
             highest_member: node.members().highest(),
             streams: self.head().starts(),
-            preferred: self.wishes.preferred(),
-            wishes: self.wishes.seen(),
+            preferred: self.transfer_requests.preferred(),
+            wishes: self.transfer_requests.seen(),
             table: self.registry.logged(),
             configuration,
         })

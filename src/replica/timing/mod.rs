@@ -1,6 +1,6 @@
-//! Waits that follow what was measured: answers of peers (`round_trips.rs`), the pace of logs (`pace.rs`), and the disk
-//! (`own_disk.rs`).
+//! Measurements that timeouts depend on: round trips to peers (`round_trips.rs`), the pace of logs
+//! (`pace.rs`), and stalls of the disk (`disk_monitor.rs`).
 
-pub(super) mod own_disk;
+pub(super) mod disk_monitor;
 pub(super) mod pace;
 pub(super) mod round_trips;

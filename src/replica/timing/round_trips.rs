@@ -17,11 +17,8 @@ use raft::eraftpb::{Message, MessageType};
 
 use crate::ids::{ProcessId, Time};
 
-use crate::replica::group::Replica;
-use crate::replica::membership::peers::Peer;
-use crate::replica::message::{Ballot, PeerMessage};
-use crate::replica::output::Severity;
 use crate::types::histogram::Durations;
+use crate::types::message::{Ballot, PeerMessage};
 
 /// Of so many last exchanges the quickest counts.
 const EXCHANGES: usize = 8;
@@ -128,67 +125,44 @@ fn returned(answer: &mut Message) -> Option<Time> {
     Some(Time(u64::from_le_bytes(context.as_ref().try_into().ok()?)))
 }
 
-impl Replica {
-    /// How long an exchange takes with the slowest of the connected processes.
-    pub(in crate::replica) fn round_trip_ms(&self) -> u64 {
-        let ms = |peer: &Peer| peer.round_trips.ms().unwrap_or(peer.link.round_trip_us / 1_000);
-        self.peers.connected().map(|(_, peer)| ms(peer)).max().unwrap_or(0)
-    }
-
-    /// `ms`, or the time that so many exchanges take one behind the other, where that is longer.
-    pub(in crate::replica) fn at_least_exchanges(&self, exchanges: u64, ms: u64) -> u64 {
-        ms.max(exchanges * self.round_trip_ms())
-    }
-
-    /// How long an exchange takes with the slowest of those that a majority of the voters needs, and with whom: for sure.
-    fn slowest_needed(&self) -> Option<(u64, ProcessId)> {
-        let voters =
-            self.peers.connected().filter(|(process, _)| self.config.voters.contains(process));
-        // Who was not measured may be near.
-        let took_ms = |trips: &RoundTrips| {
-            trips.ms().filter(|_| trips.took_ms.len() >= EXCHANGES_MIN).unwrap_or(0)
-        };
-        let mut ways: Vec<(u64, ProcessId)> =
-            voters.map(|(process, peer)| (took_ms(&peer.round_trips), process)).collect();
-        ways.sort_unstable();
-        ways.get((self.config.voters.len() / 2).checked_sub(1)?).copied()
-    }
-
-    /// Called on each tick of a member: a leader steps down when a majority has not answered within an election timeout. Who
-    /// follows one has nothing new to say, since only leaders get answers.
-    pub(in crate::replica) fn mind_long_ways(&mut self) {
-        if !self.leads() && self.leader_process().is_some() {
-            return;
-        }
-        let election_ms = self.clock.election.ms();
-        let Some((took_ms, process)) =
-            self.slowest_needed().filter(|&(took_ms, _)| took_ms >= election_ms)
-        else {
-            return;
-        };
-        let text = format!(
-            "no leader can hold: a message and its answer take {took_ms} ms between this process and {process}, which a majority \
-             needs, and raft.election_ms is {election_ms}; set it to {} or more in all processes",
+/// A warning if the round trip to a majority of `voters` exceeds the election timeout. A leader
+/// steps down when a majority has not answered within that time.
+pub fn check_timeout<'a>(
+    connected: impl Iterator<Item = (ProcessId, &'a RoundTrips)>,
+    voters: &[ProcessId],
+    election_ms: u64,
+) -> Option<String> {
+    // A peer with too few samples may be near.
+    let certain_ms = |trips: &RoundTrips| {
+        trips.ms().filter(|_| trips.took_ms.len() >= EXCHANGES_MIN).unwrap_or(0)
+    };
+    let mut nearest_first: Vec<(u64, ProcessId)> = connected
+        .filter(|(process, _)| voters.contains(process))
+        .map(|(process, trips)| (certain_ms(trips), process))
+        .collect();
+    nearest_first.sort_unstable();
+    let &(took_ms, process) = nearest_first.get((voters.len() / 2).checked_sub(1)?)?;
+    (took_ms >= election_ms).then(|| {
+        format!(
+            "no leader can hold: a message and its answer take {took_ms} ms between this process \
+             and {process}, which a majority needs, and raft.election_ms is {election_ms}; set it \
+             to {} or more in all processes",
             (took_ms * 3).next_multiple_of(100)
-        );
-        self.remind("long ways", "", Severity::Warning, text);
-    }
+        )
+    })
+}
 
-    /// For the operator's lines: the delays, where they are long.
-    pub(in crate::replica) fn describe_long_ways(&self) -> String {
-        let answers = self.peers.connected().filter_map(|(process, peer)| {
-            let trips = &peer.round_trips;
-            Some((process, trips.ms().or(trips.vote_ms)?))
-        });
-        let long = answers
-            .filter(|&(_, ms)| ms >= LONG_MS)
-            .map(|(process, ms)| format!("{ms} ms from {process}"));
-        let long: Vec<String> = long.collect();
-        if long.is_empty() {
-            String::new()
-        } else {
-            format!("; answers take {}", long.join(", "))
-        }
+/// A suffix for log messages that names the long round trips. It is empty if there are none.
+pub fn describe_long<'a>(connected: impl Iterator<Item = (ProcessId, &'a RoundTrips)>) -> String {
+    let long: Vec<String> = connected
+        .filter_map(|(process, trips)| Some((process, trips.ms().or(trips.vote_ms)?)))
+        .filter(|&(_, ms)| ms >= LONG_MS)
+        .map(|(process, ms)| format!("{ms} ms from {process}"))
+        .collect();
+    if long.is_empty() {
+        String::new()
+    } else {
+        format!("; answers take {}", long.join(", "))
     }
 }
 
@@ -259,6 +233,21 @@ mod tests {
             );
         }
         assert_eq!(trips.ms(), Some(300));
+    }
+
+    #[test]
+    fn the_timeout_is_too_short_only_if_a_majority_is_too_far_away() {
+        let measured = |took_ms| {
+            let mut trips = RoundTrips::default();
+            (1..=3).for_each(|n| beat(&mut trips, n * 1_000, n * 1_000 + took_ms));
+            trips
+        };
+        let (near, far, voters) = (measured(1), measured(400), [0, 1, 2].map(ProcessId));
+        let peers = [(voters[1], &near), (voters[2], &far)];
+        assert_eq!(check_timeout(peers.into_iter(), &voters, 300), None);
+        let warning = check_timeout(peers.into_iter().skip(1), &voters, 300);
+        assert!(warning.is_some_and(|text| text.contains("set it to 1200")));
+        assert_eq!(describe_long(peers.into_iter()), "; answers take 400 ms from process 2");
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! The raft-rs node of a member. What keeps raft-rs from panicking on bad input is in `judging.rs`.
+//! The raft-rs node of a member. What keeps raft-rs from panicking on bad input is in `validation.rs`.
 //!
 //! Owns `RawNode`, its log, the lineage and the members. Decides nothing about leadership: timers here
-//! only count; `campaigns.rs` says when. Every write is ordered: what raft-rs wants to say once something
+//! only count; `election/` says when. Every write is ordered: what raft-rs wants to say once something
 //! is on disk waits in `awaiting` until [`Node::persisted`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,13 +21,13 @@ use super::log_start::LogStart;
 use super::membership::members::{self, Members};
 use super::output::Write;
 
-pub(super) mod judging;
+pub(super) mod validation;
 
 /// One append message carries at most so many payload bytes. At the measured gigabyte per second it
 /// takes a millisecond, which bounds how long it delays what comes behind it.
 pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// raft-rs would pick election timeouts from the thread's random generator, which no seed reaches. Its own
-/// timer is therefore set out of reach, and `campaigns.rs` counts instead.
+/// timer is therefore set out of reach, and `election/` counts instead.
 const NEVER_TICKS: usize = 1 << 40;
 /// What one pass over raft-rs yields.
 #[derive(Default)]
@@ -131,6 +131,22 @@ fn raft_config(id: MemberId, timing: &Timing, limits: &Limits) -> Config {
         max_committed_size_per_ready: limits.committed_bytes,
         ..Config::default()
     }
+}
+
+/// Takes a `Ready` that has messages and entries to write, but no committed entries.
+///
+/// A member must keep acknowledging while its apply workers are full. raft-rs 0.7 cannot pause committed entries:
+/// `max_committed_size_per_ready` always lets one through, and an entry is never handed out twice. Holding those entries here
+/// would read a whole log from disk into memory.
+///
+/// `RawNode::ready` reads `persisted` only as the upper bound of the committed entries, so lowering it for the call hides them
+/// and changes nothing else. This is the only write to that field. Check it again when upgrading raft-rs.
+fn ready_without_committed_entries(raw: &mut RawNode<MemoryLog>) -> Ready {
+    let log = &mut raw.raft.raft_log;
+    let persisted = std::mem::replace(&mut log.persisted, log.applied);
+    let ready = raw.ready();
+    raw.raft.raft_log.persisted = persisted;
+    ready
 }
 
 impl Node {
@@ -449,7 +465,7 @@ impl Node {
 
     /// Feeds a message from another member. A message that raft-rs would panic on is refused with the reason.
     pub fn step(&mut self, message: Message) -> Result<(), &'static str> {
-        judging::raft_message(&self.raw.raft, &message)?;
+        validation::raft_message(&self.raw.raft, &message)?;
         // "Not a member" and "proposal dropped" are no errors between members whose logs differ.
         self.noting_commits(|raw| drop(raw.step(message)));
         Ok(())
@@ -638,16 +654,10 @@ impl Node {
     }
 
     fn ready(&mut self, applying: Applying) -> Ready {
-        let log = &mut self.raw.raft.raft_log;
-        let persisted = log.persisted;
-        // It hands out what is committed and on disk, and looks at neither for anything else here.
         match applying {
-            Applying::Goes => {}
-            Applying::Waits => log.persisted = log.applied,
+            Applying::Goes => self.raw.ready(),
+            Applying::Waits => ready_without_committed_entries(&mut self.raw),
         }
-        let ready = self.raw.ready();
-        self.raw.raft.raft_log.persisted = persisted;
-        ready
     }
 
     fn write_of(&mut self, hard_state: Option<HardState>, entries: Vec<Entry>, must_sync: bool) -> Option<Write> {
@@ -894,6 +904,16 @@ mod tests {
         node.persisted(write);
         let acknowledged: Vec<u64> = node.pass(Applying::Goes).messages.iter().filter(|m| acknowledges(m)).map(|m| m.index).collect();
         assert_eq!(acknowledged, [2]);
+    }
+
+    #[test]
+    fn committed_entries_wait_while_applying_is_paused_and_heartbeats_are_still_answered() {
+        let mut node = follower();
+        node.step(Message { commit: 1, ..heartbeat(2, 1) }).unwrap();
+        let pass = node.pass(Applying::Waits);
+        assert_eq!((pass.committed.len(), pass.messages.len()), (0, 1));
+        assert!(node.is_written() && !node.has_ready(Applying::Waits));
+        assert_eq!(node.pass(Applying::Goes).committed.len(), 1);
     }
 
     #[test]

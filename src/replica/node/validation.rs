@@ -1,20 +1,20 @@
-//! What a peer may say. Frames that decode are not yet true: raft-rs panics on a message that no member of ours
-//! sends (an append beyond the log, a rejection of an entry that never was), and so would our own arithmetic (a
-//! ballot after which there is none). Every message is judged here before anything else sees it.
+//! Validates incoming messages before anything else sees them.
 //!
-//! This keeps a replica alive among peers that are broken or strange; it does not make Raft safe against peers that
-//! lie with values that could be true (a vote given twice, an acknowledgement of what was not written).
+//! A frame that decodes may still be impossible. raft-rs panics on an append beyond the log, or on
+//! the rejection of an entry that never existed, and the largest ballot would overflow a counter.
+//!
+//! This keeps a replica alive among faulty peers. It does not protect against plausible lies, such
+//! as a second vote or the acknowledgement of an entry that was not written.
 
 use std::collections::BTreeSet;
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{Raft, StateRole};
 
-use crate::ids::{MemberId, ProcessId, MEMBER_ID_MAX};
+use crate::ids::{MemberId, ProcessId, RunId, MEMBER_ID_MAX};
 use crate::storage::memory::MemoryLog;
 
 use crate::replica::lineage::Lineage;
-use crate::replica::group::{Phase, Replica};
 use crate::replica::message::{Ballot, PeerMessage, StateMessage};
 
 /// No real term or round is so far ahead; a message that claims it would exhaust them.
@@ -22,31 +22,50 @@ const JUMP_MAX: u64 = 1 << 32;
 /// Our own reasons have some hundred bytes. They go to the operator's log.
 const REASON_BYTES_MAX: usize = 4096;
 
-type Judgement = Result<(), &'static str>;
+type Validity = Result<(), &'static str>;
 
-impl Replica {
-    /// Refuses what no peer of ours says. Raft messages are judged in [`raft_message`], by the node's state.
-    pub(in crate::replica) fn judge(&self, from: ProcessId, message: &PeerMessage) -> Judgement {
+/// What the receiver knows when a message arrives.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::replica) struct View {
+    pub me: ProcessId,
+    pub from: ProcessId,
+    /// The incarnation of the sender that is connected.
+    pub run: Option<RunId>,
+    /// The highest round of the bootstrap so far. `None` once ballots are ignored.
+    pub highest_round: Option<u64>,
+}
+
+impl View {
+    /// Refuses a message that no correct peer sends. [`raft_message`] checks Raft messages.
+    pub(in crate::replica) fn validate(&self, message: &PeerMessage) -> Validity {
+        let from = self.from;
         match message {
             PeerMessage::Standing(standing) => match &standing.member {
                 Some((theirs, id)) => lineage(theirs).and_then(|()| holds(theirs, *id, from)),
                 None => Ok(()),
             },
             PeerMessage::Welcome(theirs, id) => {
-                lineage(theirs).and_then(|()| holds(theirs, *id, self.config.me))
+                lineage(theirs).and_then(|()| holds(theirs, *id, self.me))
             }
-            PeerMessage::Prepare(ballot) => self.judge_ballot(*ballot, Some(from)),
+            PeerMessage::Prepare(ballot) => self.validate_ballot(*ballot, Some(from)),
             PeerMessage::Accept(ballot, theirs) => {
-                self.judge_ballot(*ballot, Some(from)).and_then(|()| lineage(theirs))
+                self.validate_ballot(*ballot, Some(from)).and_then(|()| lineage(theirs))
             }
             PeerMessage::Promise(_, Some((accepted, theirs))) => {
-                self.judge_ballot(*accepted, None).and_then(|()| lineage(theirs))
+                self.validate_ballot(*accepted, None).and_then(|()| lineage(theirs))
             }
-            PeerMessage::Refused(promised) => self.judge_ballot(*promised, None),
-            PeerMessage::Promise(_, None) | PeerMessage::Accepted(_) | PeerMessage::Raft(..) => Ok(()),
-            PeerMessage::CutOff { reason, .. } if reason.len() > REASON_BYTES_MAX => Err("a reason that is too long"),
+            PeerMessage::Refused(promised) => self.validate_ballot(*promised, None),
+            PeerMessage::Promise(_, None) | PeerMessage::Accepted(_) | PeerMessage::Raft(..) => {
+                Ok(())
+            }
+            PeerMessage::CutOff { reason, .. } if reason.len() > REASON_BYTES_MAX => {
+                Err("a reason that is too long")
+            }
             PeerMessage::CutOff { .. } | PeerMessage::Restore(_) => Ok(()),
-            PeerMessage::Snapshot(..) | PeerMessage::Entries(..) | PeerMessage::Members(_) | PeerMessage::Read(..) => Ok(()),
+            PeerMessage::Snapshot(..)
+            | PeerMessage::Entries(..)
+            | PeerMessage::Members(_)
+            | PeerMessage::Read(..) => Ok(()),
             PeerMessage::State(_, StateMessage::Over(Some(why)) | StateMessage::Refused(why))
                 if why.len() > REASON_BYTES_MAX =>
             {
@@ -54,22 +73,22 @@ impl Replica {
             }
             PeerMessage::State(..) => Ok(()),
             PeerMessage::Report(_) | PeerMessage::AskFitness(_) | PeerMessage::Fitness(_) => Ok(()),
-            // With another run's name a peer could use up the numbers of that run's wishes.
-            PeerMessage::Prefer(wish) => {
-                let run = self.peers.get(from).and_then(|peer| peer.run);
-                let is_its_own = wish.origin.process == from && run == Some(wish.origin.run);
+            // Otherwise a peer could use up the request numbers of another incarnation.
+            PeerMessage::Prefer(request) => {
+                let is_its_own =
+                    request.origin.process == from && self.run == Some(request.origin.run);
                 is_its_own.then_some(()).ok_or("a wish in the name of another incarnation")
             }
         }
     }
 
     /// `proposer`: whose ballot it must be.
-    fn judge_ballot(&self, ballot: Ballot, proposer: Option<ProcessId>) -> Judgement {
-        let Phase::Unformed(shaping) = &self.phase else { return Ok(()) };
+    fn validate_ballot(&self, ballot: Ballot, proposer: Option<ProcessId>) -> Validity {
+        let Some(highest_round) = self.highest_round else { return Ok(()) };
         if proposer.is_some_and(|process| process.0 != ballot.process) {
             return Err("a ballot of another process");
         }
-        if ballot.round > shaping.forming.highest_round().saturating_add(JUMP_MAX) {
+        if ballot.round > highest_round.saturating_add(JUMP_MAX) {
             return Err("a ballot that can't be");
         }
         Ok(())
@@ -77,7 +96,7 @@ impl Replica {
 }
 
 /// Refuses a lineage that forming can't decide on and an operator's act can't begin.
-pub(in crate::replica) fn lineage(lineage: &Lineage) -> Judgement {
+pub(in crate::replica) fn lineage(lineage: &Lineage) -> Validity {
     let members = &lineage.members;
     let ids: BTreeSet<MemberId> = members.iter().map(|member| member.id).collect();
     let processes: BTreeSet<ProcessId> = members.iter().map(|member| member.process).collect();
@@ -103,7 +122,7 @@ pub(in crate::replica) fn lineage(lineage: &Lineage) -> Judgement {
 }
 
 /// Who was admitted later has an id that the lineage does not name; a named one belongs to one process.
-fn holds(lineage: &Lineage, id: MemberId, process: ProcessId) -> Judgement {
+fn holds(lineage: &Lineage, id: MemberId, process: ProcessId) -> Validity {
     let other = lineage.members.iter().any(|member| member.id == id && member.process != process);
     if other {
         Err("a member id that belongs to another process")
@@ -115,7 +134,7 @@ fn holds(lineage: &Lineage, id: MemberId, process: ProcessId) -> Judgement {
 }
 
 /// Refuses a message that raft-rs would panic on, or that its checks take for granted.
-pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message) -> Judgement {
+pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     use MessageType::*;
     let last = raft.raft_log.last_index();
     if message.to != raft.id {
@@ -133,8 +152,16 @@ pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message
     let kind = message.get_msg_type();
     let is_known = matches!(
         kind,
-        MsgAppend | MsgSnapshot | MsgAppendResponse | MsgHeartbeat | MsgHeartbeatResponse | MsgRequestVote | MsgRequestVoteResponse
-            | MsgRequestPreVote | MsgRequestPreVoteResponse | MsgTimeoutNow
+        MsgAppend
+            | MsgSnapshot
+            | MsgAppendResponse
+            | MsgHeartbeat
+            | MsgHeartbeatResponse
+            | MsgRequestVote
+            | MsgRequestVoteResponse
+            | MsgRequestPreVote
+            | MsgRequestPreVoteResponse
+            | MsgTimeoutNow
     );
     if !is_known {
         return Err("of a type that members do not send");
@@ -148,12 +175,17 @@ pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message
         MsgAppend => append(raft, message),
         MsgSnapshot => log_start(raft, message),
         // A leader commits here no more than this member has acknowledged, in this life or an earlier one.
-        MsgHeartbeat if message.commit > last => Err(
-            "a heartbeat commits entries that this member has acknowledged and does not have: where raft.data_dir is an \
-             older copy, move it away and restart, and this replica is rebuilt from the others",
-        ),
-        MsgAppendResponse | MsgHeartbeatResponse if message.request_snapshot != 0 => Err("asks for a snapshot"),
-        MsgAppendResponse | MsgHeartbeatResponse if raft.state == StateRole::Leader && message.term == raft.term => {
+        MsgHeartbeat if message.commit > last => {
+            Err("a heartbeat commits entries that this member has acknowledged and does not have: \
+             where raft.data_dir is an older copy, move it away and restart, and this replica is \
+             rebuilt from the others")
+        }
+        MsgAppendResponse | MsgHeartbeatResponse if message.request_snapshot != 0 => {
+            Err("asks for a snapshot")
+        }
+        MsgAppendResponse | MsgHeartbeatResponse
+            if raft.state == StateRole::Leader && message.term == raft.term =>
+        {
             response(last, message)
         }
         // A candidate's log must be on disk. An orderly hand-over waits for that; raft-rs does not look again.
@@ -165,7 +197,7 @@ pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message
 }
 
 /// An answer to this leader, in its term.
-fn response(last: u64, message: &Message) -> Judgement {
+fn response(last: u64, message: &Message) -> Validity {
     if message.reject && (message.index > last || message.reject_hint > last) {
         Err("rejects entries that do not exist")
     } else if message.index > last {
@@ -176,10 +208,12 @@ fn response(last: u64, message: &Message) -> Judgement {
 }
 
 /// What [`crate::replica::log_start::LogStart::decode`] took may still not be meant for this member.
-fn log_start(raft: &Raft<MemoryLog>, message: &Message) -> Judgement {
+fn log_start(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     let metadata = message.get_snapshot().get_metadata();
     let conf = metadata.get_conf_state();
-    let is_member = [&conf.voters, &conf.learners, &conf.voters_outgoing].iter().any(|ids| ids.contains(&raft.id));
+    let is_member = [&conf.voters, &conf.learners, &conf.voters_outgoing]
+        .iter()
+        .any(|ids| ids.contains(&raft.id));
     if message.term == raft.term && raft.state == StateRole::Leader {
         Err("a log start from a second leader of the same term")
     } else if !is_member {
@@ -191,7 +225,7 @@ fn log_start(raft: &Raft<MemoryLog>, message: &Message) -> Judgement {
     }
 }
 
-fn append(raft: &Raft<MemoryLog>, message: &Message) -> Judgement {
+fn append(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     let log = &raft.raft_log;
     if message.term == raft.term && raft.state == StateRole::Leader {
         return Err("an append from a second leader of the same term");
@@ -233,14 +267,33 @@ mod tests {
 
     /// Member 1 in term 3, with entry 2 of that term committed and entry 3 on its way to the disk.
     fn follower_of_term_3() -> Node {
-        let member = |n: u16| Member { process: ProcessId(n), run: RunId(1), id: MemberId::new(1 + u64::from(n)).unwrap() };
+        let member = |n: u16| Member {
+            process: ProcessId(n),
+            run: RunId(1),
+            id: MemberId::new(1 + u64::from(n)).unwrap(),
+        };
         let members = (0..3).map(member).collect();
-        let lineage = Lineage { generation: 1, id: 7, ancestors: Vec::new(), inherited: 0, members };
+        let lineage =
+            Lineage { generation: 1, id: 7, ancestors: Vec::new(), inherited: 0, members };
         let log = MemoryLog::new(initial_conf_state(&lineage), None);
-        let mut node = Node::new(lineage, member(0).id, log, 0, &Timing::default(), &Limits::default(), true).unwrap();
+        let mut node =
+            Node::new(lineage, member(0).id, log, 0, &Timing::default(), &Limits::default(), true)
+                .unwrap();
         for (index, log_term, terms) in [(0, 0, vec![1, 3]), (2, 3, vec![3])] {
-            let entries: Vec<Entry> = terms.into_iter().zip(index + 1..).map(|(term, index)| Entry { index, term, ..Entry::default() }).collect();
-            let mut append = Message { from: 2, to: 1, term: 3, index, log_term, commit: 2, ..Message::default() };
+            let entries: Vec<Entry> = terms
+                .into_iter()
+                .zip(index + 1..)
+                .map(|(term, index)| Entry { index, term, ..Entry::default() })
+                .collect();
+            let mut append = Message {
+                from: 2,
+                to: 1,
+                term: 3,
+                index,
+                log_term,
+                commit: 2,
+                ..Message::default()
+            };
             append.set_msg_type(MessageType::MsgAppend);
             append.set_entries(entries.into());
             node.step(append).unwrap();
@@ -261,25 +314,51 @@ mod tests {
             (MessageType::MsgTimeoutNow, vec![], false),
         ] {
             let mut node = follower_of_term_3();
-            let mut late = Message { from: 3, to: 1, term: 1, index: 1, log_term: 1, commit: 9, ..Message::default() };
+            let mut late = Message {
+                from: 3,
+                to: 1,
+                term: 1,
+                index: 1,
+                log_term: 1,
+                commit: 9,
+                ..Message::default()
+            };
             late.set_msg_type(kind);
             late.set_entries(entries.into());
             assert_eq!(node.step(late), Ok(()), "{kind:?}");
             let mut pass = node.pass(Applying::Goes);
             node.persisted(node.last_write());
             pass.messages.append(&mut node.pass(Applying::Goes).messages);
-            let answers = pass.messages.iter().filter(|answer| answer.to == 3 && answer.term == 3).count();
-            assert_eq!((answers, node.log_end()), (usize::from(is_answered), (crate::ids::Term(3), crate::ids::LogIndex(3))), "{kind:?}");
+            let answers =
+                pass.messages.iter().filter(|answer| answer.to == 3 && answer.term == 3).count();
+            assert_eq!(
+                (answers, node.log_end()),
+                (usize::from(is_answered), (crate::ids::Term(3), crate::ids::LogIndex(3))),
+                "{kind:?}"
+            );
         }
     }
 
     #[test]
     fn an_append_that_begins_before_what_is_left_in_memory_is_answered() {
-        let member = |n: u16| Member { process: ProcessId(n), run: RunId(1), id: MemberId::new(1 + u64::from(n)).unwrap() };
-        let lineage = Lineage { generation: 1, id: 7, ancestors: Vec::new(), inherited: 0, members: vec![member(0), member(1)] };
+        let member = |n: u16| Member {
+            process: ProcessId(n),
+            run: RunId(1),
+            id: MemberId::new(1 + u64::from(n)).unwrap(),
+        };
+        let lineage = Lineage {
+            generation: 1,
+            id: 7,
+            ancestors: Vec::new(),
+            inherited: 0,
+            members: vec![member(0), member(1)],
+        };
         let log = MemoryLog::new(initial_conf_state(&lineage), None);
-        let mut node = Node::new(lineage, member(0).id, log, 0, &Timing::default(), &Limits::default(), false).unwrap();
-        let entries: Vec<Entry> = (1..=4).map(|index| Entry { index, term: 1, ..Entry::default() }).collect();
+        let mut node =
+            Node::new(lineage, member(0).id, log, 0, &Timing::default(), &Limits::default(), false)
+                .unwrap();
+        let entries: Vec<Entry> =
+            (1..=4).map(|index| Entry { index, term: 1, ..Entry::default() }).collect();
         let mut append = Message { from: 2, to: 1, term: 1, commit: 4, ..Message::default() };
         append.set_msg_type(MessageType::MsgAppend);
         append.set_entries(entries.into());
@@ -298,8 +377,15 @@ mod tests {
 
     #[test]
     fn a_lineage_forgets_its_oldest_ancestors_and_stays_valid() {
-        let survivor = Member { process: ProcessId(0), run: RunId(1), id: MemberId::new(1).unwrap() };
-        let mut lineages = vec![Lineage { generation: 1, id: 1, ancestors: Vec::new(), inherited: 0, members: vec![survivor] }];
+        let survivor =
+            Member { process: ProcessId(0), run: RunId(1), id: MemberId::new(1).unwrap() };
+        let mut lineages = vec![Lineage {
+            generation: 1,
+            id: 1,
+            ancestors: Vec::new(),
+            inherited: 0,
+            members: vec![survivor],
+        }];
         for id in 2..=ANCESTORS_MAX as u64 + 2 {
             lineages.push(lineages.last().unwrap().continued_by(survivor, id, LogIndex(id)));
         }

@@ -1,0 +1,102 @@
+//! What the transfer component reads, and what it asks the replica to do.
+
+use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
+use crate::replica::output::Severity;
+use crate::types::message::Report;
+
+/// The state of the leader at the time of an event.
+#[derive(Clone, Debug)]
+pub struct View {
+    pub now: Time,
+    pub election_ms: u64,
+    pub me: ProcessId,
+    pub preferred: Option<ProcessId>,
+    pub term: Term,
+    /// The log begins after this entry.
+    pub log_start: LogIndex,
+    pub commit: LogIndex,
+    pub last_index: LogIndex,
+    /// The host has been told that it leads.
+    pub is_announced: bool,
+    /// How long this replica has been the Raft leader without its host being told.
+    pub unannounced_ms: Option<u64>,
+    pub is_shutting_down: bool,
+    pub is_being_removed: bool,
+    /// The database has all logs, apart from those on their way to it.
+    pub has_database: bool,
+    pub has_snapshots: bool,
+    pub needs_reload: bool,
+    /// Delivery is behind because of a save or a load.
+    pub has_backlog: bool,
+    /// Every log that was accepted here has been committed or lost.
+    pub is_drained: bool,
+    /// The other members that are connected.
+    pub followers: Vec<Follower>,
+}
+
+impl View {
+    pub(super) fn follower(&self, member: MemberId) -> Option<&Follower> {
+        self.followers.iter().find(|follower| follower.member == member)
+    }
+
+    /// This process cannot serve as the leader at all.
+    pub(super) fn must_resign(&self) -> bool {
+        self.is_shutting_down || !self.has_database
+    }
+
+    /// This process is being removed, or it was elected for its log but its database awaits a
+    /// reload or is far behind.
+    pub(super) fn needs_substitute(&self) -> bool {
+        let is_held_up = self.has_backlog && self.unannounced_ms >= Some(self.election_ms);
+        self.needs_reload || is_held_up || self.is_being_removed && self.is_announced
+    }
+}
+
+/// A connected member, as its leader sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct Follower {
+    pub process: ProcessId,
+    pub member: MemberId,
+    pub is_voter: bool,
+    /// When its last message arrived.
+    pub heard: Option<Time>,
+    pub is_shutting_down: bool,
+    pub is_being_removed: bool,
+    /// The last entry that it has acknowledged. `None` if it is not in the Raft configuration.
+    pub matched: Option<LogIndex>,
+    /// It needs entries from before the start of the leader's log.
+    pub is_outrun: bool,
+    /// Its last report to this leader.
+    pub report: Option<Report>,
+    /// It has delivered what was committed a moment ago.
+    pub keeps_delivering: bool,
+    /// Its delivery is behind because of a save or a load.
+    pub has_backlog: bool,
+    /// The leader's host has been paused for a transfer to this follower.
+    pub is_paused_for: bool,
+}
+
+/// The member that is to lead next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub process: ProcessId,
+    pub member: MemberId,
+}
+
+/// What the replica must do, in order.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Let the snapshot components prepare for a transfer to this target, or for none. When they
+    /// are ready, call `Transfer::prepared`.
+    Prepare(Option<Target>),
+    /// Tell this member to campaign.
+    Transfer(MemberId),
+    /// Let raft-rs accept proposals again.
+    Abort,
+    /// Campaign for the next term, in which a late campaign by the target has no effect.
+    Reelect,
+    StepDown,
+    Log(Severity, String),
+    /// A warning about a lasting condition, to be rate-limited by its subject.
+    Warn(&'static str, String),
+}

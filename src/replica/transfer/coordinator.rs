@@ -1,0 +1,174 @@
+//! The events of the transfer component, and its decisions.
+//!
+//! On each tick a leader calls [`Transfer::plan`] and then [`Transfer::advance`]. They are separate
+//! because the actions of the first can change the view of the second.
+
+use super::context::{Action, Target, View};
+use super::stages::{Stages, Step};
+use super::successor;
+use crate::ids::{MemberId, Time};
+use crate::replica::output::Severity;
+
+/// A leader that is shutting down waits this long before it transfers. The whole shard may be
+/// stopping, and a host that is given leadership at that point would act on it.
+const SHUTDOWN_WAIT_MS: u64 = 2_000;
+
+/// The progress of a leader that must resign. The leader's role owns it, so it ends with the term.
+#[derive(Debug, Default)]
+pub struct Resignation {
+    /// Since when every accepted log has had its outcome.
+    drained_since: Option<Time>,
+}
+
+/// Runs one leadership transfer at a time. It outlives the leader's role, because submitters stay
+/// held until the target has won or failed.
+#[derive(Debug, Default)]
+pub struct Transfer {
+    stages: Stages,
+}
+
+impl Transfer {
+    /// A transfer is under way, so nothing new is taken from submitters.
+    pub fn is_active(&self) -> bool {
+        self.stages.is_active()
+    }
+
+    /// The target was told to campaign, so nothing may be proposed.
+    pub fn has_called(&self) -> bool {
+        self.stages.has_called()
+    }
+
+    pub fn set_round_trip_ms(&mut self, ms: u64) {
+        self.stages.set_round_trip_ms(ms);
+    }
+
+    /// Everything that submitters had handed in has reached the outbox.
+    pub fn intakes_drained(&mut self) {
+        self.stages.intakes_drained();
+    }
+
+    /// A new transfer request was committed, so targets that failed are tried again at once.
+    pub fn request_committed(&mut self) {
+        self.stages.reset_backoff();
+    }
+
+    /// This replica has stepped down and knows no leader yet. Call it on each tick.
+    pub fn await_leader(&mut self, now: Time, election_ms: u64) {
+        self.stages.await_leader(now, election_ms);
+    }
+
+    /// This replica is a follower, of `leader` if that is known.
+    pub fn end(&mut self, leader: Option<MemberId>, now: Time) {
+        self.stages.end(leader, now);
+    }
+
+    /// Cancels a transfer that is no longer wanted, and chooses the target of the next one.
+    pub fn plan(&mut self, view: &View, resignation: Option<&mut Resignation>) -> Vec<Action> {
+        if self.stages.target().is_some_and(|target| !is_wanted(target, view)) {
+            self.stages.cancel(view.now);
+        }
+        if view.must_resign() {
+            return resignation.and_then(|it| self.resign(it, view)).unwrap_or_default();
+        }
+        let mut actions = Vec::new();
+        let target = successor::substitute(view, &self.stages)
+            .or_else(|| self.preferred_target(view, &mut actions))
+            .filter(|it| !self.is_active() && !self.stages.must_wait(it.member, view.now));
+        actions.push(Action::Prepare(target));
+        actions
+    }
+
+    /// The preparation that [`Action::Prepare`] asked for is complete.
+    pub fn prepared(&mut self, target: Target, view: &View) -> Vec<Action> {
+        let to = target.process;
+        if !self.stages.start(to, target.member, view.now) {
+            return Vec::new();
+        }
+        let text = if view.is_being_removed {
+            format!("transferring leadership to {to}: this process is being removed")
+        } else if view.needs_substitute() {
+            format!(
+                "transferring leadership to {to}: this database is not clean, or is being saved"
+            )
+        } else {
+            format!("handing leadership to {to}, the preferred leader")
+        };
+        vec![Action::Log(Severity::Info, text)]
+    }
+
+    /// Moves a running transfer to its next stage, or ends it at its deadline.
+    pub fn advance(&mut self, view: &View) -> Vec<Action> {
+        let matched = self.stages.target().and_then(|it| view.follower(it.member)?.matched);
+        if let Some(matched) = matched {
+            self.stages.drained_through(view.commit.min(matched), view.now);
+        }
+        // A witness has accepted no logs, and inherited entries may not commit while it leads.
+        let is_decided = !view.has_database || view.commit == view.last_index && view.is_drained;
+        let is_settled = matched == Some(view.last_index) && is_decided;
+        let timed_out = |to, how| {
+            let text = format!("handing leadership to {to} took too long: going on as leader{how}");
+            Action::Log(Severity::Warning, text)
+        };
+        match self.stages.advance(view.now, view.term, is_settled, view.election_ms) {
+            Step::Nothing => Vec::new(),
+            Step::Transfer(member) => vec![Action::Transfer(member)],
+            Step::GiveUp(to) => vec![timed_out(to, "")],
+            // This leader accepts no more logs, so a late campaign by the target can lose none.
+            Step::TakeBack(to) if view.is_shutting_down => {
+                self.stages.end(None, view.now);
+                vec![Action::Abort, timed_out(to, "")]
+            }
+            Step::TakeBack(to) => vec![Action::Reelect, timed_out(to, ", in a new term")],
+        }
+    }
+
+    fn preferred_target(&mut self, view: &View, actions: &mut Vec<Action>) -> Option<Target> {
+        let (target, report) = successor::preferred(view)?;
+        if !report.lost_accepted {
+            self.stages.note_returned(target.member, view.now);
+            return Some(target);
+        }
+        let reason = if view.has_snapshots {
+            "its database is not clean: it leads once it has reloaded or restarted"
+        } else {
+            "its run lost logs that it had accepted: it is not given leadership until it is \
+             restarted"
+        };
+        let text = format!("{} is the preferred leader, but {reason}", target.process);
+        actions.push(Action::Warn("lost accepted", text));
+        None
+    }
+
+    /// Passes leadership on once every accepted log has its outcome, so that the shard does not
+    /// have to wait for this process to end or to get a database.
+    fn resign(&mut self, resignation: &mut Resignation, view: &View) -> Option<Vec<Action>> {
+        let since = resignation.drained_since.unwrap_or(view.now);
+        resignation.drained_since = view.is_drained.then_some(since);
+        let wait_ms = if view.is_shutting_down { SHUTDOWN_WAIT_MS } else { 0 };
+        if !view.is_drained || view.now.millis_since(since) < wait_ms || self.is_active() {
+            return None;
+        }
+        let Some(target) = successor::after_resignation(view, &self.stages) else {
+            let text = "stepping down, since this process is not to lead: the others lost logs \
+                        that they had accepted, and have to elect one of them";
+            return successor::needs_election(view)
+                .then(|| vec![Action::Log(Severity::Warning, text.into()), Action::StepDown]);
+        };
+        self.stages.start(target.process, target.member, view.now);
+        if !view.has_database {
+            // A witness never opened its intakes.
+            self.stages.intakes_drained();
+        }
+        let why =
+            if view.is_shutting_down { "said goodbye" } else { "misses logs in its database" };
+        let text = format!("handing leadership to {}, since this process {why}", target.process);
+        Some(vec![Action::Log(Severity::Info, text)])
+    }
+}
+
+/// Whether `target` is still connected, and should still lead.
+fn is_wanted(target: Target, view: &View) -> bool {
+    let follower = view.follower(target.member);
+    follower.is_some_and(|it| it.process == target.process && !it.is_shutting_down)
+        && (view.must_resign() || view.needs_substitute() || view.preferred == Some(target.process))
+}

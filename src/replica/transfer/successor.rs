@@ -1,0 +1,107 @@
+//! Chooses the follower that should lead next.
+
+use std::cmp::Reverse;
+
+use super::context::{Follower, Target, View};
+use super::stages::Stages;
+use crate::ids::LogIndex;
+use crate::types::message::Report;
+
+/// A follower's report is up to a heartbeat interval old, so it may be this many entries behind.
+const CAUGHT_UP_ENTRIES: u64 = 16;
+
+/// A reachable voter that has reported to this leader and is not shutting down.
+struct Successor<'a> {
+    follower: &'a Follower,
+    report: Report,
+    /// It has delivered nearly everything, so it could accept logs soon.
+    is_caught_up: bool,
+}
+
+impl Successor<'_> {
+    fn target(&self) -> Target {
+        Target { process: self.follower.process, member: self.follower.member }
+    }
+
+    fn matched(&self) -> LogIndex {
+        self.follower.matched.unwrap_or_default()
+    }
+
+    /// A follower that lost accepted logs ignores the request to campaign.
+    fn may_be_asked(&self, view: &View, stages: &Stages) -> bool {
+        !self.report.lost_accepted && !stages.must_wait(self.follower.member, view.now)
+    }
+}
+
+fn successors(view: &View) -> impl Iterator<Item = Successor<'_>> {
+    view.followers.iter().filter_map(|follower| {
+        let is_recent = |at| view.now.millis_since(at) < view.election_ms;
+        let is_available = follower.is_voter
+            && follower.heard.is_some_and(is_recent)
+            && !follower.is_shutting_down;
+        let report = follower.report.filter(|_| is_available)?;
+        // A pausing host submits its batches, which the last report cannot cover yet.
+        let is_caught_up = follower.is_paused_for
+            || report.delivered.0.saturating_add(CAUGHT_UP_ENTRIES) >= view.commit.0
+            || follower.keeps_delivering;
+        Some(Successor { follower, report, is_caught_up })
+    })
+}
+
+/// The preferred leader and its report, if it is another process and is ready to take over.
+pub fn preferred(view: &View) -> Option<(Target, Report)> {
+    let process = view.preferred.filter(|&process| process != view.me && view.is_announced)?;
+    successors(view)
+        .find(|it| it.follower.process == process && it.is_caught_up && !it.report.is_witness)
+        .map(|it| (it.target(), it.report))
+}
+
+/// A follower with a clean database, if this leader needs one to take its place.
+pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
+    if !view.needs_substitute() {
+        return None;
+    }
+    successors(view)
+        .filter(|it| it.is_caught_up && !it.report.is_witness && !it.follower.has_backlog)
+        .filter(|it| it.may_be_asked(view, stages))
+        .filter(|it| !(it.follower.is_being_removed && view.is_being_removed))
+        .min_by_key(|it| (view.preferred != Some(it.follower.process), !it.follower.is_paused_for))
+        .map(|it| it.target())
+}
+
+/// The best follower for a leader that must resign.
+pub fn after_resignation(view: &View, stages: &Stages) -> Option<Target> {
+    let best = successors(view)
+        .filter(|it| !it.report.is_witness && !it.follower.is_outrun)
+        .filter(|it| (it.is_caught_up || view.is_shutting_down) && it.may_be_asked(view, stages))
+        .max_by_key(|it| {
+            let process = it.follower.process;
+            (it.is_caught_up, view.preferred == Some(process), it.matched(), Reverse(process))
+        });
+    best.map(|it| it.target()).or_else(|| witness_with_older_entries(view, stages))
+}
+
+/// If every complete database needs entries from before this witness's log, another witness may
+/// have them. Leadership moves only to logs that start earlier, so it cannot circle.
+fn witness_with_older_entries(view: &View, stages: &Stages) -> Option<Target> {
+    let (witnesses, complete): (Vec<_>, Vec<_>) =
+        successors(view).partition(|it| it.report.is_witness);
+    let all_are_outrun = !complete.is_empty() && complete.iter().all(|it| it.follower.is_outrun);
+    if view.has_database || !all_are_outrun {
+        return None;
+    }
+    witnesses
+        .iter()
+        .filter(|it| it.may_be_asked(view, stages) && it.report.start < view.log_start)
+        .min_by_key(|it| (it.report.start, it.follower.process))
+        .map(Successor::target)
+}
+
+/// Every follower that could lead has lost accepted logs, and so ignores a transfer. One of them
+/// has the whole log and can win an ordinary election.
+pub fn needs_election(view: &View) -> bool {
+    let able = || successors(view).filter(|it| !it.report.is_witness && !it.follower.is_outrun);
+    view.commit == view.last_index
+        && able().any(|it| it.matched() == view.last_index)
+        && able().all(|it| it.report.lost_accepted)
+}
