@@ -3,7 +3,6 @@
 use crate::ids::{MemberId, ProcessId};
 
 use super::bootstrap::{self, notices, Bootstrap, Progress, Survivor};
-use super::election::campaigns::Campaigns;
 use super::group::{Phase, Replica};
 use super::lineage::{Kinship, Lineage, Member};
 use super::membership::members;
@@ -45,7 +44,7 @@ impl Replica {
             for (severity, text) in notices::formed(&lineage, self.config.voters.len()) {
                 self.say(severity, text);
             }
-            self.campaigns.formed_the_shard = true;
+            self.election.bootstrapped();
             self.join(lineage, id);
         }
     }
@@ -144,8 +143,7 @@ impl Replica {
         self.incarnation.superseded = false;
         self.waiting.stuck_since = None;
         self.lines.forget("waits");
-        let first_move_after = self.clock.now.plus_millis(self.config.timing.form_wait_ms);
-        self.campaigns = Campaigns::new(&self.config.timing, first_move_after);
+        self.election.restart(&self.config.timing, self.clock.now);
     }
 
     /// A member of a later generation has been met.
@@ -256,7 +254,7 @@ impl Replica {
             "generation {generation} begins with this process alone, from {inherited} log entries"
         );
         self.say(Severity::Warning, text);
-        self.campaigns.formed_the_shard = true;
+        self.election.bootstrapped();
         self.incarnation.restored = true;
         self.waiting.stuck_since = None;
         // The next warning names another lineage.

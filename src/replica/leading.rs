@@ -14,6 +14,7 @@ use super::node::Node;
 use super::output::Survives;
 use super::reads::Confirmation;
 use super::stalls::CommitWatch;
+use super::transfer::Resignation;
 
 /// What a member has only while it leads.
 pub(super) struct Leading {
@@ -25,8 +26,8 @@ pub(super) struct Leading {
     pub(super) elected_at: Time,
     /// Members that were not heard for `absent_ms`.
     pub(super) absent: BTreeSet<MemberId>,
-    /// Since when nothing is undecided here, of a leader that is about to hand over.
-    pub(super) through_since: Option<Time>,
+    /// Used if this leader must resign.
+    pub(super) resignation: Resignation,
     pub(super) admission: Admission,
     /// What each member had acknowledged when it last held a backlog. Its reports may still be behind that.
     pub(super) backlogged: BTreeMap<MemberId, LogIndex>,
@@ -52,7 +53,7 @@ impl Leading {
             term,
             since,
             absent: BTreeSet::new(),
-            through_since: None,
+            resignation: Resignation::default(),
             admission: Admission::default(),
             backlogged: BTreeMap::new(),
             refused: RefusedMembers::default(),

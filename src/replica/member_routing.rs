@@ -211,8 +211,8 @@ impl Replica {
             members: ids.iter().filter_map(|&id| node.members().get(id)).copied().collect(),
             highest_member: node.members().highest(),
             streams: self.head().starts(),
-            preferred: self.wishes.preferred(),
-            wishes: self.wishes.seen(),
+            preferred: self.transfer_requests.preferred(),
+            wishes: self.transfer_requests.seen(),
             table: self.registry.logged(),
             configuration,
         })
@@ -375,7 +375,7 @@ impl Replica {
         let peers: Vec<ProcessId> = peers.collect();
         connected.into_iter().filter(|id| !peers.contains(id)).for_each(|id| self.peer_down(id));
         self.peers.set_processes(&peers);
-        self.wishes.set_voters(self.config.voters.clone());
+        self.transfer_requests.set_voters(self.config.voters.clone());
         self.snapshots.set_alone(peers.is_empty());
 
         let is_removed = self.is_removed();

@@ -17,6 +17,7 @@ mod bootstrap_routing;
 mod election;
 mod flow;
 mod flow_routing;
+mod leadership_routing;
 mod leading;
 mod lines;
 mod log_routing;

@@ -143,7 +143,7 @@ impl Replica {
             delivered: self.streams.delivered_index(),
             is_blank: self.is_blank(),
             is_loading: self.is_loading(),
-            leaves_the_first_move: self.campaigns.leaves_the_first_move(self.clock.now),
+            leaves_the_first_move: self.election.awaits_first_campaign(self.clock.now),
             long_round_trips: Box::new(|| self.describe_long_ways()),
         }
     }
