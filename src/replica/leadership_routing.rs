@@ -326,7 +326,7 @@ impl Replica {
         self.remind("unread", "", severity, text);
         if let Some(to) = self.disk.read_failed(&unread, &self.led_voters(), self.clock.now) {
             let text = format!(
-                "asking that {to} lead, which has those entries on a disk of its own; once another \
+                "requesting a leadership transfer to {to}, which has those entries; once another \
                  process leads and all replicas vote, stop this one, move its raft.data_dir away \
                  and start it again"
             );

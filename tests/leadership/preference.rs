@@ -46,7 +46,7 @@ fn a_run_that_lost_a_log_is_not_given_leadership_and_both_sides_say_why() {
         let other = &cluster.hosts[&leader];
         assert_eq!((&other.told[..], other.gate), (&[AGAIN][..], Gate::Open), "at {moment_ms} ms");
         assert!(
-            other.warned("process 0 is the preferred leader, but its run lost logs") > 0,
+            other.warned("process 0 is the preferred leader, but it lost accepted logs") > 0,
             "{:?}",
             other.notices
         );

@@ -77,7 +77,9 @@ impl View {
             PeerMessage::Prefer(request) => {
                 let is_its_own =
                     request.origin.process == from && self.run == Some(request.origin.run);
-                is_its_own.then_some(()).ok_or("a wish in the name of another incarnation")
+                is_its_own
+                    .then_some(())
+                    .ok_or("a transfer request in the name of another incarnation")
             }
         }
     }

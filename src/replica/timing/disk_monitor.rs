@@ -53,9 +53,8 @@ impl DiskMonitor {
     pub fn reason_to_step_down(&self, election_ms: u64) -> Option<String> {
         let ms = self.stalled_ms().filter(|&ms| ms >= STALL_TIMEOUTS * election_ms)?;
         Some(format!(
-            "the disk has not finished a write for {ms} ms, and a majority has on theirs what is \
-             missing here: leading no more, so that another one can; look at the disk of \
-             raft.data_dir"
+            "the disk has not finished a write for {ms} ms, and a majority is ahead of it: stepping \
+             down; check the disk of raft.data_dir"
         ))
     }
 

@@ -131,8 +131,7 @@ impl Transfer {
         let reason = if view.has_snapshots {
             "its database is not clean: it leads once it has reloaded or restarted"
         } else {
-            "its run lost logs that it had accepted: it is not given leadership until it is \
-             restarted"
+            "it lost accepted logs: restart it to let it lead"
         };
         let text = format!("{} is the preferred leader, but {reason}", target.process);
         actions.push(Action::Warn("lost accepted", text));
@@ -149,8 +148,8 @@ impl Transfer {
             return None;
         }
         let Some(target) = successor::after_resignation(view, &self.stages) else {
-            let text = "stepping down, since this process is not to lead: the others lost logs \
-                        that they had accepted, and have to elect one of them";
+            let text = "stepping down: this process cannot lead, and the other voters must hold \
+                        an election because they lost accepted logs";
             return successor::needs_election(view)
                 .then(|| vec![Action::Log(Severity::Warning, text.into()), Action::StepDown]);
         };
@@ -160,7 +159,7 @@ impl Transfer {
             self.stages.intakes_drained();
         }
         let why =
-            if view.is_shutting_down { "said goodbye" } else { "misses logs in its database" };
+            if view.is_shutting_down { "is shutting down" } else { "has an incomplete database" };
         let text = format!("handing leadership to {}, since this process {why}", target.process);
         Some(vec![Action::Log(Severity::Info, text)])
     }
