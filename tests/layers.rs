@@ -15,7 +15,7 @@ const LAYERS: [(&str, &[&str]); 13] = [
     ("replica", &["types", "storage", "compat"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
     ("shard", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
-    ("helper", &["types", "sys", "replica", "runtime", "config", "shard", "compat"]),
+    ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard", "compat"]),
     ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),
     // Deprecated aliases. The folders above import them only to re-export them at their old paths.
     ("compat", &["types", "storage", "replica", "shard", "helper", "ffi"]),
@@ -90,4 +90,42 @@ fn only_two_folders_have_unsafe_code() {
             code.contains("unsafe {") || code.contains("unsafe fn") || code.contains("unsafe impl");
         assert!(is_allowed || !has_it, "{}", file.display());
     }
+}
+
+/// The modules of `src/replica` that each of them imports.
+fn imports_in_replica() -> BTreeMap<String, BTreeSet<String>> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/replica");
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for file in rust_files(&folder) {
+        let path = file.strip_prefix(&folder).unwrap().with_extension("");
+        let parts: Vec<&str> =
+            path.iter().filter_map(|it| it.to_str()).filter(|&it| it != "mod").collect();
+        let Some(&module) = parts.first().filter(|_| !is_of_tests(&path)) else { continue };
+        let code = code_of(&file).replace(&"super::".repeat(parts.len()), "crate::replica::");
+        let paths =
+            code.split("crate::replica::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
+                Some(list) => list.split(';').next().unwrap().split(',').collect(),
+                None => vec![rest],
+            });
+        let names = paths
+            .map(|it| it.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap());
+        imports
+            .entry(module.to_owned())
+            .or_default()
+            .extend(names.filter(|&it| it != module).map(str::to_owned));
+    }
+    imports
+}
+
+#[test]
+fn the_modules_of_the_replica_have_no_import_cycle() {
+    let mut imports = imports_in_replica();
+    assert!(imports["group"].contains("bootstrap"), "it finds imports: {imports:?}");
+    // Removes modules that import none of the remaining ones. Those on a cycle stay.
+    while let Some(leaf) =
+        imports.keys().find(|it| imports[*it].iter().all(|it| !imports.contains_key(it)))
+    {
+        imports.remove(&leaf.clone());
+    }
+    assert!(imports.is_empty(), "{imports:#?}");
 }

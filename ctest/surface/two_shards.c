@@ -70,15 +70,16 @@ static void start(struct replica *replica, int shard, int number, const char *di
   char addresses[REPLICAS][32], data_dir[4096];
   mako_raft_pair members[REPLICAS];
   for (int at = 0; at < REPLICAS; ++at) {
-    snprintf(addresses[at], sizeof addresses[at], "127.%d.%d.%d:%d", 16 + (getpid() >> 8) % 200, getpid() & 255,
-             20 + shard, 7001 + at);
+    snprintf(addresses[at], sizeof addresses[at], "127.%d.%d.%d:%d", 16 + (getpid() >> 8) % 200,
+             getpid() & 255, 20 + shard, 7001 + at);
     members[at] = (mako_raft_pair){names[at], addresses[at]};
   }
   snprintf(data_dir, sizeof data_dir, "%s/%d%s", directory, shard, names[number]);
-  const mako_raft_pair settings[] = {{"data_dir", data_dir}, {"election_ms", "5000"}, {"log_disk_bytes", "1MiB"}};
+  const mako_raft_pair settings[] = {
+      {"data_dir", data_dir}, {"election_ms", "5000"}, {"log_disk_bytes", "1MiB"}};
   const mako_raft_host host = host_of(replica);
-  CHECK(mako_raft_shard_start_with(names[number], 1, members, REPLICAS, settings, 3, &host, &replica->shard) ==
-        MAKO_RAFT_OK);
+  CHECK(mako_raft_shard_start_with(names[number], 1, members, REPLICAS, settings, 3, &host,
+                                   &replica->shard) == MAKO_RAFT_OK);
 }
 
 // Returns the sum that the leader's apply callback has computed for this log.
@@ -88,7 +89,8 @@ static uint64_t add(const struct replica *leader, uint64_t number) {
   size_t length = 0;
   uint64_t sum = 0;
   CHECK(mako_raft_shard_submit(leader->shard, 0, &number, sizeof number, &receipt) == MAKO_RAFT_OK);
-  CHECK(mako_raft_receipt_wait(receipt, -1, NULL, &response, &length) == MAKO_RAFT_OK && length == sizeof sum);
+  CHECK(mako_raft_receipt_wait(receipt, -1, NULL, &response, &length) == MAKO_RAFT_OK &&
+        length == sizeof sum);
   memcpy(&sum, response, sizeof sum);
   mako_raft_receipt_free(receipt);
   return sum;
@@ -110,14 +112,16 @@ static void wrong_hosts_are_refused(void) {
   const char *const file = "missing.yml";
   mako_raft_host host = host_of(&replica);
   CHECK(mako_raft_shard_start("a", &file, 1, &host, &replica.shard) == MAKO_RAFT_INVALID);
-  CHECK(strstr(mako_raft_last_error(), file) != NULL && replica.shard == NULL && replica.destructions == 1);
+  CHECK(strstr(mako_raft_last_error(), file) != NULL && replica.shard == NULL &&
+        replica.destructions == 1);
   host.load = NULL;
   CHECK(mako_raft_shard_start("a", &file, 1, &host, &replica.shard) == MAKO_RAFT_INVALID);
   CHECK(strstr(mako_raft_last_error(), "host.load") != NULL && replica.destructions == 2);
   host.size = 0;
   CHECK(mako_raft_shard_start("a", &file, 1, &host, &replica.shard) == MAKO_RAFT_INVALID);
   CHECK(strstr(mako_raft_last_error(), "host.size") != NULL);
-  CHECK(mako_raft_shard_submit(NULL, 0, "", 0, NULL) == MAKO_RAFT_INVALID && !mako_raft_shard_is_leader(NULL));
+  CHECK(mako_raft_shard_submit(NULL, 0, "", 0, NULL) == MAKO_RAFT_INVALID &&
+        !mako_raft_shard_is_leader(NULL));
 }
 
 static void a_forked_child_is_refused(const struct replica *leader) {
@@ -125,7 +129,8 @@ static void a_forked_child_is_refused(const struct replica *leader) {
   int status = 0;
   const pid_t child = fork();
   if (child == 0) _exit(mako_raft_shard_submit(leader->shard, 0, &number, sizeof number, NULL));
-  CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == MAKO_RAFT_ORDER);
+  CHECK(waitpid(child, &status, 0) == child && WIFEXITED(status) &&
+        WEXITSTATUS(status) == MAKO_RAFT_ORDER);
 }
 
 // Until its log has been compacted, a replica replays the log instead of loading its snapshot.
@@ -133,7 +138,8 @@ static void restart_from_a_snapshot(struct replica *shard, const char *directory
   static const char zeros[1 << 20];
   const uint64_t sum = read_sum(&shard[2]);
   for (int round = 1; shard[2].loads == 0; ++round) {
-    CHECK(round < 20 && mako_raft_shard_submit(shard[0].shard, 0, zeros, sizeof zeros, NULL) == MAKO_RAFT_OK);
+    CHECK(round < 20 &&
+          mako_raft_shard_submit(shard[0].shard, 0, zeros, sizeof zeros, NULL) == MAKO_RAFT_OK);
     CHECK(add(&shard[0], 0) == sum && read_sum(&shard[2]) == sum);
     CHECK(mako_raft_shard_snapshot(shard[2].shard, TIMEOUT_MS, NULL) == MAKO_RAFT_OK);
     mako_raft_shard_free(shard[2].shard);
@@ -147,9 +153,11 @@ static void administration(struct replica *shard) {
   char *text = NULL;
   CHECK(mako_raft_shard_submit(shard[1].shard, 0, "", 0, NULL) == MAKO_RAFT_NOT_LEADER);
   CHECK(strstr(mako_raft_last_error(), "a does") != NULL);
-  CHECK(mako_raft_shard_status(shard[1].shard, &text) == MAKO_RAFT_OK && strstr(text, "\"follower\"") != NULL);
+  CHECK(mako_raft_shard_status(shard[1].shard, &text) == MAKO_RAFT_OK &&
+        strstr(text, "\"follower\"") != NULL);
   mako_raft_text_free(text);
-  CHECK(mako_raft_shard_add_member(shard[1].shard, "d", "nowhere", TIMEOUT_MS) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_shard_add_member(shard[1].shard, "d", "nowhere", TIMEOUT_MS) ==
+        MAKO_RAFT_INVALID);
   CHECK(mako_raft_shard_transfer_leadership(shard[1].shard, "b", TIMEOUT_MS) == MAKO_RAFT_OK);
   CHECK(mako_raft_shard_is_leader(shard[1].shard));
   CHECK(mako_raft_shard_remove_member(shard[1].shard, "c", TIMEOUT_MS) == MAKO_RAFT_OK);
@@ -164,11 +172,13 @@ int main(int argc, char **argv) {
   wrong_hosts_are_refused();
   for (int shard = 0; shard < 2; ++shard) {
     for (int at = 0; at < REPLICAS; ++at) start(&shards[shard][at], shard, at, argv[1]);
-    CHECK(mako_raft_shard_transfer_leadership(shards[shard][0].shard, "a", TIMEOUT_MS) == MAKO_RAFT_OK);
+    CHECK(mako_raft_shard_transfer_leadership(shards[shard][0].shard, "a", TIMEOUT_MS) ==
+          MAKO_RAFT_OK);
   }
   struct replica *stopped = shards[0], *running = shards[1];
   CHECK(add(&stopped[0], 5) == 5 && add(&running[0], 70) == 70);
-  for (int at = 0; at < REPLICAS; ++at) CHECK(read_sum(&stopped[at]) == 5 && read_sum(&running[at]) == 70);
+  for (int at = 0; at < REPLICAS; ++at)
+    CHECK(read_sum(&stopped[at]) == 5 && read_sum(&running[at]) == 70);
   CHECK(mako_raft_withdraw_module(shards) == MAKO_RAFT_ORDER);
 
   restart_from_a_snapshot(stopped, argv[1]);
@@ -181,7 +191,8 @@ int main(int argc, char **argv) {
     CHECK(stopped[at].destructions == destructions + 1);
     CHECK(add(&running[0], 1) == (uint64_t)(73 - at));
   }
-  for (int at = 0; at < REPLICAS; ++at) CHECK(read_sum(&running[at]) == 73 && running[at].elections == (at == 0));
+  for (int at = 0; at < REPLICAS; ++at)
+    CHECK(read_sum(&running[at]) == 73 && running[at].elections == (at == 0));
 
   a_forked_child_is_refused(&running[0]);
   administration(running);

@@ -5,8 +5,8 @@ use crate::ids::{MemberId, ProcessId};
 use super::bootstrap::{self, notices, Bootstrap, Progress, Survivor};
 use super::group::{Phase, Replica};
 use super::lineage::{Kinship, Lineage, Member};
-use super::membership::members;
 use super::message::{PeerMessage, Standing};
+use super::node::members;
 use super::node::Node;
 use super::output::Severity;
 

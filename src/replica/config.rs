@@ -10,8 +10,10 @@ use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
 
 use super::flow::WindowBounds;
-use super::node::MESSAGE_BYTES_MAX;
 
+/// One append message carries at most so many payload bytes. At the measured gigabyte per second it
+/// takes a millisecond, which bounds how long it delays what comes behind it.
+pub(super) const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// Mako's highest rate for 400 ms, which is the window at a round trip of 50 ms.
 pub(super) const WINDOW_BYTES_MAX: usize = 256 << 20;
 

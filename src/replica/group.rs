@@ -16,9 +16,9 @@ use super::lineage::Lineage;
 use super::bootstrap::{Bootstrap, Seats};
 use super::node::validation;
 use super::submission_gate::{Leadership, NeverLeads, RaftView};
-use super::leading::Leading;
+use super::leading::{Followers, Leading};
 use super::lines::Lines;
-use super::membership::members;
+use super::node::members;
 use super::membership::View;
 use super::message::{PeerMessage, Standing};
 use super::node::Node;
@@ -177,6 +177,13 @@ impl Replica {
             is_leaving: self.incarnation.leaving,
             has_database: self.has_database(),
         }
+    }
+
+    /// `None` unless this replica leads.
+    pub(super) fn followers(&self) -> Option<Followers<'_>> {
+        let (node, leading) = (self.node().filter(|node| node.is_leader())?, self.leading.as_ref()?);
+        let (sources, droppable) = (self.snapshots.policy().sources, self.retention.droppable());
+        Some(Followers { view: self.view(), node, leading, sources, droppable })
     }
 
     /// The view, together with the parts that may be changed while it is borrowed.

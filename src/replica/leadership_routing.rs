@@ -190,7 +190,10 @@ impl Replica {
             matched: node.progress(member).map(|progress| LogIndex(progress.matched)),
             is_outrun: node.has_outrun(member),
             report: peer.report,
-            keeps_delivering: peer.report.is_some_and(|it| self.keeps_delivering(it.delivered)),
+            keeps_delivering: peer
+                .report
+                .zip(self.leading.as_ref())
+                .is_some_and(|(report, it)| it.marks.keeps_delivering(report.delivered)),
             has_backlog: advert.is_some_and(|advert| advert.holds_backlog()),
             is_paused_for: self.snapshots.is_pausing_for(process),
         })

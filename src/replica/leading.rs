@@ -5,15 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ids::{LogIndex, MemberId, Term, Time};
 
 use super::flow::FlowController;
-use super::group::{Phase, Replica};
 use super::lineage::Member;
 use super::logs::refused::RefusedMembers;
 use super::logs::retention::Standpoint;
 use super::membership::admission::Admission;
+use super::membership::peers::Peers;
+use super::membership::View;
 use super::node::Node;
 use super::output::Survives;
 use super::reads::Confirmation;
-use super::stalls::CommitWatch;
+use super::snapshot::Sources;
 use super::transfer::Resignation;
 
 /// What a member has only while it leads.
@@ -30,7 +31,7 @@ pub(super) struct Leading {
     pub(super) resignation: Resignation,
     pub(super) admission: Admission,
     /// What each member had acknowledged when it last held a backlog. Its reports may still be behind that.
-    pub(super) backlogged: BTreeMap<MemberId, LogIndex>,
+    backlogged: BTreeMap<MemberId, LogIndex>,
     /// The members whose port has refused connections, until they have caught up or are given up.
     pub(super) refused: RefusedMembers,
     /// The window that a majority needs, in bytes.
@@ -64,6 +65,38 @@ impl Leading {
             confirmation: Confirmation::default(),
         }
     }
+
+    /// Without this, a member whose backlog has just ended would seem to be behind the start of
+    /// the log, and would no longer be waited for.
+    pub(super) fn note_backlogs(&mut self, node: &Node, peers: &Peers, sources: &Sources) {
+        for (process, advert) in sources.all() {
+            let peer = peers.get(process);
+            let is_witness = peer.and_then(|peer| peer.report).is_some_and(|it| it.is_witness);
+            let member = peer.and_then(|peer| peer.member_in(node.lineage().id));
+            if let Some(member) = member.filter(|_| is_witness || advert.holds_backlog()) {
+                let matched = node.progress(member).map_or(0, |progress| progress.matched);
+                self.backlogged.insert(member, LogIndex(matched));
+            }
+        }
+    }
+}
+
+/// Measures how long logs have been waiting without any commit.
+#[derive(Debug, Default)]
+pub(super) struct CommitWatch {
+    /// The commit index, and since when logs have been waiting at it.
+    waiting: Option<(LogIndex, Time)>,
+}
+
+impl CommitWatch {
+    pub(super) fn observe(&mut self, commit: LogIndex, logs_wait: bool, now: Time) {
+        let unchanged = self.waiting.filter(|&(index, _)| index == commit);
+        self.waiting = logs_wait.then(|| unchanged.unwrap_or((commit, now)));
+    }
+
+    pub(super) fn stalled_ms(&self, now: Time) -> u64 {
+        self.waiting.map_or(0, |(_, since)| now.millis_since(since))
+    }
 }
 
 /// Where the log's end and the commit index were a moment ago. Under load a follower is never level with the
@@ -96,64 +129,51 @@ impl Marks {
     }
 }
 
-impl Replica {
-    /// `delivered` reaches what this leader had committed a moment ago.
-    pub(super) fn keeps_delivering(&self, delivered: LogIndex) -> bool {
-        self.leading.as_ref().is_some_and(|leading| leading.marks.keeps_delivering(delivered))
-    }
+/// The other members, as a leader sees them.
+pub(super) struct Followers<'a> {
+    pub view: View<'a>,
+    pub node: &'a Node,
+    pub leading: &'a Leading,
+    /// What they have advertised about their snapshots.
+    pub sources: &'a Sources,
+    /// See [`super::logs::retention::Retention::droppable`].
+    pub droppable: LogIndex,
+}
 
+impl Followers<'_> {
     /// How each other member stands.
-    pub(super) fn standpoints(&self, node: &Node) -> Vec<Standpoint> {
+    pub(super) fn standpoints(&self) -> Vec<Standpoint> {
+        let node = self.node;
         let conf = node.log().conf_state();
         let only_outgoing = conf.voters_outgoing.iter().filter(|id| !conf.voters.contains(id));
         let ids = conf.voters.iter().chain(only_outgoing).chain(&conf.learners);
         let others =
             ids.filter_map(|&id| node.members().get(id)).filter(|member| member.id != node.id());
-        let flows = self.peers.connected().map(|(_, peer)| &peer.flow);
+        let flows = self.view.peers.connected().map(|(_, peer)| &peer.flow);
         let fastest = flows.max_by_key(|flow| flow.capacity());
-        others.filter_map(|member| self.standpoint(node, member, fastest)).collect()
+        others.filter_map(|member| self.standpoint(member, fastest)).collect()
     }
 
-    /// Without this, a member whose backlog has just ended would seem to be behind the start of
-    /// the log, and would no longer be waited for.
-    pub(super) fn note_backlogs(&mut self) {
-        let (Phase::Member(node), Some(leading)) = (&self.phase, &mut self.leading) else { return };
-        for (process, advert) in self.snapshots.policy().sources.all() {
-            let peer = self.peers.get(process);
-            let is_witness = peer.and_then(|peer| peer.report).is_some_and(|it| it.is_witness);
-            let member = peer.and_then(|peer| peer.member_in(node.lineage().id));
-            if let Some(member) = member.filter(|_| is_witness || advert.holds_backlog()) {
-                let matched = node.progress(member).map_or(0, |progress| progress.matched);
-                leading.backlogged.insert(member, LogIndex(matched));
-            }
-        }
-    }
-
-    fn standpoint(
-        &self,
-        node: &Node,
-        member: &Member,
-        fastest: Option<&FlowController>,
-    ) -> Option<Standpoint> {
-        let peer = self.peers.get(member.process)?;
+    fn standpoint(&self, member: &Member, fastest: Option<&FlowController>) -> Option<Standpoint> {
+        let node = self.node;
+        let peer = self.view.peers.get(member.process)?;
         let is_here = peer.member_in(node.lineage().id) == Some(member.id);
         // What it reports may overtake its acknowledgement, or the latter be lost with a connection: Raft would then go on from
         // before what was dropped, and take it for outrun.
         let matched = node.progress(member.id).map_or(LogIndex(0), |p| LogIndex(p.matched));
         let report = peer.report.filter(|_| is_here || peer.run.is_none());
         let is_witness = report.is_some_and(|report| report.is_witness);
-        let in_reach =
-            is_here && peer.was_heard_as(member, self.clock.now, self.clock.election.ms());
+        let in_reach = is_here && peer.was_heard_as(member, self.view.now, self.view.election_ms);
         let votes = node.log().conf_state().voters.contains(&member.id.get());
-        let advert = self.snapshots.policy().sources.get(member.process);
-        let backlogged = self.leading.as_ref().and_then(|it| it.backlogged.get(&member.id));
+        let advert = self.sources.get(member.process);
+        let backlogged = self.leading.backlogged.get(&member.id);
         let backlogged = backlogged.copied().unwrap_or_default();
         let has = match report {
             // It needs a log start, whatever is kept.
             _ if node.has_outrun(member.id) => LogIndex(0),
             // It has not said yet what it has: it may need all that is left.
-            _ if matched == LogIndex(0) => self.retention.droppable(),
-            None if is_here => self.retention.droppable(),
+            _ if matched == LogIndex(0) => self.droppable,
+            None if is_here => self.droppable,
             // Who is away goes on from what it has acknowledged.
             None => matched,
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
@@ -162,7 +182,7 @@ impl Replica {
         Some(Standpoint {
             member: member.id,
             has,
-            is_awaited: peer.was_heard_as(member, self.clock.now, self.config.timing.absent_ms),
+            is_awaited: peer.was_heard_as(member, self.view.now, self.view.config.timing.absent_ms),
             is_in_reach: in_reach,
             // Before it has acknowledged anything to this leader nobody knows what it has.
             could_lead: in_reach
@@ -170,21 +190,21 @@ impl Replica {
                 && report.is_some()
                 && !is_witness
                 && matched > LogIndex(0),
-            is_close_behind: fastest
-                .is_some_and(|it| peer.flow.is_close_behind(it, self.clock.now)),
+            is_close_behind: fastest.is_some_and(|it| peer.flow.is_close_behind(it, self.view.now)),
         })
     }
 
-    /// Of a leader: how many more processes may fail.
+    /// How many more processes may fail.
     pub(super) fn survives(&self) -> Option<Survives> {
-        let node = self.node().filter(|node| node.is_leader())?;
+        let node = self.node;
         let conf = node.log().conf_state();
-        let others = self.standpoints(node);
+        let others = self.standpoints();
         let holds = |&&id: &&u64| {
             let keeps_up = |other: &Standpoint| {
                 let progress = node.progress(other.member);
                 other.is_in_reach
-                    && progress.is_some_and(|p| self.keeps_delivering(LogIndex(p.matched)))
+                    && progress
+                        .is_some_and(|p| self.leading.marks.keeps_delivering(LogIndex(p.matched)))
             };
             id == node.id().get()
                 || others.iter().any(|other| other.member.get() == id && keeps_up(other))
@@ -201,9 +221,9 @@ impl Replica {
             .min()?;
         let complete = others
             .iter()
-            .filter(|other| other.could_lead && self.keeps_delivering(other.has))
+            .filter(|other| other.could_lead && self.leading.marks.keeps_delivering(other.has))
             .count();
-        let databases = if self.has_database() { complete } else { complete.saturating_sub(1) };
+        let databases = if self.view.has_database { complete } else { complete.saturating_sub(1) };
         Some(Survives { log, databases })
     }
 }

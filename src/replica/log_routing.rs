@@ -144,15 +144,17 @@ impl Replica {
 
     /// Of a leader: how far the log may be cut, by what the other databases have.
     pub(super) fn decide_droppable(&mut self) {
-        self.note_backlogs();
+        if let (Phase::Member(node), Some(leading)) = (&self.phase, &mut self.leading) {
+            leading.note_backlogs(node, &self.peers, self.snapshots.policy().sources);
+        }
         // A witness takes no logs while it leads, and the last database may need all that is left.
-        let decides = |node: &&Node| node.is_leader() && self.has_database();
-        let Some(node) = self.node().filter(decides) else { return };
+        let Some(followers) = self.followers().filter(|_| self.has_database()) else { return };
+        let node = followers.node;
         let dropped = LogIndex(node.log().first_in_memory() - 1);
         let (gone, is_full) =
             self.memory().pressure(node.log().has_older(), dropped, self.retention.droppable());
-        let mut others = self.standpoints(node);
-        let rule = Rule::of(node, &mut others, &self.view());
+        let mut others = followers.standpoints();
+        let rule = Rule::of(node, &mut others, &followers.view);
         let own = self.held_index();
         let Some(member) = self.retention.decide(own, &others, gone, is_full, rule, self.clock.now)
         else {

@@ -9,7 +9,6 @@ use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
 use super::message::PeerMessage;
 pub use crate::types::host_state::KeptState;
-pub use super::snapshot::StateTransfer;
 use super::payload::LogRun;
 use crate::types::histogram::Durations;
 use crate::types::link::LinkStatus;
@@ -376,4 +375,33 @@ pub struct Status {
     pub foreign: usize,
     /// Generation and id of the lineage.
     pub lineage: Option<(u32, u64)>,
+}
+
+/// The most important snapshot operation, with the bytes done so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum StateTransfer {
+    /// There is none.
+    #[default]
+    Idle,
+    /// A snapshot is being saved for this process, or sent to it.
+    Saving(ProcessId, u64),
+    /// A snapshot from this process is being fetched or loaded for the host.
+    Loading(ProcessId, u64),
+    /// A snapshot from this process is being stored, so that the log can be compacted.
+    Keeping(ProcessId, u64),
+}
+
+impl fmt::Display for StateTransfer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Idle => f.write_str("idle"),
+            Self::Saving(process, bytes) => write!(f, "saving for {}, {bytes} B", process.name()),
+            Self::Loading(process, bytes) => {
+                write!(f, "loading from {}, {bytes} B", process.name())
+            }
+            Self::Keeping(process, bytes) => {
+                write!(f, "keeping that of {}, {bytes} B", process.name())
+            }
+        }
+    }
 }

@@ -275,9 +275,9 @@ impl Replica {
 
     /// No follower that this replica leads and has heard recently needs the entries up to `index`.
     fn followers_have(&self, index: LogIndex) -> bool {
-        let Some(node) = self.node().filter(|node| node.is_leader()) else { return true };
-        let has = |member| node.progress(member).is_some_and(|it| it.matched >= index.0);
-        self.standpoints(node).iter().all(|other| !other.is_awaited || has(other.member))
+        let Some(followers) = self.followers() else { return true };
+        let has = |member| followers.node.progress(member).is_some_and(|it| it.matched >= index.0);
+        followers.standpoints().iter().all(|other| !other.is_awaited || has(other.member))
     }
 
     /// Compares the slots that the host claimed at its start with the end of the shard's log.

@@ -1,6 +1,6 @@
 //! Names the replicas that keep a leader from committing.
 
-use crate::ids::{LogIndex, ProcessId, Time};
+use crate::ids::ProcessId;
 use crate::types::snapshot::{Advert, DatabaseState, Stall};
 
 use super::group::Replica;
@@ -10,24 +10,6 @@ use super::output::WaitsFor;
 
 /// Commits count as stalled after this time, or four round trips if that is longer.
 const STALL_MS: u64 = 250;
-
-/// Measures how long logs have been waiting without any commit.
-#[derive(Debug, Default)]
-pub(super) struct CommitWatch {
-    /// The commit index, and since when logs have been waiting at it.
-    waiting: Option<(LogIndex, Time)>,
-}
-
-impl CommitWatch {
-    pub(super) fn observe(&mut self, commit: LogIndex, logs_wait: bool, now: Time) {
-        let unchanged = self.waiting.filter(|&(index, _)| index == commit);
-        self.waiting = logs_wait.then(|| unchanged.unwrap_or((commit, now)));
-    }
-
-    fn stalled_ms(&self, now: Time) -> u64 {
-        self.waiting.map_or(0, |(_, since)| now.millis_since(since))
-    }
-}
 
 /// The causes of a stall, or nothing if commits proceed or this replica does not lead.
 pub(super) fn diagnose(replica: &Replica) -> Vec<Stall> {

@@ -33,7 +33,7 @@ impl Replica {
                 .flat_map(|leading| leading.absent.iter().copied())
                 .collect(),
             is_witness: self.node().is_some() && !self.has_database(),
-            survives: self.survives(),
+            survives: self.followers().and_then(|it| it.survives()),
             transfer,
             snapshot,
             stalls: stalls::diagnose(self),
@@ -173,8 +173,10 @@ impl Replica {
                     self.say(Severity::Info, format!("{id} of {process} is heard again"));
                 }
             } else if leading.absent.insert(id) {
-                let (log, databases) =
-                    self.survives().map_or((0, 0), |survives| (survives.log, survives.databases));
+                let (log, databases) = self
+                    .followers()
+                    .and_then(|it| it.survives())
+                    .map_or((0, 0), |survives| (survives.log, survives.databases));
                 let text = format!(
                     "{id} of {process} has not been heard for {quiet_ms} ms (raft.absent_ms): {what_for_it}; start it, or look \
                      at its machine; further failures that the log survives: {log}, and a database: {databases}"

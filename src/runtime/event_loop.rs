@@ -568,6 +568,8 @@ impl EventLoop {
     }
 
     fn act_on(&mut self, index: usize, event: Event) {
+        // Only a learner of partitions with different voters takes part in several groups.
+        let prefix = if self.groups.len() > 1 { format!("{}: ", self.groups[index].id) } else { String::new() };
         let group = &mut self.groups[index];
         match event {
             Event::Gate(gate) => {
@@ -580,7 +582,7 @@ impl EventLoop {
             Event::Leader { term, leader } => {
                 group.view.set_leader(leader);
                 let who = leader.map_or("nobody known".to_string(), |leader| leader.to_string());
-                log::info!("{}: leader in term {term}: {who}", group.id);
+                log::info!("{prefix}leader in term {term}: {who}");
             }
             Event::Released { partition, bytes } => {
                 if let Some(port) = self.port_index(partition) {
@@ -588,7 +590,7 @@ impl EventLoop {
                 }
             }
             Event::Joined { lineage, member } => {
-                log::info!("{}: joined lineage {lineage:016x} as {member}", group.id);
+                log::info!("{prefix}joined lineage {lineage:016x} as {member}");
             }
             Event::Snapshot(task) => group.start_snapshot_task(task, &mut self.announcements),
             Event::Members(table) => {
@@ -598,9 +600,9 @@ impl EventLoop {
             }
             Event::Read(id, result) => group.reads.remove(&id).into_iter().for_each(|end| end(result)),
             Event::Level(level) => self.transport.require_level(level),
-            Event::Notice(Severity::Info, text) => log::info!("{}: {text}", group.id),
-            Event::Notice(Severity::Warning, text) => log::warn!("{}: {text}", group.id),
-            Event::Notice(Severity::Error, text) => log::error!("{}: {text}", group.id),
+            Event::Notice(Severity::Info, text) => log::info!("{prefix}{text}"),
+            Event::Notice(Severity::Warning, text) => log::warn!("{prefix}{text}"),
+            Event::Notice(Severity::Error, text) => log::error!("{prefix}{text}"),
             Event::Fatal(reason) => self.shared.failure.report(format!("{}: {reason}", group.id)),
         }
     }

@@ -12,8 +12,11 @@ use parking_lot::{Condvar, Mutex};
 use super::Error;
 use crate::runtime::in_callback;
 
+/// The result once it is there, and the task that awaits it.
+type State<T> = (Option<Result<T, Error>>, Option<Waker>);
+
 struct Cell<T> {
-    state: Mutex<(Option<Result<T, Error>>, Option<Waker>)>,
+    state: Mutex<State<T>>,
     filled: Condvar,
 }
 

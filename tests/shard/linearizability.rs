@@ -132,7 +132,8 @@ impl Experiment {
         (0..3).for_each(|at| eventually(|| self.read(at, SOON)));
     }
 
-    fn is_linearizable(self) -> bool {
+    /// Returns whether the history is linearizable.
+    fn stop_and_check(self) -> bool {
         shut_down(self.replicas.iter().map(|(shard, _)| shard));
         let history = self.history.into_inner();
         let was_read = |value| {
@@ -173,7 +174,7 @@ fn reads_after_a_barrier_are_linearizable_under_partitions_and_failover() {
     experiment.phase(|| experiment.replicas[leader].0.shutdown().unwrap());
     experiment.replicas[leader] = experiment.replica(leader);
     experiment.heal();
-    assert!(experiment.is_linearizable());
+    assert!(experiment.stop_and_check());
 }
 
 #[test]
@@ -182,5 +183,5 @@ fn the_checker_rejects_the_same_history_without_the_barrier() {
     let leader = experiment.leader();
     experiment.phase(|| experiment.network.isolate(Some(leader)));
     experiment.heal();
-    assert!(!experiment.is_linearizable());
+    assert!(!experiment.stop_and_check());
 }

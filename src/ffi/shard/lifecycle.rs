@@ -136,7 +136,7 @@ pub unsafe extern "C" fn mako_raft_shard_shutdown(
 /// cannot be waited for, the replica is stopped and the handle is never freed. Null is ignored.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
-    logging::settled(infallible((), || {
+    infallible((), || {
         // SAFETY: null or a live handle.
         let Some(handle) = (unsafe { shard.as_ref() }) else { return };
         match handle.shard.shutdown() {
@@ -144,5 +144,6 @@ pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
             Ok(()) => drop(unsafe { Box::from_raw(shard) }),
             Err(_) => handle.shard.abandon(),
         }
-    }));
+    });
+    logging::settled(());
 }

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId};
 use crate::replica::lineage::Member;
-use crate::replica::node::Node;
+use crate::replica::node::{members, Node};
 
 use super::peers::Peer;
-use super::{members, moving, Leader};
+use super::{moving, Leader};
 
 /// A change of the Raft configuration.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,12 +4,12 @@ use crate::ids::{GroupId, Level, Levels, MemberId, ProcessId, RunId, Time};
 use crate::replica::config::{Limits, ReplicaConfig, Timing};
 use crate::replica::lineage::{Lineage, Member};
 use crate::replica::message::Standing;
-use crate::replica::node::Node;
+use crate::replica::node::{members, Node};
 use crate::storage::memory::MemoryLog;
 
 use super::peers::Peers;
 use super::registry::Registry;
-use super::{members, View};
+use super::View;
 
 const LEVELS: Levels = Levels { min: Level(0), max: Level::LOG_STARTS };
 

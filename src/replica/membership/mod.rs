@@ -1,7 +1,6 @@
 //! Who belongs to the shard, votes, and is connected.
 //!
 //! - `registry.rs`: the member table, which says what the members should be. `safety.rs` checks its changes
-//! - `members.rs`: the Raft members by id
 //! - `admission.rs`: how the leader admits, promotes and removes Raft members
 //! - `peers.rs`: what this process knows of the others
 //! - `view.rs`: what the components here and in `bootstrap/` read
@@ -10,7 +9,6 @@
 pub(super) mod admission;
 #[cfg(test)]
 pub(super) mod fixture;
-pub(super) mod members;
 pub(super) mod moving;
 pub(super) mod peers;
 pub(super) mod registry;

@@ -15,17 +15,16 @@ use crate::ids::{Level, LogIndex, MemberId, Term};
 use crate::storage::memory::{MemoryLog, Unread};
 use crate::types::snapshot::Spill;
 
-use super::config::{Limits, Timing};
+use super::config::{Limits, Timing, MESSAGE_BYTES_MAX};
 use super::lineage::Lineage;
 use super::log_start::LogStart;
-use super::membership::members::{self, Members};
 use super::output::Write;
 
+pub(super) mod members;
 pub(super) mod validation;
 
-/// One append message carries at most so many payload bytes. At the measured gigabyte per second it
-/// takes a millisecond, which bounds how long it delays what comes behind it.
-pub const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+use members::Members;
+
 /// raft-rs would pick election timeouts from the thread's random generator, which no seed reaches. Its own
 /// timer is therefore set out of reach, and `election/` counts instead.
 const NEVER_TICKS: usize = 1 << 40;

@@ -263,7 +263,7 @@ mod tests {
     use crate::ids::{LogIndex, RunId};
     use crate::replica::config::{Limits, Timing};
     use crate::replica::lineage::{Kinship, Member, ANCESTORS_MAX};
-    use crate::replica::membership::members::initial_conf_state;
+    use crate::replica::node::members::initial_conf_state;
     use crate::replica::node::{Applying, Node};
     use raft::eraftpb::Entry;
 

@@ -43,6 +43,6 @@ pub(super) use context::{Action, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use host_files::HostFiles;
 pub(super) use policy::Retained;
+pub(super) use sources::Sources;
 pub(super) use status::report;
-pub use status::StateTransfer;
 pub use transfer::entry_fetcher::batches_per_request;

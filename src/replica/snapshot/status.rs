@@ -1,8 +1,7 @@
 //! Reports the database state and the snapshot activity to the operator.
 
-use std::fmt;
-
 use crate::ids::ProcessId;
+use crate::replica::output::StateTransfer;
 use crate::types::snapshot::{Activity, DatabaseState, Progress, SnapshotCounters, SnapshotStatus};
 
 use super::context::View;
@@ -71,20 +70,6 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     })
 }
 
-/// The most important snapshot operation, with the bytes done so far.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum StateTransfer {
-    /// There is none.
-    #[default]
-    Idle,
-    /// A snapshot is being saved for this process, or sent to it.
-    Saving(ProcessId, u64),
-    /// A snapshot from this process is being fetched or loaded for the host.
-    Loading(ProcessId, u64),
-    /// A snapshot from this process is being stored, so that the log can be compacted.
-    Keeping(ProcessId, u64),
-}
-
 impl StateTransfer {
     /// `waiting` is a peer that urgently needs a snapshot.
     fn of(status: &SnapshotStatus, waiting: Option<ProcessId>) -> Self {
@@ -99,21 +84,6 @@ impl StateTransfer {
             (Activity::Sending, _) => Self::Saving(process, bytes),
             (Activity::Saving, Some(waiting)) => Self::Saving(waiting, bytes),
             (Activity::Saving | Activity::Fetching, _) => Self::Keeping(process, bytes),
-        }
-    }
-}
-
-impl fmt::Display for StateTransfer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Idle => f.write_str("idle"),
-            Self::Saving(process, bytes) => write!(f, "saving for {}, {bytes} B", process.name()),
-            Self::Loading(process, bytes) => {
-                write!(f, "loading from {}, {bytes} B", process.name())
-            }
-            Self::Keeping(process, bytes) => {
-                write!(f, "keeping that of {}, {bytes} B", process.name())
-            }
         }
     }
 }

@@ -19,7 +19,7 @@ use super::snapshot::{self, human_age, human_size};
 use chart::{chart, Point};
 
 /// Has the placeholders `{title}` and `{main}`, in this order.
-const TEMPLATE: &str = include_str!("overview.html");
+const TEMPLATE: &str = include_str!("overview/page.html");
 /// The contents of a cell whose value this replica does not know.
 const UNKNOWN: &str = "–";
 
