@@ -46,8 +46,7 @@ fn a_restarted_replica_loads_its_snapshot_and_applies_the_rest() {
         assert!(c.shard.snapshot(SOON).unwrap() >= applied);
         drop(c);
         a.write(0, "rest").unwrap();
-        let builder = layout.builder("c").set("log_disk_bytes", "1MiB");
-        c = Replica::start(&builder, Execution::AfterCommit);
+        c = Replica::start(&layout.builder("c"), Execution::AfterCommit);
         assert!(c.read(0) == written);
     }
     shut_down([&a.shard, &b.shard, &c.shard]);

@@ -120,7 +120,8 @@ impl Layout {
     pub fn builder(&self, name: &str) -> Builder {
         let builder =
             Builder::new(name).partitions(PARTITIONS).election_timeout(Duration::from_secs(5));
-        let builder = builder.data_dir(self.directory.path().join(name));
+        let builder =
+            builder.data_dir(self.directory.path().join(name)).set("log_disk_bytes", "1MiB");
         NAMES
             .iter()
             .enumerate()

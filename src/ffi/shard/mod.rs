@@ -6,10 +6,12 @@
 //! - `administration.rs`: status, leadership, members and snapshots
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
 
-pub mod administration;
+// The header keeps this order.
 pub mod host;
 pub mod lifecycle;
 pub mod logs;
+
+pub mod administration;
 pub(super) mod registry;
 
 use std::time::Duration;

@@ -147,14 +147,13 @@ impl Endurance {
 
     /// Its section of the report.
     pub fn section(&self) -> String {
-        let Self { machine, commit, date, load, warmup_s, bound_mib, verified, intervals, .. } =
-            self;
+        let Self { machine, date, load, warmup_s, bound_mib, verified, intervals, .. } = self;
         let minutes = intervals.last().map_or(0.0, |last| last.at_s / 60.0);
         let worst = intervals.iter().map(|i| i.max_us).fold(0.0, f64::max);
         let mut text = format!(
-            "## {} minutes of full load\n\n{load}; {machine}; commit {commit}, {date}. {} intervals after {warmup_s} s of \
-             warm-up; {verified} logs in order on every replica; the longest wait of a small log was {}. Taken by \
-             `scripts/bench.sh --long`, and kept when the rest of this report is taken anew.\n\n\
+            "## {} minutes of full load\n\n`scripts/bench.sh --long` measures this section separately, last on {date} \
+             ({machine}). The load was {load}. It recorded {} intervals after {warmup_s} s of warm-up. Every replica delivered \
+             {verified} logs in order, and the longest wait of a small log was {}.\n\n\
              | | first third | last third | |\n|---|---|---|---|\n",
             (minutes * 10.0).round() / 10.0,
             intervals.len(),

@@ -107,19 +107,20 @@ fn measured(out: &Path, record: &Record, peers: &Peers) -> Result<String, String
 }
 
 fn head(setting: &Setting) -> String {
-    let Setting { machine, commit, date, load_average, seconds, warmup, repeats, took_seconds } =
+    let Setting { machine, date, load_average, seconds, warmup, repeats, took_seconds, .. } =
         setting;
     format!(
-        "**Where.** {machine}; three replicas and the load share it. Commit {commit}, {date}. {repeats} repeats of \
-         {seconds} s after {warmup} s of warm-up, in {took_seconds} s; load average at the end {load_average}.\n\n\
-         **What a figure is.** A log is done when the leader's callback has returned for it. Every log is checked on all \
-         replicas for order, gaps and repeats; a run that fails the check has no figure. Shown is the median of the repeats (least \
-         to greatest). A ratio takes both numbers from the same repeat. A closed loop has so many logs outstanding; with a \
-         rate, latency counts from the time at which a log was due.\n\n\
-         **Floor.** A program without Raft, measured beside its cell. Machines differ by a factor of two, so only ratios \
-         compare.\n\n\
-         **The log** in memory is 256 MiB here (32 MiB at 191/s) and not 1 GiB, so that it is full before a figure is taken. \
-         In cells called \"growing\" it has the default, and every byte is memory taken for the first time.\n\n"
+        "**Machine.** {machine}. Three replicas and the load generator shared it on {date}. Each cell ran {repeats} times for \
+         {seconds} s, after {warmup} s of warm-up. The run took {took_seconds} s, and ended with a load average of {load_average}. \
+         `performance.json` names the commit.\n\n\
+         **Method.** A log is done when the leader's callback has returned for it. Every log is checked on all replicas for \
+         order, gaps and duplicates, and a run that fails this check has no figure. The tables show the median of the repeats, \
+         with the range in brackets. Both numbers of a ratio come from the same repeat. A cell either keeps a fixed number of \
+         logs outstanding, or submits at a fixed rate. With a rate, latency counts from the time at which a log was due.\n\n\
+         **Floor.** The floor is a baseline program without Raft, measured next to its cell. Machines differ by a factor of \
+         two, so compare only ratios.\n\n\
+         **Memory.** The Raft log in memory is limited to 256 MiB here (32 MiB at 191/s) instead of 1 GiB, so that it is full \
+         before the measurement begins. The cells called \"growing\" use the default, so every log needs fresh memory.\n\n"
     )
 }
 
