@@ -44,10 +44,11 @@ layouts() {
     printf '#include <stdio.h>\n#include <stddef.h>\n#include "mako_raft.h"\nint main(void) {\n'
     sed -n 's/^typedef struct \([a-z_]*\) { \(.*\)}.*$/\1 \2/p' "$work/c" | while read -r name fields; do
       echo "printf(\"%s: %zu bytes\", \"struct $name\", sizeof(struct $name)); puts(\"\");"
-      tr ';' '\n' <<<"$fields" | while read -r type field; do
+      tr ';' '\n' <<<"$fields" | while read -r declaration; do
+        field=${declaration##*[ *]}
         case "$field" in
           "" | reserved*) ;;
-          *) echo "printf(\"%s at %zu\", \"struct $name: $type $field\", offsetof(struct $name, $field)); puts(\"\");" ;;
+          *) echo "printf(\"%s at %zu\", \"struct $name: $declaration\", offsetof(struct $name, $field)); puts(\"\");" ;;
         esac
       done
     done
