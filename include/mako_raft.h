@@ -782,59 +782,6 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
-// Whether this replica leads and accepts logs; false for null. Another replica may have taken over
-// without its knowledge, so this does not replace mako_raft_shard_read_barrier.
-bool mako_raft_shard_is_leader(const struct mako_raft_shard *shard);
-
-// Stores the status as JSON, as the status endpoint serves it. Free it with mako_raft_text_free.
-mako_raft_status mako_raft_shard_status(const struct mako_raft_shard *shard,
-                                        char **json);
-
-// Stores the member table as YAML. A process that has been added or moved starts with this text
-// as its file. Free it with mako_raft_text_free.
-mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard, char **yaml);
-
-// Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
-void mako_raft_text_free(char *text);
-
-// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
-//
-// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
-// MAKO_RAFT_ORDER inside a callback.
-mako_raft_status mako_raft_shard_transfer_leadership(const struct mako_raft_shard *shard,
-                                                     const char *process,
-                                                     int64_t timeout_ms);
-
-// Adds a member at `address` (HOST:PORT), and waits until the change is committed. Any member may
-// ask, and a change may be repeated.
-//
-// Errors: MAKO_RAFT_ORDER if the change would cost the quorum or the last usable database, and
-// inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
-mako_raft_status mako_raft_shard_add_member(const struct mako_raft_shard *shard,
-                                            const char *process,
-                                            const char *address,
-                                            int64_t timeout_ms);
-
-// Gives a member another address. Otherwise as mako_raft_shard_add_member.
-mako_raft_status mako_raft_shard_update_member(const struct mako_raft_shard *shard,
-                                               const char *process,
-                                               const char *address,
-                                               int64_t timeout_ms);
-
-// Removes a member. Otherwise as mako_raft_shard_add_member.
-mako_raft_status mako_raft_shard_remove_member(const struct mako_raft_shard *shard,
-                                               const char *process,
-                                               int64_t timeout_ms);
-
-// Takes a snapshot of everything applied here so far, and waits until this replica has stored it.
-// `*index` is its last entry of the Raft log; `index` may be null.
-//
-// Errors: MAKO_RAFT_ORDER if no replica can save, and inside a callback; MAKO_RAFT_UNFINISHED after
-// the timeout.
-mako_raft_status mako_raft_shard_snapshot(const struct mako_raft_shard *shard,
-                                          int64_t timeout_ms,
-                                          uint64_t *index);
-
 // Appends a copy of `length` bytes to a response or to a saved state.
 //
 // Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed.
@@ -923,6 +870,59 @@ void mako_raft_receipt_free(struct mako_raft_receipt *receipt);
 // callback.
 mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
                                               int64_t timeout_ms);
+
+// Whether this replica leads and accepts logs; false for null. Another replica may have taken over
+// without its knowledge, so this does not replace mako_raft_shard_read_barrier.
+bool mako_raft_shard_is_leader(const struct mako_raft_shard *shard);
+
+// Stores the status as JSON, as the status endpoint serves it. Free it with mako_raft_text_free.
+mako_raft_status mako_raft_shard_status(const struct mako_raft_shard *shard,
+                                        char **json);
+
+// Stores the member table as YAML. A process that has been added or moved starts with this text
+// as its file. Free it with mako_raft_text_free.
+mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard, char **yaml);
+
+// Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
+void mako_raft_text_free(char *text);
+
+// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
+//
+// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;
+// MAKO_RAFT_ORDER inside a callback.
+mako_raft_status mako_raft_shard_transfer_leadership(const struct mako_raft_shard *shard,
+                                                     const char *process,
+                                                     int64_t timeout_ms);
+
+// Adds a member at `address` (HOST:PORT), and waits until the change is committed. Any member may
+// ask, and a change may be repeated.
+//
+// Errors: MAKO_RAFT_ORDER if the change would cost the quorum or the last usable database, and
+// inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
+mako_raft_status mako_raft_shard_add_member(const struct mako_raft_shard *shard,
+                                            const char *process,
+                                            const char *address,
+                                            int64_t timeout_ms);
+
+// Gives a member another address. Otherwise as mako_raft_shard_add_member.
+mako_raft_status mako_raft_shard_update_member(const struct mako_raft_shard *shard,
+                                               const char *process,
+                                               const char *address,
+                                               int64_t timeout_ms);
+
+// Removes a member. Otherwise as mako_raft_shard_add_member.
+mako_raft_status mako_raft_shard_remove_member(const struct mako_raft_shard *shard,
+                                               const char *process,
+                                               int64_t timeout_ms);
+
+// Takes a snapshot of everything applied here so far, and waits until this replica has stored it.
+// `*index` is its last entry of the Raft log; `index` may be null.
+//
+// Errors: MAKO_RAFT_ORDER if no replica can save, and inside a callback; MAKO_RAFT_UNFINISHED after
+// the timeout.
+mako_raft_status mako_raft_shard_snapshot(const struct mako_raft_shard *shard,
+                                          int64_t timeout_ms,
+                                          uint64_t *index);
 
 // Fills `*counters` for `partition`. After a shutdown they are the last run's, until the next setup.
 // Errors: MAKO_RAFT_INVALID for a null pointer, a `size` that is not set, a partition that the shard
