@@ -67,7 +67,7 @@ pub struct ReplicaConfig {
     pub now: Time,
 }
 
-/// Who had a part in the group by the files that the shard had before.
+/// The members according to the shard's previous configuration files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FormerMembers {
     /// As [`ReplicaConfig::voters`].
@@ -76,7 +76,7 @@ pub struct FormerMembers {
     pub learners: Vec<ProcessId>,
 }
 
-/// All processes that have a part in a group, by the present or the former files.
+/// The members according to either the current or the previous files.
 pub(crate) fn processes(
     voters: &[ProcessId],
     learners: &[ProcessId],
@@ -95,13 +95,13 @@ impl ReplicaConfig {
         self.voters.iter().chain(gone).copied().collect()
     }
 
-    /// Some processes count other voters than this one, and two majorities need not meet. A new shard then takes all.
+    /// The files disagree on the number of voters, so two majorities may not overlap. A bootstrap then needs all voters.
     pub(super) fn forms_with_all(&self) -> bool {
         let former = self.former.as_ref().map(|former| former.voters.len());
         former.is_some_and(|former| former != self.voters.len())
     }
 
-    /// So many of the founders are the members that a lineage begins with.
+    /// The number of voters that a bootstrap needs.
     pub(super) fn founding_quorum(&self) -> usize {
         let founders = self.founders().len();
         if self.forms_with_all() {
@@ -111,7 +111,7 @@ impl ReplicaConfig {
         }
     }
 
-    /// With fewer no process begins one, whatever files it has.
+    /// The smallest bootstrap quorum under either set of files.
     pub(super) fn least_quorum(&self) -> usize {
         let former = self.former.as_ref().map_or(usize::MAX, |former| former.voters.len());
         majority_of(former.min(self.voters.len()))

@@ -158,7 +158,7 @@ impl Replica {
         true
     }
 
-    /// The log begins anew, now or in an earlier life: streams, transfer requests and level are what the log start says.
+    /// Resets the streams, transfer requests and level to a log start, whether just received or read from disk.
     pub(super) fn restart_from(&mut self, start: &LogStart) {
         let was_complete = self.streams.is_complete();
         // The host's own files may reach further than what it was given since its start.

@@ -535,8 +535,8 @@ impl Runtime {
         self.ask(Command::SeekLeadership).map_err(NotSought::NoAnswer)?.map_err(NotSought::NeverLeads)
     }
 
-    /// The operator's act for a survivor (`replica/bootstrap/survivor.rs`). It may be repeated: who has gone on
-    /// alone is left as it is.
+    /// Forces a new cluster from this survivor (`replica/bootstrap/survivor.rs`). Repeating the call has no
+    /// effect on a replica that has already done so.
     ///
     /// # Errors
     /// The replica's reason, or that the event loop does not answer.

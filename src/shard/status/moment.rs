@@ -22,7 +22,7 @@ pub(super) struct Moment<'a> {
 impl<'a> Moment<'a> {
     pub fn now(runtime: &'a Runtime, configuration: &'a Configuration) -> Self {
         let groups = runtime.status();
-        // Who does not answer once is not asked again: the client waits.
+        // After one unanswered request, skip the others so that the client is not kept waiting.
         let peers = groups.as_ref().ok().and_then(|_| runtime.peers().ok());
         let traffic = peers.as_ref().and_then(|_| runtime.traffic().ok());
         let replica = groups.and_then(|groups| {

@@ -36,7 +36,7 @@ pub fn report(runtime: &Runtime, topology: &Topology) -> String {
         (None, Err(late)) => lines.push(late.to_string()),
         (None, Ok(_)) => {}
     }
-    // Who does not answer once is not asked again: the client waits.
+    // After one unanswered request, skip the others so that the client is not kept waiting.
     let traffic = status.as_ref().ok().and_then(|_| runtime.traffic().ok());
     let groups = status.as_deref().unwrap_or_default();
     lines
