@@ -119,7 +119,7 @@ void failover::killed_follower_returns(Stage &stage) {
     cluster.await_calls({victim}, 100);
     // Only when it is a voter again may the next one fail: the log is in memory, and two of three must
     // not lose theirs at once.
-    cluster[0].await_log(" a voter", 20000, ++returns);
+    cluster[0].await_log(" to voter", 20000, ++returns);
     const uint64_t now = std::stoull(cluster[0].ask("calls 0"));
     cluster.await_calls({0}, now + 200);
   }
@@ -185,14 +185,14 @@ void failover::aborted_transfer_resumes(Stage &stage) {
     // has acknowledged everything, and is under way for one line's time from then on.
     shard.delay(leader, target, kLineMs);
     cluster[leader].expect("preferred " + std::to_string(cluster.site_id(target, 0)), "ok");
-    cluster[leader].await_log("handing leadership to");
+    cluster[leader].await_log("transferring leadership to");
     const uint64_t held = std::stoull(cluster[leader].ask("calls 0"));
     shard.await_log_of(leader, target, 5000);
     shard.load_for(kLineMs / 4);
     const uint64_t drained = std::stoull(cluster[leader].ask("calls 0"));
     shard.kill(target);
     // The leader goes on, with the logs of the submitters that it held, and its host is told nothing.
-    cluster[leader].await_log("took too long: going on as leader");
+    cluster[leader].await_log("timed out; this process remains the leader");
     cluster.await_calls({leader, third}, drained + 500);
     cluster[leader].expect("elections", "[1]");
     require(drained < held + 2 * kLineMs / 3, "submitters were not held during the hand-over");
@@ -230,7 +230,7 @@ void failover::data_directory_from_a_backup(Stage &stage) {
   cluster[2].kill();
   require(system(("rm -r " + directory + " && mv " + backup + " " + directory).c_str()) == 0, "can't replace " + directory);
   cluster.launch(2);
-  cluster[0].await_log("acknowledged entries through", 10000);
+  cluster[0].await_log("acknowledged entries up to", 10000);
   cluster[2].await_log("this member has acknowledged and does not have", 10000);
   cluster.submit_all(0, 300, kLogBytes);
   cluster.await_calls(cluster.everyone(), 900);

@@ -47,7 +47,7 @@ comes_back() {
   run "$1" "${3:-}"
   type_into "$2" "write 1 300"
   expect "$1 has loaded another's database"
-  logged "$2" "of process $1 a voter" $((before + 1))
+  logged "$2" "of process $1 to voter" $((before + 1))
   # In front of the first logs that are compared the shard enters a joint configuration, in front of the second it leaves it.
   compare "$2" 3
   type_into "$2" "replay 0 1"

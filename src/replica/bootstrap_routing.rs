@@ -185,9 +185,11 @@ impl Replica {
             return;
         }
         match self.restore_alone() {
-            Ok(()) => self.say(Severity::Warning, format!("went on alone as {source} allows")),
+            Ok(()) => {
+                self.say(Severity::Warning, format!("forced a new cluster because of {source}"))
+            }
             Err(why) => {
-                let text = format!("not going on alone, as {source} allows: {why}");
+                let text = format!("cannot force a new cluster despite {source}: {why}");
                 self.remind("order refused", "", Severity::Warning, text);
             }
         }
@@ -216,7 +218,7 @@ impl Replica {
         if survivor.node.has_ready(self.applying())
             || self.config.durable && !survivor.node.is_persisted()
         {
-            return Err("the replica is still busy with its log: ask again".into());
+            return Err("the replica is still processing its log; ask again".into());
         }
         Ok(())
     }
@@ -251,7 +253,8 @@ impl Replica {
         }
         let Lineage { generation, inherited, .. } = node.lineage();
         let text = format!(
-            "generation {generation} begins with this process alone, from {inherited} log entries"
+            "started generation {generation} with this process as the only member and \
+             {inherited} inherited entries"
         );
         self.say(Severity::Warning, text);
         self.election.bootstrapped();

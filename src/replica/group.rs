@@ -461,8 +461,8 @@ impl Replica {
             return;
         }
         let text = format!(
-            "{by}, which leads, is of an earlier version and does not go on with this process, which goes on once a process of this \
-             version leads: {reason}"
+            "the leader, {by}, runs an earlier release and does not replicate to this process; \
+             replication resumes once an upgraded process leads: {reason}"
         );
         self.remind("cut off", "", Severity::Error, text);
         // A leadership that was suspended here is over.

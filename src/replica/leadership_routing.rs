@@ -322,10 +322,7 @@ impl Replica {
         let node = self.node().filter(|_| self.disk.may_retry_read(self.clock.now));
         let Some(unread) = node.and_then(Node::take_unread) else { return };
         let severity = if unread.is_passing { Severity::Warning } else { Severity::Error };
-        let text = format!(
-            "a member can't be sent what it needs, since this disk does not give it: {}",
-            unread.error
-        );
+        let text = format!("cannot read the entries that a member needs: {}", unread.error);
         self.remind("unread", "", severity, text);
         if let Some(to) = self.disk.read_failed(&unread, &self.led_voters(), self.clock.now) {
             let text = format!(
@@ -341,9 +338,7 @@ impl Replica {
     /// Reports a failed read of entries that are to be applied here, which allows another attempt.
     pub(super) fn check_own_reads(&mut self) {
         let Some(error) = self.node().and_then(|node| node.log().take_put_off()) else { return };
-        let text = format!(
-            "what is to be delivered here waits until this disk gives it: {error}; it is tried again"
-        );
+        let text = format!("cannot read the entries to deliver: {error}; retrying");
         self.remind("put off", "", Severity::Warning, text);
     }
 

@@ -86,16 +86,17 @@ impl Replica {
         }
         if was_whole && !self.node().is_some_and(is_whole) {
             let (severity, then) = if others_load {
-                (Severity::Info, "has to load the database of another one")
+                (Severity::Info, "must load a snapshot")
             } else {
                 (
                     Severity::Warning,
-                    "comes back as a witness, which votes and keeps the log but has no database",
+                    "becomes a witness, which votes and keeps the log but has no database",
                 )
             };
             let text = format!(
-                "the log no longer reaches back to its start ({elapsed_s} s of history filled raft.log_memory_bytes): a replica \
-                 that loses its memory {then}"
+                "compacting the log in memory for the first time ({elapsed_s} s of history \
+                 filled raft.log_memory_bytes): from now on, a replica that restarts without \
+                 data {then}"
             );
             self.say(severity, text);
         }
@@ -163,8 +164,8 @@ impl Replica {
         // On disk it loses nothing by that.
         if self.node().is_some_and(|node| !node.log().has_older()) {
             let text = format!(
-                "{member} has held the log at its memory bound for {} ms: not waiting for it any more; once it needs what is \
-                 dropped now it becomes a witness, without a database",
+                "no longer waiting for {member}, which has kept the log at its memory limit for \
+                 {} ms; it becomes a witness if it needs a compacted entry",
                 rule.patience_ms
             );
             self.say(Severity::Warning, text);

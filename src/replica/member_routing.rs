@@ -164,8 +164,8 @@ impl Replica {
         }
         if let Some(process) = self.as_leader().and_then(|(leader, it)| it.held_back(&leader)) {
             let text = format!(
-                "{process} can't be admitted yet: the log no longer reaches back to its start, and a member does not know log \
-                 starts, or raft.level_max holds it back; upgrade all replicas"
+                "{process} cannot be admitted yet: the log has been compacted, and a member does \
+                 not support log starts; upgrade all replicas, and remove raft.level_max"
             );
             self.remind("level", "", Severity::Warning, text);
         }
@@ -239,9 +239,9 @@ impl Replica {
         let reproach = node.reproach(answer.from);
         self.send(from, PeerMessage::Raft(lineage, Box::new(reproach)));
         let text = format!(
-            "{from} acknowledged entries through {} and came back with those through {}: its data directory is an older copy, or \
-             it lost what was not synced. What it forgot doesn't count and is sent to it again; until now it could have voted \
-             for a leader without it",
+            "{from} acknowledged entries up to {} but restarted with entries up to {}: its data \
+             directory is an old copy, or has lost synced writes. The missing entries are being \
+             sent again; until now it could have voted for a leader that lacks them",
             acknowledged.0, answer.reject_hint
         );
         self.remind("forgotten", "", Severity::Warning, text);

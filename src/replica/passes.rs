@@ -130,7 +130,7 @@ impl Replica {
     /// One pass over raft-rs; false when there was nothing to do.
     fn run_raft(&mut self) -> bool {
         if let Some(reason) = self.node().and_then(|node| node.log().broken()) {
-            self.stop(format!("{}: {reason}", self.config.group));
+            self.stop(reason.to_owned());
             return false;
         }
         let applying = self.applying();
@@ -145,7 +145,7 @@ impl Replica {
         }
         for entry in &pass.committed {
             if let Err(reason) = self.apply(entry, !replays) {
-                self.stop(format!("{}: {reason}", self.config.group));
+                self.stop(reason);
                 return false;
             }
         }
@@ -319,8 +319,8 @@ impl Replica {
             let text = "the database has diverged because accepted logs were lost; it will be reloaded from a snapshot";
             return self.say(Severity::Warning, text);
         }
-        let text = "logs that this run had accepted are lost: its host has executed them, so its database may differ from \
-                    the others'; it is not given leadership by preference until it is restarted";
+        let text = "the database may have diverged: the host has executed logs that were accepted \
+             and then lost; this process is not preferred as leader until it restarts";
         self.say(Severity::Warning, text);
     }
 }

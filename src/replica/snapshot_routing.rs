@@ -310,8 +310,9 @@ impl Replica {
             (Severity::Warning, format!("{text}: the log is compacted up to entry {index}"))
         } else {
             let text = format!(
-                "this process is a witness from now on: the others' log begins behind entry {index}, so its database would miss \
-                 what came before; it votes and keeps the log, its host gets no logs and never leads"
+                "this process is a witness from now on: the others have compacted the log up to \
+                 entry {index}, so its database is incomplete. It votes and keeps the log, but \
+                 its host gets no logs and never leads"
             );
             (Severity::Warning, text)
         };

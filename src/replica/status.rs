@@ -153,9 +153,9 @@ impl Replica {
         let Phase::Member(node) = &self.phase else { return };
         let (conf, absent_ms) = (node.log().conf_state(), self.config.timing.absent_ms);
         let what_for_it = if node.log().has_older() {
-            "what it misses meanwhile is on this disk"
+            "the entries that it misses are kept on disk"
         } else {
-            "at its bound (raft.log_memory_bytes) the log is not kept for it"
+            "the log is not kept for it beyond raft.log_memory_bytes"
         };
         let others =
             conf.voters.iter().chain(&conf.learners).filter_map(|&id| node.members().get(id));
@@ -170,7 +170,7 @@ impl Replica {
             let Some(leading) = &mut self.leading else { return };
             if quiet_ms < absent_ms {
                 if leading.absent.remove(&id) {
-                    self.say(Severity::Info, format!("{id} of {process} is heard again"));
+                    self.say(Severity::Info, format!("{id} of {process} is reachable again"));
                 }
             } else if leading.absent.insert(id) {
                 let (log, databases) = self
@@ -178,8 +178,9 @@ impl Replica {
                     .and_then(|it| it.survives())
                     .map_or((0, 0), |survives| (survives.log, survives.databases));
                 let text = format!(
-                    "{id} of {process} has not been heard for {quiet_ms} ms (raft.absent_ms): {what_for_it}; start it, or look \
-                     at its machine; further failures that the log survives: {log}, and a database: {databases}"
+                    "{id} of {process} has been silent for {quiet_ms} ms (raft.absent_ms): \
+                     {what_for_it}; start it, or check its machine. More failures that the log \
+                     survives: {log}; the databases: {databases}"
                 );
                 self.say(Severity::Warning, text);
             }

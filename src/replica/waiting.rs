@@ -140,11 +140,11 @@ impl Situation<'_> {
         let remedy = if self.view.config.durable {
             "start them again"
         } else {
-            "their logs were in memory; to go on with what is here, let this process go on alone (mako_raft_restore_alone) and \
-             start them again"
+            "their logs were in memory; to continue from this process, run mako-raft \
+             force-new-cluster and then start them again"
         };
         format!(
-            "no leader: {} said goodbye, and without them there is no majority: {remedy}",
+            "no leader: there is no majority without {}, which shut down; {remedy}",
             list(left.into_iter())
         )
     }
@@ -174,30 +174,35 @@ impl Situation<'_> {
         );
         match bootstrap.obstacle(&self.view) {
             Obstacle::Admission => format!(
-                "waiting to be admitted: {} belong(s) to a lineage whose leader has not admitted this process; if it has none, \
-                 start the processes that its own line says it waits for",
+                "waiting to be admitted: the shard of {} has not admitted this process; if it \
+                 has no leader, its log messages say which processes to start",
                 list(bootstrap.members_met())
             ),
             Obstacle::Survivor(survivor) => {
                 format!(
-                    "not formed: {here}; raft.restore says that {survivor} has a log to go on from, so this waits for it: \
-                     start it, or take the order out and restart"
+                    "waiting to bootstrap: {here}; raft.restore names {survivor} as the \
+                     survivor; start it, or remove the setting and restart"
                 )
             }
             Obstacle::AllVoters if self.view.config.forms_with_all() => format!(
-                "not formed: {here}; while processes come or go by raft.moved_from, this waits for all of both files: start {missing}, \
-                 or let the shard begin anew without that order"
+                "waiting to bootstrap: {here}; while raft.moved_from adds or removes processes, \
+                 the voters of both files are needed; start {missing}, or remove the setting to \
+                 start a new shard"
             ),
             Obstacle::AllVoters => format!(
-                "not formed: {here}; a lineage of processes that are gone may hold logs, so this waits for all of them: start \
-                 {missing}"
+                "waiting to bootstrap: {here}; all are needed, because a missing one may hold \
+                 the logs of an earlier lineage; start {missing}"
             ),
             Obstacle::Majority if bootstrap.has_majority(&self.view) => format!(
-                "not formed: {here}, which is a majority, and they have not agreed: one of them leaves the others the first \
-                 move (action 1), or knows of a lineage and says so itself{}",
+                "waiting to bootstrap: {here}, which is a majority, but they have not agreed; \
+                 one of them was set up not to campaign first (action 1), or knows of an earlier \
+                 lineage and logs that{}",
                 (self.long_round_trips)()
             ),
-            Obstacle::Majority => format!("not formed: {here}, a majority is needed: start {missing}, or look at the addresses"),
+            Obstacle::Majority => format!(
+                "waiting to bootstrap: {here}, and a majority is needed; start \
+                 {missing}, or check the addresses"
+            ),
         }
     }
 
@@ -218,11 +223,15 @@ impl Situation<'_> {
         let away = list(voters.iter().copied().filter(|&process| is_away(process)));
         let what = match away.as_str() {
             "" => String::new(),
-            away => format!(": start {away}, or look at the addresses; gone for good, let a member go on alone (restore_alone)"),
+            away => format!(
+                "; start {away}, or check the addresses; if they are lost, run \
+                 mako-raft force-new-cluster on a member"
+            ),
         };
         format!(
-            "not begun: lineage {lineage:016x} takes {} of the {} voter processes for its first election, and has {members}; \
-             once all of them are connected and none has anything of it, a new one is formed{what}",
+            "waiting for the first election: lineage {lineage:016x} needs {} of the {} voter \
+             processes, and has {members}; the shard bootstraps again if all voters connect \
+             without data{what}",
             self.view.config.founding_quorum(),
             voters.len()
         )
@@ -232,8 +241,8 @@ impl Situation<'_> {
         let bound = self.view.config.limits.log_memory_bytes;
         match what {
             WaitsFor::Restart => {
-                "serves no more: a later generation of this shard goes on without it; restart it (without its data \
-                 directory) to be admitted there"
+                "stopped serving: a later generation of the shard has superseded this process; \
+                 restart it without its data directory to join that generation"
                     .to_owned()
             }
             WaitsFor::Majority if node.is_blank() => self.explain_blank(node),
@@ -243,24 +252,35 @@ impl Situation<'_> {
             WaitsFor::Majority => {
                 let conf = node.log().conf_state();
                 let processes = node.members().processes(&conf.voters);
-                let away = match list(processes.iter().copied().filter(|&process| !self.is_here(process))).as_str() {
-                    "" => String::new(),
-                    away => format!("; not connected: {away}"),
-                };
+                let away =
+                    match list(processes.iter().copied().filter(|&process| !self.is_here(process)))
+                        .as_str()
+                    {
+                        "" => String::new(),
+                        away => format!("; not connected: {away}"),
+                    };
                 let processes = list(processes.into_iter());
-                let whom = format!("no leader: waiting for a majority of the members ({processes}){away}");
+                let whom =
+                    format!("no leader: waiting for a majority of the members ({processes}){away}");
                 if !self.view.may_vote() {
                     return whom;
                 }
                 if !self.view.has_database {
-                    return format!("{whom}; this process has no complete database to go on from alone: start one that has");
+                    return format!(
+                        "{whom}; this process has no complete database, so start one that has"
+                    );
                 }
                 if let Some(other) = bootstrap::better_survivor(node, &self.view) {
-                    return format!("{whom}; {other}, which is in reach, has more of the log than this process: see what it says");
+                    return format!(
+                        "{whom}; {other} is connected and has a longer log, so follow its \
+                         log messages"
+                    );
                 }
                 format!(
-                    "{whom}; if they are lost for good, an operator may let this survivor go on alone: by \
-                     mako_raft_restore_alone() here, or by a start with MAKO_RAFT_RESTORE='{}:{:016x}'",
+                    "{whom}; only if they are lost for good, continue from this process: run \
+                     mako-raft force-new-cluster, or restart with \
+                     MAKO_RAFT_RESTORE='{}:{:016x}'. If they still run, that would split the \
+                     shard",
                     self.view.config.me.name(),
                     node.lineage().id
                 )
@@ -272,40 +292,51 @@ impl Situation<'_> {
                     _ => format!("{long_ways}, and raft.election_ms is {}", self.view.election_ms),
                 };
                 format!(
-                    "no leader for {lasted_ms} ms, although a majority of the members is connected (term {}): elections fail; \
-                     look at the delays between the processes, and at raft.election_ms{setting}",
+                    "no leader for {lasted_ms} ms, although a majority of the members is \
+                     connected (term {}); check the delays between the processes, and \
+                     raft.election_ms{setting}",
                     node.term()
                 )
             }
             WaitsFor::Replay => format!(
-                "no leader for {lasted_ms} ms, and this process still replays its log, at the pace of its callbacks: they have \
-                 delivered entry {} of {}; until it knows the members of now it does not campaign",
+                "no leader for {lasted_ms} ms: this process is replaying its log, and cannot \
+                 campaign until it knows the current members; its callbacks have delivered entry \
+                 {} of {}",
                 self.delivered,
                 node.commit_index()
             ),
             WaitsFor::Callbacks if node.is_leader() => format!(
-                "callbacks here are {bound} bytes of log behind (raft.log_memory_bytes): submitters wait until they have \
-                 caught up"
+                "the callbacks are {bound} bytes behind the log (raft.log_memory_bytes); \
+                 submitters wait until they catch up"
             ),
             WaitsFor::Callbacks => {
-                format!("callbacks here are {bound} bytes of log behind: taking no more until they have caught up")
+                format!(
+                    "the callbacks are {bound} bytes behind the log; refusing entries until \
+                     they catch up"
+                )
             }
             WaitsFor::SlowMember => format!(
-                "the log is at its memory bound ({bound} bytes, raft.log_memory_bytes) and {} has not delivered it: submitters \
-                 wait until that is done, or until raft.slow_member_ms ({}) is over",
+                "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} \
+                 has not delivered it; submitters wait until it has, or for raft.slow_member_ms \
+                 ({})",
                 self.who_holds_the_log(node),
                 self.view.config.timing.slow_member_ms
             ),
             WaitsFor::NeededMember => format!(
-                "the log is at its memory bound ({bound} bytes, raft.log_memory_bytes), {} has not delivered it, and only it \
-                 and this process have a complete database: submitters wait until it has caught up",
+                "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} \
+                 has not delivered it; submitters wait until it has, because it holds the only \
+                 other complete database",
                 self.who_holds_the_log(node)
             ),
-            WaitsFor::Database => "no leader that serves: this process has the longest log and misses part of it in its database; \
-                                   start a replica whose database is complete, or end all and start the shard anew"
-                .to_owned(),
+            WaitsFor::Database => {
+                "the leader cannot accept logs: this process has the longest log \
+                 but an incomplete database; start a replica with a complete \
+                 database, or stop all and start an empty shard"
+                    .to_owned()
+            }
             WaitsFor::Promotion => format!(
-                "catching up: this process votes once it has what the leader has; it has delivered entry {} of {} so far",
+                "catching up: this process votes once it has the end of the log; it has \
+                 delivered entry {} of {}",
                 self.delivered,
                 node.commit_index()
             ),

@@ -487,7 +487,7 @@ impl EventLoop {
         group.replica.advance(&mut outputs);
         if let Some(reason) = outputs.events.iter().find_map(fatal) {
             // Nothing of this pass may leave.
-            self.shared.failure.report(format!("{}: {reason}", group.id));
+            self.shared.failure.report(reason.to_string());
             return;
         }
         self.take_writes(index, &mut outputs.writes);
@@ -540,7 +540,7 @@ impl EventLoop {
             return false;
         }
         match writer.write_here(&mut group.held_writes) {
-            Ok(took) => Watch::own_write(group.id, took).iter().for_each(Line::log),
+            Ok(took) => Watch::own_write(took).iter().for_each(Line::log),
             Err(reason) => self.shared.failure.report(reason),
         }
         true
@@ -581,8 +581,10 @@ impl EventLoop {
             Event::Leadership(change) => self.announcements.push(change.into()),
             Event::Leader { term, leader } => {
                 group.view.set_leader(leader);
-                let who = leader.map_or("nobody known".to_string(), |leader| leader.to_string());
-                log::info!("{prefix}leader in term {term}: {who}");
+                match leader {
+                    Some(leader) => log::info!("{prefix}leader in term {term}: {leader}"),
+                    None => log::info!("{prefix}no leader in term {term}"),
+                }
             }
             Event::Released { partition, bytes } => {
                 if let Some(port) = self.port_index(partition) {
@@ -603,7 +605,7 @@ impl EventLoop {
             Event::Notice(Severity::Info, text) => log::info!("{prefix}{text}"),
             Event::Notice(Severity::Warning, text) => log::warn!("{prefix}{text}"),
             Event::Notice(Severity::Error, text) => log::error!("{prefix}{text}"),
-            Event::Fatal(reason) => self.shared.failure.report(format!("{}: {reason}", group.id)),
+            Event::Fatal(reason) => self.shared.failure.report(format!("{prefix}{reason}")),
         }
     }
 }

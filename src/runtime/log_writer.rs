@@ -127,8 +127,7 @@ impl LogWriter {
         let before = self.given.load(Ordering::Relaxed);
         debug_assert!(
             writes.iter().map(|write| write.id).scan(before, |last, id| Some(std::mem::replace(last, id) < id)).all(|rises| rises),
-            "{}: in the order of the log, behind {before}",
-            self.group
+            "writes must be in the order of the log, after {before}"
         );
         self.given.store(writes.last().map_or(before, |write| write.id), Ordering::Relaxed);
     }
@@ -242,9 +241,8 @@ impl LogWriter {
         let bytes: u64 = left.iter().chain(&queue.writes).map(disk_bytes).sum();
         drop(queue);
         log::warn!(
-            "{}: shutdown: the disk has not taken {writes} writes ({bytes} bytes) after {STOP_PATIENCE:?}; they are dropped: nothing \
-             of them was acknowledged",
-            self.group
+            "shutdown: dropping {writes} writes ({bytes} bytes) that the disk has not finished \
+             after {STOP_PATIENCE:?}; none of them was acknowledged"
         );
     }
 
@@ -256,7 +254,8 @@ impl LogWriter {
         let rights = presence.check_rights();
         if let (Err(error), true) = (&rights, *had_rights) {
             let room_bytes = self.room_bytes.load(Ordering::Relaxed);
-            log::error!("{}: {error}; this replica stops {} MB of logs later, when its segment is full", self.group, room_bytes / 1_000_000);
+            log::error!("{error}; this replica stops when its segment is full, after {} MB of \
+                 logs", room_bytes / 1_000_000);
         }
         *had_rights = rights.is_ok();
         Ok(())
@@ -264,7 +263,7 @@ impl LogWriter {
 
     fn fail(&self, error: &DiskError) -> String {
         self.failed.store(true, Ordering::Relaxed);
-        format!("{}: {error}", self.group)
+        error.to_string()
     }
 
     /// Writes, and says so, by whichever thread.
@@ -302,7 +301,7 @@ impl LogWriter {
         let Some(disk) = locked(&self.disk).take().filter(|_| !torn) else { return };
         if let Err(error) = disk.close() {
             // Everything acknowledged was synced before; only the mark of an orderly end is missing.
-            log::warn!("{}: closing the durable log: {error}", self.group);
+            log::warn!("closing the durable log: {error}");
         }
     }
 

@@ -187,9 +187,9 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Why the replica of `group` does not go on.
-    pub(crate) fn of_replica(group: GroupId, reason: NotResumed) -> Self {
-        let text = format!("{group}: {reason}");
+    /// Why the replica cannot resume.
+    pub(crate) fn of_replica(reason: NotResumed) -> Self {
+        let text = reason.to_string();
         match reason {
             NotResumed::Refused(_) => Self::Replica(text),
             NotResumed::Unread(_) => Self::Unread(text),
@@ -294,14 +294,12 @@ impl Storage {
         let logs: Result<Vec<_>, DiskError> = options.into_iter().map(open).collect();
         let logs = logs.map_err(StartError::Disk)?;
         disk::make_private(&**files, directory);
-        let empty = config.groups.iter().zip(&logs).filter(|(_, (recovered, _))| recovered.is_none());
-        let empty: Vec<String> = empty.map(|(group, _)| group.id.to_string()).collect();
-        if !empty.is_empty() {
+        if logs.iter().any(|(recovered, _)| recovered.is_none()) {
             // The first start of a shard, or a wrong path: only the operator knows.
             log::info!(
-                "durable log: an empty log begins in {} for {}; if this process has had logs on disk, stop it: they are not there",
-                directory.display(),
-                empty.join(", ")
+                "durable log: starting an empty log in {}; if this process should have data, \
+                 stop it and check raft.data_dir",
+                directory.display()
             );
         }
         Ok(Storage { logs, spill_dir: None })
@@ -863,7 +861,7 @@ fn open_groups(
         let spill_bytes = config.snapshots.spill_bytes / config.groups.len() as u64;
         let spill = spill_dir.clone().map(|directory| Box::new(SpillFile::new(directory, spill_bytes)) as Box<dyn Spill>);
         let replica = Replica::new(replica_config(config, layout, older, spill), recovered)
-            .map_err(|reason| StartError::of_replica(layout.id, reason))?;
+            .map_err(StartError::of_replica)?;
         let buffers = Arc::new(Buffers::new(config.fragment_bytes, offload.prefaulter()));
         let (inbox, jobs) = (Arc::new(Inbox::new(wakeup.clone())), Arc::new(ActiveJobs::default()));
         let port = |&partition| {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::ids::{GroupId, Time};
+use crate::ids::Time;
 use crate::types::repeats::Repeats;
 use crate::replica::output::WaitsFor;
 
@@ -108,23 +108,22 @@ impl Watch {
 
     /// Looks at the durable log with this index.
     pub(super) fn writer(&mut self, index: usize, writer: &LogWriter, now: Time, lines: &mut Vec<Line>) {
-        let group = writer.group();
         let stands_at = (writer.unwritten() > 0).then(|| writer.persisted());
         let write = stand(&mut self.writers, index).look(stands_at, now, WRITE_PATIENCE_MS);
         lines.extend(write.map(|news| match news {
             News::LastsMs(ms) => warning(format!(
-                "{group}: the disk has not finished a write for {} s: nothing is acknowledged here until it has; look at \
-                 the disk of raft.data_dir",
+                "the disk has not finished a write for {} s, so this replica acknowledges \
+                 nothing; check the disk of raft.data_dir",
                 ms / 1_000
             )),
-            News::OverMs(ms) => info(format!("{group}: the disk has finished a write, after {} s", ms / 1_000)),
+            News::OverMs(ms) => info(format!("the disk has finished a write, after {} s", ms / 1_000)),
         }));
     }
 
     /// What there is to say of a write that the loop made by itself: it could not look meanwhile.
-    pub(super) fn own_write(group: GroupId, took: Duration) -> Option<Line> {
+    pub(super) fn own_write(took: Duration) -> Option<Line> {
         let took_ms = took.as_millis();
-        let text = || format!("{group}: a write took {took_ms} ms; look at the disk of raft.data_dir");
+        let text = || format!("a write took {took_ms} ms; check the disk of raft.data_dir");
         (took_ms >= u128::from(WRITE_PATIENCE_MS)).then(|| warning(text()))
     }
 }

@@ -87,14 +87,13 @@ impl From<ReadError> for Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::GroupId;
     use crate::replica::NotResumed;
 
     #[test]
     fn an_unreadable_log_is_an_io_error_and_a_wrong_one_is_invalid() {
-        let error = |reason| Error::from(StartError::of_replica(GroupId(3), reason));
+        let error = |reason| Error::from(StartError::of_replica(reason));
         let unread = NotResumed::Unread("Too many open files".into());
-        assert_eq!(error(unread), Error::Io("can't start: group 3: Too many open files".into()));
-        assert_eq!(error("wrong".to_owned().into()), Error::Invalid("group 3: wrong".into()));
+        assert_eq!(error(unread), Error::Io("can't start: Too many open files".into()));
+        assert_eq!(error("wrong".to_owned().into()), Error::Invalid("wrong".into()));
     }
 }

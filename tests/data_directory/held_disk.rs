@@ -65,10 +65,10 @@ fn a_write_that_holds_the_event_loop_is_shown_while_it_lasts_and_said_when_it_is
     assert!(shown.contains("outstanding 1"), "what needs no answer is shown all the same: {shown}");
     assert_eq!(node.runtime.restore_alone(), Err(NotRestored::NoAnswer(NoAnswer::Late)));
     release.send(()).unwrap();
-    let line = LINES.wait(log::Level::Warn, "group 0: a write took ", 1).remove(0);
+    let line = LINES.wait(log::Level::Warn, "a write took ", 1).remove(0);
     let took_ms: u64 =
         line.split_whitespace().find_map(|word| word.parse().ok()).expect("a figure");
-    assert!(took_ms >= 5_000 && line.contains("look at the disk of raft.data_dir"), "{line}");
+    assert!(took_ms >= 5_000 && line.contains("check the disk of raft.data_dir"), "{line}");
     port.wait_idle();
     let shown = report(&node);
     assert!(shown.contains("role leader") && !shown.contains("does not answer"), "{shown}");
@@ -85,7 +85,7 @@ fn a_sync_that_fails_is_shown_as_what_stopped_the_replica() {
     let ticket = port.submit(b"log").unwrap();
     port.wait_settled(ticket, Instant::now() + SOON);
     let reason = node.runtime.failure().expect("the log was not delivered");
-    assert!(reason.contains("group 0: durable log: sync"), "{reason}");
+    assert!(reason.contains("durable log: sync"), "{reason}");
     let shown = report(&node);
     assert!(shown.contains(&format!("\nstopped itself: {reason}\n")), "{shown}");
     node.kill();

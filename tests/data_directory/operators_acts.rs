@@ -130,8 +130,8 @@ fn a_shard_that_moved_to_other_ports_has_everything_when_the_operator_says_so() 
     helper::wait_for_submit(0).unwrap();
     assert_eq!(helper::shutdown(), Ok(()));
     assert_shows(
-        &LINES.now(log::Level::Info, "an empty log begins in ")[0],
-        &[&place.path().display().to_string(), " for group 0;"],
+        &LINES.now(log::Level::Info, "starting an empty log in ")[0],
+        &[&place.path().display().to_string(), "check raft.data_dir"],
     );
     LINES.begin();
     shard.replace("s101:21001", "s101:21011");
@@ -158,7 +158,7 @@ fn a_shard_that_moved_to_other_ports_has_everything_when_the_operator_says_so() 
     );
     assert_eq!(helper::shutdown(), Ok(()));
     assert!(
-        LINES.now(log::Level::Info, "an empty log begins in ").is_empty(),
+        LINES.now(log::Level::Info, "starting an empty log in ").is_empty(),
         "it has been there since the first start"
     );
     // Another name is another shard, and it is said what may differ.
@@ -183,10 +183,7 @@ fn a_leader_whose_data_directory_is_deleted_stops_and_returns_as_a_new_member() 
     let stopped = nodes.remove(0);
     let successor = wait_for_a_leader(&nodes);
     let reason = stopped.runtime.failure().expect("it stopped itself");
-    assert!(
-        reason.contains("group 0: durable log: ") && reason.contains("META is gone"),
-        "{reason}"
-    );
+    assert!(reason.contains("durable log: ") && reason.contains("META is gone"), "{reason}");
     stopped.runtime.shutdown().unwrap();
     (100..200).for_each(|n| assert!(nodes[successor].submit(0, &numbered(0, n)) > 0));
     nodes.push(shard.start(0));

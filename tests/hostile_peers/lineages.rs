@@ -92,7 +92,7 @@ fn a_peer_of_an_unrelated_lineage_is_told_to_the_operator_and_counted_while_it_i
         .host
         .notices
         .iter()
-        .any(|(_, text)| text.contains("unrelated to ours: two shards were formed"));
+        .any(|(_, text)| text.contains("the lineages are unrelated, so two shards exist"));
     assert!(told && bench.host.replica.status().foreign == 1, "{:?}", bench.host.notices);
     bench.host.replica.peer_down(OTHER);
     assert_eq!(bench.host.replica.status().foreign, 0);

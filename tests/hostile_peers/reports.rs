@@ -152,7 +152,7 @@ fn a_follower_on_an_older_copy_of_its_directory_is_told_and_sent_what_it_lacks()
     assert!(
         bench.host.notices[0]
             .1
-            .contains("acknowledged entries through 5 and came back with those through 2"),
+            .contains("acknowledged entries up to 5 but restarted with entries up to 2"),
         "{:?}",
         bench.host.notices
     );

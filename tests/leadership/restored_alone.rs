@@ -137,7 +137,7 @@ fn a_replica_that_has_just_formed_does_not_go_on_alone_while_the_others_are_abou
     }
     assert_eq!([0, 1, 2].map(|process| is_member(&cluster, process)), [true, false, false]);
     let refused = cluster.host(0).replica.restore_alone().unwrap_err();
-    assert!(refused.contains("the first election is still to come"), "{refused}");
+    assert!(refused.contains("wait for the first election"), "{refused}");
     cluster.kill(1);
     cluster.kill(2);
     cluster.run_ms(1_500);

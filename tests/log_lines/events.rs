@@ -31,7 +31,7 @@ fn setup_says_on_which_port_the_process_will_listen_and_that_it_is_the_first_sit
         1
     );
     assert!(
-        LINES.now(log::Level::Info, "an empty log begins in ").is_empty(),
+        LINES.now(log::Level::Info, "starting an empty log in ").is_empty(),
         "it is in memory only"
     );
     assert_eq!(helper::shutdown(), Ok(()));

@@ -66,7 +66,7 @@ fn a_callback_that_does_not_return_holds_its_leader_at_the_bound_and_each_wait_i
         assert!(waits[0].contains("waits for its callbacks"), "{}", waits[0]);
         LINES.wait(
             log::Level::Warn,
-            "callbacks here are 1048576 bytes of log behind (raft.log_memory_bytes)",
+            "the callbacks are 1048576 bytes behind the log (raft.log_memory_bytes)",
             1,
         );
         LINES.wait(

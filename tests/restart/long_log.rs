@@ -91,7 +91,7 @@ fn a_restart_applies_a_long_log_at_the_pace_of_its_callbacks() {
 #[test]
 fn a_replay_without_a_file_handle_rests_until_a_tick_says_so_once_and_goes_on_when_there_is_one() {
     const LAST: u64 = 40;
-    const SAID: &str = "what is to be delivered here waits until this disk gives it";
+    const SAID: &str = "cannot read the entries to deliver";
     let mut now = Time(1_000_000);
     let mut host = Replaying::restarted(1, LAST, now);
     host.out_of_handles.store(true, Ordering::Relaxed);
@@ -314,7 +314,7 @@ fn a_member_that_replays_its_log_does_not_go_on_alone_beside_members_that_it_doe
     }
     assert_eq!(host.replica.status().waits_for, WaitsFor::Replay);
     let refused = host.replica.restore_alone().unwrap_err();
-    assert!(refused.contains("replays its log"), "{refused}");
+    assert!(refused.contains("replaying its log"), "{refused}");
 }
 
 /// Three connected members, of which each has so many entries on disk.

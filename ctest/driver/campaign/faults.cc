@@ -222,7 +222,7 @@ void Round::stop_followers() {
 // already, or is not sent because the target had not acknowledged everything, the round is one of the others.
 void Round::stop_target_of_hand_over() {
   const int target = 0;
-  const std::string said = "handing leadership to ";
+  const std::string said = "transferring leadership to ";
   if (leader_ == target) leader_goes();
   shard_.kill(target);
   leader_ = shard_.await_leader(shard_.others(target), kLeaderBoundMs);

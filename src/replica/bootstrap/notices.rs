@@ -7,7 +7,11 @@ use crate::replica::output::Severity;
 /// A lineage has been decided in a shard with this many voters.
 pub fn formed(lineage: &Lineage, voters: usize) -> Vec<(Severity, String)> {
     let members = lineage.members.len();
-    let formed = format!("formed {members} of {voters} voters (lineage {:016x})", lineage.id);
+    let formed = format!(
+        "bootstrapped the shard with {members} of {voters} voters (lineage \
+         {:016x})",
+        lineage.id
+    );
     let mut notices = vec![(Severity::Info, formed)];
     if members < voters {
         let fatal = match (members - 1) / 2 {
@@ -15,8 +19,8 @@ pub fn formed(lineage: &Lineage, voters: usize) -> Vec<(Severity, String)> {
             spare => format!("more than {spare}"),
         };
         let text = format!(
-            "only {members} of {voters} voters are members until the others are admitted: the shard \
-             stops when {fatal} of them is lost"
+            "only {members} of {voters} voters are members until the others are admitted: the \
+             shard stops if {fatal} of them fails"
         );
         notices.push((Severity::Warning, text));
     }
@@ -26,8 +30,8 @@ pub fn formed(lineage: &Lineage, voters: usize) -> Vec<(Severity, String)> {
 /// This process leaves a lineage that cannot begin.
 pub fn abandoned(lineage: u64) -> String {
     format!(
-        "lineage {lineage:016x} never began: too few of its members are left, all voter processes are connected, and nobody has \
-         anything of it or of another one: forming anew"
+        "abandoning lineage {lineage:016x} and bootstrapping again: too few of its members are \
+         left for a first election, and no voter holds any data"
     )
 }
 
@@ -40,21 +44,40 @@ pub fn foreign(
 ) -> (Severity, String) {
     let again = if is_durable { "started again without its data directory" } else { "restarted" };
     let (kind, severity) = match ours.kinship_of(theirs) {
-            _ if they_are_blank && we_are_blank => ("neither has begun here".to_owned(), Severity::Info),
-            _ if they_are_blank => ("it has nothing of its own, and may be admitted to ours".to_owned(), Severity::Info),
-            _ if we_are_blank => ("this process has nothing of ours, and may be admitted to theirs".to_owned(), Severity::Info),
-            Kinship::Descendant => {
-                (format!("a later generation of ours, which wins: this process serves no more and must be {again}"), Severity::Error)
-            }
-            Kinship::Ancestor => {
-                (format!("a generation before ours: it must be {again} to be admitted"), Severity::Warning)
-            }
-            Kinship::Sibling(id) => (
-                format!("two survivors of lineage {id:016x} went on alone, each may hold logs: all processes of one side must be {again}"),
-                Severity::Error,
+        _ if they_are_blank && we_are_blank => {
+            ("neither has held an election yet".to_owned(), Severity::Info)
+        }
+        _ if they_are_blank => {
+            ("it holds no data, and can be admitted to ours".to_owned(), Severity::Info)
+        }
+        _ if we_are_blank => {
+            ("this process holds no data, and can be admitted to theirs".to_owned(), Severity::Info)
+        }
+        Kinship::Descendant => (
+            format!(
+                "a later generation has superseded ours; this process has stopped \
+                     serving and must be {again}"
             ),
-            Kinship::Unrelated => ("unrelated to ours: two shards were formed, each may hold logs".to_owned(), Severity::Error),
-        };
+            Severity::Error,
+        ),
+        Kinship::Ancestor => (
+            format!("it is of an earlier generation, and must be {again} to be admitted"),
+            Severity::Warning,
+        ),
+        Kinship::Sibling(id) => (
+            format!(
+                "two survivors of lineage {id:016x} each forced a new cluster, and both \
+                     may hold logs; all processes of one side must be {again}"
+            ),
+            Severity::Error,
+        ),
+        Kinship::Unrelated => (
+            "the lineages are unrelated, so two shards exist, and both may hold \
+                 logs"
+                .to_owned(),
+            Severity::Error,
+        ),
+    };
     let text = format!(
             "{from} belongs to lineage {:016x} (generation {}), ours is {:016x} (generation {}): {kind}",
             theirs.id, theirs.generation, ours.id, ours.generation

@@ -37,14 +37,17 @@ impl Survivor<'_> {
         self.check_state()?;
         // What the others have reported about their logs may be out of date.
         if self.stuck_ms < fresh_ms(&self.view) {
-            return Err("the members are out of reach for less than a second: ask again".into());
+            return Err("the other members have only just become unreachable; ask again".into());
         }
         let is_silent = |peer: &Peer| {
             let is_old = self.view.ms_since(peer.standing_heard) > fresh_ms(&self.view);
             peer.standing.is_none() || peer.member_in(self.node.lineage().id).is_some() && is_old
         };
         match other_survivors(&self.view).find(|(_, peer)| is_silent(peer)) {
-            Some((other, _)) => Err(format!("{other}, which is connected, has not said just now what it has: ask again, or end it first")),
+            Some((other, _)) => Err(format!(
+                "{other} is connected but has not reported the end of its log \
+                 recently; ask again, or stop it first"
+            )),
             None => Ok(()),
         }
     }
@@ -63,38 +66,54 @@ impl Survivor<'_> {
         }
         if !view.may_vote() {
             return Err(
-                "this process is a learner, which never leads: let a survivor that votes go on"
-                    .into(),
+                "this process is a learner, which never leads; choose a survivor that votes".into(),
             );
         }
         if view.is_leaving {
-            return Err("this replica has said goodbye and campaigns no more: restart it, or let another survivor go on".into());
+            return Err(
+                "this replica is shutting down; restart it, or choose another survivor".into()
+            );
         }
         if self.is_superseded {
-            return Err("another survivor went on alone: that generation wins over this one".into());
+            return Err(
+                "another survivor has already forced a new cluster, which supersedes this \
+                 one"
+                .into(),
+            );
         }
         if node.is_leader() || node.leader().is_some() {
-            return Err("the shard has a leader: nothing has to be restored".into());
+            return Err("the shard has a leader, so no new cluster is needed".into());
         }
         if !view.has_database {
-            return Err("this replica keeps the log, but its database misses some of it: let one that has all go on".into());
+            return Err(
+                "this replica is a witness; choose a survivor with a complete database".into()
+            );
         }
         if !node.knows_the_members() {
-            return Err("this replica still replays its log, and does not know the members of now: ask again".into());
+            return Err("this replica is still replaying its log, and does not know the current \
+                 members; ask again"
+                .into());
         }
         // This includes a replica that has just forced a new cluster and does not lead yet.
         if self.sees_a_majority {
-            return Err("a majority of the members is in reach: nothing has to be restored".into());
+            return Err(
+                "a majority of the members is connected, so no new cluster is needed".into()
+            );
         }
         if may_still_begin(node, view) {
-            return Err("the processes with which this one formed are in reach: the first election is still to come".into());
+            return Err("the processes that bootstrapped the shard with this one are connected; \
+                 wait for the first election"
+                .into());
         }
         if self.sees_a_later_member {
-            return Err("a member is in reach that was admitted after what this one has: let that one go on".into());
+            return Err("a connected member was admitted after the end of this log; choose that \
+                 member as the survivor"
+                .into());
         }
         if let Some(other) = better_survivor(node, view) {
             return Err(format!(
-                "{other} is in reach and has more of the log: let that one go on, or end it first"
+                "{other} is connected and has a longer log; choose it as the survivor, or stop \
+                 it first"
             ));
         }
         Ok(())

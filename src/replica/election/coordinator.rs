@@ -275,7 +275,7 @@ impl Election {
             self.deferred_at = Some(view.raft.map_or(LogIndex(0), |raft| raft.commit));
             self.wait_full_timeout();
             self.draw_timeout(view, rng);
-            let text = format!("leaving the election to {better}, which has more of the log");
+            let text = format!("delaying the campaign: {better} has a longer log");
             return vec![Action::Log(text), Action::RestartTimer];
         }
         if let Some(until) = self.timer.rival_precedes_until(view.now) {

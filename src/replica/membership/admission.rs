@@ -30,9 +30,9 @@ impl std::fmt::Display for Change {
                 "admitting incarnation {} of {} as {} (learner first)",
                 m.run, m.process, m.id
             ),
-            Change::Promote(id, process) => write!(f, "making {id} of {process} a voter"),
+            Change::Promote(id, process) => write!(f, "promoting {id} of {process} to voter"),
             Change::Remove(id, process) => {
-                write!(f, "taking {id} of {process} out, which is not in the files any more")
+                write!(f, "removing {id} of {process}, which is no longer in the files")
             }
             Change::Depart(id, process) => {
                 write!(f, "removing {id} of {process} from the Raft configuration")

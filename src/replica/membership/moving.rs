@@ -61,7 +61,7 @@ fn what_keeps(leader: &Leader, gone: (MemberId, ProcessId)) -> Option<String> {
     let other =
         who_has_files(view, |files| files != Files::Same).filter(|_| is_there(leader, gone));
     if let Some(process) = other {
-        return Some(format!("{process} has the present files"));
+        return Some(format!("{process} has the new files"));
     }
     if let Some(process) = others().find(|&process| !votes(process)) {
         return Some(format!("{process} votes and keeps up"));
@@ -73,15 +73,17 @@ fn what_keeps(leader: &Leader, gone: (MemberId, ProcessId)) -> Option<String> {
     let goes_with_one = is_there(leader, gone) && has_database(gone.1);
     let is_last = goes_with_one && others().next().is_some() && !others().any(has_database);
     (is_last || !view.has_database)
-        .then(|| "another process that stays has a complete database".to_owned())
+        .then(|| "a remaining process has a complete database".to_owned())
 }
 
 /// What a follower of `leader` tells the operator.
 pub fn follower_notice(leader: ProcessId, view: &View) -> Option<String> {
-    (!view.config.belongs(leader) && leader != view.config.me).then(|| format!(
-        "{leader} leads, and is not in the files any more: when all others have the new files, let another one lead \
-         (mako-raft transfer)"
-    ))
+    (!view.config.belongs(leader) && leader != view.config.me).then(|| {
+        format!(
+        "{leader} leads but is no longer in the files; once all others have the new files, run \
+         mako-raft transfer"
+    )
+    })
 }
 
 /// Which process the operator can stop, or which one the leader waits for. Returns a key that tells
@@ -91,12 +93,15 @@ pub fn leader_notice(leader: &Leader) -> Option<(String, String)> {
     if let Some(gone) = who_was_taken_out(leader) {
         let why = what_keeps(leader, gone)?;
         let text =
-            format!("{} is not in the files any more, and stays a member until {why}", gone.1);
+            format!("{} is no longer in the files, and remains a member until {why}", gone.1);
         return Some((why, text));
     }
     let connected = || view.peers.connected().map(|(process, _)| process);
     if let Some(process) = connected().find(|&process| !view.config.belongs(process)) {
-        let text = format!("{process} is no member any more, as the files say: end it");
+        let text = format!(
+            "{process} has been removed because it is no longer in the files; stop \
+             it"
+        );
         return Some((text.clone(), text));
     }
     let lineage = node.lineage().id;
@@ -107,7 +112,8 @@ pub fn leader_notice(leader: &Leader) -> Option<(String, String)> {
     let (newcomer, former) =
         connected().find(waits).zip(who_has_files(view, |files| files == Files::Former))?;
     let text = format!(
-            "{newcomer} is new and can't be admitted yet: {former} still has the former files; restart that with the new ones"
-        );
+        "{newcomer} cannot be admitted yet: {former} still has the former files; restart it \
+             with the new ones"
+    );
     Some((text.clone(), text))
 }

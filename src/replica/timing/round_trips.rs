@@ -144,9 +144,9 @@ pub fn check_timeout<'a>(
     let &(took_ms, process) = nearest_first.get((voters.len() / 2).checked_sub(1)?)?;
     (took_ms >= election_ms).then(|| {
         format!(
-            "no leader can hold: a message and its answer take {took_ms} ms between this process \
-             and {process}, which a majority needs, and raft.election_ms is {election_ms}; set it \
-             to {} or more in all processes",
+            "the election timeout is too short: the round trip to {process}, which a majority \
+             needs, is {took_ms} ms, and raft.election_ms is {election_ms}; set it to {} or more \
+             in all processes",
             (took_ms * 3).next_multiple_of(100)
         )
     })
@@ -157,12 +157,12 @@ pub fn describe_long<'a>(connected: impl Iterator<Item = (ProcessId, &'a RoundTr
     let long: Vec<String> = connected
         .filter_map(|(process, trips)| Some((process, trips.ms().or(trips.vote_ms)?)))
         .filter(|&(_, ms)| ms >= LONG_MS)
-        .map(|(process, ms)| format!("{ms} ms from {process}"))
+        .map(|(process, ms)| format!("{ms} ms to {process}"))
         .collect();
     if long.is_empty() {
         String::new()
     } else {
-        format!("; answers take {}", long.join(", "))
+        format!("; the round trip is {}", long.join(", "))
     }
 }
 
@@ -247,7 +247,7 @@ mod tests {
         assert_eq!(check_timeout(peers.into_iter(), &voters, 300), None);
         let warning = check_timeout(peers.into_iter().skip(1), &voters, 300);
         assert!(warning.is_some_and(|text| text.contains("set it to 1200")));
-        assert_eq!(describe_long(peers.into_iter()), "; answers take 400 ms from process 2");
+        assert_eq!(describe_long(peers.into_iter()), "; the round trip is 400 ms to process 2");
     }
 
     #[test]

@@ -91,7 +91,7 @@ impl Transfer {
                 "transferring leadership to {to}: this database is not clean, or is being saved"
             )
         } else {
-            format!("handing leadership to {to}, the preferred leader")
+            format!("transferring leadership to {to}, the preferred leader")
         };
         vec![Action::Log(Severity::Info, text)]
     }
@@ -106,7 +106,10 @@ impl Transfer {
         let is_decided = !view.has_database || view.commit == view.last_index && view.is_drained;
         let is_settled = matched == Some(view.last_index) && is_decided;
         let timed_out = |to, how| {
-            let text = format!("handing leadership to {to} took too long: going on as leader{how}");
+            let text = format!(
+                "the leadership transfer to {to} timed out; this process remains \
+                 the leader{how}"
+            );
             Action::Log(Severity::Warning, text)
         };
         match self.stages.advance(view.now, view.term, is_settled, view.election_ms) {
@@ -118,7 +121,7 @@ impl Transfer {
                 self.stages.end(None, view.now);
                 vec![Action::Abort, timed_out(to, "")]
             }
-            Step::TakeBack(to) => vec![Action::Reelect, timed_out(to, ", in a new term")],
+            Step::TakeBack(to) => vec![Action::Reelect, timed_out(to, " in a new term")],
         }
     }
 
@@ -160,7 +163,7 @@ impl Transfer {
         }
         let why =
             if view.is_shutting_down { "is shutting down" } else { "has an incomplete database" };
-        let text = format!("handing leadership to {}, since this process {why}", target.process);
+        let text = format!("transferring leadership to {}: this process {why}", target.process);
         Some(vec![Action::Log(Severity::Info, text)])
     }
 }

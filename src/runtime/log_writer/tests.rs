@@ -51,10 +51,10 @@ fn a_write_that_does_not_end_is_said_after_a_second_and_again_when_it_ended() {
         watch.writer(0, &writer, ms(250 * quarter), &mut lines);
     }
     assert_eq!((lines.len(), writer.unwritten()), (1, 1));
-    assert!(lines[0].text.contains("group 0: the disk has not finished a write for 1 s"), "{}", lines[0].text);
+    assert!(lines[0].text.contains("the disk has not finished a write for 1 s"), "{}", lines[0].text);
     writer.persisted.store(1, Ordering::Release);
     watch.writer(0, &writer, ms(3_000), &mut lines);
-    assert_eq!(lines[1].text, "group 0: the disk has finished a write, after 3 s");
+    assert_eq!(lines[1].text, "the disk has finished a write, after 3 s");
 }
 
 /// A writer with its thread, on a disk in memory, whose membership is written.

@@ -54,7 +54,7 @@ fn a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_sh
     assert!(backup.wait().unwrap().success());
     shard.start(0);
     shard.start(1);
-    shard.await_log(1, "unrelated to ours");
+    shard.await_log(1, "the lineages are unrelated");
     shard.wait("the restored database", || shard[0].tell("")["tables"] == tables);
     assert_eq!(shard[0].status("/replica/voters"), serde_json::json!(["localhost"]));
 }
