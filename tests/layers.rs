@@ -120,7 +120,7 @@ fn imports_in_replica() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn the_modules_of_the_replica_have_no_import_cycle() {
     let mut imports = imports_in_replica();
-    assert!(imports["group"].contains("bootstrap"), "it finds imports: {imports:?}");
+    assert!(imports["router"].contains("bootstrap"), "it finds imports: {imports:?}");
     // Removes modules that import none of the remaining ones. Those on a cycle stay.
     while let Some(leaf) =
         imports.keys().find(|it| imports[*it].iter().all(|it| !imports.contains_key(it)))

@@ -12,6 +12,12 @@ pub mod formation {
     pub type Formation = crate::types::lineage::Lineage;
 }
 
+/// The former location of `Replica`.
+#[deprecated(note = "use `replica::Replica`")]
+pub mod group {
+    pub use crate::replica::Replica;
+}
+
 /// The former name of `WorkItem`, which has gained variants for snapshots.
 #[deprecated(note = "renamed to `replica::output::WorkItem`")]
 pub type LaneItem = crate::replica::output::WorkItem;

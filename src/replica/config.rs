@@ -10,10 +10,13 @@ use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
 
 use super::flow::WindowBounds;
+use super::payload::Origin;
 
 /// One append message carries at most so many payload bytes. At the measured gigabyte per second it
 /// takes a millisecond, which bounds how long it delays what comes behind it.
 pub(super) const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+/// With smaller proposals, their overhead would cost more than a tail that waits.
+const PROPOSAL_BYTES_MIN: u64 = 64 << 10;
 /// Mako's highest rate for 400 ms, which is the window at a round trip of 50 ms.
 pub(super) const WINDOW_BYTES_MAX: usize = 256 << 20;
 
@@ -22,7 +25,7 @@ pub(super) const STANDING_MS: u64 = 500;
 
 /// One group as this process sees it, and the limits it keeps.
 pub struct ReplicaConfig {
-    /// The group's number, for messages to the operator.
+    /// The number of the Raft group. The replica itself does not use it.
     pub group: GroupId,
     /// This process.
     pub me: ProcessId,
@@ -88,6 +91,25 @@ pub(crate) fn processes(
 }
 
 impl ReplicaConfig {
+    /// This incarnation, as its entries name it.
+    pub(super) fn origin(&self) -> Origin {
+        Origin { process: self.me, run: self.run }
+    }
+
+    /// False for a learner that replicates only some partitions.
+    pub(super) fn has_all_partitions(&self) -> bool {
+        self.own_partitions.len() == self.partitions.len()
+    }
+
+    /// The member table replaces the members from the files.
+    pub(super) fn set_members(&mut self, table: &MemberTable) {
+        let ids = |votes: bool| table.members.iter().filter(|it| it.is_voter() == votes).map(|it| it.id).collect();
+        (self.voters, self.learners, self.former) = (ids(true), ids(false), None);
+        if self.designated.is_some_and(|process| table.get(process).is_none()) {
+            self.designated = self.voters.first().copied();
+        }
+    }
+
     /// The voting processes of the present and the former files.
     pub(super) fn founders(&self) -> Vec<ProcessId> {
         let former = self.former.iter().flat_map(|former| &former.voters);
@@ -196,6 +218,11 @@ impl Limits {
     /// The largest window of a peer. Entries in flight are part of the log in memory.
     pub fn window_max(&self) -> usize {
         (self.log_memory_bytes / 2).min(WINDOW_BYTES_MAX).max(self.window_min_bytes)
+    }
+
+    /// The size of one proposal. One that exceeded a message would leave its tail waiting for a round trip.
+    pub(super) fn proposal_bytes(&self) -> usize {
+        self.message_bytes.clamp(PROPOSAL_BYTES_MIN, MESSAGE_BYTES_MAX) as usize / 2
     }
 
     pub(super) fn window_bounds(&self) -> WindowBounds {

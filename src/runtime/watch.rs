@@ -2,7 +2,7 @@
 //! wait while nothing is committed.
 //!
 //! The event loop looks once a second; nothing on the hot path pays for it. Each wait has a line when it has lasted,
-//! again after ever longer pauses, and one when it is over. What a replica waits for is said by `replica/waiting.rs`.
+//! again after ever longer pauses, and one when it is over. What a replica waits for is said by `replica/status/`.
 
 use std::time::Duration;
 

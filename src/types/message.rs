@@ -39,7 +39,7 @@ pub struct Standing {
     /// The lineage that the sender belongs to, and its id there, both on its disk where it has one; `None` while unformed,
     /// and until a first membership is on disk.
     pub member: Option<(Lineage, MemberId)>,
-    /// Of a member: it has no term, no vote and no entry of its lineage (`replica/bootstrap/seats.rs`).
+    /// Of a member: it has no term, no vote and no entry of its lineage (`replica/bootstrap/identity.rs`).
     pub blank: bool,
     /// The sender said goodbye: it is shutting down and does not campaign.
     pub leaving: bool,
@@ -49,7 +49,7 @@ pub struct Standing {
     pub log_end: (Term, LogIndex),
 }
 
-/// A member's report to the leader, or the leader's to its members, with each heartbeat (`replica/ticking.rs`). A shard sleeps
+/// A member's report to the leader, or the leader's to its members, with each heartbeat (`replica/replication/reports.rs`). A shard sleeps
 /// while reports say the same: what changes by itself must be left out in `Peer::is_repeated`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Report {

@@ -98,7 +98,7 @@ fn where_an_exchange_takes_longer_than_the_election_timeout_the_log_says_so_with
     for way_ms in [160, 250] {
         let mut world = shard(way_ms, 300, Detail::Story);
         world.run_until(30 * SECOND_US).unwrap();
-        let exchange = format!(" take {}", 2 * way_ms / 10);
+        let exchange = format!(" is {}", 2 * way_ms / 10);
         let told =
             |line: &&str| line.contains(&exchange) && line.contains("raft.election_ms is 300");
         let lines: Vec<&str> = world.trace.text().lines().filter(told).collect();

@@ -197,7 +197,7 @@ impl Forming {
 
     /// The value of phase 2: the one accepted under the highest ballot, as Paxos demands, or a new one.
     ///
-    /// A value of whose members too few are left to begin (`seats.rs`) would form a shard that never elects a leader. It is
+    /// A value of whose members too few are left to begin (`identity.rs`) would form a shard that never elects a leader. It is
     /// given up where it has not begun for sure: so many of its very runs have promised, which makes them no members yet, that
     /// the rest is too few; or every voter process has. Else `None`: wait for all.
     fn choose(

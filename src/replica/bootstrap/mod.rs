@@ -2,17 +2,22 @@
 //!
 //! - `coordinator.rs`: when a process without a lineage proposes one. Read this first
 //! - `forming.rs`: the Paxos instance that decides the first members
-//! - `seats.rs`: the process's place in a lineage, and when it gives that up
+//! - `identity.rs`: the process's place in a lineage, and when it gives that up
+//! - `nodes.rs`: creates the Raft node of a member
+//! - `quorum.rs`: whether a majority of the members is connected
 //! - `survivor.rs`: whether a member may force a new cluster
 //! - `notices.rs`: what the operator is told about lineages
 
 mod coordinator;
 mod forming;
+mod identity;
+pub(super) mod nodes;
 pub(super) mod notices;
-mod seats;
+mod quorum;
 mod survivor;
 
 pub(super) use coordinator::{unformed, Bootstrap, Obstacle};
 pub(super) use forming::Progress;
-pub(super) use seats::Seats;
-pub(super) use survivor::{better_survivor, pending_command, Survivor};
+pub(super) use identity::Identity;
+pub(super) use quorum::{is_dissolving, sees_majority, QuorumWatch};
+pub(super) use survivor::{better_survivor, is_own_command, pending_command, Survivor};

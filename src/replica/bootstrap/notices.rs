@@ -35,6 +35,14 @@ pub fn abandoned(lineage: u64) -> String {
     )
 }
 
+/// This process has begun `lineage` by forcing a new cluster.
+pub fn forced(Lineage { generation, inherited, .. }: &Lineage) -> String {
+    format!(
+        "started generation {generation} with this process as the only member and {inherited} \
+         inherited entries"
+    )
+}
+
 /// `from` belongs to another lineage. Each lineage comes with whether its member here is blank.
 pub fn foreign(
     from: ProcessId,

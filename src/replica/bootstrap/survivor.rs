@@ -13,7 +13,8 @@ use crate::replica::membership::peers::Peer;
 use crate::replica::membership::View;
 use crate::replica::node::Node;
 
-use super::seats::may_still_begin;
+use super::identity::{may_still_begin, Identity};
+use super::quorum::{sees_later_member, sees_majority, QuorumWatch};
 
 /// `raft.restore` takes effect after this many election timeouts without a majority. A late election
 /// or a reconnection is not a loss of members.
@@ -21,17 +22,19 @@ const STUCK_ELECTIONS: u64 = 4;
 
 /// A member that has been asked to force a new cluster.
 pub struct Survivor<'a> {
-    pub view: View<'a>,
+    view: View<'a>,
     pub node: &'a Node,
     /// For how long it has seen neither a leader nor a majority.
-    pub stuck_ms: u64,
-    pub is_superseded: bool,
-    pub sees_a_majority: bool,
-    /// A connected member was admitted after the end of this one's log.
-    pub sees_a_later_member: bool,
+    stuck_ms: u64,
+    sees_a_majority: bool,
 }
 
-impl Survivor<'_> {
+impl<'a> Survivor<'a> {
+    pub fn new(node: &'a Node, identity: &Identity, quorum: &QuorumWatch, view: View<'a>) -> Self {
+        let sees_a_majority = sees_majority(node, identity, &view);
+        Self { view, node, stuck_ms: quorum.lost_ms(view.now), sees_a_majority }
+    }
+
     /// For a direct command. The error says why it is refused.
     pub fn check(&self) -> Result<(), String> {
         self.check_state()?;
@@ -59,7 +62,7 @@ impl Survivor<'_> {
 
     fn check_state(&self) -> Result<(), String> {
         let (view, node) = (&self.view, self.node);
-        if view.registry.is_removed(view.config.me) {
+        if view.is_removed() {
             return Err(
                 "this process has been removed from the shard; choose another survivor".into()
             );
@@ -74,7 +77,7 @@ impl Survivor<'_> {
                 "this replica is shutting down; restart it, or choose another survivor".into()
             );
         }
-        if self.is_superseded {
+        if view.is_superseded {
             return Err(
                 "another survivor has already forced a new cluster, which supersedes this \
                  one"
@@ -105,7 +108,7 @@ impl Survivor<'_> {
                  wait for the first election"
                 .into());
         }
-        if self.sees_a_later_member {
+        if sees_later_member(node, view) {
             return Err("a connected member was admitted after the end of this log; choose that \
                  member as the survivor"
                 .into());
@@ -131,6 +134,13 @@ pub fn pending_command(view: &View) -> Option<(ProcessId, u64)> {
     let lineage =
         command.lineages.iter().find(|&&it| view.member_of(command.survivor, it).is_some())?;
     Some((command.survivor, *lineage))
+}
+
+/// This process's `raft.restore` names itself and its present lineage.
+pub fn is_own_command(node: &Node, view: &View) -> bool {
+    view.config.restore.as_ref().is_some_and(|command| {
+        command.survivor == view.config.me && command.lineages.contains(&node.lineage().id)
+    })
 }
 
 /// A connected member whose log would win an election against this one's, and may hold committed
@@ -159,14 +169,7 @@ mod tests {
     use crate::replica::message::Standing;
 
     fn survivor<'a>(world: &'a World, node: &'a Node, stuck_ms: u64) -> Survivor<'a> {
-        Survivor {
-            view: world.view(),
-            node,
-            stuck_ms,
-            is_superseded: false,
-            sees_a_majority: false,
-            sees_a_later_member: false,
-        }
+        Survivor { view: world.view(), node, stuck_ms, sees_a_majority: false }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use raft::StateRole;
 
 use super::eligibility::Database;
 use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
+use crate::replica::node::Node;
 use crate::types::message::PeerMessage;
 
 /// The state of the replica at the time of an event.
@@ -53,6 +54,24 @@ pub struct RaftState {
     pub knows_members: bool,
     /// Every entry is on disk.
     pub is_written: bool,
+}
+
+impl RaftState {
+    pub fn of(node: &Node) -> Self {
+        Self {
+            id: node.id(),
+            term: node.term(),
+            role: node.role(),
+            knows_leader: node.leader().is_some(),
+            log_end: node.log_end(),
+            commit: node.commit_index(),
+            elapsed_ticks: node.election_elapsed_ticks(),
+            is_blank: node.is_blank(),
+            is_voter: node.is_voter(),
+            knows_members: node.knows_the_members(),
+            is_written: node.is_written(),
+        }
+    }
 }
 
 /// What the replica must do, in order.

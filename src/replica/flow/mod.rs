@@ -3,7 +3,7 @@
 //! - `controller.rs`: the window of one peer, and what limits it. Read this first
 //! - `delivery_rate.rs`: the estimate from which the window follows
 //!
-//! `../flow_routing.rs` connects them to raft-rs and to the snapshot sender.
+//! `../replication/windows.rs` connects them to raft-rs and to the snapshot sender.
 
 mod controller;
 mod delivery_rate;

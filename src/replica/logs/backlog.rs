@@ -6,13 +6,8 @@
 //! never wait for the host.
 
 use std::collections::VecDeque;
-use std::io;
-
-use raft::eraftpb::Entry;
 
 use crate::ids::LogIndex;
-use crate::storage::memory::MemoryLog;
-use crate::types::snapshot::{Spill, SpillError};
 
 use super::outbox::Decided;
 use super::streams::Streams;
@@ -28,29 +23,17 @@ struct Lag {
     excess_bytes: usize,
 }
 
-/// The distance between applying and delivering, and the storage that bridges it.
+/// The distance between applying and delivering.
 pub struct Backlog {
     lag: Option<Lag>,
     excess_bytes_max: usize,
     /// The host's own logs up to this entry were wiped out by a load, and must be replayed.
     reloaded_through: LogIndex,
-    spill: Option<Box<dyn Spill>>,
-    /// The last entry could not be spilled.
-    is_blocked: bool,
-    /// A read failed for a transient reason, and waits for the next tick.
-    is_postponed: bool,
 }
 
 impl Backlog {
-    pub fn new(spill: Option<Box<dyn Spill>>, excess_bytes_max: usize) -> Self {
-        Self {
-            lag: None,
-            excess_bytes_max,
-            reloaded_through: LogIndex(0),
-            spill,
-            is_blocked: false,
-            is_postponed: false,
-        }
+    pub fn new(excess_bytes_max: usize) -> Self {
+        Self { lag: None, excess_bytes_max, reloaded_through: LogIndex(0) }
     }
 
     pub fn is_active(&self) -> bool {
@@ -127,67 +110,5 @@ impl Backlog {
     /// The replay does not gain on the log, so it would never end unless the log slows down.
     pub fn is_outpaced(&self) -> bool {
         self.lag.as_ref().is_some_and(|lag| lag.excess_bytes >= self.excess_bytes_max)
-    }
-
-    pub fn is_postponed(&self) -> bool {
-        self.is_postponed
-    }
-
-    pub fn set_postponed(&mut self, is_postponed: bool) {
-        self.is_postponed = is_postponed;
-    }
-
-    /// The entries after this index can be read.
-    pub fn entries_after(&self, log: &MemoryLog) -> LogIndex {
-        let spilled = self.spill.as_ref().and_then(|spill| spill.first());
-        LogIndex(spilled.unwrap_or(log.first_kept()) - 1)
-    }
-
-    /// Reads at least one of the applied entries in `(after, through]`.
-    pub fn read(
-        &self,
-        log: &MemoryLog,
-        (after, through): (LogIndex, LogIndex),
-        max_bytes: u64,
-    ) -> io::Result<Vec<Entry>> {
-        match &self.spill {
-            Some(spill) if after.0 + 1 < log.first_kept() => spill.read(after.0 + 1, max_bytes),
-            _ => log.read_committed(after.0 + 1, through.0 + 1, max_bytes),
-        }
-    }
-
-    /// Keeps the oldest entry of a log in memory, which is about to be dropped.
-    pub fn spill(&mut self, entry: &Entry) -> Result<(), SpillError> {
-        let off = "spilling is off; raise raft.log_memory_bytes, or set raft.spill_dir and \
-                   raft.spill_bytes";
-        let spill = self.spill.as_mut().ok_or_else(|| SpillError::Full(off.to_owned()));
-        let result = spill.and_then(|spill| spill.push(entry));
-        self.is_blocked = result.is_err();
-        result
-    }
-
-    /// Frees the spilled entries up to `index`, or all of them.
-    pub fn keep_after(&mut self, index: Option<LogIndex>) {
-        self.is_blocked = false;
-        if let Some(spill) = &mut self.spill {
-            spill.release_through(index.map_or(u64::MAX, |index| index.0));
-        }
-    }
-
-    /// An empty spill for another purpose; `None` if spilling is off.
-    pub fn another_spill(&self) -> Option<Box<dyn Spill>> {
-        self.spill.as_ref().map(|spill| spill.another())
-    }
-
-    pub fn is_blocked(&self) -> bool {
-        self.is_blocked
-    }
-
-    pub fn has_spilled(&self) -> bool {
-        self.spill.as_ref().is_some_and(|spill| spill.first().is_some())
-    }
-
-    pub fn spilled_bytes(&self) -> u64 {
-        self.spill.as_ref().map_or(0, |spill| spill.bytes())
     }
 }

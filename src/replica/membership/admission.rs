@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId};
 use crate::replica::lineage::Member;
+use crate::replica::message::PeerMessage;
 use crate::replica::node::{members, Node};
 
 use super::peers::Peer;
@@ -148,8 +149,15 @@ impl Admission {
     }
 }
 
+/// The messages that tell admitted processes their member ids.
+pub fn due_welcomes(leader: &Leader) -> Vec<(ProcessId, PeerMessage)> {
+    let welcome =
+        |(process, id)| (process, PeerMessage::Welcome(leader.node.lineage().clone(), id));
+    unaware_members(leader).into_iter().map(welcome).collect()
+}
+
 /// The processes whose connected incarnation is a member and does not know it.
-pub fn unaware_members(Leader { node, view, .. }: &Leader) -> Vec<(ProcessId, MemberId)> {
+fn unaware_members(Leader { node, view, .. }: &Leader) -> Vec<(ProcessId, MemberId)> {
     let unaware = view.peers.connected().filter(|(_, peer)| needs_a_seat(node, peer));
     unaware
         .filter_map(|(process, peer)| Some((process, seat_of(node, process, peer.run?)?)))

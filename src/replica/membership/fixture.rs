@@ -1,10 +1,12 @@
 //! The surroundings of one process, for the unit tests of components that read a [`View`].
 
-use crate::ids::{GroupId, Level, Levels, MemberId, ProcessId, RunId, Time};
+use raft::eraftpb::{Entry, Message, MessageType};
+
+use crate::ids::{GroupId, Level, Levels, LogIndex, MemberId, ProcessId, RunId, Time};
 use crate::replica::config::{Limits, ReplicaConfig, Timing};
 use crate::replica::lineage::{Lineage, Member};
 use crate::replica::message::Standing;
-use crate::replica::node::{members, Node};
+use crate::replica::node::{members, Applying, Node};
 use crate::storage::memory::MemoryLog;
 
 use super::peers::Peers;
@@ -41,6 +43,16 @@ pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
         is_witness: false,
         log_end: Default::default(),
     }
+}
+
+/// Runs a single voter until it is quiet, and returns the entries that it has committed.
+pub fn commit(node: &mut Node) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    while node.has_ready(Applying::Goes) {
+        entries.extend(node.pass(Applying::Goes).committed);
+        entries.last().into_iter().for_each(|last| node.applied(LogIndex(last.index)));
+    }
+    entries
 }
 
 impl World {
@@ -82,6 +94,7 @@ impl World {
             election_ms: self.config.timing.election_ms,
             round_trip_ms: 0,
             is_leaving: false,
+            is_superseded: false,
             has_database: true,
         }
     }
@@ -97,6 +110,22 @@ impl World {
         for (_, peer) in self.peers.all_connected_mut() {
             (peer.heard, peer.standing_heard) = (Some(self.now), self.now);
         }
+    }
+
+    /// This process as the only voter of lineage 7, just elected.
+    pub fn lone_leader(&self) -> Node {
+        let mut node = self.node(lineage(7, 1));
+        node.campaign();
+        node
+    }
+
+    /// This process as one of the three voters of lineage 7, after a heartbeat from `leader`.
+    pub fn follower_of(&self, leader: u16) -> Node {
+        let (mut node, from) = (self.node(lineage(7, 3)), member(leader).get());
+        let mut heartbeat = Message { from, to: node.id().get(), term: 1, ..Message::default() };
+        heartbeat.set_msg_type(MessageType::MsgHeartbeat);
+        node.step(heartbeat).unwrap();
+        node
     }
 
     /// This process as a new member of `lineage`.

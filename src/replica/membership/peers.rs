@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use raft::eraftpb::MessageType;
 
-use crate::ids::{Files, Levels, LogIndex, MemberId, ProcessId, RunId, Term, Time};
+use crate::ids::{Files, Level, Levels, LogIndex, MemberId, ProcessId, RunId, Term, Time};
 
 use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
 use crate::replica::message::{PeerMessage, Report, Standing};
+use crate::replica::node::Node;
 use crate::replica::timing::round_trips::RoundTrips;
 use crate::types::link::LinkStatus;
 use crate::types::snapshot::SnapshotMessage;
@@ -61,6 +62,11 @@ impl Peer {
     pub fn member_in(&self, lineage: u64) -> Option<MemberId> {
         let (its, id) = self.standing.as_ref()?.member.as_ref()?;
         (its.id == lineage).then_some(*id)
+    }
+
+    /// The incarnation that was connected last understands `level`.
+    pub fn knows(&self, level: Level) -> bool {
+        self.levels.is_some_and(|levels| levels.know(level))
     }
 
     fn link_without_connection(&self) -> LinkStatus {
@@ -232,6 +238,36 @@ impl Peers {
     /// The process whose connected run is member `id` of the lineage.
     pub fn process_of(&self, lineage: u64, id: MemberId) -> Option<ProcessId> {
         self.connected().find(|(_, peer)| peer.member_in(lineage) == Some(id)).map(|(process, _)| process)
+    }
+
+    /// The process of `node`'s leader. A member that is catching up may not have applied the leader's admission yet, and
+    /// relies on the leader's standing.
+    pub fn leader_of(&self, node: &Node) -> Option<ProcessId> {
+        let id = node.leader()?;
+        let by_standing = || self.process_of(node.lineage().id, id);
+        node.members().get(id.get()).map(|member| member.process).or_else(by_standing)
+    }
+
+    /// The furthest end of a log among `node` and the connected members of its lineage.
+    pub fn furthest_log_end(&self, node: &Node) -> (Term, LogIndex) {
+        let members = self.connected().filter(|(_, peer)| peer.member_in(node.lineage().id).is_some());
+        members.filter_map(|(_, peer)| Some(peer.standing.as_ref()?.log_end)).fold(node.log_end(), Ord::max)
+    }
+
+    /// The measured round trips of the connected processes.
+    pub fn round_trips(&self) -> impl Iterator<Item = (ProcessId, &RoundTrips)> {
+        self.connected().map(|(process, peer)| (process, &peer.round_trips))
+    }
+
+    /// The round trip to the farthest connected process.
+    pub fn round_trip_ms(&self) -> u64 {
+        let ms = |peer: &Peer| peer.round_trips.ms().unwrap_or(peer.link.round_trip_us / 1_000);
+        self.connected().map(|(_, peer)| ms(peer)).max().unwrap_or(0)
+    }
+
+    /// The ids of the connected processes.
+    pub fn connected_processes(&self) -> Vec<ProcessId> {
+        self.connected().map(|(process, _)| process).collect()
     }
 
     /// The connected ones.

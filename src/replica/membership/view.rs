@@ -22,6 +22,8 @@ pub struct View<'a> {
     pub round_trip_ms: u64,
     /// This process is shutting down.
     pub is_leaving: bool,
+    /// A later generation of its lineage has taken over.
+    pub is_superseded: bool,
     /// The host's database is complete.
     pub has_database: bool,
 }
@@ -34,6 +36,11 @@ impl View<'_> {
     /// `ms`, or this many round trips if they take longer.
     pub fn at_least_round_trips(&self, round_trips: u64, ms: u64) -> u64 {
         ms.max(round_trips * self.round_trip_ms)
+    }
+
+    /// This process has been removed from the member table.
+    pub fn is_removed(&self) -> bool {
+        self.registry.is_removed(self.config.me)
     }
 
     /// This process is configured as a voter.

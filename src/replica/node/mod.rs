@@ -11,12 +11,12 @@ use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, HardState, Message, MessageType};
 use raft::{Config, ProgressState, RawNode, Ready, SnapshotStatus, SoftState, StateRole, Storage as _};
 
-use crate::ids::{Level, LogIndex, MemberId, Term};
+use crate::ids::{Level, LogIndex, MemberId, ProcessId, Term};
 use crate::storage::memory::{MemoryLog, Unread};
 use crate::types::snapshot::Spill;
 
 use super::config::{Limits, Timing, MESSAGE_BYTES_MAX};
-use super::lineage::Lineage;
+use super::lineage::{Lineage, Member};
 use super::log_start::LogStart;
 use super::output::Write;
 
@@ -292,6 +292,28 @@ impl Node {
     /// How far `member` matches this leader's log, and whether it was heard lately.
     pub fn progress(&self, member: MemberId) -> Option<&raft::Progress> {
         self.raw.raft.prs().get(member.get())
+    }
+
+    /// The last entry that `member` has acknowledged to this leader.
+    pub fn matched(&self, member: MemberId) -> LogIndex {
+        LogIndex(self.progress(member).map_or(0, |progress| progress.matched))
+    }
+
+    /// Whether `member` is a voter of the new configuration.
+    pub fn has_voter(&self, member: MemberId) -> bool {
+        self.log().conf_state().voters.contains(&member.get())
+    }
+
+    /// The voters and learners, including the outgoing voters of a joint configuration, by id.
+    pub fn configured_members(&self) -> Vec<Member> {
+        let conf = self.log().conf_state();
+        let ids: BTreeSet<&u64> = conf.voters.iter().chain(&conf.learners).chain(&conf.voters_outgoing).collect();
+        ids.into_iter().filter_map(|&id| self.members.get(id)).copied().collect()
+    }
+
+    /// The configured members that belong to `process`.
+    pub fn members_of(&self, process: ProcessId) -> Vec<MemberId> {
+        self.configured_members().iter().filter(|member| member.process == process).map(|member| member.id).collect()
     }
 
     /// A leader may put a membership change into the log now.

@@ -26,6 +26,8 @@ pub struct Reader {
 /// The requests that one leadership has not answered yet.
 #[derive(Debug, Default)]
 pub struct Confirmation {
+    /// The first entry of the term, which commits everything that earlier leaders have committed.
+    first_index: LogIndex,
     /// The last round that has begun.
     round: u64,
     /// With the round that confirms each, and its read index.
@@ -35,12 +37,16 @@ pub struct Confirmation {
 }
 
 impl Confirmation {
-    /// `index` must cover everything that is committed now.
-    pub fn request(&mut self, reader: Reader, index: LogIndex) {
+    pub fn new(first_index: LogIndex) -> Self {
+        Self { first_index, ..Self::default() }
+    }
+
+    /// `commit` is the leader's current commit index.
+    pub fn request(&mut self, reader: Reader, commit: LogIndex) {
         if self.requests.len() == REQUESTS_MAX {
             self.requests.pop_front();
         }
-        self.requests.push_back((self.round + 1, reader, index));
+        self.requests.push_back((self.round + 1, reader, commit.max(self.first_index)));
     }
 
     /// Begins a round if a request waits for one. Heartbeats must then be sent.
@@ -125,6 +131,14 @@ mod tests {
         leader.echoed(id(3), 2);
         assert_eq!(leader.confirmed(id(1), &conf), Some((reader(2), LogIndex(6))));
         assert_eq!(leader.open_round(), None);
+    }
+
+    #[test]
+    fn a_new_leader_answers_with_the_first_entry_of_its_term() {
+        let mut leader = Confirmation::new(LogIndex(8));
+        leader.request(reader(1), LogIndex(5));
+        leader.begin_round();
+        assert_eq!(leader.confirmed(id(1), &conf(&[1], &[])), Some((reader(1), LogIndex(8))));
     }
 
     #[test]

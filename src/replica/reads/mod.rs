@@ -2,9 +2,12 @@
 //!
 //! - `barriers.rs`: the reads of this replica, from the call to the delivery. Read this first
 //! - `confirmation.rs`: how a leader proves that it still leads
+//! - `exchange.rs`: the messages between the two
 
 mod barriers;
 mod confirmation;
+mod exchange;
 
 pub use barriers::Barriers;
-pub use confirmation::{append_round, take_round, Confirmation, Reader};
+pub use confirmation::{append_round, Confirmation};
+pub use exchange::{obstacle, Exchange};

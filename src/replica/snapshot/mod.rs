@@ -13,7 +13,8 @@
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `loader.rs`: the load, and the replay after it
-//! - `compaction.rs`, `host_files.rs`: checkpoints, and how far the log on disk can be compacted
+//! - `compactor.rs`: compacts the log on disk, up to a checkpoint (`compaction.rs`) that a snapshot
+//!   or the host's own files (`host_files.rs`) cover
 //! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
 //! - `status.rs`: what the operator sees
 
@@ -21,6 +22,7 @@ mod adoption;
 mod backoff;
 mod catalog;
 mod compaction;
+mod compactor;
 mod context;
 mod coordinator;
 mod database;
@@ -38,11 +40,10 @@ mod status;
 mod tests;
 mod transfer;
 
-pub(super) use compaction::Compaction;
+pub(super) use compactor::Compactor;
 pub(super) use context::{Action, View};
 pub(super) use coordinator::Snapshots;
-pub(super) use host_files::HostFiles;
-pub(super) use policy::Retained;
-pub(super) use sources::Sources;
-pub(super) use status::report;
+pub(super) use policy::{Policy, Retained};
+pub(super) use sources::{partners, Sources};
+pub(super) use status::{gap_notice, loss_notice, report};
 pub use transfer::entry_fetcher::batches_per_request;

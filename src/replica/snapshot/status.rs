@@ -1,7 +1,7 @@
 //! Reports the database state and the snapshot activity to the operator.
 
-use crate::ids::ProcessId;
-use crate::replica::output::StateTransfer;
+use crate::ids::{LogIndex, ProcessId};
+use crate::replica::output::{Severity, StateTransfer};
 use crate::types::snapshot::{Activity, DatabaseState, Progress, SnapshotCounters, SnapshotStatus};
 
 use super::context::View;
@@ -85,5 +85,34 @@ impl StateTransfer {
             (Activity::Saving, Some(waiting)) => Self::Saving(waiting, bytes),
             (Activity::Saving | Activity::Fetching, _) => Self::Keeping(process, bytes),
         }
+    }
+}
+
+/// The message for the first loss of an accepted log.
+pub fn loss_notice(policy: Policy<'_>) -> &'static str {
+    if policy.database.needs_reload() {
+        "the database has diverged because accepted logs were lost; it will be reloaded from a \
+         snapshot"
+    } else {
+        "the database may have diverged: the host has executed logs that were accepted and then \
+         lost; this process is not preferred as leader until it restarts"
+    }
+}
+
+/// The message for a log that now starts at `index`, after entries that the host was not given.
+pub fn gap_notice(policy: Policy<'_>, index: LogIndex) -> (Severity, String) {
+    if policy.catalog.is_verifying() {
+        let text = "the host gets logs once it has loaded the stored snapshot";
+        (Severity::Info, format!("the log is compacted up to entry {index}; {text}"))
+    } else if policy.database.may_load() {
+        let text = "this process is a witness for now, until its host has loaded a snapshot";
+        (Severity::Warning, format!("{text}: the log is compacted up to entry {index}"))
+    } else {
+        let text = format!(
+            "this process is a witness from now on: the others have compacted the log up to entry \
+             {index}, so its database is incomplete. It votes and keeps the log, but its host gets \
+             no logs and never leads"
+        );
+        (Severity::Warning, text)
     }
 }

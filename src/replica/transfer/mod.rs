@@ -10,18 +10,21 @@
 //! - `coordinator.rs`: [`Transfer`] takes events and a [`View`], and returns [`Action`]s. Read
 //!   this first
 //! - `context.rs`: the view and the actions
+//! - `followers.rs`: builds the view of the followers
 //! - `successor.rs`: which follower should lead next
 //! - `stages.rs`: the stages and deadlines of one transfer, and the backoff after a failure
 //! - `requests.rs`: requests for a preferred leader, which are replicated through the log
 
 mod context;
 mod coordinator;
+mod followers;
 mod requests;
 mod stages;
 mod successor;
 #[cfg(test)]
 mod tests;
 
-pub(super) use context::{Action, Follower, Target, View};
+pub(super) use context::{Action, Target, View};
 pub(super) use coordinator::{Resignation, Transfer};
+pub(super) use followers::{followers, outrun_peers};
 pub(super) use requests::{Applied, TransferRequests};

@@ -1,4 +1,5 @@
-use super::{Action, Follower, Resignation, Target, Transfer, View};
+use super::context::Follower;
+use super::{Action, Resignation, Target, Transfer, View};
 use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
 use crate::types::message::Report;
 

@@ -1,5 +1,6 @@
 use crate::ids::{LogIndex, PartitionId, Slot, Term};
-use crate::replica::snapshot::{Compaction, HostFiles};
+use crate::replica::snapshot::compaction::Compaction;
+use crate::replica::snapshot::host_files::HostFiles;
 
 use super::log_start;
 

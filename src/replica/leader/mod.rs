@@ -1,0 +1,14 @@
+//! The state that exists only while a member is the Raft leader.
+//!
+//! - `role.rs`: [`Leading`], which owns that state and is dropped with the term. Read this first
+//! - `followers.rs`: what the other members need of the log, and how many may fail
+//! - `progress.rs`: which followers keep up, and whether commits have stalled
+//! - `absence.rs`: the members that have been silent for long
+
+mod absence;
+mod followers;
+mod progress;
+mod role;
+
+pub(super) use followers::Followers;
+pub(super) use role::Leading;

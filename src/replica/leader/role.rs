@@ -1,0 +1,125 @@
+//! The role of the leader.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{LogIndex, MemberId, Term, Time};
+use crate::replica::logs::refused::RefusedMembers;
+use crate::replica::membership::admission::Admission;
+use crate::replica::membership::peers::Peers;
+use crate::replica::membership::View;
+use crate::replica::node::Node;
+use crate::replica::reads::Confirmation;
+use crate::replica::snapshot::Sources;
+use crate::replica::transfer::Resignation;
+
+use super::absence::AbsentMembers;
+use super::progress::{CommitWatch, Marks};
+
+/// One term of leadership. The public fields are components with private state of their own.
+pub struct Leading {
+    term: Term,
+    first_index: LogIndex,
+    elected_at: Time,
+    /// The window that a majority needs, in bytes.
+    window: usize,
+    /// The index of the last snapshot whose adoption has been proposed.
+    adopted: LogIndex,
+    /// What each member had acknowledged when it last held a backlog.
+    backlogged: BTreeMap<MemberId, LogIndex>,
+    marks: Marks,
+    commits: CommitWatch,
+    pub absent: AbsentMembers,
+    pub refused: RefusedMembers,
+    pub admission: Admission,
+    pub resignation: Resignation,
+    pub confirmation: Confirmation,
+}
+
+impl Leading {
+    pub fn new(term: Term, first_index: LogIndex, elected_at: Time) -> Self {
+        Self {
+            term,
+            first_index,
+            elected_at,
+            window: 0,
+            adopted: LogIndex(0),
+            backlogged: BTreeMap::new(),
+            marks: Marks::default(),
+            commits: CommitWatch::default(),
+            absent: AbsentMembers::default(),
+            refused: RefusedMembers::default(),
+            admission: Admission::default(),
+            resignation: Resignation::default(),
+            confirmation: Confirmation::new(first_index),
+        }
+    }
+
+    pub fn term(&self) -> Term {
+        self.term
+    }
+
+    /// The index of the term's first entry.
+    pub fn first_index(&self) -> LogIndex {
+        self.first_index
+    }
+
+    pub fn led_ms(&self, now: Time) -> u64 {
+        now.millis_since(self.elected_at)
+    }
+
+    /// `logs_wait`: the host is waiting for a commit.
+    pub fn tick(&mut self, node: &Node, logs_wait: bool, view: &View) {
+        // A report is half a round trip old, and so is the commit index that its sender knew.
+        let every_ms = view.at_least_round_trips(2, view.election_ms / 2);
+        self.marks.note(view.now, every_ms, node.last_index(), node.commit_index());
+        self.commits.observe(node.commit_index(), logs_wait, view.now);
+    }
+
+    /// Where the log ended a moment ago.
+    pub fn recent_end(&self) -> Option<LogIndex> {
+        self.marks.recent_end()
+    }
+
+    /// A member that has reached `index` has what was committed a moment ago.
+    pub fn keeps_up(&self, index: LogIndex) -> bool {
+        self.marks.keeps_delivering(index)
+    }
+
+    /// How long logs have been waiting without any commit.
+    pub fn stalled_ms(&self, now: Time) -> u64 {
+        self.commits.stalled_ms(now)
+    }
+
+    pub fn window(&self) -> usize {
+        self.window
+    }
+
+    pub fn set_window(&mut self, bytes: usize) {
+        self.window = bytes;
+    }
+
+    pub fn has_adopted(&self, index: LogIndex) -> bool {
+        self.adopted >= index
+    }
+
+    pub fn adoption_proposed(&mut self, index: LogIndex) {
+        self.adopted = index;
+    }
+
+    /// Without this, a member whose backlog has just ended would seem to be behind the start of
+    /// the log, and would no longer be waited for.
+    pub fn note_backlogs(&mut self, node: &Node, peers: &Peers, sources: &Sources) {
+        for (process, advert) in sources.all() {
+            let peer = peers.get(process);
+            let is_witness = peer.and_then(|peer| peer.report).is_some_and(|it| it.is_witness);
+            let member = peer.and_then(|peer| peer.member_in(node.lineage().id));
+            if let Some(member) = member.filter(|_| is_witness || advert.holds_backlog()) {
+                self.backlogged.insert(member, node.matched(member));
+            }
+        }
+    }
+
+    pub(super) fn last_backlogged(&self, member: MemberId) -> LogIndex {
+        self.backlogged.get(&member).copied().unwrap_or_default()
+    }
+}

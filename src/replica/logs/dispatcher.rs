@@ -1,0 +1,327 @@
+//! Turns committed entries into work for the apply workers, at once or later from the backlog.
+//!
+//! The methods that can end accepted logs return whether any were lost.
+
+use bytes::Bytes;
+use raft::eraftpb::{Entry, EntryType};
+
+use crate::ids::{LogIndex, PartitionId, Slot, Term, Time};
+use crate::replica::config::ReplicaConfig;
+use crate::replica::control::Control;
+use crate::replica::log_start::LogStart;
+use crate::replica::node::{Applying, Node};
+use crate::replica::output::{Delivery, Event, Outputs, WorkItem};
+use crate::replica::payload::{Origin, Payload};
+use crate::storage::disk::DiskError;
+use crate::storage::memory::MemoryLog;
+
+use super::backlog::Backlog;
+use super::history::History;
+use super::memory::Usage;
+use super::outbox::Decided;
+use super::streams::Streams;
+
+/// Reading from disk pauses while apply workers that make progress hold this much.
+const READ_AHEAD_BYTES: usize = 16 << 20;
+
+/// What an applied entry contains.
+pub enum Content {
+    /// It is empty, continues a fragmented log, or is not delivered now.
+    Nothing,
+    Logs(Delivery),
+    Control(Control),
+}
+
+/// The result of replaying one entry.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Replayed {
+    /// The entry adopts the snapshot at this index.
+    pub adopted: Option<LogIndex>,
+    pub has_lost: bool,
+}
+
+/// The backlog could not be read.
+pub struct ReadFailure {
+    pub text: String,
+    /// The read is repeated after [`Dispatcher::allow_retry`].
+    pub is_transient: bool,
+}
+
+/// The position of delivery in the Raft log.
+pub struct Dispatcher {
+    streams: Streams,
+    backlog: Backlog,
+    origin: Origin,
+    memory_limit: usize,
+    /// A read of the backlog has failed, and waits for the next tick.
+    is_postponed: bool,
+}
+
+impl Dispatcher {
+    pub fn new(config: &ReplicaConfig) -> Self {
+        let memory_limit = config.limits.log_memory_bytes;
+        Self {
+            streams: Streams::new(&config.partitions, &config.own_partitions),
+            backlog: Backlog::new(memory_limit),
+            origin: config.origin(),
+            memory_limit,
+            is_postponed: false,
+        }
+    }
+
+    /// The streams at the last entry that was handed to the apply workers.
+    pub fn streams(&self) -> &Streams {
+        &self.streams
+    }
+
+    /// The streams at the last entry that Raft has applied.
+    pub fn head(&self) -> &Streams {
+        self.backlog.head().unwrap_or(&self.streams)
+    }
+
+    pub fn backlog(&self) -> &Backlog {
+        &self.backlog
+    }
+
+    /// The host's own files have the logs of `partition` up to `slot`.
+    pub fn host_has(&mut self, partition: PartitionId, slot: Slot) {
+        self.streams.host_has(partition, slot);
+    }
+
+    pub fn delivered(&mut self, partition: PartitionId, slot: Slot) {
+        self.streams.delivered(partition, slot);
+    }
+
+    /// While entries are read back, notices apply workers that are blocked.
+    pub fn tick(&mut self, node: &Node, now: Time) {
+        if self.backlog.is_active() || node.applies_from_disk() {
+            self.streams.look(now);
+        }
+    }
+
+    // Memory.
+
+    /// The entries up to here are delivered, or are in the backlog and need not stay in memory.
+    pub fn held_index(&self) -> LogIndex {
+        self.head().delivered_index()
+    }
+
+    pub fn memory(&self, node: Option<&Node>) -> Usage {
+        let log = node.map_or(0, |node| node.log().bytes());
+        Usage::new(self.memory_limit, log, self.streams.unshared_bytes())
+    }
+
+    /// The entries up to here may leave memory. The leader allows it up to `droppable`.
+    pub fn evictable_through(&self, node: &Node, droppable: LogIndex) -> LogIndex {
+        match node.log().has_older() {
+            // They are read again when their turn comes.
+            true if node.applies_from_disk() => node.persisted_and_committed(),
+            true => self.held_index(),
+            false => droppable.min(self.held_index()),
+        }
+    }
+
+    /// A follower refuses appends until its callbacks have freed memory. A log that is full for any
+    /// other reason has an uncommitted tail, which only the leader's entries can replace.
+    pub fn refuses_appends(&self, node: &Node, history: &History) -> bool {
+        let lags = || history.is_blocked() || self.held_index() < node.commit_index();
+        let is_full = || self.memory(Some(node)).is_full() && lags();
+        !node.is_leader() && (self.backlog.is_outpaced() || is_full())
+    }
+
+    /// Entries on disk wait until the apply workers need more, and after a failed read. Those in
+    /// memory never wait.
+    pub fn applying(&self, node: &Node) -> Applying {
+        let is_busy = || !self.backlog.is_active() && self.workers_have_enough();
+        if node.applies_from_disk() && (is_busy() || node.log().has_put_off()) {
+            Applying::Waits
+        } else {
+            Applying::Goes
+        }
+    }
+
+    fn workers_have_enough(&self) -> bool {
+        self.streams.held_bytes() >= self.memory_limit / 2
+            || self.streams.moving_bytes() >= READ_AHEAD_BYTES
+    }
+
+    // Applying.
+
+    /// Every committed entry passes here, in order. `races_replay`: it has arrived while the host
+    /// was free to replay the backlog.
+    pub fn begin_entry(&mut self, entry: &Entry, races_replay: bool) {
+        self.head_mut().begin_entry(LogIndex(entry.index), Term(entry.term));
+        if races_replay {
+            self.backlog.appended(entry.data.len());
+        }
+    }
+
+    /// Applies the entry that has just begun, unless it is a membership change.
+    pub fn apply(&mut self, entry: &Entry, is_in_memory: bool) -> Result<Content, String> {
+        let Some(payload) = parse(entry, is_in_memory)? else { return Ok(Content::Nothing) };
+        if let Payload::Control(body) = &payload {
+            let control = Control::decode(body).map_err(|e| format!("entry {}: {e}", entry.index));
+            return control.map(Content::Control);
+        }
+        let origin = self.origin;
+        let delivery = self.head_mut().apply(payload, origin, is_in_memory)?;
+        Ok(delivery.map_or(Content::Nothing, Content::Logs))
+    }
+
+    fn head_mut(&mut self) -> &mut Streams {
+        self.backlog.head_mut().unwrap_or(&mut self.streams)
+    }
+
+    /// Reports the outcomes of accepted logs, in order with the deliveries.
+    #[must_use]
+    pub fn settle(&mut self, outcomes: impl Iterator<Item = Decided>, out: &mut Outputs) -> bool {
+        let mut has_lost = false;
+        for outcome @ Decided { partition, logs, bytes, committed } in outcomes {
+            if bytes > 0 {
+                out.events.push(Event::Released { partition, bytes });
+            }
+            if logs == 0 {
+                continue;
+            }
+            has_lost |= !committed;
+            // Without a database, even a committed log is never delivered here.
+            let is_delivered = committed && self.streams.is_complete();
+            if !self.backlog.defer(outcome) && !is_delivered {
+                report_lost(outcome, out);
+                has_lost = true;
+            }
+        }
+        has_lost
+    }
+
+    /// Continues after a log start.
+    #[must_use]
+    pub fn restart(&mut self, start: &LogStart, out: &mut Outputs) -> bool {
+        let (_, has_lost) = self.abandon_backlog(out);
+        self.streams.restart(start);
+        has_lost
+    }
+
+    /// Only counts slots from now on, until [`Dispatcher::rewind`].
+    #[must_use]
+    pub fn stop_delivering(&mut self, out: &mut Outputs) -> bool {
+        let (head, has_lost) = self.abandon_backlog(out);
+        self.streams.skip_to(head.as_ref());
+        has_lost
+    }
+
+    // The backlog.
+
+    /// Collects further entries instead of delivering them.
+    pub fn begin_backlog(&mut self) {
+        self.backlog.begin(&mut self.streams);
+    }
+
+    /// The host has loaded the snapshot with this log start, and needs the entries after it.
+    pub fn rewind(&mut self, start: &LogStart) {
+        self.backlog.begin_after_load(&mut self.streams);
+        self.streams.rewind(start);
+    }
+
+    pub fn has_space_to_replay(&self) -> bool {
+        !self.is_postponed && !self.workers_have_enough()
+    }
+
+    pub fn allow_retry(&mut self) {
+        self.is_postponed = false;
+    }
+
+    /// The next batch of the backlog.
+    pub fn read_backlog(
+        &mut self,
+        log: &MemoryLog,
+        history: &History,
+        max_bytes: u64,
+    ) -> Result<Vec<Entry>, ReadFailure> {
+        let (after, through) = (self.streams.applied(), self.head().applied());
+        if after >= through {
+            return Ok(Vec::new());
+        }
+        history.read(log, (after, through), max_bytes).map_err(|error| {
+            let is_transient = DiskError::is_passing(&error);
+            self.is_postponed = is_transient;
+            let text = format!("cannot read the entries after {after}: {error}");
+            ReadFailure { text, is_transient }
+        })
+    }
+
+    /// Delivers the next entry of the backlog.
+    pub fn replay(&mut self, entry: &Entry, out: &mut Outputs) -> Result<Replayed, String> {
+        let mut replayed = Replayed::default();
+        // An earlier entry of the batch may have superseded the database.
+        if !self.backlog.is_active() {
+            return Ok(replayed);
+        }
+        let (index, term) = (LogIndex(entry.index), Term(entry.term));
+        let (last_index, last_term) = self.streams.last_applied();
+        if index.0 != last_index.0 + 1 || term < last_term {
+            return Err(format!("entry {index} of term {term} does not follow entry {last_index}"));
+        }
+        self.streams.begin_entry(index, term);
+        self.backlog.replayed(entry.data.len());
+        let is_normal = entry.get_entry_type() == EntryType::EntryNormal;
+        match if is_normal { parse(entry, false)? } else { None } {
+            Some(Payload::Control(body)) => {
+                if let Ok(Control::Adopt(adopted)) = Control::decode(&body) {
+                    replayed.adopted = Some(adopted);
+                }
+            }
+            Some(payload) => {
+                if let Some(mut delivery) = self.streams.apply(payload, self.origin, false)? {
+                    delivery.executed_here &= !self.backlog.was_reloaded(index);
+                    out.deliveries.push(WorkItem::Deliver(delivery));
+                }
+            }
+            None => {}
+        }
+        while let Some(outcome) = self.backlog.take_outcome_through(index) {
+            if !outcome.committed {
+                report_lost(outcome, out);
+                replayed.has_lost = true;
+            }
+        }
+        Ok(replayed)
+    }
+
+    /// Ends the backlog if the replay has reached the last applied entry.
+    pub fn end_replay_if_complete(&mut self) -> Result<(), String> {
+        let head = self.backlog.head().filter(|head| head.applied() == self.streams.applied());
+        match head.map(Streams::starts) {
+            Some(starts) if starts != self.streams.starts() => {
+                return Err("the snapshot's slots do not match the log".to_owned());
+            }
+            Some(_) => _ = self.backlog.end(),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// The host will not get the backlog, so its own logs in it count as lost. Also returns the
+    /// streams at the last applied entry.
+    fn abandon_backlog(&mut self, out: &mut Outputs) -> (Option<Streams>, bool) {
+        let Some((head, outcomes)) = self.backlog.end() else { return (None, false) };
+        let mut outcomes = outcomes.peekable();
+        let has_lost = outcomes.peek().is_some();
+        outcomes.for_each(|outcome| report_lost(outcome, out));
+        (Some(head), has_lost)
+    }
+}
+
+fn report_lost(Decided { partition, logs, .. }: Decided, out: &mut Outputs) {
+    out.deliveries.push(WorkItem::Lost { partition, logs });
+}
+
+/// `None` for an empty entry. One that is not in memory is copied, because it may be a small part of
+/// a large buffer, which a slow apply worker would keep alive.
+fn parse(entry: &Entry, is_in_memory: bool) -> Result<Option<Payload>, String> {
+    if entry.data.is_empty() {
+        return Ok(None);
+    }
+    let data = if is_in_memory { entry.data.clone() } else { Bytes::copy_from_slice(&entry.data) };
+    Payload::parse(&data).map(Some).map_err(|error| format!("entry {}: {error}", entry.index))
+}

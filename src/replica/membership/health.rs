@@ -1,0 +1,79 @@
+//! Builds the leader's view of the members, by which it judges changes of the member table.
+
+use crate::ids::{Files, Level, LogIndex, MemberId, ProcessId};
+use crate::replica::node::Node;
+
+use super::registry::LeaderView;
+use super::safety::MemberHealth;
+use super::Leader;
+
+/// The leader's own state.
+#[derive(Clone, Copy)]
+pub struct Own {
+    pub applied: LogIndex,
+    /// The first entry of its term.
+    pub first_index: LogIndex,
+    pub led_ms: u64,
+    pub is_unfit_to_lead: bool,
+}
+
+pub fn leader_view(leader: &Leader, own: Own) -> LeaderView {
+    let Leader { node, view, .. } = leader;
+    let conf = node.log().conf_state();
+    let configured = node.members().processes(&[&conf.voters[..], &conf.learners].concat());
+    let processes = view.config.voters.iter().chain(&view.config.learners);
+    LeaderView {
+        me: view.config.me,
+        term: node.term(),
+        applied: own.applied,
+        is_settled: own.applied >= own.first_index
+            && node.may_change_members()
+            && conf.voters_outgoing.is_empty(),
+        knows_health: own.led_ms >= view.election_ms,
+        inherited: LogIndex(node.lineage().inherited),
+        has_mixed_files: view.registry.table().is_none()
+            && (view.peers.connected().any(|(_, peer)| peer.files != Files::Same)
+                || configured.iter().any(|&process| !view.config.belongs(process))),
+        members: processes.map(|&process| member_health(leader, own, process)).collect(),
+    }
+}
+
+/// The member of `process` that is removed first: a learner, if it has one.
+pub fn member_of(node: &Node, process: ProcessId) -> Option<MemberId> {
+    let conf = node.log().conf_state();
+    let ids = [&conf.learners[..], &conf.voters].concat();
+    let member = node.members().of_process(&ids, process, None).next();
+    member
+}
+
+fn member_health(leader: &Leader, own: Own, process: ProcessId) -> MemberHealth {
+    let Leader { node, view, .. } = leader;
+    let conf = node.log().conf_state();
+    let voter = node.members().of_process(&conf.voters, process, None).next();
+    let member = voter.or(node.members().of_process(&conf.learners, process, None).next());
+    let own = MemberHealth {
+        process,
+        is_configured: member.is_some(),
+        votes: voter.is_some(),
+        is_reachable: true,
+        keeps_up: true,
+        is_witness: !view.has_database,
+        has_database: view.has_database && !own.is_unfit_to_lead,
+        supports_table: view.config.levels.contains(Level::MEMBERS),
+    };
+    let Some(peer) = view.peers.get(process) else { return own };
+    let matched = member.and_then(|id| node.progress(id)).map(|progress| progress.matched);
+    MemberHealth {
+        is_reachable: member.is_some()
+            && peer.member_in(node.lineage().id) == member
+            && peer.heard.is_some_and(|heard| view.ms_since(heard) < view.election_ms)
+            && !peer.is_leaving(),
+        keeps_up: matched.is_some_and(|matched| leader.has_the_end(matched)),
+        is_witness: peer.report.is_some_and(|it| it.is_witness),
+        has_database: peer.report.is_some_and(|it| !it.is_witness && !it.lost_accepted),
+        // A process that this one has never met is refused later if it lacks the level.
+        supports_table: node.level() >= Level::MEMBERS
+            || peer.levels.is_none_or(|levels| levels.contains(Level::MEMBERS)),
+        ..own
+    }
+}

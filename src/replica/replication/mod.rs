@@ -1,0 +1,9 @@
+//! What a leader and its followers exchange besides raft-rs's own messages.
+//!
+//! - `windows.rs`: applies the flow controllers to raft-rs and to snapshots
+//! - `reports.rs`: the periodic reports of progress and credit
+
+pub(super) mod reports;
+pub(super) mod windows;
+
+pub(super) use reports::Reporter;

@@ -1,0 +1,142 @@
+//! When a replica tells its peers about its progress: a report with each heartbeat between the
+//! leader and its followers, and the standing to all.
+
+use crate::ids::{Level, LogIndex, ProcessId, Time};
+use crate::replica::config::STANDING_MS;
+use crate::replica::logs::dispatcher::Dispatcher;
+use crate::replica::membership::peers::Peer;
+use crate::replica::membership::View;
+use crate::replica::message::{Credit, PeerMessage, Report};
+use crate::replica::node::Node;
+
+/// What other components contribute to a report.
+#[derive(Clone, Copy, Default)]
+pub struct Own {
+    /// Up to where the members may drop entries.
+    pub droppable: LogIndex,
+    pub is_unfit_to_lead: bool,
+    pub refuses_appends: bool,
+}
+
+/// What the peers were last told, and when.
+pub struct Reporter {
+    standing_at: Time,
+    report_at: Time,
+    delivered: LogIndex,
+    granted_no_credit: bool,
+}
+
+impl Reporter {
+    pub fn new(now: Time) -> Self {
+        Self { standing_at: now, report_at: now, delivered: LogIndex(0), granted_no_credit: false }
+    }
+
+    pub fn is_standing_due(&self, now: Time) -> bool {
+        now.millis_since(self.standing_at) >= STANDING_MS
+    }
+
+    pub fn standing_sent(&mut self, now: Time) {
+        self.standing_at = now;
+    }
+
+    /// Returns the reports that are due. One that the leader may be waiting for is due at once.
+    pub fn tick(
+        &mut self,
+        node: &Node,
+        dispatcher: &Dispatcher,
+        own: Own,
+        view: &View,
+    ) -> Vec<(ProcessId, Report)> {
+        let delivered = dispatcher.streams().delivered_index();
+        // A follower with a disk frees memory without the leader's permission.
+        let frees_memory = (!node.log().has_older() || node.is_leader())
+            && dispatcher.memory(Some(node)).is_nearly_full()
+            && delivered > self.delivered;
+        let credit = credit(node, dispatcher, own, view);
+        let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
+        let is_urgent = frees_memory || grants_no_credit != self.granted_no_credit;
+        if !is_urgent && view.ms_since(self.report_at) < view.config.timing.heartbeat_ms {
+            return Vec::new();
+        }
+        (self.report_at, self.delivered) = (view.now, delivered);
+        self.granted_no_credit = grants_no_credit;
+        let report = Report {
+            delivered,
+            lost_accepted: own.is_unfit_to_lead,
+            droppable: if node.is_leader() { own.droppable } else { LogIndex(0) },
+            start: node.log().start(),
+            is_witness: !view.has_database,
+            credit,
+        };
+        if node.is_leader() {
+            view.peers.connected().map(|(process, _)| (process, report)).collect()
+        } else {
+            view.peers.leader_of(node).map(|leader| (leader, report)).into_iter().collect()
+        }
+    }
+}
+
+/// What a follower grants its leader, if that understands it.
+fn credit(node: &Node, dispatcher: &Dispatcher, own: Own, view: &View) -> Option<Credit> {
+    let leader = view.peers.get(view.peers.leader_of(node)?)?;
+    let level = leader.levels?.max.min(view.config.levels.max);
+    // Half, because the leader learns of it late, and what it has sent by then still arrives.
+    let held = dispatcher.streams().held_bytes();
+    let free = view.config.limits.log_memory_bytes.saturating_sub(held) / 2;
+    let bytes = if own.refuses_appends { 0 } else { free.max(1) as u64 };
+    (level >= Level::SNAPSHOTS).then_some(Credit { bytes, received: node.last_index() })
+}
+
+/// A reload makes a witness even at level 0, whose processes cannot decode that flag.
+pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
+    let levels = to.and_then(|peer| peer.levels);
+    if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {
+        return;
+    }
+    match message {
+        PeerMessage::Standing(standing) => standing.is_witness = false,
+        PeerMessage::Report(report) if report.is_witness => {
+            (report.is_witness, report.lost_accepted) = (false, true);
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Levels;
+    use crate::replica::membership::fixture::{lineage, member, standing, World};
+
+    #[test]
+    fn a_follower_reports_with_each_heartbeat_and_at_once_if_its_credit_ends_or_returns() {
+        let mut world = World::new(1);
+        let levels = Levels { min: Level(0), max: Level::SNAPSHOTS };
+        world.connect(0, standing(Some((lineage(7, 3), member(0)))));
+        world.config.levels = levels;
+        world.peers.connected_mut(ProcessId(0)).unwrap().levels = Some(levels);
+        let (node, dispatcher) = (world.follower_of(0), Dispatcher::new(&world.config));
+        let mut reporter = Reporter::new(Time(0));
+        let mut grants_credit = |ms, refuses_appends| {
+            world.pass_ms(ms);
+            let own = Own { refuses_appends, ..Own::default() };
+            let (to, report) = reporter.tick(&node, &dispatcher, own, &world.view()).pop()?;
+            assert_eq!(to, ProcessId(0));
+            Some(report.credit?.bytes > 0)
+        };
+        assert_eq!([grants_credit(49, false), grants_credit(1, false)], [None, Some(true)]);
+        assert_eq!([grants_credit(1, true), grants_credit(1, true)], [Some(false), None]);
+        assert_eq!(grants_credit(1, false), Some(true));
+    }
+
+    #[test]
+    fn a_peer_at_level_0_is_told_that_a_witness_has_lost_logs() {
+        for (max, expected) in [(Level(0), (false, true)), (Level::LOG_STARTS, (true, false))] {
+            let peer = Peer { levels: Some(Levels { min: Level(0), max }), ..Peer::default() };
+            let mut message = PeerMessage::Report(Report { is_witness: true, ..Report::default() });
+            downgrade(&mut message, Some(&peer));
+            let PeerMessage::Report(report) = message else { unreachable!() };
+            assert_eq!((report.is_witness, report.lost_accepted), expected);
+        }
+    }
+}

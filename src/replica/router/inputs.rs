@@ -1,0 +1,432 @@
+//! The inputs from the runtime: time, links, messages from peers, and the host's logs.
+
+use raft::eraftpb::{Entry, Message, MessageType};
+
+use super::Replica;
+use crate::ids::{
+    Files, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time,
+};
+use crate::replica::bootstrap::{self, Bootstrap};
+use crate::replica::message::{PeerMessage, Report};
+use crate::replica::node::{validation, Node};
+use crate::replica::output::{Severity, WaitsFor};
+use crate::replica::payload::Chunk;
+use crate::replica::phase::Phase;
+use crate::replica::replication::{reports, windows};
+use crate::replica::snapshot::Snapshots;
+use crate::replica::submission_gate::RaftView;
+use crate::types::link::LinkStatus;
+
+impl Replica {
+    // Time.
+
+    /// Begins a turn of the event loop: the inputs follow, and then [`Replica::advance`].
+    pub fn begin_turn(&mut self, at: Time) {
+        self.clock.begin_turn(at);
+        let delays = !self.incarnation.is_shutting_down && self.clock.next_log_by().is_some();
+        self.with_node(|node| node.delay_commits(delays));
+    }
+
+    /// If a commit index is waiting to travel with the next entries, the time at which a turn
+    /// should begin so that it is sent without them.
+    pub fn commit_due(&self) -> Option<Time> {
+        let waits = self.node().is_some_and(Node::delays_a_commit);
+        waits.then(|| self.clock.next_log_by().unwrap_or(Time(0)))
+    }
+
+    /// Call this every `tick_ms`, or as rarely as [`Replica::ticks_until_due`] allows. A late call
+    /// counts as one tick.
+    pub fn tick(&mut self, now: Time) {
+        self.pass_ticks(now, 1);
+    }
+
+    /// The same after sleeping through `ticks - 1` ticks, as [`Replica::ticks_until_due`] allowed.
+    pub fn pass_ticks(&mut self, now: Time, ticks: u32) {
+        self.clock.tick(now);
+        self.tick_links();
+        match &mut self.phase {
+            Phase::Bootstrapping(_) => self.tick_bootstrap(),
+            Phase::Member(node) => {
+                (0..ticks).for_each(|_| node.tick(self.election_timeout.tick()));
+                self.out.writes.extend(node.commit_write());
+                self.observe_role();
+                self.tick_member();
+            }
+            Phase::Stopped => return,
+        }
+        let mut waits = std::mem::take(&mut self.waits);
+        for (severity, text) in waits.tick(&self.status_view()) {
+            self.log(severity, text);
+        }
+        self.waits = waits;
+        if self.reporter.is_standing_due(self.now()) {
+            self.announce_standing();
+        }
+    }
+
+    /// The number of ticks until one is needed. It exceeds 1 only if the shard has been idle for an
+    /// election timeout, and then no heartbeat or campaign is delayed.
+    pub fn ticks_until_due(&self) -> u32 {
+        let is_idle = self.clock.idle_ms() >= self.election_timeout.ms()
+            && self.waits_for() == WaitsFor::Nothing
+            && !self.snapshots.policy().is_busy();
+        let Some(node) = self.node().filter(|_| is_idle) else { return 1 };
+        let ticks = if node.is_leader() {
+            node.ticks_to_heartbeat()
+        } else {
+            let left = self.election.ticks_left(node.term(), node.election_elapsed_ticks());
+            left.min(node.heartbeat_ticks())
+        };
+        u32::try_from(ticks).unwrap_or(1).max(1)
+    }
+
+    /// Passes the transport's measurements on to everything that follows them.
+    fn tick_links(&mut self) {
+        let (leads, now) = (self.leads(), self.now());
+        let set_snapshot_window = |peer, bytes| self.snapshots.set_send_window(peer, bytes);
+        let window = windows::tick(&mut self.peers, &self.config, leads, now, set_snapshot_window);
+        self.leading.iter_mut().for_each(|leading| leading.set_window(window));
+        self.election_timeout.follow(windows::longest_round_trip_ms(&self.peers, &self.config));
+        self.election.set_timeout_ms(self.election_timeout.ms());
+    }
+
+    fn tick_member(&mut self) {
+        self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
+        let logs_wait = self.outbox.undecided_logs() > 0 || !self.gate.is_announced();
+        let (view, parts) = self.with_view();
+        if let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) {
+            leading.tick(node, logs_wait, &view);
+        }
+        self.election.tick();
+        self.send_transfer_request();
+        self.send_reports();
+        self.tick_log();
+        self.check_disk_writes();
+        self.tick_snapshots();
+        self.check_disk_reads();
+        if self.leads() {
+            self.tick_admission();
+            self.report_absent_members();
+            self.tick_transfer();
+        } else if self.gate.is_suspended() {
+            self.transfer.await_leader(self.now(), self.election_timeout.ms());
+        } else {
+            self.transfer.end(self.node().and_then(Node::leader), self.now());
+        }
+        self.explain_moves();
+        self.check_leader();
+        self.check_quorum();
+        self.check_round_trips();
+    }
+
+    fn send_reports(&mut self) {
+        let own = reports::Own {
+            droppable: self.retention.droppable(),
+            is_unfit_to_lead: self.snapshots.database().is_unfit_to_lead(),
+            refuses_appends: self.refuses_appends(),
+        };
+        let (view, parts) = self.with_view();
+        let Some(node) = parts.phase.node() else { return };
+        for (to, report) in parts.reporter.tick(node, parts.dispatcher, own, &view) {
+            self.send(to, PeerMessage::Report(report));
+        }
+    }
+
+    // Links.
+
+    /// A link to this incarnation of `peer` is up. It replaces any earlier one.
+    pub fn peer_up(&mut self, peer: ProcessId, run: RunId, levels: Levels) {
+        self.clock.mark_active();
+        let last_run = self.peers.get(peer).and_then(|peer| peer.last_run);
+        if last_run == Some(run) {
+            self.on_link_restored();
+        }
+        self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
+        self.peers.up(peer, run, levels, self.clock.last_tick());
+        if last_run.is_some_and(|last| last != run) {
+            // It may have lost acknowledged entries, if it runs from an old copy of its directory.
+            self.with_node(|node| {
+                node.members_of(peer).into_iter().for_each(|it| node.ask_anew(it))
+            });
+            self.on_process_ended(peer);
+        }
+        self.phase.bootstrap_mut().into_iter().for_each(|bootstrap| bootstrap.link_changed(peer));
+        // The table goes first, so that a peer with stale files counts the right voters.
+        self.send_member_table(peer);
+        self.send(peer, PeerMessage::Standing(self.standing()));
+    }
+
+    /// After [`Replica::peer_up`]: that incarnation was started with these files.
+    pub fn peer_has_files(&mut self, peer: ProcessId, files: Files) {
+        self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.files = files);
+    }
+
+    /// The link to `peer` is down.
+    pub fn peer_down(&mut self, peer: ProcessId) {
+        self.clock.mark_active();
+        let member = self.lineage_id().and_then(|lineage| self.peers.get(peer)?.member_in(lineage));
+        self.peers.down(peer);
+        self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
+        match (&mut self.phase, member) {
+            (Phase::Bootstrapping(bootstrap), _) => bootstrap.link_changed(peer),
+            (Phase::Member(node), Some(member)) => node.unreachable(member),
+            _ => {}
+        }
+    }
+
+    /// After [`Replica::peer_down`]: its port refuses connections, so it has probably ended.
+    pub fn peer_gone(&mut self, peer: ProcessId) {
+        self.clock.mark_active();
+        self.peers.ended(peer);
+        if self.config.timing.fast_failover && self.peers.get(peer).is_some_and(|it| it.has_ended) {
+            self.on_process_ended(peer);
+        }
+    }
+
+    /// Takes what the transport has measured on the link to `peer`. Call it regularly, and before
+    /// each heartbeat response, which is handled differently while the link has a backlog.
+    pub fn set_link(&mut self, peer: ProcessId, link: LinkStatus) {
+        self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.link = link);
+    }
+
+    /// Sets only [`LinkStatus::has_backlog`].
+    #[deprecated(note = "use `set_link`")]
+    pub fn set_backlog(&mut self, peer: ProcessId, backlog: bool) {
+        self.peers.connected_mut(peer).into_iter().for_each(|peer| peer.link.has_backlog = backlog);
+    }
+
+    /// The transport had no space for this message, and has dropped it.
+    pub fn not_sent(&mut self, to: ProcessId, message: &PeerMessage) {
+        match (message, self.phase.node_mut(), self.peers.connected_mut(to)) {
+            (PeerMessage::State(..), ..) => self.with_snapshots(|snapshots, view| {
+                snapshots.messages_lost(to, "the send queue is full", view);
+            }),
+            (PeerMessage::Raft(lineage, message), Some(node), Some(peer)) => {
+                windows::dropped(node, peer, *lineage, message);
+            }
+            _ => {}
+        }
+    }
+
+    // Messages.
+
+    /// A message from the connected incarnation of `from`. Those of other processes are ignored.
+    pub fn receive(&mut self, from: ProcessId, mut message: PeerMessage) {
+        let (now, moment) = (self.now(), self.clock.moment());
+        self.reads().into_iter().for_each(|mut reads| reads.take_round(from, &mut message));
+        let Some(peer) = self.peers.connected_mut(from) else { return };
+        peer.heard = Some(now);
+        peer.round_trips.receives(&mut message, moment);
+        if !peer.is_repeated(&message) {
+            self.clock.mark_active();
+        }
+        let highest_round = self.phase.bootstrap().map(Bootstrap::highest_round);
+        let view = validation::View { me: self.config.me, from, run: peer.run, highest_round };
+        if let Err(why) = view.validate(&message) {
+            return self.refuse_message(from, why);
+        }
+        match message {
+            PeerMessage::Standing(standing) => self.on_standing(from, standing),
+            PeerMessage::Raft(lineage, message) => self.on_raft(from, lineage, *message),
+            PeerMessage::Report(report) => self.on_report(from, report),
+            PeerMessage::Prefer(request) => self.propose_transfer_request(request),
+            PeerMessage::Welcome(lineage, id) => self.on_welcome(from, lineage, id),
+            PeerMessage::CutOff { lineage, term, reason } => {
+                self.on_cut_off(from, lineage, term, &reason);
+            }
+            PeerMessage::Restore(lineage) => self.on_restore(from, lineage),
+            PeerMessage::AskFitness(theirs) => self.on_survey(from, theirs),
+            PeerMessage::Fitness(theirs) => self.on_survey_answer(from, theirs),
+            PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => {
+                self.on_snapshot_message(from, message);
+            }
+            PeerMessage::Members(message) => self.on_member_message(from, *message),
+            PeerMessage::Read(lineage, message) => {
+                self.reads().into_iter().for_each(|mut it| it.receive(from, lineage, &message));
+            }
+            paxos => self.on_bootstrap_message(from, paxos),
+        }
+    }
+
+    fn on_raft(&mut self, from: ProcessId, lineage: u64, message: Message) {
+        let sender = self.peers.get(from).and_then(|peer| peer.member_in(lineage));
+        if self.incarnation.is_superseded
+            || self.lineage_id() != Some(lineage)
+            || sender.map(MemberId::get) != Some(message.from)
+        {
+            return;
+        }
+        self.check_acknowledged(from, lineage, &message);
+        let is_dropped = match message.get_msg_type() {
+            MessageType::MsgRequestPreVote | MessageType::MsgRequestVote => {
+                !self.on_vote_request(&message)
+            }
+            MessageType::MsgAppend => !message.entries.is_empty() && self.refuses_appends(),
+            MessageType::MsgTimeoutNow => self.declines_transfer(),
+            _ => false,
+        };
+        let now = self.now();
+        let Some(node) = self.phase.node_mut().filter(|_| !is_dropped) else { return };
+        let peer = self.peers.connected_mut(from);
+        if peer.is_some_and(|peer| windows::proves_no_loss(node, peer, &message, now)) {
+            return node.lives(&message);
+        }
+        if let Err(why) = node.step(message) {
+            self.refuse_message(from, why);
+        }
+        self.observe_role();
+    }
+
+    /// Notices a follower that has restarted without entries that it had acknowledged.
+    fn check_acknowledged(&mut self, from: ProcessId, lineage: u64, response: &Message) {
+        let Some(node) = self.phase.node_mut() else { return };
+        let Some(acknowledged) = node.has_forgotten(response) else { return };
+        let heartbeat = node.reproach(response.from);
+        self.send(from, PeerMessage::Raft(lineage, Box::new(heartbeat)));
+        let text = format!(
+            "{from} acknowledged entries up to {} but restarted with entries up to {}: its data \
+             directory is an old copy, or has lost synced writes. The missing entries are being \
+             sent again; until now it could have voted for a leader that lacks them",
+            acknowledged.0, response.reject_hint
+        );
+        self.remind("forgotten", "", Severity::Warning, text);
+    }
+
+    fn on_report(&mut self, from: ProcessId, report: Report) {
+        let is_log_full = self.dispatcher.memory(self.node()).is_full();
+        let holder = self.retention.holding().filter(|_| is_log_full).map(|it| it.member);
+        let (bounds, now) = (self.config.limits.window_bounds(), self.now());
+        let Some(peer) = self.peers.connected_mut(from) else { return };
+        if let Some(node) = self.phase.node().filter(|node| node.is_leader()) {
+            // Only a later leader can have delivered more, and its first heartbeat is on its way.
+            if report.delivered > node.last_index() {
+                return;
+            }
+            windows::credit_granted(node, peer, &report, holder, bounds, now);
+        }
+        peer.report = Some(report);
+        if self.leader_process() == Some(from) {
+            self.retention.heard_from_leader(report.droppable);
+        }
+    }
+
+    /// A leader of an earlier release has stopped replicating to this process.
+    fn on_cut_off(&mut self, by: ProcessId, lineage: u64, term: Term, reason: &str) {
+        // A deposed leader cannot speak for the current one.
+        let is_current = |node: &Node| node.lineage().id == lineage && term >= node.term();
+        if !self.node().is_none_or(is_current) {
+            return;
+        }
+        let text = format!(
+            "the leader, {by}, runs an earlier release and does not replicate to this process; \
+             replication resumes once an upgraded process leads: {reason}"
+        );
+        self.remind("cut off", "", Severity::Error, text);
+        // This ends a suspended leadership.
+        self.gate.observe(RaftView::Following { leader: Some(by) }, self.now());
+    }
+
+    fn refuse_message(&mut self, from: ProcessId, why: &str) {
+        self.peers.refused_messages += 1;
+        self.remind(
+            "refused",
+            "",
+            Severity::Warning,
+            format!("refused a message of {from}: {why}"),
+        );
+    }
+
+    // The host's logs.
+
+    /// Takes accepted logs, in the order of their partition. If the gate has closed, they are lost.
+    pub fn submit(&mut self, chunk: Chunk) {
+        self.clock.logs_submitted();
+        self.accept(chunk);
+        if self.gate.is_closed() {
+            self.lose_queued();
+        }
+    }
+
+    /// Takes accepted logs that were in an intake queue when it closed. They are lost, even if this
+    /// replica leads again.
+    pub fn surrender(&mut self, chunk: Chunk) {
+        self.clock.mark_active();
+        self.accept(chunk);
+        self.lose_queued();
+    }
+
+    fn accept(&mut self, chunk: Chunk) {
+        self.outbox.push(chunk);
+        if self.snapshots.log_accepted() {
+            self.with_snapshots(Snapshots::invalidate);
+        }
+    }
+
+    /// Whether the outbox of `partition` has space. If not, leave logs in the intake queue, where
+    /// small ones are batched.
+    pub fn wants(&self, partition: PartitionId) -> bool {
+        self.outbox.queued_bytes(partition) < self.config.limits.outbox_bytes
+    }
+
+    /// The logs that were accepted here and have no outcome yet.
+    pub fn undecided_logs(&self) -> u64 {
+        self.outbox.undecided_logs() + self.dispatcher.backlog().undelivered_logs()
+    }
+
+    /// The XXH3 of an undecided entry's payload, if its submitter has computed it.
+    pub fn checksum_of(&self, entry: &Entry) -> Option<u64> {
+        self.outbox.checksum_of(LogIndex(entry.index), Term(entry.term))
+    }
+
+    /// The write with this id, and all before it, are on disk.
+    pub fn persisted(&mut self, write: u64) {
+        self.with_node(|node| node.persisted(write));
+        self.announce_identity();
+        self.observe_role();
+    }
+
+    /// The callbacks of `partition` have returned for all slots up to `slot`.
+    pub fn delivered(&mut self, partition: PartitionId, slot: Slot) {
+        self.clock.mark_active();
+        self.dispatcher.delivered(partition, slot);
+    }
+
+    /// Starts a read barrier, and returns the number with which `Event::Read` reports its end. It
+    /// succeeds once everything that was committed before this call has been delivered here.
+    pub fn start_read(&mut self, timeout_ms: u64) -> u64 {
+        self.clock.mark_active();
+        self.barriers.start(self.clock.moment().plus_millis(timeout_ms))
+    }
+
+    /// An apply worker's progress may end a read barrier.
+    pub fn read_awaits_delivery(&self) -> bool {
+        self.barriers.awaits_delivery()
+    }
+
+    // Shutdown.
+
+    /// Announces the shutdown. The replica never campaigns again, but still acknowledges and delivers.
+    pub fn say_goodbye(&mut self) {
+        self.clock.mark_active();
+        if !std::mem::replace(&mut self.incarnation.is_shutting_down, true) {
+            self.announce_standing();
+        }
+        self.poll_snapshots();
+        // No further log will carry the commit index.
+        self.with_node(|node| node.delay_commits(false));
+    }
+
+    /// Whether the undecided logs can no longer be committed, so that waiting for them is useless.
+    pub fn drain_is_hopeless(&self) -> bool {
+        let Some(node) = self.node().filter(|_| !self.is_excluded()) else { return true };
+        // What is left was never proposed, and this replica will not lead again.
+        let is_stranded = self.incarnation.is_shutting_down && !node.is_leader();
+        is_stranded && self.outbox.is_settled() || bootstrap::is_dissolving(node, &self.view())
+    }
+
+    /// The drain has timed out, so the logs that were never proposed are lost. Proposed ones may
+    /// still commit; the caller counts them as lost once this replica is gone.
+    pub fn abandon_undecided(&mut self) {
+        self.lose_queued();
+    }
+}

@@ -1,0 +1,433 @@
+//! Routes the events that decide who leads to `election/`, `transfer/`, `timing/` and the gate.
+
+use raft::eraftpb::Message;
+
+use super::Replica;
+use crate::ids::{LogIndex, ProcessId, Term};
+use crate::replica::control::Preference;
+use crate::replica::election::{self, RaftState, Verdict};
+use crate::replica::leader::Leading;
+use crate::replica::message::{Fitness, PeerMessage};
+use crate::replica::node::Node;
+use crate::replica::output::{Event, Leadership, Severity};
+use crate::replica::payload::encode_control;
+use crate::replica::phase::Phase;
+use crate::replica::submission_gate::{NeverLeads, RaftView};
+use crate::replica::timing::round_trips;
+use crate::replica::transfer::{self, Applied, Target};
+use crate::types::snapshot::DatabaseState;
+
+impl Replica {
+    // The host's requests.
+
+    /// Sets the preferred leader. The request is repeated until it is in the log.
+    pub fn set_preferred(&mut self, preferred: Option<ProcessId>) {
+        self.clock.mark_active();
+        self.transfer_requests.request(self.config.origin(), preferred);
+    }
+
+    /// Whether this process can become the leader before it is restarted.
+    ///
+    /// # Errors
+    /// The reason why it cannot.
+    pub fn can_lead(&self) -> Result<(), NeverLeads> {
+        let view = self.view();
+        Err(match () {
+            _ if view.is_removed() || self.registry.is_leaving(self.config.me) => NeverLeads::Out,
+            _ if !view.may_vote() => NeverLeads::Learner,
+            _ if view.is_leaving => NeverLeads::Leaving,
+            _ if view.is_superseded => NeverLeads::Out,
+            _ if !view.has_database => NeverLeads::Witness,
+            _ => return Ok(()),
+        })
+    }
+
+    /// Asks for leadership, and keeps the host's logs for it meanwhile.
+    ///
+    /// # Errors
+    /// As [`Replica::can_lead`]. Nothing is requested then.
+    pub fn seek_leadership(&mut self) -> Result<(), NeverLeads> {
+        self.can_lead()?;
+        self.gate.seek(self.now());
+        self.set_preferred(Some(self.config.me));
+        Ok(())
+    }
+
+    /// After `Gate::Hold`: everything that the intake queues had accepted has been submitted.
+    pub fn intakes_drained(&mut self) {
+        self.transfer.intakes_drained();
+    }
+
+    // Changes of role.
+
+    /// Follows the role of the Raft node. Called after everything that may have changed it.
+    pub(super) fn observe_role(&mut self) {
+        let now = self.now();
+        let view = match &self.phase {
+            Phase::Stopped => return,
+            _ if self.is_excluded() => RaftView::Following { leader: None },
+            Phase::Member(node) if node.is_leader() => {
+                self.leading.take_if(|leading| leading.term() != node.term());
+                let leading = self.leading.get_or_insert_with(|| {
+                    // Reports to a former leader do not show what the change of leader has lost.
+                    self.peers.forget_reports();
+                    self.retention.begin_leadership();
+                    // Nothing has been proposed yet, so the last entry is the first of the term.
+                    Leading::new(node.term(), node.last_index(), now)
+                });
+                let since = leading.first_index();
+                if self.has_database() && !self.snapshots.policy().suspends_leadership() {
+                    RaftView::Leading { since }
+                } else {
+                    RaftView::Following { leader: None }
+                }
+            }
+            Phase::Member(node) if node.leader().is_some() => {
+                RaftView::Following { leader: self.leader_process() }
+            }
+            Phase::Member(_) | Phase::Bootstrapping(_) => RaftView::Leaderless,
+        };
+        let leader = self.node().and_then(Node::leader);
+        if let Some(node) = self.phase.node() {
+            leader.into_iter().for_each(|leader| self.peers.note_leader(node.term(), leader));
+            if view != RaftView::Leaderless {
+                self.election.leader_known();
+            }
+        }
+        if !self.leads() {
+            self.leading = None;
+            // This cannot wait for the next tick, by which this process may lead again.
+            if matches!(view, RaftView::Following { .. }) {
+                self.transfer.end(leader, now);
+            }
+        }
+        self.gate.observe(view, now);
+    }
+
+    /// Tells the host of changes of leadership, and opens or closes the gate for its logs.
+    pub(super) fn update_gate(&mut self) {
+        self.check_host_files();
+        self.observe_role();
+        let term = match &self.phase {
+            Phase::Bootstrapping(_) => Term(0),
+            Phase::Member(node) => node.term(),
+            Phase::Stopped => return,
+        };
+        let policy = self.snapshots.policy();
+        let delivered = if policy.delays_announcement() || self.awaits_substitute() {
+            LogIndex(0)
+        } else {
+            self.dispatcher.streams().delivered_index()
+        };
+        let holds = self.transfer.is_active() || policy.holds_submitters();
+        let (now, events) = (self.clock.last_tick(), &mut self.out.events);
+        let first_event = events.len();
+        let loses = self.gate.update(now, term, self.config.me, delivered, holds, events);
+        for event in &events[first_event..] {
+            match event {
+                Event::Leadership(Leadership::Gained { .. }) => self.snapshots.became_leader(),
+                Event::Leadership(Leadership::Lost) => self.snapshots.lost_leadership(),
+                _ => {}
+            }
+        }
+        self.run_snapshot_actions();
+        if loses && !self.outbox.is_queue_empty() {
+            self.lose_queued();
+        }
+    }
+
+    pub(super) fn report_absent_members(&mut self) {
+        let (view, parts) = self.with_view();
+        let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) else { return };
+        for change in leading.absent.update(node, &view) {
+            let Some(followers) = self.followers() else { return };
+            let is_on_disk = followers.node.log().has_older();
+            let (severity, text) = change.notice(is_on_disk, followers.survives());
+            self.log(severity, text);
+        }
+    }
+
+    // Elections.
+
+    fn preferred(&self) -> Option<ProcessId> {
+        let stays =
+            |&it: &ProcessId| !self.registry.is_leaving(it) && !self.registry.is_removed(it);
+        self.transfer_requests.preferred().filter(stays)
+    }
+
+    fn election_view(&self) -> election::View {
+        let (config, database, node) = (&self.config, self.snapshots.database(), self.node());
+        election::View {
+            now: self.now(),
+            moment: self.clock.moment(),
+            round_trip_ms: self.peers.round_trip_ms(),
+            raft: node.map(RaftState::of),
+            database: election::Database {
+                is_complete: self.has_database(),
+                is_loading: self.is_loading(),
+                is_unfit: database.is_unfit_to_lead(),
+                has_backlog: self.dispatcher.backlog().is_active(),
+                has_snapshots: database.has_snapshots(),
+            },
+            takes_part: self.takes_part(),
+            sees_majority: self.sees_a_majority(),
+            is_designated: config.designated == Some(config.me) && config.campaign_at_start,
+            is_preferred: self.preferred() == Some(config.me),
+            has_accepted: self.outbox.undecided_logs() > 0,
+            voters_to_survey: node
+                .map(|node| election::voters_to_survey(node, &self.peers))
+                .unwrap_or_default(),
+        }
+    }
+
+    fn run_election_actions(&mut self, actions: Vec<election::Action>) {
+        use election::Action;
+        for action in actions {
+            match action {
+                Action::Send(to, message) => self.send(to, message),
+                Action::Log(text) => self.log(Severity::Info, text),
+                Action::RestartTimer => self.with_node(Node::restart_election_timer),
+                Action::ForgetLeader => self.step_down(),
+                Action::Campaign => {
+                    self.with_node(Node::campaign);
+                    self.observe_role();
+                }
+            }
+        }
+    }
+
+    /// Becomes a follower without a leader, in the same term.
+    fn step_down(&mut self) {
+        self.with_node(Node::step_down);
+        self.observe_role();
+    }
+
+    pub(super) fn campaign_if_due(&mut self) {
+        if self.election.needs_poll() {
+            let actions = self.election.poll(&self.election_view(), &mut self.rng);
+            self.run_election_actions(actions);
+        }
+    }
+
+    pub(super) fn draw_timeout(&mut self) {
+        self.election.draw_timeout(&self.election_view(), &mut self.rng);
+    }
+
+    pub(super) fn on_survey(&mut self, from: ProcessId, theirs: Fitness) {
+        let actions = self.election.survey_received(from, &theirs, &self.election_view());
+        self.run_election_actions(actions);
+    }
+
+    pub(super) fn on_survey_answer(&mut self, from: ProcessId, theirs: Fitness) {
+        self.election.survey_answered(from, &theirs, &self.election_view());
+    }
+
+    /// Returns whether raft-rs should get this request for a vote or a pre-vote.
+    pub(super) fn on_vote_request(&mut self, request: &Message) -> bool {
+        let now = self.now();
+        let Some(node) = self.phase.node_mut() else { return false };
+        let verdict = self.election.vote_requested(request, &RaftState::of(node), now);
+        if verdict == Verdict::Yield {
+            node.step_down();
+        }
+        verdict != Verdict::Ignore
+    }
+
+    pub(super) fn on_link_restored(&mut self) {
+        if self.leads() || self.gate.is_suspended() {
+            return;
+        }
+        let (voters, now) = (&self.config.voters, self.now());
+        let peers = self.peers.all().filter(|(process, _)| voters.contains(process));
+        let heard = peers.filter_map(|(_, peer)| peer.heard);
+        self.election.link_restored(heard, voters.len(), self.election_timeout.ms(), now);
+    }
+
+    pub(super) fn on_process_ended(&mut self, process: ProcessId) {
+        if !self.leads() && self.leader_process() == Some(process) {
+            let actions = self.election.leader_ended(&self.election_view(), &mut self.rng);
+            self.run_election_actions(actions);
+        }
+    }
+
+    pub(super) fn check_leader(&mut self) {
+        let actions = self.election.check_leader(&self.election_view());
+        self.run_election_actions(actions);
+    }
+
+    /// A follower has no current measurements, because only leaders get responses.
+    pub(super) fn check_round_trips(&mut self) {
+        if !self.leads() && self.leader_process().is_some() {
+            return;
+        }
+        let (voters, election_ms) = (&self.config.voters, self.election_timeout.ms());
+        if let Some(text) =
+            round_trips::check_timeout(self.peers.round_trips(), voters, election_ms)
+        {
+            self.remind("round trips", "", Severity::Warning, text);
+        }
+    }
+
+    // Leadership transfer.
+
+    fn transfer_view(&self) -> Option<transfer::View> {
+        let (node, database, view) = (self.node()?, self.snapshots.database(), self.view());
+        let keeps_up = |index| self.leading.as_ref().is_some_and(|it| it.keeps_up(index));
+        Some(transfer::View {
+            now: view.now,
+            election_ms: view.election_ms,
+            me: self.config.me,
+            preferred: self.preferred(),
+            term: node.term(),
+            log_start: node.log().start(),
+            commit: node.commit_index(),
+            last_index: node.last_index(),
+            is_announced: self.gate.is_announced(),
+            unannounced_ms: self.unannounced_ms(),
+            is_shutting_down: view.is_leaving,
+            is_being_removed: self.registry.is_leaving(self.config.me),
+            has_database: view.has_database,
+            has_snapshots: database.has_snapshots(),
+            needs_reload: database.needs_reload(),
+            has_backlog: self.dispatcher.backlog().is_active(),
+            is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
+            followers: transfer::followers(node, &view, &self.snapshots, keeps_up),
+        })
+    }
+
+    fn unannounced_ms(&self) -> Option<u64> {
+        let leading = self.leading.as_ref().filter(|_| !self.gate.is_announced())?;
+        Some(leading.led_ms(self.now()))
+    }
+
+    fn run_transfer_actions(&mut self, actions: Vec<transfer::Action>) {
+        use transfer::Action;
+        for action in actions {
+            match action {
+                Action::Prepare(target) => self.prepare_transfer(target),
+                Action::Transfer(member) => self.with_node(|node| node.transfer_to(member)),
+                Action::Abort => self.with_node(Node::abort_transfer),
+                Action::Reelect => self.with_node(Node::lead_anew),
+                Action::StepDown => self.with_node(Node::step_down),
+                Action::Log(severity, text) => self.log(severity, text),
+                Action::Warn(subject, text) => self.remind(subject, "", Severity::Warning, text),
+            }
+        }
+    }
+
+    /// Called on each tick of a leader.
+    pub(super) fn tick_transfer(&mut self) {
+        let Some(view) = self.transfer_view() else { return };
+        let resignation = self.leading.as_mut().map(|leading| &mut leading.resignation);
+        let actions = self.transfer.plan(&view, resignation);
+        self.run_transfer_actions(actions);
+        let Some(view) = self.transfer_view() else { return };
+        let actions = self.transfer.advance(&view);
+        self.run_transfer_actions(actions);
+        self.observe_role();
+    }
+
+    fn prepare_transfer(&mut self, target: Option<Target>) {
+        let to = target.map(|target| target.process);
+        if let Some(node) = self.phase.node().filter(|_| to.is_some()) {
+            self.snapshots.set_outrun_peers(transfer::outrun_peers(node, &self.peers));
+        }
+        let is_ready = self.with_snapshots(|snapshots, view| snapshots.prepare_transfer(to, view));
+        let Some(target) = target.filter(|_| is_ready) else { return };
+        let Some(view) = self.transfer_view() else { return };
+        let actions = self.transfer.prepared(target, &view);
+        self.run_transfer_actions(actions);
+    }
+
+    /// Whether to ignore the leader's call to campaign. Its view of this replica may be out of
+    /// date, and raft-rs would first scan all unapplied entries, which may be a whole log on disk.
+    pub(super) fn declines_transfer(&self) -> bool {
+        self.incarnation.is_shutting_down
+            || self.snapshots.database().is_unfit_to_lead()
+            || self.node().is_some_and(Node::applies_from_disk)
+            || !self.outbox.is_settled()
+    }
+
+    /// The host is not told that it leads while a replica with a clean database may take over.
+    pub(super) fn awaits_substitute(&self) -> bool {
+        let policy = self.snapshots.policy();
+        let is_clean = |voter: &ProcessId| {
+            policy.sources.get(*voter).is_some_and(|its| its.database == DatabaseState::Clean)
+        };
+        self.unannounced_ms().is_some_and(|ms| ms < self.config.timing.slow_member_ms)
+            && policy.database.needs_reload()
+            && self.config.voters.iter().any(is_clean)
+    }
+
+    pub(super) fn send_transfer_request(&mut self) {
+        let Some(request) = self.transfer_requests.due(self.now()) else { return };
+        if self.leads() {
+            self.propose_transfer_request(request);
+        } else if let Some(leader) = self.leader_process() {
+            self.send(leader, PeerMessage::Prefer(request));
+        }
+    }
+
+    pub(super) fn propose_transfer_request(&mut self, request: Preference) {
+        let entry = encode_control(self.config.origin(), &request.encode());
+        let Some(node) = self.phase.node_mut() else { return };
+        if self.transfer_requests.is_new_in(node.term(), &request)
+            && node.propose(std::iter::once(entry)).is_some()
+        {
+            self.transfer_requests.was_proposed(&request);
+        }
+    }
+
+    pub(super) fn apply_transfer_request(&mut self, request: Preference) {
+        let applied = self.transfer_requests.apply(request);
+        if applied != Applied::Void {
+            self.transfer.request_committed();
+        }
+        if applied == Applied::Changes {
+            let leader = request.preferred.map_or("nobody".to_owned(), |it| it.to_string());
+            let by = request.origin.process;
+            self.log(
+                Severity::Info,
+                format!("the preferred leader is now {leader}, as {by} asked"),
+            );
+        }
+    }
+
+    // The disk.
+
+    pub(super) fn check_disk_writes(&mut self) {
+        let Some(held_up_at) = self.node().map(Node::held_up_at) else { return };
+        self.disk.tick(held_up_at);
+        let reason = self.disk.reason_to_step_down(self.election_timeout.ms());
+        if let Some(text) = reason.filter(|_| self.leads()) {
+            self.log(Severity::Warning, text);
+            self.step_down();
+        }
+    }
+
+    /// Reports failed reads. A leader that cannot read entries for a follower can still serve, and
+    /// the majority may need it, so it requests a transfer instead of stepping down.
+    pub(super) fn check_disk_reads(&mut self) {
+        let node = self.node().filter(|_| self.disk.may_retry_read(self.now()));
+        if let Some(unread) = node.and_then(Node::take_unread) {
+            let severity = if unread.is_passing { Severity::Warning } else { Severity::Error };
+            let text = format!("cannot read the entries that a member needs: {}", unread.error);
+            self.remind("read for member", "", severity, text);
+            let voters = self.followers().map(|it| it.voters()).unwrap_or_default();
+            if let Some(to) = self.disk.read_failed(&unread, &voters, self.now()) {
+                let text = format!(
+                    "requesting a leadership transfer to {to}, which has those entries; once \
+                     another process leads and all replicas vote, stop this one, move its \
+                     raft.data_dir away and start it again"
+                );
+                self.log(Severity::Error, text);
+                self.set_preferred(Some(to));
+            }
+        }
+        // Taking the error allows another attempt.
+        if let Some(error) = self.node().and_then(|node| node.log().take_put_off()) {
+            let text = format!("cannot read the entries to deliver: {error}; retrying");
+            self.remind("read to deliver", "", Severity::Warning, text);
+        }
+    }
+}

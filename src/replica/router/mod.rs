@@ -1,0 +1,328 @@
+//! [`Replica`] owns the components. It builds their views, passes events to them and carries out
+//! what they decide. Only the files in this folder can access its fields.
+//!
+//! - `inputs.rs`: time, links, messages and submissions
+//! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
+//! - `leadership.rs`: elections, leadership transfer and changes of role
+//! - `membership.rs`: how this process becomes a member, and how the members change
+//! - `snapshots.rs`: snapshots and compaction
+
+mod inputs;
+mod leadership;
+mod membership;
+mod snapshots;
+mod turn;
+
+use rand::rngs::SmallRng;
+use rand::SeedableRng as _;
+
+use crate::ids::{ProcessId, Time};
+
+use super::bootstrap::{self, Bootstrap, Identity, QuorumWatch};
+use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
+use super::election::{Election, ElectionTimeout};
+use super::leader::{Followers, Leading};
+use super::logs::dispatcher::Dispatcher;
+use super::logs::history::History;
+use super::logs::outbox::Outbox;
+use super::logs::retention::Retention;
+use super::membership::peers::Peers;
+use super::membership::registry::Registry;
+use super::membership::View;
+use super::message::{PeerMessage, Standing};
+use super::node::Node;
+use super::output::{Event, Outputs, PeerView, Severity, Status, WaitsFor};
+use super::phase::Phase;
+use super::reads::Barriers;
+use super::replication::{reports, Reporter};
+use super::snapshot::{Compactor, Snapshots};
+use super::status::{self, WaitLog};
+use super::submission_gate::Leadership;
+use super::throttle::Throttle;
+use super::timing::clock::Clock;
+use super::timing::disk_monitor::DiskMonitor;
+use super::transfer::{Transfer, TransferRequests};
+
+/// Facts about this start of the process.
+#[derive(Default)]
+struct Incarnation {
+    is_shutting_down: bool,
+    /// It has met a later generation of its lineage, and has stopped serving.
+    is_superseded: bool,
+    has_forced_new_cluster: bool,
+}
+
+/// The components that may be changed while a [`View`] is borrowed.
+struct Parts<'a> {
+    phase: &'a mut Phase,
+    identity: &'a mut Identity,
+    quorum: &'a mut QuorumWatch,
+    reporter: &'a mut Reporter,
+    rng: &'a mut SmallRng,
+    leading: Option<&'a mut Leading>,
+    dispatcher: &'a Dispatcher,
+}
+
+/// One replica of a shard, without I/O.
+pub struct Replica {
+    config: ReplicaConfig,
+    clock: Clock,
+    rng: SmallRng,
+    incarnation: Incarnation,
+    phase: Phase,
+
+    peers: Peers,
+    registry: Registry,
+    identity: Identity,
+    quorum: QuorumWatch,
+    reporter: Reporter,
+
+    election: Election,
+    election_timeout: ElectionTimeout,
+    /// Exists only while this member is the Raft leader.
+    leading: Option<Leading>,
+    /// What the host has been told about leadership, and whether it may submit.
+    gate: Leadership,
+    transfer_requests: TransferRequests,
+    transfer: Transfer,
+    disk: DiskMonitor,
+
+    outbox: Outbox,
+    dispatcher: Dispatcher,
+    history: History,
+    retention: Retention,
+    barriers: Barriers,
+
+    snapshots: Snapshots,
+    compactor: Compactor,
+
+    waits: WaitLog,
+    throttle: Throttle,
+    out: Outputs,
+}
+
+impl Replica {
+    /// A replica that has no peers yet, or the member that `recovered` describes.
+    pub fn new(
+        mut config: ReplicaConfig,
+        recovered: Option<Recovered>,
+    ) -> Result<Self, NotResumed> {
+        let now = config.now;
+        let all = processes(&config.voters, &config.learners, config.former.as_ref());
+        let is_alone = all.len() == 1;
+        let mut replica = Self {
+            clock: Clock::new(now, config.timing.commit_wait_us),
+            rng: SmallRng::seed_from_u64(config.seed),
+            incarnation: Incarnation::default(),
+            phase: Phase::Stopped,
+            peers: Peers::new(all.into_iter().filter(|&process| process != config.me)),
+            registry: Registry::default(),
+            identity: Identity::default(),
+            quorum: QuorumWatch::default(),
+            reporter: Reporter::new(now),
+            election: Election::new(&config.timing, now),
+            election_timeout: ElectionTimeout::new(&config.timing),
+            leading: None,
+            gate: Leadership::new(config.designated == Some(config.me)),
+            transfer_requests: TransferRequests::new(config.preferred, config.voters.clone()),
+            transfer: Transfer::default(),
+            disk: DiskMonitor::new(config.timing.tick_ms),
+            outbox: Outbox::new(&config.partitions),
+            dispatcher: Dispatcher::new(&config),
+            history: History::new(config.spill.take()),
+            retention: Retention::default(),
+            barriers: Barriers::default(),
+            snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
+            compactor: Compactor::new(&config),
+            waits: WaitLog::default(),
+            throttle: Throttle::default(),
+            out: Outputs::default(),
+            config,
+        };
+        replica.config.members.take().iter().for_each(|table| replica.learn_member_table(table));
+        match recovered {
+            Some(recovered) => replica.resume(recovered)?,
+            None => {
+                replica.phase = Phase::Bootstrapping(Box::new(Bootstrap::new(&replica.view(), 0)));
+            }
+        }
+        Ok(replica)
+    }
+
+    /// The current state, for the operator.
+    pub fn status(&self) -> Status {
+        status::report(&self.status_view())
+    }
+
+    /// What keeps this replica from serving, if anything.
+    pub fn waits_for(&self) -> WaitsFor {
+        status::waits_for(&self.status_view())
+    }
+
+    /// What this process knows about each of the others.
+    pub fn peer_views(&self) -> Vec<PeerView> {
+        status::peers(self.node(), &self.view())
+    }
+
+    /// Whether enough voters are connected to elect a leader.
+    pub fn sees_a_majority(&self) -> bool {
+        self.node().is_some_and(|node| bootstrap::sees_majority(node, &self.identity, &self.view()))
+    }
+
+    // Views.
+
+    fn view(&self) -> View<'_> {
+        View {
+            config: &self.config,
+            peers: &self.peers,
+            registry: &self.registry,
+            now: self.now(),
+            election_ms: self.election_timeout.ms(),
+            round_trip_ms: self.peers.round_trip_ms(),
+            is_leaving: self.incarnation.is_shutting_down,
+            is_superseded: self.incarnation.is_superseded,
+            has_database: self.has_database(),
+        }
+    }
+
+    fn with_view(&mut self) -> (View<'_>, Parts<'_>) {
+        let View {
+            now, election_ms, round_trip_ms, is_leaving, is_superseded, has_database, ..
+        } = self.view();
+        let Self { config, peers, registry, phase, identity, quorum, reporter, rng, .. } = self;
+        let (leading, dispatcher) = (self.leading.as_mut(), &self.dispatcher);
+        let view = View {
+            config,
+            peers,
+            registry,
+            now,
+            election_ms,
+            round_trip_ms,
+            is_leaving,
+            is_superseded,
+            has_database,
+        };
+        (view, Parts { phase, identity, quorum, reporter, rng, leading, dispatcher })
+    }
+
+    /// `None` unless this replica leads.
+    fn followers(&self) -> Option<Followers<'_>> {
+        let (node, leading) =
+            (self.node().filter(|node| node.is_leader())?, self.leading.as_ref()?);
+        let (sources, droppable) = (self.snapshots.policy().sources, self.retention.droppable());
+        Some(Followers { view: self.view(), node, leading, sources, droppable })
+    }
+
+    fn status_view(&self) -> status::View<'_> {
+        status::View {
+            shard: self.view(),
+            phase: &self.phase,
+            followers: self.followers(),
+            gate: &self.gate,
+            dispatcher: &self.dispatcher,
+            history: &self.history,
+            retention: &self.retention,
+            snapshots: self.snapshots.policy(),
+            snapshot_view: self.snapshot_view(),
+            is_blank: self.is_blank(),
+            is_loading: self.is_loading(),
+            is_transferring: self.transfer.is_active(),
+            has_lost_quorum: self.quorum.is_lost(),
+            has_forced_new_cluster: self.incarnation.has_forced_new_cluster,
+            has_stalled_disk: self.disk.has_stalled_for(self.election_timeout.ms()),
+            awaits_first_campaign: self.election.awaits_first_campaign(self.now()),
+            awaits_substitute: self.awaits_substitute(),
+        }
+    }
+
+    /// The time of the last tick.
+    fn now(&self) -> Time {
+        self.clock.last_tick()
+    }
+
+    fn node(&self) -> Option<&Node> {
+        self.phase.node()
+    }
+
+    fn lineage_id(&self) -> Option<u64> {
+        self.node().map(|node| node.lineage().id)
+    }
+
+    /// This member is the Raft leader. Its host may not have been told yet.
+    fn leads(&self) -> bool {
+        self.node().is_some_and(Node::is_leader)
+    }
+
+    fn leader_process(&self) -> Option<ProcessId> {
+        self.peers.leader_of(self.node()?)
+    }
+
+    fn is_removed(&self) -> bool {
+        self.registry.is_removed(self.config.me)
+    }
+
+    /// The shard continues without this replica.
+    fn is_excluded(&self) -> bool {
+        self.incarnation.is_superseded || self.is_removed()
+    }
+
+    /// The process is neither shutting down nor excluded from the shard.
+    fn takes_part(&self) -> bool {
+        !self.incarnation.is_shutting_down && !self.is_excluded()
+    }
+
+    /// It is a member of a lineage, and has no term, vote or entry.
+    fn is_blank(&self) -> bool {
+        self.identity.taken().is_some() && self.node().is_some_and(Node::is_blank)
+    }
+
+    // Outputs.
+
+    fn with_node(&mut self, act: impl FnOnce(&mut Node)) {
+        self.phase.node_mut().map(act);
+    }
+
+    fn send(&mut self, to: ProcessId, mut message: PeerMessage) {
+        reports::downgrade(&mut message, self.peers.get(to));
+        self.out.messages.push((to, message));
+    }
+
+    fn standing(&self) -> Standing {
+        Standing {
+            member: self.identity.taken().cloned(),
+            blank: self.is_blank(),
+            leaving: self.incarnation.is_shutting_down,
+            is_witness: self.node().is_some() && !self.has_database(),
+            log_end: self.node().map_or_else(Default::default, Node::log_end),
+        }
+    }
+
+    fn announce_standing(&mut self) {
+        self.reporter.standing_sent(self.now());
+        let standing = self.standing();
+        for peer in self.peers.connected_processes() {
+            self.send(peer, PeerMessage::Standing(standing.clone()));
+        }
+    }
+
+    /// Logs an event.
+    fn log(&mut self, severity: Severity, text: impl Into<String>) {
+        self.out.events.push(Event::Notice(severity, text.into()));
+    }
+
+    /// Logs a lasting condition at growing intervals. `what` distinguishes conditions with the same
+    /// `subject`.
+    fn remind(&mut self, subject: &'static str, what: &str, severity: Severity, text: String) {
+        if self.throttle.allows(subject, what.to_owned(), self.now()) {
+            self.log(severity, text);
+        }
+    }
+
+    /// Stops for good. Nothing is acknowledged from here on.
+    fn stop(&mut self, reason: String) {
+        self.phase = Phase::Stopped;
+        self.out.messages.clear();
+        self.out.writes.clear();
+        self.out.events.push(Event::Fatal(reason));
+    }
+}

@@ -1,0 +1,371 @@
+//! Routes events to the components in `snapshot/`, and carries out their actions.
+
+use raft::eraftpb::Entry;
+
+use super::Replica;
+use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
+use crate::replica::control::Control;
+use crate::replica::log_start::LogStart;
+use crate::replica::message::PeerMessage;
+use crate::replica::output::{Event, Severity};
+use crate::replica::payload::encode_control;
+use crate::replica::replication::windows;
+use crate::replica::snapshot::{self, Action, Snapshots, View};
+use crate::types::backup::Holdings;
+use crate::types::snapshot::{DatabaseState, HostProfile, RefusalKind, SnapshotEvent};
+
+impl Replica {
+    // The inputs from the runtime.
+
+    /// Sets the host's snapshot callbacks and declarations.
+    pub fn set_host_profile(&mut self, host: HostProfile) {
+        self.snapshots.set_host(host);
+    }
+
+    /// Reports the result of an [`Event::Snapshot`].
+    pub fn snapshot_event(&mut self, event: SnapshotEvent) {
+        self.with_snapshots(|snapshots, view| snapshots.handle_event(event, view));
+    }
+
+    /// Reports that one or more logs were not accepted.
+    pub fn log_refused(&mut self, kind: RefusalKind) {
+        self.with_snapshots(|snapshots, view| snapshots.log_refused(kind, view));
+    }
+
+    /// Starts the operator's snapshot command. The status shows its result.
+    ///
+    /// # Errors
+    /// The reason why it cannot start.
+    pub fn request_snapshot(&mut self, adopt: bool) -> Result<(), String> {
+        self.snapshots.policy().check_request(adopt, &self.snapshot_view())?;
+        if adopt && !self.all_support_adoption() {
+            return Err(format!(
+                "adoption needs {} on every member; start and upgrade all replicas, and remove \
+                 raft.level_max",
+                Level::ADOPTION
+            ));
+        }
+        self.with_snapshots(|snapshots, view| snapshots.request_snapshot(adopt, view));
+        Ok(())
+    }
+
+    /// Reports the size of the log on disk since its last checkpoint.
+    pub fn set_log_on_disk(&mut self, bytes: u64) {
+        self.phase.node().into_iter().for_each(|node| self.compactor.set_log_bytes(node, bytes));
+    }
+
+    /// Reports that the host's own files contain the logs of `partition` through `slot`.
+    pub fn set_persisted(&mut self, partition: PartitionId, slot: Slot) {
+        self.compactor.set_persisted(partition, slot);
+    }
+
+    /// Whether the host's database can have every log. `None` until that is known, because an empty
+    /// replica may have to start after logs that the others have dropped.
+    pub fn has_all_logs(&self) -> Option<bool> {
+        let node = self.node()?;
+        let misses_logs = self.is_excluded() || !self.has_database();
+        (misses_logs || node.commit_index() > LogIndex(0)).then_some(!misses_logs)
+    }
+
+    /// What a backup can read here. `None` until the replica is a member of a shard.
+    pub fn holdings(&self) -> Option<Holdings> {
+        Some(Holdings {
+            lineage: self.lineage_id()?,
+            partitions: self.config.partitions.clone(),
+            entries_after: self.entries_after(),
+            // Raft's commit index may be ahead of the entries that have reached the log.
+            commit: self.dispatcher.head().applied(),
+            snapshot: self.snapshots.policy().catalog.current().map(|it| it.manifest.clone()),
+        })
+    }
+
+    /// One batch of the committed entries of `lineage` that follow `after`.
+    ///
+    /// # Errors
+    /// The next entry is not here, or cannot be read.
+    pub fn committed_entries(&self, lineage: u64, after: LogIndex) -> Result<Vec<Entry>, String> {
+        let node = self.node().filter(|node| node.lineage().id == lineage);
+        let node = node.ok_or("the replica has left the shard of which the backup was begun")?;
+        self.history.read_for_backup(node.log(), (after, self.dispatcher.head().applied()))
+    }
+
+    // The database.
+
+    /// The host's database has all logs, apart from those on their way to it.
+    pub(super) fn has_database(&self) -> bool {
+        self.dispatcher.streams().is_complete() && !self.snapshots.policy().loader.is_active()
+    }
+
+    /// A snapshot is being installed, or the entries after it are being replayed.
+    pub(super) fn is_loading(&self) -> bool {
+        let state = || self.snapshots.policy().database_state(&self.snapshot_view());
+        !self.has_database() && state() == DatabaseState::Loading
+    }
+
+    /// If accepted logs have been lost, the database has diverged.
+    pub(super) fn note_loss(&mut self, has_lost: bool) {
+        if !has_lost || self.snapshots.database().applies_after_commit() {
+            return;
+        }
+        let is_first = !self.snapshots.database().has_lost_logs();
+        self.snapshots.log_lost();
+        if is_first && !self.incarnation.is_shutting_down {
+            self.draw_timeout();
+            self.log(Severity::Warning, snapshot::loss_notice(self.snapshots.policy()));
+        }
+    }
+
+    /// Stops delivering until the host has loaded a snapshot.
+    pub(super) fn drop_database(&mut self, reason: &str) {
+        if self.dispatcher.streams().is_complete() {
+            let seen_through = self.dispatcher.streams().applied();
+            let has_lost = self.dispatcher.stop_delivering(&mut self.out);
+            self.note_loss(has_lost);
+            self.database_dropped(seen_through, reason);
+        }
+    }
+
+    pub(super) fn database_dropped(&mut self, seen_through: LogIndex, reason: &str) {
+        self.gate.never_comes();
+        self.with_snapshots(|snapshots, view| {
+            snapshots.database_dropped(seen_through, reason, view)
+        });
+    }
+
+    /// Compares the slots that the host claimed at its start with the end of the shard's log.
+    pub(super) fn check_host_files(&mut self) {
+        let Some(node) = self.phase.node().filter(|_| self.compactor.has_unchecked_claim()) else {
+            return;
+        };
+        let knows_log_end = node.leader().is_some() && self.sees_a_majority();
+        let log_end = knows_log_end.then(|| self.peers.furthest_log_end(node));
+        let head = self.dispatcher.head();
+        if let Err(text) =
+            self.compactor.check_claim(log_end, head.last_applied(), || head.starts())
+        {
+            self.log(Severity::Error, text);
+            self.drop_database("the host's files do not match the log");
+        }
+    }
+
+    // Snapshots.
+
+    pub(super) fn snapshot_view(&self) -> View {
+        let (node, entries_after) = (self.node(), self.entries_after());
+        let (policy, streams) = (self.snapshots.policy(), self.dispatcher.streams());
+        View {
+            now: self.clock.moment(),
+            me: self.config.me,
+            lineage: self.lineage_id().unwrap_or(0),
+            round_trip_ms: self.peers.round_trip_ms(),
+            leader: if self.leads() { Some(self.config.me) } else { self.leader_process() },
+            is_transferring: self.transfer.is_active(),
+            is_retired: node.is_none() || !self.takes_part(),
+            is_durable: self.config.durable,
+            has_all_partitions: self.config.has_all_partitions(),
+            applied: self.dispatcher.head().applied(),
+            entries_after,
+            entry_bytes: node.map_or(0, |node| node.log().average_entry_bytes()),
+            cursor: self.dispatcher.backlog().is_active().then(|| streams.applied()),
+            has_gap: !streams.is_complete(),
+            // A fragmented log is counted only when its last fragment has left the intake.
+            has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
+            workers_are_idle: streams.is_idle(),
+            compacts_by_snapshot: self.compactor.follows_snapshots(policy),
+            compaction_need: self.compactor.need(policy, entries_after),
+        }
+    }
+
+    /// Gives the snapshot components an input and carries out the actions that follow from it.
+    pub(super) fn with_snapshots<T>(
+        &mut self,
+        input: impl FnOnce(&mut Snapshots, &View) -> T,
+    ) -> T {
+        let (view, had_database) = (self.snapshot_view(), self.has_database());
+        let result = input(&mut self.snapshots, &view);
+        self.run_snapshot_actions();
+        self.snapshots.poll(&self.snapshot_view());
+        self.run_snapshot_actions();
+        self.snapshots.advertise(&self.snapshot_view());
+        self.run_snapshot_actions();
+        if self.has_database() != had_database {
+            self.announce_standing();
+            self.observe_role();
+        }
+        result
+    }
+
+    /// Lets the snapshot components react to a change in their view.
+    pub(super) fn poll_snapshots(&mut self) {
+        self.with_snapshots(|_, _| ());
+    }
+
+    pub(super) fn run_snapshot_actions(&mut self) {
+        while let Some(action) = self.snapshots.next_action() {
+            match action {
+                Action::Send(to, message) => {
+                    self.count_snapshot_step(to, &message, windows::Direction::Sent);
+                    self.send(to, message);
+                }
+                Action::Task(task) => self.out.events.push(Event::Snapshot(task)),
+                Action::Work(item) => self.out.deliveries.push(item),
+                Action::Log(severity, text) => self.log(severity, text),
+                Action::Warn(subject, text) => {
+                    // Another cause is news; the same cause with other numbers is not.
+                    let cause = text.replace(|c: char| c.is_ascii_digit(), "");
+                    self.remind(subject, &cause, Severity::Warning, text);
+                }
+                Action::BeginBacklog => self.dispatcher.begin_backlog(),
+                Action::DropDatabase => self.drop_database("the database is being replaced"),
+                Action::DeliverFrom(start) => self.dispatcher.rewind(&start),
+                Action::SendEntries(to, after) => self.send_entries(to, after),
+                Action::CloseOpenLogs => self.outbox.close_open_logs(),
+                Action::ProposeAdoption(index) => self.propose_adoption(index),
+            }
+        }
+    }
+
+    pub(super) fn on_snapshot_message(&mut self, from: ProcessId, message: PeerMessage) {
+        let Some(own) = self.lineage_id() else { return };
+        if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own)) {
+            return;
+        }
+        self.count_snapshot_step(from, &message, windows::Direction::Received);
+        self.with_snapshots(|snapshots, view| match message {
+            PeerMessage::State(number, step) => snapshots.handle_step(from, number, step, view),
+            PeerMessage::Snapshot(lineage, message) if lineage == own => {
+                snapshots.handle_message(from, *message, view);
+            }
+            PeerMessage::Entries(lineage, entries) if lineage == own => {
+                snapshots.handle_entries(from, entries, view);
+            }
+            _ => {}
+        });
+    }
+
+    fn count_snapshot_step(
+        &mut self,
+        peer: ProcessId,
+        step: &PeerMessage,
+        way: windows::Direction,
+    ) {
+        let (bounds, now) = (self.config.limits.window_bounds(), self.clock.moment());
+        if let (PeerMessage::State(number, step), Some(peer)) =
+            (step, self.peers.connected_mut(peer))
+        {
+            windows::snapshot_step(peer, (*number, step), way, bounds, now);
+        }
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn tick_snapshots(&mut self) {
+        let Some(lineage) = self.lineage_id() else { return };
+        let (current, level2) = if self.snapshots.database().has_snapshots() {
+            snapshot::partners(&self.peers, lineage, self.config.levels)
+        } else {
+            Default::default()
+        };
+        self.dispatcher.allow_retry();
+        self.with_snapshots(|snapshots, view| snapshots.set_peers(&current, level2, view));
+        self.compact_log();
+    }
+
+    /// Called after each applied entry, because a save starts where no fragmented log is open.
+    pub(super) fn save_if_due(&mut self) {
+        let policy = self.snapshots.policy();
+        let is_due = policy.saver.pending().is_some()
+            && self.dispatcher.streams().is_between_logs()
+            && policy.may_start_save(&self.snapshot_view());
+        if let Some(start) = is_due.then(|| self.log_start()).flatten() {
+            self.dispatcher.begin_backlog();
+            self.with_snapshots(|snapshots, view| snapshots.start_save(start, view));
+        }
+    }
+
+    /// Answers a peer that lacks the entries after its snapshot. An empty batch ends the answer.
+    fn send_entries(&mut self, to: ProcessId, after: LogIndex) {
+        let Some(node) = self.phase.node() else { return };
+        let range = (after, self.dispatcher.head().applied());
+        let count = snapshot::batches_per_request(self.peers.round_trip_ms());
+        let message = |entries| (to, PeerMessage::Entries(node.lineage().id, entries));
+        let send = |entries| self.out.messages.push(message(entries));
+        match self.history.read_for_peer(node.log(), range, count, send) {
+            Ok(()) => self.out.messages.push(message(Vec::new())),
+            Err((after, error)) => {
+                let text = format!("cannot read the entries after {after} for {to}: {error}");
+                self.remind("entries", "", Severity::Warning, text);
+            }
+        }
+    }
+
+    fn all_support_adoption(&self) -> bool {
+        self.node().is_some_and(|node| self.view().all_support(node, Level::ADOPTION))
+    }
+
+    fn propose_adoption(&mut self, index: LogIndex) {
+        let is_possible = index <= self.dispatcher.head().applied() && self.all_support_adoption();
+        let (Some(node), Some(leading)) = (self.phase.node_mut(), &mut self.leading) else {
+            return;
+        };
+        let entries = [
+            encode_control(self.config.origin(), &Control::encode_level(Level::ADOPTION)),
+            encode_control(self.config.origin(), &Control::encode_adoption(index)),
+        ];
+        if is_possible && !leading.has_adopted(index) && node.propose(entries.into_iter()).is_some()
+        {
+            leading.adoption_proposed(index);
+        }
+    }
+
+    // Compaction.
+
+    /// The state after the last applied entry, or `None` before the first.
+    pub(super) fn log_start(&self) -> Option<LogStart> {
+        let (node, head) = (self.node()?, self.dispatcher.head());
+        let (index, term) = head.last_applied();
+        (index > LogIndex(0)).then(|| LogStart {
+            index,
+            term,
+            level: node.level(),
+            members: node.configured_members(),
+            highest_member: node.members().highest(),
+            streams: head.starts(),
+            preferred: self.transfer_requests.preferred(),
+            wishes: self.transfer_requests.seen(),
+            table: self.registry.logged(),
+            configuration: node.log().conf_state().clone(),
+        })
+    }
+
+    /// The first checkpoint is near, so the level that it needs should be raised.
+    pub(super) fn will_compact(&self) -> bool {
+        self.compactor.is_checkpoint_near(self.snapshots.policy()) && self.takes_part()
+    }
+
+    pub(super) fn checkpoint_if_due(&mut self) {
+        let (policy, head) = (self.snapshots.policy(), self.dispatcher.head());
+        let due = self.compactor.due_checkpoint(policy, head.applied(), || head.is_between_logs());
+        let Some(allowance) = due.filter(|_| self.takes_part()) else { return };
+        if let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut()) {
+            self.out.writes.extend(self.compactor.checkpoint(node, start, allowance));
+        }
+    }
+
+    fn compact_log(&mut self) {
+        let policy = self.snapshots.policy();
+        if !self.takes_part() || !self.compactor.is_enabled(policy) {
+            return;
+        }
+        let view = self.snapshot_view();
+        let delivered = self.retention.droppable().min(self.dispatcher.streams().delivered_index());
+        let limit = self.compactor.limit(policy, &view).min(delivered);
+        let is_unneeded =
+            |index| index <= limit && self.followers().is_none_or(|it| it.all_have(index));
+        let Some(index) = self.compactor.target(view.entries_after, is_unneeded) else { return };
+        if let Some(write) = self.phase.node_mut().and_then(|it| self.compactor.compact(it, index))
+        {
+            self.out.writes.push(write);
+            self.log(Severity::Info, format!("compacted the log up to entry {index}"));
+        }
+    }
+}

@@ -1,0 +1,421 @@
+//! One turn: proposes the queued logs, runs raft-rs, applies the committed entries and collects the
+//! outputs.
+
+use raft::eraftpb::{Entry, EntryType, Message};
+
+use super::Replica;
+use crate::ids::{LogIndex, MemberId, Term};
+use crate::replica::control::Control;
+use crate::replica::log_start::LogStart;
+use crate::replica::logs::dispatcher::Content;
+use crate::replica::logs::history;
+use crate::replica::logs::outbox::{Decided, Outbox};
+use crate::replica::logs::retention::Rule;
+use crate::replica::message::PeerMessage;
+use crate::replica::node::{Applying, Node};
+use crate::replica::output::{Event, Outputs, Severity, WorkItem};
+use crate::replica::reads::{self, Exchange};
+use crate::replica::replication::windows;
+use crate::replica::snapshot::{self, Retained};
+use crate::types::read::ReadError;
+
+/// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
+const PASSES_PER_TURN: u32 = 8;
+
+impl Replica {
+    /// Whether [`Replica::advance`] has anything to do.
+    pub fn has_work(&self) -> bool {
+        let has_ready = |node: &Node| node.has_ready(self.applying()) || node.has_postponed_reads();
+        !self.out.messages.is_empty()
+            || !self.out.events.is_empty()
+            || !self.out.deliveries.is_empty()
+            || !self.out.writes.is_empty()
+            || self.node().is_some_and(has_ready)
+            || self.can_replay()
+            || self.may_propose() && !self.outbox.is_queue_empty()
+    }
+
+    /// Ends a turn, and adds what the runtime must do to `out`. Long work, such as the replay after
+    /// a restart, continues in the next turn, and [`Replica::has_work`] stays true.
+    pub fn advance(&mut self, out: &mut Outputs) {
+        self.with_node(Node::resume_reads);
+        self.campaign_if_due();
+        self.replay_backlog();
+        self.evict_entries();
+        self.open_windows();
+        self.request_reads();
+        for pass in 1.. {
+            self.update_gate();
+            self.propose_queued();
+            let replays = self.node().is_some_and(Node::applies_from_disk);
+            if !self.run_raft() {
+                break;
+            }
+            if replays || pass == PASSES_PER_TURN {
+                self.update_gate();
+                break;
+            }
+        }
+        self.save_if_due();
+        self.checkpoint_if_due();
+        self.finish_reads();
+        if self.dispatcher.backlog().is_active() {
+            // Otherwise this turn's entries could make the next turn refuse appends.
+            self.evict_entries();
+        }
+        self.flush(out);
+    }
+
+    /// An apply worker's progress lets this replica continue.
+    pub fn waits_for_deliveries(&self) -> bool {
+        self.applying() == Applying::Waits || self.replays_locally()
+    }
+
+    fn flush(&mut self, out: &mut Outputs) {
+        let Outputs { messages, writes, deliveries, events } = &mut self.out;
+        if !writes.is_empty() || !deliveries.is_empty() || !events.is_empty() {
+            self.clock.mark_active();
+        }
+        let round = self.leading.as_ref().and_then(|it| it.confirmation.open_round());
+        for (to, message) in messages.iter_mut() {
+            if let Some(peer) = self.peers.connected_mut(*to) {
+                peer.round_trips.sends(message, self.clock.moment());
+            }
+            if let (PeerMessage::Raft(_, message), Some(round)) = (message, round) {
+                reads::append_round(message, round);
+            }
+        }
+        out.messages.append(messages);
+        out.writes.append(writes);
+        out.deliveries.append(deliveries);
+        out.events.append(events);
+    }
+
+    // Proposing.
+
+    fn may_propose(&self) -> bool {
+        // A larger window would only let a long log delay the short ones of other partitions.
+        let window = self.leading.as_ref().map_or(0, |leading| leading.window());
+        self.leads()
+            && !self.dispatcher.memory(self.node()).is_full()
+            && self.gate.is_announced()
+            && !self.transfer.has_called()
+            && !self.dispatcher.backlog().is_outpaced()
+            && self.outbox.in_flight_bytes() < window.max(self.config.limits.window_min_bytes)
+    }
+
+    fn propose_queued(&mut self) {
+        while self.may_propose() && !self.outbox.is_queue_empty() {
+            let Some(node) = self.phase.node_mut() else { return };
+            let term = node.term();
+            let chunks = self.outbox.take(term, self.config.limits.proposal_bytes());
+            let Some(first) = node.propose(chunks.iter().map(|chunk| chunk.bytes.clone())) else {
+                return self.outbox.put_back(chunks);
+            };
+            for (chunk, index) in chunks.into_iter().zip(first.0..) {
+                self.outbox.proposed(chunk, LogIndex(index), term);
+            }
+        }
+    }
+
+    pub(super) fn lose_queued(&mut self) {
+        self.settle(|outbox, decided| outbox.lose_queued(decided));
+    }
+
+    /// Passes the outcomes that `decide` takes from the outbox on to the host.
+    fn settle(&mut self, decide: impl FnOnce(&mut Outbox, &mut Vec<Decided>)) {
+        let mut decided = self.outbox.buffer();
+        decide(&mut self.outbox, &mut decided);
+        let has_lost = self.dispatcher.settle(decided.drain(..), &mut self.out);
+        self.outbox.keep_buffer(decided);
+        self.note_loss(has_lost);
+    }
+
+    // raft-rs.
+
+    /// Makes one pass over raft-rs. Returns false if there was nothing to do.
+    fn run_raft(&mut self) -> bool {
+        if let Some(reason) = self.node().and_then(|node| node.log().broken()) {
+            self.stop(reason.to_owned());
+            return false;
+        }
+        let applying = self.applying();
+        let Some(node) = self.phase.node_mut().filter(|node| node.has_ready(applying)) else {
+            return false;
+        };
+        let is_in_memory = !node.applies_from_disk();
+        let pass = node.pass(applying);
+        self.out.writes.extend(pass.write);
+        self.send_raft_messages(pass.messages);
+        self.open_windows();
+        if let Some(start) = pass.start {
+            self.restart_from(&start);
+        }
+        if let Err(reason) = pass.committed.iter().try_for_each(|it| self.apply(it, is_in_memory)) {
+            self.stop(reason);
+            return false;
+        }
+        if let Some(last) = pass.committed.last() {
+            self.with_node(|node| node.applied(LogIndex(last.index)));
+        }
+        true
+    }
+
+    /// A message goes to the connected incarnation that is the addressed member, or nowhere.
+    fn send_raft_messages(&mut self, messages: Vec<Message>) {
+        let Some(lineage) = self.lineage_id() else { return };
+        let (bounds, now) = (self.config.limits.window_bounds(), self.clock.moment());
+        for message in messages {
+            let to = MemberId::new(message.to).and_then(|id| self.peers.process_of(lineage, id));
+            let Some((to, peer)) = to.and_then(|to| Some((to, self.peers.connected_mut(to)?)))
+            else {
+                continue;
+            };
+            windows::sent(peer, &message, bounds, now);
+            self.out.messages.push((to, PeerMessage::Raft(lineage, Box::new(message))));
+        }
+    }
+
+    fn open_windows(&mut self) {
+        if let Some(node) = self.phase.node_mut().filter(|node| node.is_leader()) {
+            let bounds = self.config.limits.window_bounds();
+            windows::open(node, &mut self.peers, bounds, self.clock.moment());
+        }
+    }
+
+    // Applying.
+
+    pub(super) fn applying(&self) -> Applying {
+        self.node().map_or(Applying::Goes, |node| self.dispatcher.applying(node))
+    }
+
+    pub(super) fn refuses_appends(&self) -> bool {
+        self.node().is_some_and(|node| self.dispatcher.refuses_appends(node, &self.history))
+    }
+
+    fn apply(&mut self, entry: &Entry, is_in_memory: bool) -> Result<(), String> {
+        let index = LogIndex(entry.index);
+        self.dispatcher.begin_entry(entry, is_in_memory && self.replays_locally());
+        if entry.get_entry_type() == EntryType::EntryConfChangeV2 {
+            self.phase.node_mut().ok_or("applying without a node")?.apply_change(entry)?;
+            self.observe_role();
+        } else {
+            match self.dispatcher.apply(entry, is_in_memory)? {
+                Content::Nothing => {}
+                Content::Logs(delivery) => self.out.deliveries.push(WorkItem::Deliver(delivery)),
+                Content::Control(control) => self.apply_control(control, index),
+            }
+        }
+        self.settle(|outbox, decided| outbox.decide(index, Term(entry.term), decided));
+        self.check_host_files();
+        self.save_if_due();
+        Ok(())
+    }
+
+    fn apply_control(&mut self, control: Control, index: LogIndex) {
+        match control {
+            Control::Prefer(request) => self.apply_transfer_request(request),
+            Control::Void => {}
+            Control::Members(table) => self.apply_member_table(&table, index),
+            Control::Level(level) => {
+                self.with_node(|node| node.raise_level(level));
+                self.out.events.push(Event::Level(level));
+            }
+            Control::Adopt(adopted) => {
+                self.with_snapshots(|snapshots, view| snapshots.adoption_logged(adopted, view));
+            }
+        }
+    }
+
+    /// Continues after a log start, which has just been received or read from disk.
+    pub(super) fn restart_from(&mut self, start: &LogStart) {
+        let streams = self.dispatcher.streams();
+        let was_complete = streams.is_complete();
+        // The host's own files may reach further than what it was given since its start.
+        let seen_through =
+            if self.compactor.has_host_files() { start.index } else { streams.applied() };
+        let has_lost = self.dispatcher.restart(start, &mut self.out);
+        self.note_loss(has_lost);
+        self.history.keep_after(None);
+        self.compactor.restart(self.node().map_or(0, Node::last_write));
+        self.transfer_requests.restart(start);
+        start.table.iter().for_each(|table| self.apply_member_table(table, start.index));
+        self.settle(|outbox, decided| {
+            outbox.lose_through(start.index, decided);
+            // An idle shard would never commit an entry that decides the proposals of earlier terms.
+            outbox.decide(start.index, start.term, decided);
+        });
+        self.out.events.push(Event::Level(start.level));
+        if was_complete && !self.dispatcher.streams().is_complete() {
+            let (severity, text) = snapshot::gap_notice(self.snapshots.policy(), start.index);
+            self.log(severity, text);
+            let reason = "the leader has compacted entries that this replica needs";
+            self.database_dropped(seen_through, reason);
+        }
+    }
+
+    // The backlog.
+
+    /// The entries after this index can be read locally.
+    pub(super) fn entries_after(&self) -> LogIndex {
+        self.node().map_or(LogIndex(0), |node| self.history.entries_after(node.log()))
+    }
+
+    /// Only the speed of the log callbacks limits the replay.
+    fn replays_locally(&self) -> bool {
+        self.dispatcher.backlog().is_active()
+            && !self.snapshots.policy().holds_delivery()
+            && self.dispatcher.streams().applied() >= self.entries_after()
+    }
+
+    fn can_replay(&self) -> bool {
+        (self.replays_locally() || self.snapshots.has_fetched_entries())
+            && self.node().is_some()
+            && self.dispatcher.has_space_to_replay()
+    }
+
+    /// Delivers one batch of the backlog.
+    fn replay_backlog(&mut self) {
+        if !self.can_replay() {
+            return;
+        }
+        let entries = self.snapshots.take_fetched_entries().unwrap_or_else(|| self.read_backlog());
+        let result = entries.iter().try_for_each(|entry| {
+            let replayed = self.dispatcher.replay(entry, &mut self.out)?;
+            // Raft has not applied the entries that came from a peer.
+            if let Some(adopted) = replayed.adopted {
+                self.with_snapshots(|snapshots, view| snapshots.adoption_logged(adopted, view));
+            }
+            self.note_loss(replayed.has_lost);
+            Ok(())
+        });
+        if let Err(reason) = result.and_then(|()| self.dispatcher.end_replay_if_complete()) {
+            self.drop_database(&reason);
+        }
+        self.poll_snapshots();
+    }
+
+    fn read_backlog(&mut self) -> Vec<Entry> {
+        let Some(node) = self.phase.node() else { return Vec::new() };
+        let bytes = self.config.limits.committed_bytes;
+        self.dispatcher.read_backlog(node.log(), &self.history, bytes).unwrap_or_else(|failure| {
+            if failure.is_transient {
+                let text = format!("{}; retrying", failure.text);
+                self.remind("backlog", "", Severity::Warning, text);
+            } else {
+                self.stop(failure.text);
+            }
+            Vec::new()
+        })
+    }
+
+    // The log in memory.
+
+    /// Called on each tick of a member.
+    pub(super) fn tick_log(&mut self) {
+        let droppable = self.retention.droppable();
+        let (view, parts) = self.with_view();
+        let Some(node) = parts.phase.node() else { return };
+        let kept = parts.leading.and_then(|it| it.refused.update(node, droppable, &view));
+        let Some(node) = self.phase.node_mut() else { return };
+        node.keep_after(kept, || self.history.another_spill());
+        if let Some(leading) = &mut self.leading {
+            leading.note_backlogs(node, &self.peers, self.snapshots.policy().sources);
+        }
+        self.decide_retention();
+        self.evict_entries();
+        if let Some(node) = self.phase.node() {
+            self.dispatcher.tick(node, self.clock.last_tick());
+        }
+    }
+
+    /// A leader decides up to where all members may drop entries.
+    fn decide_retention(&mut self) {
+        // A witness takes no logs while it leads, and the last database may need all that is left.
+        let Some(followers) = self.followers().filter(|_| self.has_database()) else { return };
+        let (node, log) = (followers.node, followers.node.log());
+        let (is_on_disk, dropped) = (log.has_older(), LogIndex(log.first_in_memory() - 1));
+        let (gone, is_full) =
+            self.dispatcher.memory(Some(node)).pressure(is_on_disk, dropped, followers.droppable);
+        let mut others = followers.standpoints();
+        let rule = Rule::of(node, &mut others, &followers.view);
+        let (own, now) = (self.dispatcher.held_index(), self.now());
+        let abandoned = self.retention.decide(own, &others, gone, is_full, rule, now);
+        // With the log on disk, that member loses nothing.
+        if let Some(member) = abandoned.filter(|_| !is_on_disk) {
+            let text = format!(
+                "no longer waiting for {member}, which has kept the log at its memory limit for {} \
+                 ms; it becomes a witness if it needs a compacted entry",
+                rule.patience_ms
+            );
+            self.log(Severity::Warning, text);
+        }
+    }
+
+    /// Drops the oldest entries from memory once it is nearly full.
+    fn evict_entries(&mut self) {
+        let (memory, has_snapshots) =
+            (self.dispatcher.memory(self.node()), self.snapshots.database().has_snapshots());
+        let may_spill = has_snapshots && !self.config.durable;
+        let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
+            self.snapshots.policy().retained(&self.snapshot_view())
+        } else {
+            Retained::default()
+        };
+        self.history.keep_after(retained.desired);
+        let Some(node) = self.phase.node_mut().filter(|_| memory.is_nearly_full()) else { return };
+        let through = self.dispatcher.evictable_through(node, self.retention.droppable());
+        let eviction = self.history.evict(node, through, memory.log_target(), retained);
+        if let Some(limit) = eviction.dropped_desired {
+            let text = format!("dropping entries that were kept for use with a snapshot: {limit}");
+            self.remind("spill", "", Severity::Warning, text);
+        }
+        if let Some(limit) = eviction.overflowed {
+            self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
+        }
+        if eviction.is_first {
+            let elapsed_ms = self.now().millis_since(self.config.now);
+            let (severity, text) = history::first_eviction_notice(elapsed_ms, has_snapshots);
+            self.log(severity, text);
+        }
+    }
+
+    // Read barriers.
+
+    pub(super) fn reads(&mut self) -> Option<Exchange<'_>> {
+        Some(Exchange {
+            barriers: &mut self.barriers,
+            confirmation: self.leading.as_mut().map(|leading| &mut leading.confirmation),
+            node: self.phase.node_mut()?,
+            peers: &self.peers,
+            me: self.config.origin(),
+            messages: &mut self.out.messages,
+        })
+    }
+
+    fn request_reads(&mut self) {
+        let may_ask = !self.barriers.is_empty() && self.read_obstacle().is_none();
+        let now = self.clock.moment();
+        let Some(mut reads) = self.reads() else { return };
+        if may_ask {
+            reads.request(now);
+        }
+        reads.begin_round();
+    }
+
+    fn finish_reads(&mut self) {
+        self.reads().into_iter().for_each(|mut reads| reads.answer());
+        if !self.barriers.is_empty() {
+            let (delivered, obstacle) =
+                (self.dispatcher.streams().delivered_index(), self.read_obstacle());
+            let end = |id, result| self.out.events.push(Event::Read(id, result));
+            self.barriers.poll(delivered, obstacle, self.clock.moment(), end);
+            self.clock.mark_active();
+        }
+    }
+
+    fn read_obstacle(&self) -> Option<ReadError> {
+        let database = self.snapshots.policy().database_state(&self.snapshot_view());
+        reads::obstacle(self.node(), database, &self.view())
+    }
+}

@@ -1,0 +1,166 @@
+//! Compacts the log on disk: writes checkpoints, and removes the segments that a snapshot or the
+//! host's own files have made unnecessary.
+
+use crate::ids::{Level, LogIndex, PartitionId, Slot, Term};
+use crate::replica::config::ReplicaConfig;
+use crate::replica::log_start::{LogStart, StreamStart};
+use crate::replica::node::Node;
+use crate::replica::output::Write;
+
+use super::compaction::Compaction;
+use super::context::View;
+use super::host_files::HostFiles;
+use super::policy::Policy;
+
+pub struct Compactor {
+    checkpoints: Compaction,
+    host_files: HostFiles,
+    own_partitions: Vec<PartitionId>,
+    has_all_partitions: bool,
+    is_durable: bool,
+    /// The least distance between checkpoints.
+    log_disk_bytes: u64,
+}
+
+impl Compactor {
+    pub fn new(config: &ReplicaConfig) -> Self {
+        Self {
+            checkpoints: Compaction::default(),
+            host_files: HostFiles::default(),
+            own_partitions: config.own_partitions.clone(),
+            has_all_partitions: config.has_all_partitions(),
+            is_durable: config.durable,
+            log_disk_bytes: config.limits.log_disk_bytes,
+        }
+    }
+
+    /// The checkpoints that were found on disk.
+    pub fn set_checkpoints(&mut self, checkpoints: Vec<LogIndex>) {
+        self.checkpoints = Compaction::new(checkpoints);
+    }
+
+    /// A log start in the write with this id has replaced the whole log.
+    pub fn restart(&mut self, write: u64) {
+        self.checkpoints.restart(write);
+    }
+
+    /// The size of the log since its last checkpoint. It is out of date until that is on disk.
+    pub fn set_log_bytes(&mut self, node: &Node, bytes: u64) {
+        if node.has_written(self.checkpoints.last_write()) {
+            self.checkpoints.set_log_bytes(bytes);
+        }
+    }
+
+    // The host's own files.
+
+    /// The slots that the host claimed at its start.
+    pub fn set_host_claim(&mut self, slots: Vec<(PartitionId, Slot)>) {
+        self.host_files = HostFiles::new(slots);
+    }
+
+    pub fn set_persisted(&mut self, partition: PartitionId, slot: Slot) {
+        self.host_files.set_persisted(partition, slot);
+    }
+
+    pub fn has_host_files(&self) -> bool {
+        self.host_files.exist()
+    }
+
+    pub fn has_unchecked_claim(&self) -> bool {
+        self.host_files.has_unchecked_claim()
+    }
+
+    /// Checks the claim once the log is applied up to `shard_log_end`, which may not be known yet.
+    pub fn check_claim(
+        &mut self,
+        shard_log_end: Option<(Term, LogIndex)>,
+        (index, term): (LogIndex, Term),
+        streams: impl FnOnce() -> Vec<StreamStart>,
+    ) -> Result<(), String> {
+        shard_log_end.into_iter().for_each(|log_end| self.host_files.set_shard_log_end(log_end));
+        self.host_files.check_claim((term, index), streams)
+    }
+
+    // Checkpoints.
+
+    /// The log is compacted up to snapshots, and not up to the host's own files.
+    pub fn follows_snapshots(&self, policy: Policy<'_>) -> bool {
+        self.is_durable
+            && policy.database.has_snapshots()
+            && self.has_all_partitions
+            && !self.host_files.exist()
+    }
+
+    pub fn is_enabled(&self, policy: Policy<'_>) -> bool {
+        self.follows_snapshots(policy) || self.is_durable && self.host_files.exist()
+    }
+
+    /// The lowest index of a snapshot that would be more useful than the stored one.
+    pub fn need(&self, policy: Policy<'_>, entries_after: LogIndex) -> Option<LogIndex> {
+        let need = self.checkpoints.need(policy.catalog.index(), entries_after);
+        need.filter(|_| self.follows_snapshots(policy))
+    }
+
+    pub fn is_checkpoint_near(&self, policy: Policy<'_>) -> bool {
+        self.is_enabled(policy) && self.checkpoints.growth() >= self.log_disk_bytes / 2
+    }
+
+    /// If a checkpoint at `applied` is due, returns how many bytes it may rewrite.
+    pub fn due_checkpoint(
+        &self,
+        policy: Policy<'_>,
+        applied: LogIndex,
+        is_between_logs: impl FnOnce() -> bool,
+    ) -> Option<usize> {
+        if self.checkpoints.growth() < self.log_disk_bytes || !self.is_enabled(policy) {
+            return None;
+        }
+        let distance = self.log_disk_bytes.max(policy.catalog.bytes());
+        let allowance = self.checkpoints.checkpoint_allowance(applied, distance)?;
+        // After a restart, a host with its own files is given the logs from a checkpoint on.
+        (!self.host_files.exist() || is_between_logs()).then_some(allowance)
+    }
+
+    pub fn checkpoint(
+        &mut self,
+        node: &mut Node,
+        start: LogStart,
+        allowance: usize,
+    ) -> Option<Write> {
+        if start.level < Level::LOG_STARTS {
+            return None;
+        }
+        let write = node.checkpoint(start.clone(), allowance)?;
+        let rewritten = write.entries.iter().map(|entry| entry.data.len() as u64).sum();
+        self.checkpoints.add_checkpoint(start.index, write.id, rewritten);
+        self.host_files.add_checkpoint(start);
+        Some(write)
+    }
+
+    // Compaction.
+
+    /// Neither a restart nor a snapshot needs the entries up to this index.
+    pub fn limit(&mut self, policy: Policy<'_>, view: &View) -> LogIndex {
+        let covered = if self.host_files.exist() {
+            self.host_files.covered(&self.own_partitions)
+        } else {
+            policy.catalog.index().unwrap_or_default()
+        };
+        policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))
+    }
+
+    /// The latest checkpoint after `entries_after` up to which `is_unneeded` allows compaction.
+    pub fn target(
+        &self,
+        entries_after: LogIndex,
+        is_unneeded: impl Fn(LogIndex) -> bool,
+    ) -> Option<LogIndex> {
+        self.checkpoints.target(entries_after, is_unneeded)
+    }
+
+    pub fn compact(&mut self, node: &mut Node, index: LogIndex) -> Option<Write> {
+        let write = node.cut_behind(index)?;
+        self.checkpoints.compacted(index);
+        Some(write)
+    }
+}

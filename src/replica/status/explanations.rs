@@ -1,0 +1,297 @@
+//! The log message for each kind of wait, and how long the wait must last before it is logged.
+
+use crate::ids::ProcessId;
+use crate::replica::bootstrap::{self, Bootstrap, Obstacle};
+use crate::replica::node::Node;
+use crate::replica::output::WaitsFor;
+use crate::replica::timing::round_trips;
+
+use super::view::View;
+
+/// A wait for the bootstrap is logged after this time, even if `raft.form_wait_ms` is longer.
+const BOOTSTRAP_MS_MAX: u64 = 10_000;
+/// The additional time that a connected majority gets to agree.
+const AGREEMENT_MS: u64 = 1_000;
+/// An election takes one or two timeouts. This many mean that something keeps failing.
+const LATE_ELECTIONS: u64 = 10;
+/// Most new members catch up sooner than this.
+const CATCHING_UP_MS: u64 = 10_000;
+/// Processes that are stopped together shut down within this time of each other.
+const SHUTDOWN_MS: u64 = 10_000;
+
+/// How long a wait may last before it is logged. `None` if other messages cover it.
+pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
+    let timing = &view.shard.config.timing;
+    let form_wait_ms = timing.form_wait_ms.min(BOOTSTRAP_MS_MAX);
+    match what {
+        WaitsFor::Nothing | WaitsFor::HandOver | WaitsFor::Disk | WaitsFor::HostState => None,
+        WaitsFor::Shutdown => Some(0),
+        WaitsFor::MajorityToForm
+            if view.phase.bootstrap().is_some_and(|it| it.has_majority(&view.shard)) =>
+        {
+            Some(form_wait_ms + AGREEMENT_MS)
+        }
+        WaitsFor::MajorityToForm
+        | WaitsFor::AllVoters
+        | WaitsFor::Survivor
+        | WaitsFor::Admission
+        | WaitsFor::Restart => Some(form_wait_ms),
+        // Its members' disks are being written to.
+        WaitsFor::Majority if view.phase.node().is_some_and(Node::is_blank) => Some(form_wait_ms),
+        WaitsFor::Majority
+            if view.phase.node().is_some_and(|node| !stopped_voters(view, node).is_empty()) =>
+        {
+            Some(SHUTDOWN_MS)
+        }
+        WaitsFor::Majority
+        | WaitsFor::Callbacks
+        | WaitsFor::SlowMember
+        | WaitsFor::NeededMember => Some(view.shard.election_ms / 2),
+        // No election has failed yet.
+        WaitsFor::Election if view.awaits_first_campaign => None,
+        WaitsFor::Election | WaitsFor::Replay => Some(LATE_ELECTIONS * view.shard.election_ms),
+        WaitsFor::Database if view.is_loading => None,
+        WaitsFor::Promotion | WaitsFor::Database => Some(CATCHING_UP_MS),
+    }
+}
+
+/// What is waited for, and what the operator can do.
+pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
+    match (view.phase.bootstrap(), view.phase.node()) {
+        _ if what == WaitsFor::Shutdown => {
+            "this process has been removed from the shard; stop it".to_owned()
+        }
+        (Some(bootstrap), _) => explain_bootstrap(view, bootstrap),
+        (_, Some(node)) => explain_member(view, what, node, lasted_ms),
+        (None, None) => String::new(),
+    }
+}
+
+/// The voters that have shut down in order, if there would be a majority with them.
+fn stopped_voters(view: &View, node: &Node) -> Vec<ProcessId> {
+    let voters = node.members().processes(&node.log().conf_state().voters);
+    let has_left =
+        |process: ProcessId| view.shard.peers.get(process).is_some_and(|peer| peer.departed);
+    let left: Vec<ProcessId> =
+        voters.iter().copied().filter(|&process| has_left(process)).collect();
+    let here = voters.iter().filter(|&&process| is_here(view, process)).count();
+    if here + left.len() > voters.len() / 2 {
+        left
+    } else {
+        Vec::new()
+    }
+}
+
+/// `process` is this one, or is connected.
+fn is_here(view: &View, process: ProcessId) -> bool {
+    view.shard.peers.get(process).is_none_or(|peer| peer.run.is_some())
+}
+
+fn explain_shutdown(view: &View, left: Vec<ProcessId>) -> String {
+    let remedy = if view.shard.config.durable {
+        "start them again"
+    } else {
+        "their logs were in memory; to continue from this process, run mako-raft \
+         force-new-cluster and then start them again"
+    };
+    format!(
+        "no leader: there is no majority without {}, which shut down; {remedy}",
+        list(left.into_iter())
+    )
+}
+
+/// The member that keeps the log from being compacted. Just after a compaction there is none.
+fn log_holder(view: &View, node: &Node) -> String {
+    let member = view.retention.holding().and_then(|it| node.members().get(it.member.get()));
+    member.map_or_else(
+        || "a member".to_owned(),
+        |member| format!("{} of {}", member.id, member.process),
+    )
+}
+
+fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
+    let unformed = bootstrap::unformed(&view.shard);
+    let here = format!(
+        "{} of {} voter processes are connected",
+        unformed.len(),
+        view.shard.config.founders().len()
+    );
+    let missing = list(
+        view.shard.config.founders().into_iter().filter(|process| !unformed.contains_key(process)),
+    );
+    match bootstrap.obstacle(&view.shard) {
+        Obstacle::Admission => format!(
+            "waiting to be admitted: the shard of {} has not admitted this process; if it \
+             has no leader, its log messages say which processes to start",
+            list(bootstrap.members_met())
+        ),
+        Obstacle::Survivor(survivor) => {
+            format!(
+                "waiting to bootstrap: {here}; raft.restore names {survivor} as the \
+                 survivor; start it, or remove the setting and restart"
+            )
+        }
+        Obstacle::AllVoters if view.shard.config.forms_with_all() => format!(
+            "waiting to bootstrap: {here}; while raft.moved_from adds or removes processes, \
+             the voters of both files are needed; start {missing}, or remove the setting to \
+             start a new shard"
+        ),
+        Obstacle::AllVoters => format!(
+            "waiting to bootstrap: {here}; all are needed, because a missing one may hold \
+             the logs of an earlier lineage; start {missing}"
+        ),
+        Obstacle::Majority if bootstrap.has_majority(&view.shard) => format!(
+            "waiting to bootstrap: {here}, which is a majority, but they have not agreed; \
+             one of them was set up not to campaign first (action 1), or knows of an earlier \
+             lineage and logs that{}",
+            long_round_trips(view)
+        ),
+        Obstacle::Majority => format!(
+            "waiting to bootstrap: {here}, and a majority is needed; start \
+             {missing}, or check the addresses"
+        ),
+    }
+}
+
+fn explain_blank(view: &View, node: &Node) -> String {
+    let voters = &view.shard.config.founders();
+    let lineage = node.lineage().id;
+    let is_member = |process: ProcessId| {
+        view.shard.peers.get(process).is_some_and(|peer| peer.member_in(lineage).is_some())
+    };
+    let members = voters.iter().copied().filter(|&process| {
+        (process == view.shard.config.me && view.is_blank) || is_member(process)
+    });
+    let members =
+        if members.clone().next().is_none() { "none yet".to_owned() } else { list(members) };
+    let is_away =
+        |process: ProcessId| view.shard.peers.get(process).is_some_and(|peer| peer.run.is_none());
+    let away = list(voters.iter().copied().filter(|&process| is_away(process)));
+    let what = match away.as_str() {
+        "" => String::new(),
+        away => format!(
+            "; start {away}, or check the addresses; if they are lost, run \
+             mako-raft force-new-cluster on a member"
+        ),
+    };
+    format!(
+        "waiting for the first election: lineage {lineage:016x} needs {} of the {} voter \
+         processes, and has {members}; the shard bootstraps again if all voters connect \
+         without data{what}",
+        view.shard.config.founding_quorum(),
+        voters.len()
+    )
+}
+
+fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> String {
+    let bound = view.shard.config.limits.log_memory_bytes;
+    match what {
+        WaitsFor::Restart => {
+            "stopped serving: a later generation of the shard has superseded this process; \
+             restart it without its data directory to join that generation"
+                .to_owned()
+        }
+        WaitsFor::Majority if node.is_blank() => explain_blank(view, node),
+        WaitsFor::Majority if !stopped_voters(view, node).is_empty() => {
+            explain_shutdown(view, stopped_voters(view, node))
+        }
+        WaitsFor::Majority => {
+            let conf = node.log().conf_state();
+            let processes = node.members().processes(&conf.voters);
+            let away =
+                match list(processes.iter().copied().filter(|&process| !is_here(view, process)))
+                    .as_str()
+                {
+                    "" => String::new(),
+                    away => format!("; not connected: {away}"),
+                };
+            let processes = list(processes.into_iter());
+            let whom =
+                format!("no leader: waiting for a majority of the members ({processes}){away}");
+            if !view.shard.may_vote() {
+                return whom;
+            }
+            if !view.shard.has_database {
+                return format!(
+                    "{whom}; this process has no complete database, so start one that has"
+                );
+            }
+            if let Some(other) = bootstrap::better_survivor(node, &view.shard) {
+                return format!(
+                    "{whom}; {other} is connected and has a longer log, so follow its \
+                     log messages"
+                );
+            }
+            format!(
+                "{whom}; only if they are lost for good, continue from this process: run \
+                 mako-raft force-new-cluster, or restart with \
+                 MAKO_RAFT_RESTORE='{}:{:016x}'. If they still run, that would split the \
+                 shard",
+                view.shard.config.me.name(),
+                node.lineage().id
+            )
+        }
+        WaitsFor::Election => {
+            let round_trips = long_round_trips(view);
+            let setting = match round_trips.as_str() {
+                "" => String::new(),
+                _ => format!("{round_trips}, and raft.election_ms is {}", view.shard.election_ms),
+            };
+            format!(
+                "no leader for {lasted_ms} ms, although a majority of the members is \
+                 connected (term {}); check the delays between the processes, and \
+                 raft.election_ms{setting}",
+                node.term()
+            )
+        }
+        WaitsFor::Replay => format!(
+            "no leader for {lasted_ms} ms: this process is replaying its log, and cannot \
+             campaign until it knows the current members; its callbacks have delivered entry \
+             {} of {}",
+            view.dispatcher.streams().delivered_index(),
+            node.commit_index()
+        ),
+        WaitsFor::Callbacks if node.is_leader() => format!(
+            "the callbacks are {bound} bytes behind the log (raft.log_memory_bytes); \
+             submitters wait until they catch up"
+        ),
+        WaitsFor::Callbacks => {
+            format!(
+                "the callbacks are {bound} bytes behind the log; refusing entries until \
+                 they catch up"
+            )
+        }
+        WaitsFor::SlowMember => format!(
+            "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} \
+             has not delivered it; submitters wait until it has, or for raft.slow_member_ms \
+             ({})",
+            log_holder(view, node),
+            view.shard.config.timing.slow_member_ms
+        ),
+        WaitsFor::NeededMember => format!(
+            "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} \
+             has not delivered it; submitters wait until it has, because it holds the only \
+             other complete database",
+            log_holder(view, node)
+        ),
+        WaitsFor::Database => "the leader cannot accept logs: this process has the longest log \
+             but an incomplete database; start a replica with a complete \
+             database, or stop all and start an empty shard"
+            .to_owned(),
+        WaitsFor::Promotion => format!(
+            "catching up: this process votes once it has the end of the log; it has \
+             delivered entry {} of {}",
+            view.dispatcher.streams().delivered_index(),
+            node.commit_index()
+        ),
+        _ => format!("waiting for {what}"),
+    }
+}
+
+fn long_round_trips(view: &View) -> String {
+    round_trips::describe_long(view.shard.peers.round_trips())
+}
+
+fn list(processes: impl Iterator<Item = ProcessId>) -> String {
+    processes.map(|process| process.to_string()).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,70 @@
+//! Names the replicas that keep a leader from committing.
+
+use crate::ids::ProcessId;
+use crate::replica::leader::Followers;
+use crate::replica::lineage::Member;
+use crate::replica::node::Node;
+use crate::replica::output::WaitsFor;
+use crate::types::snapshot::{Advert, DatabaseState, Stall};
+
+use super::view::View;
+use super::waits::waits_for;
+
+/// Commits count as stalled after this time, or four round trips if that is longer.
+const STALL_MS: u64 = 250;
+
+/// The causes of a stall, or nothing if commits proceed or this replica does not lead.
+pub fn diagnose(view: &View) -> Vec<Stall> {
+    let Some(Followers { node, leading, .. }) = view.followers else { return Vec::new() };
+    let own = |reason| vec![Stall { process: view.shard.config.me, reason }];
+    let policy = view.snapshots;
+    let stalled_ms = leading.stalled_ms(view.shard.now);
+    match waits_for(view) {
+        _ if policy.suspends_leadership() => own("is preparing the snapshot that the others need"),
+        _ if policy.saver.wants_pause() => own("is paused to save, because no follower can"),
+        _ if policy.pause.is_active() => own("has paused its host"),
+        _ if policy.delays_announcement() => own("was elected while it is saving a snapshot"),
+        _ if view.awaits_substitute => own("is not clean and waits for a replica that is"),
+        WaitsFor::Database => own("leads without a complete database"),
+        WaitsFor::HandOver => own("is transferring leadership"),
+        _ if stalled_ms < view.shard.at_least_round_trips(4, STALL_MS) => Vec::new(),
+        _ if view.history.is_blocked() => own("cannot spill its backlog (raft.spill_bytes)"),
+        WaitsFor::SlowMember | WaitsFor::NeededMember => {
+            let holding = view.retention.holding();
+            let member = holding.and_then(|holding| node.members().get(holding.member.get()));
+            let usual = "has not delivered the log that fills raft.log_memory_bytes";
+            member.map(|member| follower(view, member.process, usual)).into_iter().collect()
+        }
+        _ if node.commit_index() == node.last_index() => own("is waiting for its log callbacks"),
+        _ => {
+            let usual = "does not acknowledge entries; check its disk, callbacks and network";
+            let mut stalls: Vec<Stall> =
+                lagging_voters(node).map(|it| follower(view, it.process, usual)).collect();
+            if !node.is_written() {
+                stalls.extend(own("is waiting for its disk"));
+            }
+            stalls
+        }
+    }
+}
+
+fn lagging_voters(node: &Node) -> impl Iterator<Item = &Member> {
+    let voters = node.log().conf_state().voters.iter().filter_map(|&id| node.members().get(id));
+    voters.filter(|member| member.id != node.id() && node.matched(member.id) <= node.commit_index())
+}
+
+fn follower(view: &View, process: ProcessId, usual: &'static str) -> Stall {
+    let reason = match view.snapshots.sources.get(process) {
+        _ if view.shard.peers.get(process).is_none_or(|peer| peer.run.is_none()) => {
+            "is not connected"
+        }
+        Some(Advert { database: DatabaseState::Loading, .. }) => {
+            "is loading a snapshot and does not keep up with the log"
+        }
+        Some(Advert { backlog_after: Some(_), .. }) => {
+            "is saving a snapshot or replaying after it, and cannot store more entries"
+        }
+        _ => usual,
+    };
+    Stall { process, reason }
+}

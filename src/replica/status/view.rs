@@ -1,0 +1,34 @@
+//! Read-only access to the components whose state the operator sees.
+
+use crate::replica::leader::Followers;
+use crate::replica::logs::dispatcher::Dispatcher;
+use crate::replica::logs::history::History;
+use crate::replica::logs::retention::Retention;
+use crate::replica::phase::Phase;
+use crate::replica::submission_gate::Leadership;
+use crate::replica::{membership, snapshot};
+
+pub struct View<'a> {
+    pub shard: membership::View<'a>,
+    pub phase: &'a Phase,
+    /// `None` unless the replica leads.
+    pub followers: Option<Followers<'a>>,
+    pub gate: &'a Leadership,
+    pub dispatcher: &'a Dispatcher,
+    pub history: &'a History,
+    pub retention: &'a Retention,
+    pub snapshots: snapshot::Policy<'a>,
+    pub snapshot_view: snapshot::View,
+    /// It is a member of a lineage, and has no term, vote or entry.
+    pub is_blank: bool,
+    pub is_loading: bool,
+    pub is_transferring: bool,
+    pub has_lost_quorum: bool,
+    pub has_forced_new_cluster: bool,
+    /// A write has held it up for an election timeout.
+    pub has_stalled_disk: bool,
+    /// It still leaves the first campaign to another process.
+    pub awaits_first_campaign: bool,
+    /// It has been elected, but waits for a replica with a clean database to take over.
+    pub awaits_substitute: bool,
+}

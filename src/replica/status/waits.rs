@@ -1,0 +1,127 @@
+//! What keeps a replica from serving. It is logged once it has lasted, and again when it ends.
+
+use crate::ids::Time;
+use crate::replica::bootstrap::Obstacle;
+use crate::replica::node::Node;
+use crate::replica::output::{Severity, WaitsFor};
+use crate::replica::phase::Phase;
+use crate::replica::throttle::Throttle;
+
+use super::explanations::{explain, patience_ms};
+use super::view::View;
+
+pub fn waits_for(view: &View) -> WaitsFor {
+    match view.phase {
+        Phase::Stopped => WaitsFor::Nothing,
+        _ if view.shard.is_removed() => WaitsFor::Shutdown,
+        _ if view.shard.is_superseded => WaitsFor::Restart,
+        Phase::Bootstrapping(bootstrap) => match bootstrap.obstacle(&view.shard) {
+            Obstacle::Admission => WaitsFor::Admission,
+            Obstacle::Survivor(_) => WaitsFor::Survivor,
+            Obstacle::AllVoters => WaitsFor::AllVoters,
+            Obstacle::Majority => WaitsFor::MajorityToForm,
+        },
+        Phase::Member(node) => member_waits_for(node, view),
+    }
+}
+
+fn member_waits_for(node: &Node, view: &View) -> WaitsFor {
+    let shard = &view.shard;
+    let should_vote = shard.may_vote() && !shard.registry.is_leaving(shard.config.me);
+    match () {
+        _ if view.has_lost_quorum => WaitsFor::Majority,
+        _ if node.leader().is_none() && node.applies_from_disk() => WaitsFor::Replay,
+        _ if view.has_stalled_disk => WaitsFor::Disk,
+        _ if node.leader().is_none() => WaitsFor::Election,
+        _ if view.is_transferring => WaitsFor::HandOver,
+        _ if node.is_leader() && !shard.has_database => WaitsFor::Database,
+        _ if view.is_loading => WaitsFor::HostState,
+        _ if view.dispatcher.refuses_appends(node, view.history) => WaitsFor::Callbacks,
+        _ if node.is_leader() && view.dispatcher.memory(Some(node)).is_full() => {
+            full_log_waits_for(node, view)
+        }
+        _ if should_vote && !node.is_voter() => WaitsFor::Promotion,
+        _ => WaitsFor::Nothing,
+    }
+}
+
+/// An entry on disk leaves memory once it is delivered here. Any other also waits for the followers.
+fn full_log_waits_for(node: &Node, view: &View) -> WaitsFor {
+    let delivered = view.dispatcher.held_index();
+    let waits_for_follower = !node.log().has_older() && view.retention.droppable() < delivered;
+    match view.retention.holding() {
+        Some(holding) if waits_for_follower && holding.is_needed => WaitsFor::NeededMember,
+        _ if waits_for_follower => WaitsFor::SlowMember,
+        _ if delivered < node.commit_index() => WaitsFor::Callbacks,
+        // The tail is not committed yet: acknowledgements are on their way, or the term is over.
+        _ => WaitsFor::Nothing,
+    }
+}
+
+/// The current wait, and what has been logged about it.
+#[derive(Debug, Default)]
+pub struct WaitLog {
+    what: WaitsFor,
+    since: Time,
+    is_logged: bool,
+    throttle: Throttle,
+}
+
+impl WaitLog {
+    /// Returns the messages to log.
+    pub fn tick(&mut self, view: &View) -> Vec<(Severity, String)> {
+        let (what, now) = (waits_for(view), view.shard.now);
+        let ended = self.observe(what, now).map(|text| (Severity::Info, text));
+        // A process that is shutting down expects to lose its peers.
+        let patience_ms = patience_ms(view, what).filter(|_| !view.shard.is_leaving);
+        let lasted_ms = patience_ms.and_then(|patience_ms| self.due_warning(patience_ms, now));
+        let warning = lasted_ms.map(|ms| (Severity::Warning, explain(view, what, ms)));
+        ended.into_iter().chain(warning).collect()
+    }
+
+    /// The next warning names another lineage, so it is not held back as a repetition.
+    pub fn lineage_changed(&mut self) {
+        self.throttle = Throttle::default();
+    }
+
+    /// Returns the message for the end of a wait that was logged.
+    fn observe(&mut self, what: WaitsFor, now: Time) -> Option<String> {
+        if what == self.what {
+            return None;
+        }
+        let ended = self.is_logged.then(|| {
+            format!(
+                "no longer waiting for {}, after {} ms",
+                self.what,
+                now.millis_since(self.since)
+            )
+        });
+        (self.what, self.since, self.is_logged) = (what, now, false);
+        ended
+    }
+
+    /// If a warning is due, returns how long the wait has lasted.
+    fn due_warning(&mut self, patience_ms: u64, now: Time) -> Option<u64> {
+        let lasted_ms = now.millis_since(self.since);
+        let is_due =
+            lasted_ms >= patience_ms && self.throttle.allows("wait", self.what.to_string(), now);
+        self.is_logged |= is_due;
+        is_due.then_some(lasted_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_wait_that_was_logged_has_its_end_logged() {
+        let (mut log, at) = (WaitLog::default(), |ms| Time(0).plus_millis(ms));
+        log.observe(WaitsFor::Election, at(0));
+        assert_eq!(log.due_warning(100, at(99)), None);
+        assert_eq!(log.observe(WaitsFor::Majority, at(99)), None);
+        assert_eq!([199, 200].map(|ms| log.due_warning(100, at(ms))), [Some(100), None]);
+        let ended = log.observe(WaitsFor::Nothing, at(599)).unwrap();
+        assert!(ended.ends_with("a majority of the members, after 500 ms"), "{ended}");
+    }
+}
