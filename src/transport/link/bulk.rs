@@ -51,6 +51,8 @@ pub struct BulkConnections {
     growth: Growth,
     is_starved: bool,
     retire_ms: u64,
+    /// Never less than the whole link may be silent, or a pause of the peer would end the link.
+    silent_ms_max: u64,
     /// Found while handling an event, and reported by the next read.
     failure: Option<String>,
 }
@@ -69,6 +71,7 @@ impl BulkConnections {
             growth: Growth::new(limits.bulk_connections_max),
             is_starved: false,
             retire_ms: limits.retire_ms,
+            silent_ms_max: (MISSED_KEEP_ALIVES * limits.retire_ms).max(limits.idle_ms),
             failure: None,
         }
     }
@@ -235,8 +238,7 @@ impl BulkConnections {
         now: Time,
         counters: &mut TransportCounters,
     ) -> Result<(), String> {
-        let silent_ms_max = MISSED_KEEP_ALIVES * self.retire_ms;
-        self.inbound.retain(|_, it| it.is_readable() || it.silent_ms(now) < silent_ms_max);
+        self.inbound.retain(|_, it| it.is_readable() || it.silent_ms(now) < self.silent_ms_max);
         for index in (0..self.outbound.len()).rev() {
             let (is_spare, connection) = (index >= keep, &mut self.outbound[index].1);
             if connection.unused_ms(now) < self.retire_ms || connection.has_queued() {
