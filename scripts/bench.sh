@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Measures the library on this machine and writes docs/performance.md, its pictures and docs/performance.json.
+# Measures the library on this machine and writes docs/performance.md, its plots and docs/performance.json.
 #
-#   scripts/bench.sh [OPTION]...            the standard set (options of `mako-raft-bench suite`)
-#   scripts/bench.sh --long [OPTION]...     ten minutes of full load (options of `mako-raft-bench endure`)
-#   scripts/bench.sh --report               the report anew from its files, without measuring
+#   scripts/bench.sh [OPTION]...            runs the standard suite (options of `mako-raft-bench suite`)
+#   scripts/bench.sh --long [OPTION]...     runs ten minutes of full load (options of `mako-raft-bench endure`)
+#   scripts/bench.sh --report               regenerates the report from the saved results, without measuring
 #   scripts/bench.sh --against COMMIT [OPTION]...
-#                                           this work tree against a commit, interleaved (options of
-#                                           `mako-raft-bench compare`); says what differs beyond the noise
+#                                           compares the work tree with a commit in interleaved runs (options of
+#                                           `mako-raft-bench compare`); reports the differences that exceed the noise
 #   scripts/bench.sh --wan [OPTION]... [CELL]...
-#                                           three replicas on an emulated wide-area network; prints a table and
+#                                           measures three replicas on an emulated wide-area network; prints a table and
 #                                           writes no report (see docs/performance-wan.md)
 #
 # Options of --wan:
@@ -21,8 +21,8 @@
 #   saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
 #   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency
 #
-# Figures on the C++ surface are taken where there is a cmake and a C++ compiler, those with Mako's allocator where
-# libjemalloc.so.2 is installed (Debian: libjemalloc2).
+# The C++ API is measured if cmake and a C++ compiler are installed. Mako's allocator is measured if libjemalloc.so.2
+# is installed (Debian: libjemalloc2).
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
@@ -35,11 +35,11 @@ build_bench() { # DIRECTORY TARGET
   (cd "$1" && CARGO_TARGET_DIR=$2 cargo build --locked --quiet --release --workspace --bin mako-raft-bench)
 }
 
-# Sets `cxx` to the option for the C++ surface, or to nothing.
+# Sets `cxx` to the option that adds the C++ cells, or leaves it empty.
 build_cxx() {
   cxx=()
   if ! command -v cmake >/dev/null || ! command -v "${CXX:-c++}" >/dev/null; then
-    echo "No cmake or no C++ compiler: without figures on the C++ surface" >&2
+    echo "Skipping the C++ cells: cmake or a C++ compiler is not installed" >&2
     return
   fi
   cmake -S . -B "$target/bench" -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_TESTS=ON \
@@ -48,7 +48,7 @@ build_cxx() {
   cxx=(--cxx "$target/bench/ctest/bench_node")
 }
 
-# Sets `preload` to the option for Mako's allocator, or to nothing.
+# Sets `preload` to the option that adds the jemalloc cells, or leaves it empty.
 find_jemalloc() {
   preload=()
   local library
@@ -56,7 +56,7 @@ find_jemalloc() {
   if [ -n "$library" ]; then
     preload=(--preload "$library")
   else
-    echo "No libjemalloc.so.2: without figures with Mako's allocator" >&2
+    echo "Skipping the cells with Mako's allocator: libjemalloc.so.2 is not installed" >&2
   fi
 }
 
@@ -68,7 +68,7 @@ against() { # COMMIT [OPTION]...
   commit=$(git rev-parse --verify --quiet "$1^{commit}") || wrong_line "there is no commit \"$1\""
   shift
   remove_tree() { git worktree remove --force "$tree" 2>/dev/null || git worktree prune; }
-  # Also what an earlier run left behind that was killed.
+  # An earlier run that was killed may have left its work tree behind.
   remove_tree
   trap remove_tree EXIT
   trap 'exit 130' INT TERM
@@ -79,9 +79,9 @@ against() { # COMMIT [OPTION]...
   fi
   echo "Before: $(git log -1 --format='%h %s' "$commit")"
   echo "After:  the work tree, on $(git log -1 --format='%h %s')"
-  # Each build brings its own load: a difference may then be the benchmark's.
+  # Each build contains its own load generator, so a change to the benchmark can affect the comparison.
   git diff --quiet "$commit" -- tools/mako-raft-bench src/bin/mako-raft-bench \
-    || echo "The benchmark itself differs between them, so a difference need not be the library's"
+    || echo "The benchmark also changed between these versions, so a difference may not be caused by the library"
   build_bench . "$target"
   build_bench "$tree" "$target/against/target"
   "$bench" compare --before "$target/against/target/release/mako-raft-bench" --after "$bench" \
@@ -120,7 +120,9 @@ wan() { # [OPTION]... [CELL]...
     shift
   done
   if [ -z "$library" ]; then
-    cargo build --locked --quiet --release --lib
+    # tools/library builds the shared library. With --workspace its dependencies have the same features as in the
+    # CMake build, so this measures the library that is installed and reuses the same build products.
+    cargo build --locked --quiet --release --workspace --lib
     library=$target/release/libmako_raft.so
   fi
   build_wan "$target/wan" "$library"
