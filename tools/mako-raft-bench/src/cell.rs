@@ -114,7 +114,7 @@ impl Cell {
         self.log_memory_bytes() + u64::from(self.partitions) * QUEUE_BYTES + BESIDE_BYTES
     }
 
-    /// One line for people.
+    /// Describes the load in one line, for the report and the terminal.
     pub fn describe(&self) -> String {
         let plural = |n: u32| if n == 1 { "" } else { "s" };
         let sizes = match self.sizes {
@@ -122,22 +122,25 @@ impl Cell {
             Sizes::Mix => "mixed sizes".into(),
         };
         let mut text = match self.pace {
+            Pace::Closed { outstanding } if self.partitions > 1 => {
+                format!("{sizes}, {outstanding} outstanding per partition")
+            }
             Pace::Closed { outstanding } => format!("{sizes}, {outstanding} outstanding"),
-            Pace::Open { rate } => format!("{sizes}, {rate}/s due"),
+            Pace::Open { rate } => format!("{sizes}, {rate} logs/s offered"),
             Pace::Idle => "idle".to_owned(),
         };
         text += &format!(", {} partition{}", self.partitions, plural(self.partitions));
+        if let Some(bytes) = self.big_bytes {
+            text += &match self.big_every_ms {
+                Some(ms) => format!(" (one of them carries a log of {bytes} B every {ms} ms)"),
+                None => format!(" (one of them carries logs of {bytes} B)"),
+            };
+        }
         if self.durable.is_some() {
             text += ", durable";
         }
-        if let Some(bytes) = self.big_bytes {
-            text += &format!(", beside logs of {bytes} B");
-        }
-        if let Some(ms) = self.big_every_ms {
-            text += &format!(" every {ms} ms");
-        }
         if let Some(bytes) = self.log_memory_bytes {
-            text += &format!(", {} MiB of log", bytes >> 20);
+            text += &format!(", Raft log limit {} MiB", bytes >> 20);
         }
         if let Some(library) = self.preload.as_deref().and_then(Path::file_name) {
             text += &format!(", with {}", library.to_string_lossy());
@@ -145,7 +148,7 @@ impl Cell {
         match self.trouble {
             Trouble::None => {}
             Trouble::StoppedFollower => text += ", one follower stopped",
-            Trouble::SlowCallback => text += ", one follower's callback of partition 0 takes 1 ms",
+            Trouble::SlowCallback => text += ", one follower's callback for partition 0 takes 1 ms",
         }
         text
     }

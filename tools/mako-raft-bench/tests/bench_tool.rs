@@ -62,7 +62,7 @@ fn a_floor_is_one_line() {
 }
 
 #[test]
-fn the_report_has_what_was_measured_and_is_written_anew_with_what_people_add() {
+fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems() {
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().to_str().unwrap();
     printed(&[
@@ -83,7 +83,9 @@ fn the_report_has_what_was_measured_and_is_written_anew_with_what_people_add() {
     // Too short to be flat on a busy machine: how it ends is not looked at, what it wrote is.
     bench(&["endure", "--minutes", "0.02", "--interval", "0.3", "--warmup", "0.2", "--out", out]);
     let first = read(folder.path(), "performance.md");
-    for part in ["| 100 B, one outstanding: p50, ", "until a survivor accepts", "of full load"] {
+    for part in
+        ["| p50 latency relative to the round-trip", "| Failover time: median", "of full load"]
+    {
         assert!(first.contains(part), "no \"{part}\" in\n{first}");
     }
     for picture in ["latency.svg", "failover.svg", "endurance-latency.svg", "endurance-memory.svg"]
@@ -99,7 +101,7 @@ fn the_report_has_what_was_measured_and_is_written_anew_with_what_people_add() {
     printed(&["report", out]);
     let second = read(folder.path(), "performance.md");
     assert!(
-        second.contains("| Another | latency/100 | - | - | 400 µs; ")
+        second.contains("| Another | as in the cell | latency/100 | - | - | 400 µs vs. ")
             && second.contains("It is the kernel.")
     );
     let kept = |text: &str| {

@@ -137,7 +137,7 @@ pub fn typical(failovers: &[FailOver]) -> Vec<(&'static str, &FailOver)> {
     sorted.sort_by(|a, b| a.accepted_ms.total_cmp(&b.accepted_ms));
     match sorted.as_slice() {
         [] => Vec::new(),
-        [one] => vec![("the only one", one)],
+        [one] => vec![("only trial", one)],
         // Of an even number no one is nearer: the median lies between the middle two.
         [first, .., last] => {
             vec![("fastest", *first), (MEDIAN, sorted[sorted.len() / 2]), ("slowest", *last)]

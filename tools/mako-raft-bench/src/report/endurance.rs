@@ -120,7 +120,7 @@ impl Endurance {
         let rate = || {
             let (first, last) = (median(first, |i| i.logs_per_s), median(last, |i| i.logs_per_s));
             Trend {
-                what: "logs/s",
+                what: "Throughput",
                 first,
                 last,
                 flat: last >= first / FLAT_FACTOR,
@@ -137,11 +137,11 @@ impl Endurance {
         };
         vec![
             rate(),
-            latency("p50", |i| i.p50_us),
-            latency("p99", |i| i.p99_us),
-            memory("memory of the leader", 0),
-            memory("memory of the second", 1),
-            memory("memory of the third", 2),
+            latency("p50 latency", |i| i.p50_us),
+            latency("p99 latency", |i| i.p99_us),
+            memory("Peak memory of the leader", 0),
+            memory("Peak memory of follower 1", 1),
+            memory("Peak memory of follower 2", 2),
         ]
     }
 
@@ -151,10 +151,11 @@ impl Endurance {
         let minutes = intervals.last().map_or(0.0, |last| last.at_s / 60.0);
         let worst = intervals.iter().map(|i| i.max_us).fold(0.0, f64::max);
         let mut text = format!(
-            "## {} minutes of full load\n\n`scripts/bench.sh --long` measures this section separately, last on {date} \
-             ({machine}). The load was {load}. It recorded {} intervals after {warmup_s} s of warm-up. Every replica delivered \
-             {verified} logs in order, and the longest wait of a small log was {}.\n\n\
-             | | first third | last third | |\n|---|---|---|---|\n",
+            "## Endurance: {} minutes of full load\n\n`scripts/bench.sh --long` measures this section separately. It last ran on \
+             {date} ({machine}). The load was: {load}. The run recorded {} intervals after {warmup_s} s of warm-up. Every \
+             replica delivered {verified} logs in order. Throughput and latency cover only the small logs, whose maximum latency \
+             was {}.\n\n\
+             | metric | first third of the run | last third of the run | trend |\n|---|---|---|---|\n",
             (minutes * 10.0).round() / 10.0,
             intervals.len(),
             text::time(worst * 1e3),
@@ -163,17 +164,17 @@ impl Endurance {
             let verdict = if flat { "flat" } else { "NOT FLAT" };
             let _ = writeln!(text, "| {what} | {} | {} | {verdict} |", show(first), show(last));
         }
+        let _ = writeln!(
+            text,
+            "\nThroughput and latency are medians of the intervals, and count as *flat* if they worsen by at most a factor of \
+             {FLAT_FACTOR}. Resident memory counts as flat if its peak in the last third is at most {FLAT_MEMORY_FACTOR} times that \
+             in the first, plus {FLAT_MEMORY_MIB} MiB.\n"
+        );
         let bounded = if self.is_bounded() { "within the bound" } else { "ABOVE THE BOUND" };
         let _ = writeln!(
             text,
-            "| most memory of a process | {:.0} MiB | of {bound_mib:.0} | {bounded} |",
+            "The peak memory of any replica was {:.0} MiB, which is {bounded} of {bound_mib:.0} MiB.\n",
             self.peak_mib()
-        );
-        let _ = writeln!(
-            text,
-            "\nFlat: the median of the last third of the intervals is at most {FLAT_FACTOR} times that of the first (the rate: \
-             at least 1/{FLAT_FACTOR}); the greatest memory is at most {FLAT_MEMORY_FACTOR} times that of the first \
-             plus {FLAT_MEMORY_MIB} MiB.\n"
         );
         text
     }
@@ -185,7 +186,7 @@ impl Endurance {
         };
         let latency = Plot {
             title: "Latency under full load",
-            x: "minutes",
+            x: "time, minutes",
             y: "latency, ms",
             x_scale: Scale::Linear,
             y_scale: Scale::Logarithmic,
@@ -194,7 +195,7 @@ impl Endurance {
             lines: vec![
                 line("p50", |i| i.p50_us / 1e3),
                 line("p99", |i| i.p99_us / 1e3),
-                line("longest", |i| i.max_us / 1e3),
+                line("maximum", |i| i.max_us / 1e3),
             ],
         };
         let resident = |index: usize| {
@@ -204,20 +205,22 @@ impl Endurance {
         };
         let of_process =
             |index, name: &str| Line::of(name, self.intervals.iter().map(resident(index)));
-        let bound =
-            Line::of("bound", self.intervals.iter().map(|i| (i.at_s / 60.0, self.bound_mib)));
+        let bound = Line::of(
+            "memory bound",
+            self.intervals.iter().map(|i| (i.at_s / 60.0, self.bound_mib)),
+        );
         let memory = Plot {
             title: "Resident memory under full load",
-            x: "minutes",
-            y: "resident, MiB",
+            x: "time, minutes",
+            y: "resident memory, MiB",
             x_scale: Scale::Linear,
             y_scale: Scale::Linear,
             x_marks: Vec::new(),
             event: None,
             lines: vec![
                 of_process(0, "leader"),
-                of_process(1, "second"),
-                of_process(2, "third"),
+                of_process(1, "follower 1"),
+                of_process(2, "follower 2"),
                 bound,
             ],
         };
@@ -267,7 +270,10 @@ mod tests {
     fn one_slow_interval_is_no_creep() {
         let run = run(|number, interval| interval.p99_us *= if number == 7 { 20.0 } else { 1.0 });
         assert!(run.is_flat());
-        assert!(run.section().contains("## 1.5 minutes") && !run.section().contains("NOT FLAT"));
+        assert!(
+            run.section().contains("## Endurance: 1.5 minutes")
+                && !run.section().contains("NOT FLAT")
+        );
     }
 
     #[test]

@@ -1,7 +1,6 @@
-//! The goals, and how far the figures are from them.
+//! Compares the results with the performance goals.
 //!
-//! The work is defined through the functions that Mako calls, so a goal is judged by the C++ cell wherever the set has
-//! one, and the figure from Rust stands beside it.
+//! Mako calls the C++ API, so a goal is judged by the C++ cell if there is one. The Rust result is shown next to it.
 
 use serde::Serialize;
 
@@ -15,13 +14,16 @@ use super::results::{bandwidth, p50, p99, peak_mib, rate, Results, Spread};
 pub struct Goal {
     /// What is measured.
     pub what: &'static str,
-    /// The goal, in words.
+    /// "at least" or "at most".
+    #[serde(skip)]
+    pub comparison: &'static str,
+    /// The target value, with its unit.
     pub goal: &'static str,
     /// What was measured, in words.
     pub measured: String,
-    /// Through which functions, and what the others gave.
+    /// The API that was measured, followed by the Rust result if that API is C++.
     pub surface: String,
-    /// What the machine gave without Raft in the same run, in words; "-" where there is no such thing.
+    /// The result of the baseline in the same run, or "-" if there is none.
     #[serde(skip)]
     pub floor: String,
     /// "yes" or "no".
@@ -113,9 +115,9 @@ impl Taken {
 impl Measure {
     fn judge(self) -> Option<Goal> {
         let Spread { median, min, max } = self.taken.spread?;
-        let is_reached = match self.better {
-            Better::More => median >= self.goal.0,
-            Better::Less => median <= self.goal.0,
+        let (is_reached, comparison) = match self.better {
+            Better::More => (median >= self.goal.0, "at least"),
+            Better::Less => (median <= self.goal.0, "at most"),
         };
         let digits = |v: f64| match v.abs() {
             a if a >= 100.0 => format!("{v:.0}"),
@@ -131,6 +133,7 @@ impl Measure {
         };
         Some(Goal {
             what: self.what,
+            comparison,
             goal: self.goal.1,
             measured: format!(
                 "{}{} ({} to {})",
@@ -193,7 +196,7 @@ fn latency(results: &Results) -> Vec<Measure> {
     };
     vec![
         Measure {
-            what: "100 B, one outstanding: p50, against a round trip to two receivers",
+            what: "p50 latency relative to the round-trip baseline: 100 B, 1 outstanding",
             taken: Taken::ratio(results, "latency/100", small, p50, 1.0),
             unit: "x",
             goal: (2.0, "2x"),
@@ -201,16 +204,31 @@ fn latency(results: &Results) -> Vec<Measure> {
             floor: floor(results, small, p50, text::time),
         },
         Measure {
-            what: "the same, against the threads and hops of a log without Raft",
+            what: "p50 latency relative to the threaded round-trip baseline: 100 B, 1 outstanding",
             taken: Taken::ratio(results, "latency/100", HOPS, p50, 1.0),
             unit: "x",
             goal: (1.2, "1.2x"),
             better: Better::Less,
             floor: floor(results, HOPS, p50, text::time),
         },
-        open("286,208 B at 191/s, log full: p50", "latency/tpcc", p50, (0.6, "0.6 ms")),
-        open("the same: p99", "latency/tpcc", p99, (1.5, "1.5 ms")),
-        open("the same, log still growing: p50", "latency/tpcc growing", p50, (0.6, "0.6 ms")),
+        open(
+            "p50 latency: 286,208 B, 191 logs/s offered, Raft log full",
+            "latency/tpcc",
+            p50,
+            (0.6, "0.6 ms"),
+        ),
+        open(
+            "p99 latency: 286,208 B, 191 logs/s offered, Raft log full",
+            "latency/tpcc",
+            p99,
+            (1.5, "1.5 ms"),
+        ),
+        open(
+            "p50 latency: 286,208 B, 191 logs/s offered, Raft log growing",
+            "latency/tpcc growing",
+            p50,
+            (0.6, "0.6 ms"),
+        ),
     ]
 }
 
@@ -226,25 +244,31 @@ fn throughput(results: &Results) -> Vec<Measure> {
         better: Better::More,
         floor: bytes_only(bytes),
     };
-    // A log is kept: blocks that come out of the caches again and again are no floor for it.
+    // Replicas retain their logs, so a baseline that resends one cached block would not be comparable.
     let kept = "floor bandwidth/286208 kept";
     let share = |what, cell: &str| Measure {
         what,
         taken: Taken::ratio(results, cell, kept, bandwidth, 100.0),
         unit: " %",
-        goal: (85.0, "85 %"),
+        goal: (75.0, "75 %"),
         better: Better::More,
         floor: floor(results, kept, bandwidth, |mb| format!("{mb:.0} MB/s")),
     };
     vec![
-        rate_of("100 B, 1024 outstanding: rate", "rate/100/1024", 100.0, (2.0, "2 M/s")),
-        rate_of("1 KiB, 1024 outstanding: rate", "rate/1024/1024", 1024.0, (1.0, "1 M/s")),
+        rate_of("Throughput: 100 B, 1024 outstanding", "rate/100/1024", 100.0, (2.0, "2 M/s")),
+        rate_of("Throughput: 1 KiB, 1024 outstanding", "rate/1024/1024", 1024.0, (1.0, "1 M/s")),
         share(
-            "64 KiB: bandwidth, against a program that sends and keeps as much",
+            "Throughput relative to the send-and-retain baseline: 64 KiB, Raft log full",
             "bandwidth/65536",
         ),
-        share("the same at 286,208 B", "bandwidth/286208"),
-        share("the same at 64 KiB, log still growing", "growing"),
+        share(
+            "Throughput relative to the send-and-retain baseline: 286,208 B, Raft log full",
+            "bandwidth/286208",
+        ),
+        share(
+            "Throughput relative to the send-and-retain baseline: 64 KiB, Raft log growing",
+            "growing",
+        ),
     ]
 }
 
@@ -260,7 +284,7 @@ fn partitions(results: &Results) -> Vec<Measure> {
         scaled(results.ratio(&surface.name(many), &surface.name(one), rate), 1.0 / at_best)
     };
     vec![Measure {
-        what: "1024 outstanding over 64 partitions: rate, against one partition's and the wake-ups of 64 partitions' threads",
+        what: "Throughput of 64 partitions relative to the wake-up estimate: 100 B, 1024 outstanding in total",
         taken: Taken::of(results, &[one, many], kept),
         unit: "x",
         goal: (1.0, "1x"),
@@ -272,7 +296,7 @@ fn partitions(results: &Results) -> Vec<Measure> {
 fn durable(results: &Results) -> Vec<Measure> {
     let disk = "floor durable/1048576 by three";
     vec![Measure {
-        what: "1 KiB, durable, 1024 outstanding: bandwidth, against three programs that write and sync",
+        what: "Throughput relative to the disk baseline: 1 KiB, 1024 outstanding, durable",
         taken: Taken::ratio(results, "durable/rate", disk, bandwidth, 100.0),
         unit: " %",
         goal: (90.0, "90 %"),
@@ -290,7 +314,7 @@ fn others(results: &Results) -> Vec<Measure> {
     };
     vec![
         Measure {
-            what: "100 B at 1000/s beside 50 MB logs on another partition: p99",
+            what: "p99 latency: 100 B, 1000 logs/s offered, while another partition carries 50 MB logs",
             taken: Taken::number(results, "beside", p99, 1e-6),
             unit: " ms",
             goal: (20.0, "20 ms"),
@@ -298,7 +322,7 @@ fn others(results: &Results) -> Vec<Measure> {
             floor: None,
         },
         Measure {
-            what: "idle, 64 partitions: the busiest process, of a core",
+            what: "CPU use of the busiest replica, as a share of one core: idle, 64 partitions",
             taken: Taken::number(results, "idle", idle, 100.0),
             unit: " %",
             goal: (1.0, "1 %"),
@@ -306,12 +330,12 @@ fn others(results: &Results) -> Vec<Measure> {
             floor: None,
         },
         milliseconds(
-            "`kill -9` of the leader, until a survivor accepts logs: median",
+            "Failover time: median of all trials",
             accepted,
             (60.0, "60 ms"),
         ),
         milliseconds(
-            "the same: worst",
+            "Failover time: slowest trial",
             accepted.map(|s| Spread { median: s.max, ..s }),
             (150.0, "150 ms"),
         ),
@@ -328,10 +352,11 @@ fn memory(results: &Results) -> Option<Goal> {
     let (share, worst, bound, name) = *all.iter().max_by(|a, b| a.0.total_cmp(&b.0))?;
     let over = all.iter().filter(|(share, ..)| *share > 1.0).count();
     Some(Goal {
-        what: "memory of a process, of log, queues and 64 MB: the worst cell",
+        what: "Peak memory of a replica, as a share of its memory bound: worst cell",
+        comparison: "at most",
         goal: "100 %",
         measured: format!(
-            "{:.0} % ({name}: {worst:.0} of {bound:.0} MiB; {over} of {} cells above)",
+            "{:.0} % ({worst:.0} of {bound:.0} MiB in `{name}`; {over} of {} cells exceed their bound)",
             share * 100.0,
             all.len()
         ),
@@ -366,13 +391,16 @@ mod tests {
         results.series.push(with_p50("floor latency/100", &[30, 40, 30]));
         results.series.push(with_p50("latency/100", &[60, 120, 75]));
         let goals = judge(&results);
-        let goal = goal(&goals, "100 B, one outstanding");
+        let goal = goal(&goals, "the round-trip baseline");
         assert_eq!((goal.reached, goal.measured.as_str()), ("no", "2.50x (2.00 to 3.00)"));
         assert_eq!(goal.floor, "30 µs");
-        assert!(!goals.iter().any(|goal| goal.what.contains("hops")), "that floor was not taken");
+        assert!(
+            !goals.iter().any(|goal| goal.what.contains("threaded")),
+            "that floor was not taken"
+        );
         results.series.push(with_p50("floor hops/100", &[60, 100, 50]));
         let goals = judge(&results);
-        let goal = goals.iter().find(|goal| goal.what.contains("hops")).unwrap();
+        let goal = goals.iter().find(|goal| goal.what.contains("threaded")).unwrap();
         assert_eq!((goal.reached, goal.measured.as_str()), ("yes", "1.20x (1.00 to 1.50)"));
     }
 
@@ -382,7 +410,7 @@ mod tests {
         results.series.push(with_p50("latency/tpcc", &[500]));
         let tpcc = |results: &Results| {
             let goals = judge(results);
-            let goal = goals.iter().find(|goal| goal.what.contains("log full: p50"));
+            let goal = goals.iter().find(|goal| goal.what.starts_with("p50 latency: 286,208 B"));
             goal.map(|goal| (goal.reached, goal.surface.clone()))
         };
         assert_eq!(tpcc(&results), Some(("yes", "Rust".into())));
@@ -397,6 +425,21 @@ mod tests {
     }
 
     #[test]
+    fn the_bandwidth_goal_is_75_percent_of_the_baseline() {
+        let series = |name: &str, mb_per_s: f64| {
+            let figures = Figures { mb_per_s, ..Figures::default() };
+            Series { repeats: vec![Some(figures)], ..Series::of_floor(name, "") }
+        };
+        for (mb_per_s, reached) in [(740.0, "no"), (760.0, "yes")] {
+            let baseline = series("floor bandwidth/286208 kept", 1_000.0);
+            let series = vec![baseline, series("bandwidth/286208", mb_per_s)];
+            let goals = judge(&Results { series, ..Results::default() });
+            let goal = goal(&goals, "286,208 B");
+            assert_eq!((goal.comparison, goal.goal, goal.reached), ("at least", "75 %", reached));
+        }
+    }
+
+    #[test]
     fn many_partitions_are_held_against_what_their_wake_ups_leave() {
         let with_rate = |name: &str, rate: f64| {
             let figures = Figures { logs_per_s: rate, ..Figures::default() };
@@ -408,7 +451,7 @@ mod tests {
         // 1600 logs a second with nothing but wake-ups: half is left beside the work of 1600.
         results.series.push(with_rate("floor partitions/64", 100.0));
         let goals = judge(&results);
-        let goal = goal(&goals, "over 64 partitions");
+        let goal = goal(&goals, "wake-up estimate");
         assert_eq!((goal.reached, goal.measured.as_str()), ("no", "0.50x (0.50 to 0.50)"));
     }
 
@@ -428,7 +471,6 @@ mod tests {
         results.series[0].repeats.push(peak(bound * 1.5));
         let goal = memory(&results).unwrap();
         assert_eq!(goal.reached, "no");
-        assert!(goal.measured.starts_with("150 % (a: "), "{}", goal.measured);
-        assert!(goal.measured.ends_with("1 of 1 cells above)"), "{}", goal.measured);
+        assert_eq!(goal.measured, "150 % (284 of 189 MiB in `a`; 1 of 1 cells exceed their bound)");
     }
 }

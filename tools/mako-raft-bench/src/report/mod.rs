@@ -1,6 +1,6 @@
-//! `performance.md` and the pictures beside it, written from files: what the standard set measured
-//! ([`record`]), the long run ([`endurance`]), what others measured ([`peers`]), and people's notes. So a
-//! part can be taken anew, and the report follows without measuring the rest again.
+//! Generates `performance.md` and its plots from files: the results of the standard suite ([`record`]) and of the
+//! endurance run ([`endurance`]), the figures of other systems ([`peers`]), and `notes.md`. Each part can
+//! therefore be measured again without the others.
 
 pub mod endurance;
 mod goals;
@@ -31,7 +31,7 @@ pub use results::{Failure, Results, Series, Spread};
 pub const FILE: &str = "performance.md";
 /// Pictures, and the files of the other parts, lie in this folder beside the report.
 const FOLDER: &str = "performance";
-/// Written by people, in that folder.
+/// A file in that folder whose text is copied into the report.
 const NOTES: &str = "notes.md";
 
 /// Writes the report from what lies in `out`.
@@ -43,7 +43,8 @@ pub fn write(out: &Path) -> Result<(), String> {
     let endurance = Endurance::load(&out.join(FOLDER))?;
     let peers = Peers::load(&out.join(FOLDER))?;
     let mut text = String::from(
-        "# Performance\n\nWritten by `scripts/bench.sh`, from `performance.json` and the files in `performance/`.\n\n",
+        "# Performance\n\nThis page gives the latency, throughput and failover time of three replicas on one machine, \
+         connected over loopback. `scripts/bench.sh` generates it from `performance.json` and the files in `performance/`.\n\n",
     );
     if let Some(record) = &record {
         text += &measured(out, record, &peers)?;
@@ -97,7 +98,11 @@ fn measured(out: &Path, record: &Record, peers: &Peers) -> Result<String, String
     let Record { setting, results } = record;
     let mut text = head(setting);
     text += &tables::goals(&goals::judge(results));
-    text += &pictures(out, &plots::draw(results))?;
+    let plots = plots::draw(results);
+    if !plots.is_empty() {
+        text += plots::INTRODUCTION;
+        text += &pictures(out, &plots)?;
+    }
     text += &tables::troubles(results);
     text += &peers.table(results);
     if let Ok(notes) = fs::read_to_string(out.join(FOLDER).join(NOTES)) {
@@ -110,17 +115,27 @@ fn head(setting: &Setting) -> String {
     let Setting { machine, date, load_average, seconds, warmup, repeats, took_seconds, .. } =
         setting;
     format!(
-        "**Machine.** {machine}. Three replicas and the load generator shared it on {date}. Each cell ran {repeats} times for \
-         {seconds} s, after {warmup} s of warm-up. The run took {took_seconds} s, and ended with a load average of {load_average}. \
-         `performance.json` names the commit.\n\n\
-         **Method.** A log is done when the leader's callback has returned for it. Every log is checked on all replicas for \
-         order, gaps and duplicates, and a run that fails this check has no figure. The tables show the median of the repeats, \
-         with the range in brackets. Both numbers of a ratio come from the same repeat. A cell either keeps a fixed number of \
-         logs outstanding, or submits at a fixed rate. With a rate, latency counts from the time at which a log was due.\n\n\
-         **Floor.** The floor is a baseline program without Raft, measured next to its cell. Machines differ by a factor of \
-         two, so compare only ratios.\n\n\
-         **Memory.** The Raft log in memory is limited to 256 MiB here (32 MiB at 191/s) instead of 1 GiB, so that it is full \
-         before the measurement begins. The cells called \"growing\" use the default, so every log needs fresh memory.\n\n"
+        "## Method\n\n\
+         **Machine.** {machine}. The three replicas and the load generator shared this machine on {date}. The run took \
+         {took_seconds} s and ended with a load average of {load_average}. `performance.json` records the commit that was measured.\n\n\
+         **Logs.** A *log* is one byte string that the application submits to a *partition*, an ordered stream of logs. All \
+         partitions share one *Raft log*. A replica *delivers* a committed log by passing it to the application's callback. \
+         Latency is the time from submission until the leader's callback returns; p50 is its median and p99 its 99th percentile. \
+         Throughput is given in logs per second (k/s for thousands, M/s for millions) or in MB/s of payload. 286,208 B is the \
+         size of a log that Mako writes under TPC-C.\n\n\
+         **Cells.** A *cell* is one benchmark case. Each cell ran {repeats} times for {seconds} s, after {warmup} s of warm-up. \
+         The tables show the median of these repeats, with the minimum and maximum in parentheses. Every replica checks its logs \
+         for order, gaps and duplicates, and a repeat that fails this check is reported as failed.\n\n\
+         **Load.** With \"N outstanding\", the load is a closed loop: a partition's submitter waits when N of its logs are not yet \
+         delivered, and resumes when half of them are. With \"N logs/s offered\", it is an open loop: logs are submitted on a \
+         fixed schedule (N for all partitions together), and latency counts from the scheduled time.\n\n\
+         **Baselines.** A *baseline* is a program that does comparable network, disk or thread work without Raft. It runs in the \
+         same repeat as the cell that is compared with it. Absolute figures differ by a factor of two between machines, so \
+         compare the ratios. Baselines are called `floor` in `performance.json` and on the command line.\n\n\
+         **Raft log limit.** The Raft log is kept only in memory, except in *durable* cells, which also sync it to disk. Most \
+         cells limit it to 256 MiB (`raft.log_memory_bytes`), or to 32 MiB at 191 logs/s, so that a heavy load makes it *full* \
+         during the warm-up. Its memory is then reused, as in a long-running process. The *growing* cells use the default of \
+         1 GiB, so new logs need newly allocated memory.\n\n"
     )
 }
 

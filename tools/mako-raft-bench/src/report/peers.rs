@@ -1,13 +1,13 @@
-//! What other systems reached, typed in by hand, beside ours of the same cell.
+//! Compares the recorded results of other systems with the most similar cells of mako-raft.
 //!
-//! `performance/peers.json`; a field that is missing or null is not shown:
+//! The results come from `performance/peers.json`. A figure that is missing or null is not shown.
 //!
 //! ```json
 //! { "peers": [
 //!   { "name": "NuRaft raft_bench",
 //!     "version": "commit or release",
 //!     "setting": "3 servers on loopback, in memory, 4 clients",
-//!     "machine": "of theirs; left out when it is the report's",
+//!     "machine": "omitted if it is the machine of the report",
 //!     "date": "2026-11-25",
 //!     "same_run": true,
 //!     "figures": [
@@ -15,9 +15,9 @@
 //!         "p50_us": 375, "p99_us": 900 } ] } ] }
 //! ```
 //!
-//! `same_run`: measured between our repeats, within minutes; else the machine may have been another one in all
-//! but name. `cell` is the name in the report's long table that comes nearest; `what` says what theirs was, where
-//! it differs. Figures are theirs as their tool counts them.
+//! `same_run` means that the system was measured between mako-raft's repeats, and so under the same conditions.
+//! `cell` names the most similar cell, and `what` describes the other system's load if it differs. The figures are
+//! those that the other system's driver reported.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -67,22 +67,29 @@ impl Peers {
         Ok(super::load(&folder.join(FILE))?.unwrap_or_default())
     }
 
-    /// Theirs and ours; nothing where there are none.
+    /// The section of the report. Empty if there are no other systems.
     pub fn table(&self, results: &Results) -> String {
         if self.peers.is_empty() {
             return String::new();
         }
         let mut text = String::from(
-            "## Others\n\nTheirs; ours in the nearest cell. Typed in by hand (`performance/peers.json`). Without \"same run\" \
-             theirs was taken at another time, and only a factor of two or more means anything.\n\n",
+            "## Comparison with other systems\n\nThe results of other systems are read from `performance/peers.json`; \
+             `scripts/bench.sh` does not measure them. If a system was measured in a separate run, only a difference of a factor \
+             of two or more is significant.\n\n",
         );
         for Peer { name, version, setting, machine, date, same_run, .. } in &self.peers {
             let machine =
                 machine.as_ref().map_or(String::new(), |machine| format!(", on {machine}"));
-            let when = if *same_run { ", same run" } else { "" };
-            let _ = writeln!(text, "- **{name}** ({version}, {date}{when}): {setting}{machine}");
+            let run = if *same_run { "the same run as mako-raft" } else { "a separate run" };
+            let _ = writeln!(
+                text,
+                "- **{name}** ({version}), measured on {date} in {run}{machine}: {setting}"
+            );
         }
-        text += "\n| system | what | logs/s | MB/s | p50 | p99 |\n|---|---|---|---|---|---|\n";
+        text += "\nEach pair of figures gives the other system first and mako-raft second. The mako-raft figure is that of the \
+                 most similar cell under [All cells](#all-cells), whose load may differ.\n\n\
+                 | other system | its load | mako-raft cell | logs/s | MB/s | p50 latency | p99 latency |\n\
+                 |---|---|---|---|---|---|---|\n";
         for peer in &self.peers {
             for figure in &peer.figures {
                 let _ = writeln!(text, "{}", peer.row(figure, results));
@@ -98,12 +105,12 @@ impl Peer {
         let both = |theirs: Option<f64>, ours: fn(&Figures) -> f64, show: fn(f64) -> String| {
             let ours =
                 || results.spread(cell, ours).map_or("-".into(), |spread| show(spread.median));
-            theirs.map_or("-".into(), |theirs| format!("{}; {}", show(theirs), ours()))
+            theirs.map_or("-".into(), |theirs| format!("{} vs. {}", show(theirs), ours()))
         };
         format!(
-            "| {} | {} | {} | {} | {} | {} |",
+            "| {} | {} | {cell} | {} | {} | {} | {} |",
             self.name,
-            what.as_ref().unwrap_or(cell),
+            what.as_deref().unwrap_or("as in the cell"),
             both(figure.logs_per_s, rate, text::rate),
             both(figure.mb_per_s, bandwidth, text::short),
             both(figure.p50_us.map(|us| us * 1e3), p50, text::time),
@@ -129,19 +136,23 @@ mod tests {
     }
 
     #[test]
-    fn theirs_stand_beside_ours_of_the_named_cell() {
+    fn another_system_is_compared_with_the_named_cell() {
         let mut results = Results::default();
         let figures = Figures { logs_per_s: 300_000.0, ..Figures::default() };
         results
             .series
             .push(Series { repeats: vec![Some(figures)], ..Series::of_floor("rate/1024/64", "") });
         let text = load(ONE).unwrap().table(&results);
-        assert!(text.contains("- **Other** (1.2, 2026-11-25, same run): 3 servers\n"), "{text}");
-        let row = "| Other | 256 B, 64 clients | 38 k/s; 300 k/s | - | 375 µs; 0 µs | - |";
+        let credit =
+            "- **Other** (1.2), measured on 2026-11-25 in the same run as mako-raft: 3 servers\n";
+        assert!(text.contains(credit), "{text}");
+        let separate = load(&ONE.replace("true", "false")).unwrap().table(&results);
+        assert!(separate.contains("on 2026-11-25 in a separate run: 3 servers\n"), "{separate}");
+        let row = "| Other | 256 B, 64 clients | rate/1024/64 | 38 k/s vs. 300 k/s | - | 375 µs vs. 0 µs | - |";
         assert!(text.contains(row), "{text}");
         assert!(
-            load(ONE).unwrap().table(&Results::default()).contains("| 38 k/s; - |"),
-            "ours may be missing"
+            load(ONE).unwrap().table(&Results::default()).contains("| 38 k/s vs. - |"),
+            "the mako-raft cell may be missing"
         );
     }
 

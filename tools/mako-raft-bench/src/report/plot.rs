@@ -22,7 +22,7 @@ const COLOURS: [RGBColor; 5] = [
 const GREY: RGBColor = RGBColor(102, 102, 102);
 
 /// Below the title where there are bars.
-const BARS: &str = "points: median of the repeats; bars: least to greatest";
+const BARS: &str = "points: median of the repeats; bars: minimum to maximum";
 /// With more points than this, they are not marked on their line.
 const MARKED_MAX: usize = 40;
 /// Above 2000 from end to end, a logarithmic axis has marks at the powers of ten only.

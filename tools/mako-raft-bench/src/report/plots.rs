@@ -6,6 +6,11 @@ use crate::faults::failover;
 use crate::figures::Figures;
 use crate::suite::plan::{OUTSTANDING, OUTSTANDING_IN_ALL, PARTITIONS, SIZES};
 
+/// The heading and text that precede the plots.
+pub const INTRODUCTION: &str = "## Plots\n\nThe plots show results through the Rust API unless a line is marked C++. The \
+    failover plot shows single trials: the fastest, the one closest to the median, and the slowest. Its legend gives the \
+    failover times.\n\n";
+
 /// A picture: its file's name, what it shows, its text.
 pub struct Picture {
     /// Below the report's folder for pictures.
@@ -64,21 +69,21 @@ fn latency(results: &Results) -> Option<Picture> {
     let cells =
         |prefix: &str| SIZES.map(|bytes| (bytes as f64, format!("{prefix}latency/{bytes}")));
     let plot = Plot {
-        title: "Latency, one log outstanding",
-        x: "size of a log",
+        title: "Latency by log size (1 outstanding) and round-trip baseline",
+        x: "log size",
         y: "latency, µs",
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Logarithmic,
         x_marks: size_marks(&SIZES),
         event: None,
         lines: vec![
-            line(results, "p50", 1e-3, &cells(""), p50),
-            line(results, "p99", 1e-3, &cells(""), p99),
-            line(results, "floor p50", 1e-3, &cells("floor "), p50),
-            line(results, "floor p99", 1e-3, &cells("floor "), p99),
+            line(results, "mako-raft p50", 1e-3, &cells(""), p50),
+            line(results, "mako-raft p99", 1e-3, &cells(""), p99),
+            line(results, "baseline p50", 1e-3, &cells("floor "), p50),
+            line(results, "baseline p99", 1e-3, &cells("floor "), p99),
         ],
     };
-    Picture::of("latency.svg", "Latency against size, beside the floor", &plot)
+    Picture::of("latency.svg", "Latency by log size, compared with the round-trip baseline", &plot)
 }
 
 fn rates(results: &Results) -> Option<Picture> {
@@ -93,21 +98,21 @@ fn rates(results: &Results) -> Option<Picture> {
         })
     };
     let plot = Plot {
-        title: "Rate, one partition",
-        x: "logs outstanding",
-        y: "1000 logs per second",
+        title: "Throughput by number of outstanding logs (1 partition)",
+        x: "outstanding logs",
+        y: "thousand logs per second",
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Logarithmic,
         x_marks: OUTSTANDING.map(|n| (n as f64, n.to_string())).to_vec(),
         event: None,
         lines: vec![
-            line(results, "100 B", 1e-3, &cells("", 100), rate),
-            line(results, "1 KiB", 1e-3, &cells("", 1 << 10), rate),
-            line(results, "100 B from C++", 1e-3, &cells("c++ ", 100), rate),
-            line(results, "1 KiB from C++", 1e-3, &cells("c++ ", 1 << 10), rate),
+            line(results, "100 B, Rust", 1e-3, &cells("", 100), rate),
+            line(results, "1 KiB, Rust", 1e-3, &cells("", 1 << 10), rate),
+            line(results, "100 B, C++", 1e-3, &cells("c++ ", 100), rate),
+            line(results, "1 KiB, C++", 1e-3, &cells("c++ ", 1 << 10), rate),
         ],
     };
-    Picture::of("rate.svg", "Rate against logs outstanding", &plot)
+    Picture::of("rate.svg", "Throughput by number of outstanding logs", &plot)
 }
 
 fn bandwidths(results: &Results) -> Option<Picture> {
@@ -115,26 +120,30 @@ fn bandwidths(results: &Results) -> Option<Picture> {
         SIZES.iter().map(|bytes| (*bytes as f64, format!("{prefix}bandwidth/{bytes}"))).collect()
     };
     let plot = Plot {
-        title: "Bandwidth, one partition, 16 MiB outstanding (4 KiB: 4 MiB)",
-        x: "size of a log",
-        y: "MB of logs per second",
+        title: "Throughput by log size (1 partition, up to 16 MiB outstanding)",
+        x: "log size",
+        y: "payload, MB/s",
         x_scale: Scale::Logarithmic,
         y_scale: Scale::Linear,
         x_marks: size_marks(&SIZES[2..]),
         event: None,
         lines: vec![
-            line(results, "replicated", 1.0, &cells(""), bandwidth),
-            line(results, "floor", 1.0, &cells("floor "), bandwidth),
+            line(results, "mako-raft", 1.0, &cells(""), bandwidth),
+            line(results, "streaming baseline", 1.0, &cells("floor "), bandwidth),
         ],
     };
-    Picture::of("bandwidth.svg", "Bandwidth against size, beside the floor", &plot)
+    Picture::of(
+        "bandwidth.svg",
+        "Throughput by log size, compared with the streaming baseline",
+        &plot,
+    )
 }
 
 fn partitions(results: &Results) -> Option<Picture> {
     let in_all = |n: u32| (f64::from(n), format!("partitions/{OUTSTANDING_IN_ALL}/{n}"));
     let each = |n: u32| if n == 1 { in_all(1) } else { (f64::from(n), format!("each/{n}")) };
     let plot = Plot {
-        title: "Partitions, logs of 100 B",
+        title: "Throughput by number of partitions (100 B, 1024 outstanding)",
         x: "partitions",
         y: "million logs per second",
         x_scale: Scale::Logarithmic,
@@ -142,11 +151,11 @@ fn partitions(results: &Results) -> Option<Picture> {
         x_marks: PARTITIONS.map(|n| (f64::from(n), n.to_string())).to_vec(),
         event: None,
         lines: vec![
-            line(results, "1024 in all", 1e-6, &PARTITIONS.map(in_all), rate),
-            line(results, "1024 each", 1e-6, &PARTITIONS.map(each), rate),
+            line(results, "1024 in total", 1e-6, &PARTITIONS.map(in_all), rate),
+            line(results, "1024 per partition", 1e-6, &PARTITIONS.map(each), rate),
         ],
     };
-    Picture::of("partitions.svg", "Rate against partitions", &plot)
+    Picture::of("partitions.svg", "Throughput by number of partitions", &plot)
 }
 
 fn failovers(results: &Results) -> Option<Picture> {
@@ -159,9 +168,9 @@ fn failovers(results: &Results) -> Option<Picture> {
         Line::of(&format!("{name}: {accepted_ms:.0} ms"), f.timeline())
     };
     let plot = Plot {
-        title: "Fail-over: the leader is killed at 0",
-        x: "ms from the kill -9",
-        y: "logs delivered in 10 ms, as the new leader sees it",
+        title: "Deliveries during a failover",
+        x: "time since kill -9 of the leader, ms",
+        y: "logs delivered per 10 ms on the new leader",
         x_scale: Scale::Linear,
         y_scale: Scale::Linear,
         // The first sample lies in the middle of a step, so -200 itself is not on the axis.
@@ -172,7 +181,7 @@ fn failovers(results: &Results) -> Option<Picture> {
         event: Some(0.0),
         lines: drawn.iter().map(named).collect(),
     };
-    Picture::of("failover.svg", "Logs delivered around the death of the leader", &plot)
+    Picture::of("failover.svg", "Logs delivered before and after the leader is killed", &plot)
 }
 
 #[cfg(test)]

@@ -128,30 +128,30 @@ fn series(item: &Item) -> Series {
     match &item.subject {
         Subject::Cell(cell) | Subject::CxxCell(cell) => Series::of_cell(&item.name, cell),
         Subject::LatencyFloor(bytes) => {
-            Series::of_floor(&item.name, &format!("{bytes} B to two, the first answer"))
+            Series::of_floor(&item.name, &format!("{bytes} B round trip to the faster of two receivers"))
         }
         Subject::HopsFloor(bytes) => Series::of_floor(
             &item.name,
-            &format!("{bytes} B through the same threads, to two, the first answer"),
+            &format!("{bytes} B round trip to the faster of two receivers, through the library's threads"),
         ),
         Subject::PacedFloor(bytes, rate) => Series::of_floor(
             &item.name,
-            &format!("{bytes} B to two, the first answer, {rate}/s due"),
+            &format!("{bytes} B round trip to the faster of two receivers, {rate} logs/s offered"),
         ),
-        Subject::BandwidthFloor(None) => Series::of_floor(&item.name, "blocks of 1 MiB to two"),
+        Subject::BandwidthFloor(None) => Series::of_floor(&item.name, "1 MiB blocks streamed to two receivers"),
         Subject::BandwidthFloor(Some(kept)) => Series::of_floor(
             &item.name,
-            &format!("blocks of 1 MiB to two, {} MiB in turn", kept >> 20),
+            &format!("1 MiB blocks streamed to two receivers, cycling through {} MiB", kept >> 20),
         ),
         Subject::ThreadsFloor(partitions) => {
-            Series::of_floor(&item.name, &format!("a round of 4 threads, {partitions} partitions"))
+            Series::of_floor(&item.name, &format!("4 threads per partition that wake each other in turn, {partitions} partitions"))
         }
         Subject::DurableFloor(bytes, 1) => {
-            Series::of_floor(&item.name, &format!("{bytes} B written, fdatasync"))
+            Series::of_floor(&item.name, &format!("{bytes} B per pwrite and fdatasync"))
         }
         Subject::DurableFloor(bytes, writers) => Series::of_floor(
             &item.name,
-            &format!("{bytes} B written, fdatasync, {writers} at once; MB/s of one"),
+            &format!("{bytes} B per pwrite and fdatasync, {writers} concurrent writers; MB/s per writer"),
         ),
     }
 }
