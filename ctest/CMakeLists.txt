@@ -9,6 +9,8 @@
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
 #   foreign/   mako-raft used from another CMake project
+#
+# Shell scripts start their replicas with launcher.sh, and C++ drivers with driver/replica.h.
 
 function(mako_raft_strict target)
   target_compile_options(${target} PRIVATE -Wall -Wextra -Wshadow -Werror)
@@ -250,8 +252,7 @@ mako_raft_surface_program(last_tree_raft_impl last_tree/replica.cc last_tree_con
 target_sources(last_tree_raft_impl PRIVATE last_tree/replication_helper.cc)
 foreach(surface helper raft_impl)
   add_test(NAME surface.the_last_tree_in_cxx_${surface}
-    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/last_tree/run.sh" $<TARGET_FILE:last_tree_${surface}>
-            "${MAKO_RAFT_ROOT}/examples/shard.yml")
+    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/last_tree/run.sh" $<TARGET_FILE:last_tree_${surface}>)
   set_tests_properties(surface.the_last_tree_in_cxx_${surface} PROPERTIES TIMEOUT 120)
 endforeach()
 

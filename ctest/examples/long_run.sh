@@ -24,7 +24,8 @@ export MAKO_RAFT_LOG_MEMORY_BYTES=64MiB MAKO_RAFT_FORM_WAIT_MS=1000 MAKO_RAFT_PR
 patience=$((120 + megabytes))
 # shellcheck source=ctest/examples/terminals.sh
 . "$(dirname "$0")/terminals.sh"
-names=(localhost p1 p2)
+use_shard_file "$shard"
+names=("${shard_processes[@]}")
 # So many logs between two comparisons that a table is saved meanwhile.
 log_bytes=64 writes=$((megabytes < 64 ? 500000 : 5000000))
 
@@ -36,7 +37,8 @@ mkdir "$work/disk-$small"
 size() { mount -t tmpfs -o "${2:-}size=$1" none "$work/disk-$small"; }
 if [ -n "${OWN_MOUNTS:-}" ]; then
   size "$((2 * disk_most))m"
-  trap 'umount --lazy "$work/disk-$small"; end' EXIT
+  status=0
+  trap 'status=$?; umount --lazy "$work/disk-$small"; clean_up "$status"' EXIT
 fi
 
 # LD_PRELOAD knows no path with a space or a colon.
@@ -44,12 +46,6 @@ ln -s "$failing_sync" "$work/failing_sync.so"
 run() {
   rm -f "$work/fails-$1"
   LD_PRELOAD=$work/failing_sync.so MAKO_RAFT_TEST_FAILING_SYNC=$work/fails-$1 start "$1" -b -r "$work/disk-$1"
-}
-
-fail() { # WHY
-  tail -n 40 "$work"/*.log
-  echo "$1"
-  exit 1
 }
 
 # The label and sum of each slot that has one, and who has printed the sum with the latest label.
@@ -61,8 +57,8 @@ leader=localhost label=0 last_slot=0
 listen() {
   local line
   # Only the first byte has a time limit: `read` would cut a line at it.
-  read -r -t 1 -N 1 -u "$printed" line || [ -n "$line" ] || return 1
-  read -r -u "$printed"
+  read -r -t 1 -N 1 -u "$replica_output" line || [ -n "$line" ] || return 1
+  read -r -u "$replica_output"
   line+=$REPLY
   if [[ $line =~ ^([^ ]+)\ This\ replica\ leads ]]; then leader=${BASH_REMATCH[1]}; fi
   [[ $line =~ ^([^ ]+)\ slot\ ([0-9]+):\ (sum\ ([0-9]+)\ .*)$ ]] || return 0
@@ -78,7 +74,7 @@ await_sum() {
   label=$((label + 1)) answered=()
   while [ "$SECONDS" -lt "$until" ]; do
     if [ $((SECONDS - asked_at)) -ge 3 ]; then
-      type_into "$leader" "sum $label"
+      replica_send "$leader" "sum $label"
       asked_at=$SECONDS
     fi
     listen || continue
@@ -96,7 +92,7 @@ await_sum() {
 compare() { await_sum 3; }
 
 write() { # COUNT
-  type_into "$leader" "write $1 $log_bytes"
+  replica_send "$leader" "write $1 $log_bytes"
 }
 
 await_other_leader() { # NAME
@@ -115,7 +111,7 @@ report() { # AFTER
   for name in "${names[@]}"; do
     # A segment may go while it is counted.
     disk=$(du -sm "$work/disk-$name" 2>/dev/null | cut -f1) || true
-    read -r peak memory < <(awk '/^Vm(HWM|RSS):/ { printf "%d ", $2 / 1024 } END { print "" }' "/proc/${pid[$name]}/status")
+    read -r peak memory < <(awk '/^Vm(HWM|RSS):/ { printf "%d ", $2 / 1024 } END { print "" }' "/proc/${replica_pids[$name]}/status")
     line+="; $name: disk $disk MiB, memory $memory MiB (peak $peak)"
     [ "$disk" -le "$disk_most" ] || fail "$name has $disk MiB on disk, more than $disk_most"
     [ "$peak" -le "$memory_most" ] || fail "$name had $peak MiB of memory, more than $memory_most"
@@ -139,12 +135,12 @@ strike() {
     listen || write $((writes / 20))
   done
   await_other_leader "$1"
-  kill_one "$1"
+  replica_kill "$1"
 }
 
 for name in "${names[@]}"; do run "$name"; done
 compare
-type_into "$leader" "fill 7"
+replica_send "$leader" "fill 7"
 compare
 while :; do
   for fault in "follower killed" "leader killed" "all killed" "full disk" "failed sync"; do
@@ -156,19 +152,19 @@ while :; do
     case $fault in
       "follower killed")
         while [ "$victim" = "$leader" ]; do victim=${names[RANDOM % 3]}; done
-        kill_one "$victim"
+        replica_kill "$victim"
         run "$victim"
         ;;
       "leader killed")
         victim=$leader
-        kill_one "$victim"
+        replica_kill "$victim"
         await_other_leader "$victim"
         write "$writes"
         run "$victim"
         ;;
       "all killed")
-        kill -STOP "${pid[@]}"
-        for name in "${names[@]}"; do kill_one "$name"; done
+        kill -STOP "${replica_pids[@]}"
+        for name in "${names[@]}"; do replica_kill "$name"; done
         for name in "${names[@]}"; do run "$name"; done
         ;;
       "full disk")
@@ -197,4 +193,4 @@ for name in "${names[@]}"; do
   [ ! -e "$work/disk-$name/group-0/segment-0000000001.log" ] || fail "the log of $name was never cut"
 done
 echo "all three have the same table after $(megabytes_of_logs) MB of logs"
-end_all "${names[@]}"
+replica_stop "${names[@]}"

@@ -12,6 +12,7 @@ export MAKO_RAFT_LOG_MEMORY_BYTES=1MiB MAKO_RAFT_FORM_WAIT_MS=1000 MAKO_RAFT_PRE
 patience=$((30 + megabytes / 10))
 # shellcheck source=ctest/examples/terminals.sh
 . "$(dirname "$0")/terminals.sh"
+use_shard_file "$shard"
 
 # The leader's word on who votes.
 voters() { # NAME
@@ -33,15 +34,15 @@ compare() { # LEADER
 for name in localhost p1 p2; do start "$name" -b; done
 expect ".* This replica leads: type here\."
 leader=$who
-type_into "$leader" "fill 7"
+replica_send "$leader" "fill 7"
 compare "$leader"
 echo "$megabytes MB are on all three"
 
 replace() { # NAME LEADER
-  kill_one "$1"
-  type_into "$2" "write 100000"
+  replica_kill "$1"
+  replica_send "$2" "write 100000"
   start "$1" -b
-  type_into "$2" "write 100000"
+  replica_send "$2" "write 100000"
   expect "$1 loaded [0-9]* bytes, through slot [0-9]*"
   echo "$1 is back, and has $what"
   local tries=0
@@ -58,12 +59,12 @@ for name in localhost p1 p2; do [ "$name" = "$leader" ] || others+=("$name"); do
 replace "${others[0]}" "$leader"
 replace "${others[1]}" "$leader"
 
-kill_one "$leader"
+replica_kill "$leader"
 expect "(${others[0]}|${others[1]}) This replica leads: type here\."
 second=$who
 start "$leader" -b
 expect "$leader loaded [0-9]* bytes, through slot [0-9]*"
-type_into "$second" "write 1000"
+replica_send "$second" "write 1000"
 compare "$second"
 echo "all who made the table have died, and all three have it"
-end_all localhost p1 p2
+replica_stop localhost p1 p2

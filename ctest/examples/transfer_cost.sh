@@ -10,15 +10,16 @@ export MAKO_RAFT_PREFERRED_LEADER=none
 patience=$((60 + megabytes / 10))
 # shellcheck source=ctest/examples/terminals.sh
 . "$(dirname "$0")/terminals.sh"
+use_shard_file "$shard"
 
 has_loaded=false
 # Logs per second, until the leader has applied all. Says whether the third one has loaded meanwhile.
 measure() {
   local line logs=1000000 from=${EPOCHREALTIME/./}
-  type_into "$leader" "write $logs"
-  type_into "$leader" "sum"
+  replica_send "$leader" "write $logs"
+  replica_send "$leader" "sum"
   until [[ ${line:-} =~ ^$leader\ slot ]]; do
-    read -r -t "$patience" -u "$printed" line
+    read -r -t "$patience" -u "$replica_output" line
     if [[ $line =~ \ loaded\  ]]; then has_loaded=true; fi
   done
   rate=$((logs * 1000000 / (${EPOCHREALTIME/./} - from)))
@@ -28,11 +29,11 @@ for name in localhost p1 p2; do start "$name"; done
 expect ".* This replica leads: type here\."
 leader=$who third=p2
 if [ "$leader" = p2 ]; then third=p1; fi
-type_into "$leader" "fill 7"
+replica_send "$leader" "fill 7"
 measure
 ratios=()
 for ((i = 0; i < repeats; ++i)); do
-  kill_one "$third"
+  replica_kill "$third"
   measure
   alone=$rate has_loaded=false
   : >"$work/$third.log"

@@ -337,8 +337,8 @@ snapshot_cell() {
   wait_until 30 has_delivered_or_stepped_down 40000000 || fail "40 MB were not committed within 30 s"
   shard_drain
   ((wrong_logs == 0 && missing_logs == 0)) || fail "$wrong_logs logs are wrong and $missing_logs are missing"
-  replica_kill 3
-  replica_start 3
+  host_kill_replica 3
+  host_start_replica 3
   figure="no snapshot was loaded within 120 s"
   if wait_until 120 has_loaded_snapshot; then
     fetch_seconds=$(status_of 3 .snapshot.counters.last_fetch_seconds)
@@ -468,7 +468,7 @@ for cell in "${cells[@]}"; do
     status=1
     [ -e "$directory/row.md" ] ||
       echo "| $cell | **did not finish**: $(tail -n 1 "$directory/bench.log") | | | no | | | not checked |"
-    shard_print_logs "$directory"
+    print_logs "$directory" 6
   fi
   if [ -n "$keep" ]; then mkdir -p "$keep" && cp -r "$directory" "$keep"; fi
 done

@@ -98,8 +98,15 @@ on_host() {
   nsenter --net="${network_namespaces[$1 - 1]}" "${@:2}"
 }
 
-# start_on_host HOST COMMAND...: unlike after `on_host ... &`, $! is the command itself and not a subshell.
+# set_host_prefix HOST: sets the array `host_prefix` to the words that run a long-lived command on that host.
 # The command runs at a lower priority than the emulator. A real link does not wait for a CPU, and a starved emulator would add delay and loss.
+set_host_prefix() {
+  host_prefix=(nice -n 10 nsenter --net="${network_namespaces[$1 - 1]}")
+}
+
+# start_on_host HOST COMMAND...: unlike after `on_host ... &`, $! is the command itself and not a subshell.
 start_on_host() {
-  nice -n 10 nsenter --net="${network_namespaces[$1 - 1]}" "${@:2}" <&0 &
+  local host_prefix
+  set_host_prefix "$1"
+  "${host_prefix[@]}" "${@:2}" <&0 &
 }

@@ -10,7 +10,7 @@ set -euo pipefail
 network_isolate "$@"
 
 directory=$(mktemp -d)
-trap '[ $? -eq 0 ] || shard_print_logs "$directory"; rm -r "$directory"' EXIT
+trap '[ $? -eq 0 ] || print_logs "$directory" 6; rm -r "$directory"' EXIT
 round_trip_ms=40
 # A busy test machine must not cause an election.
 export MAKO_RAFT_ELECTION_MS=2000
@@ -31,8 +31,8 @@ shard_drain
   fail "a log was committed in ${state[1.least_us]} us, but the round trip is $round_trip_ms ms"
 
 # A replica that expects other logs must reject all of them.
-replica_kill 3
-replica_start 3 tpcc
+host_kill_replica 3
+host_start_replica 3 tpcc
 shard_drain
 ((wrong_logs == state[1.submitted])) || fail "the check rejected $wrong_logs of ${state[1.submitted]} wrong logs"
 echo "${state[1.submitted]} logs checked on every replica; the fastest commit took ${state[1.least_us]} us"
