@@ -12,6 +12,9 @@
 # Or a killed replica that gets a database of so many megabytes from another one:  scripts/soak.sh --rebuild [MEGABYTES]   (default 2000)
 # and what that costs the others:                                                  scripts/soak.sh --transfer [MEGABYTES]  (default 2000)
 #
+# Or examples/kv.rs as a separate crate that depends on the HEAD of this repository by git URL:
+#   scripts/soak.sh --git-dependency
+#
 # Or snapshots with a host like Mako (scripts/soak_snapshots.sh lists the options):
 #   scripts/soak.sh --backups            fifty backups under load, each restored and checked
 #   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
@@ -60,6 +63,35 @@ processes() {
 if [ "${1:-}" = --processes ]; then
     shift
     processes "$@"
+fi
+
+# The crate is outside the repository and has no lock file, as a user's would be.
+git_dependency() {
+    [ $# -eq 0 ] || wrong_line "nothing is done with \"$1\""
+    need_cargo
+    local commit target
+    commit=$(git rev-parse --verify HEAD)
+    target=${CARGO_TARGET_DIR:-$root_dir/target}/git-dependency
+    crate=$(mktemp -d)
+    trap 'rm -rf "$crate"' EXIT
+    mkdir "$crate/src"
+    git show "$commit:examples/kv.rs" >"$crate/src/main.rs"
+    cat >"$crate/Cargo.toml" <<END
+[package]
+name = "kv"
+version = "0.1.0"
+edition = "2021"
+
+[dependencies]
+mako-raft = { git = "file://$root_dir", rev = "$commit" }
+END
+    cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$target"
+    ctest/examples/kv.sh "$target/debug/kv"
+}
+
+if [ "${1:-}" = --git-dependency ]; then
+    git_dependency "${@:2}"
+    exit
 fi
 
 # A test of examples/table.c, with more than ctest gives it.
