@@ -2,6 +2,7 @@
 # Fuzzes the code that parses external input (docs/testing.md, "Fuzzing"). Works with a stable toolchain.
 #   scripts/fuzz.sh [TARGET...] [--minutes M]     fuzzes each target for M minutes (default 1), starting from its corpus
 #   scripts/fuzz.sh --add TARGET FILE...          adds these inputs to the corpus, fuzz/corpus/TARGET.txt
+#   scripts/fuzz.sh --minimise [TARGET...]        removes the inputs that add no coverage, unless they have a descriptive name
 # New inputs go to fuzz/work/TARGET, and failing ones to fuzz/artifacts/TARGET. A failure is a panic, an overflow, an
 # input that takes more than 20 s, an allocation of more than 64 MiB, or more than 1 GiB in total.
 # The exit status is 1 after a failure, and 2 if nothing could be fuzzed.
@@ -16,6 +17,10 @@ check_target() {
   [ -e "$root_dir/fuzz/fuzz_targets/$1.rs" ] || wrong_line "no such target: \"$1\". The targets are: ${all_targets[*]}"
 }
 
+hexadecimal() { # FILE
+  od -An -v -tx1 <"$1" | tr -d ' \n'
+}
+
 # A corpus has one line per input: a name, a space, and the bytes in hexadecimal.
 add_inputs() { # TARGET FILE...
   local corpus=$root_dir/fuzz/corpus/$1.txt file name
@@ -26,20 +31,76 @@ add_inputs() { # TARGET FILE...
   touch "$corpus"
   for file in "$@"; do
     name=$(basename -- "$file")
-    echo "${name//[^A-Za-z0-9._-]/_} $(od -An -v -tx1 <"$file" | tr -d ' \n')" >>"$corpus"
+    echo "${name//[^A-Za-z0-9._-]/_} $(hexadecimal "$file")" >>"$corpus"
   done
   LC_ALL=C sort -u -o "$corpus" "$corpus"
 }
 
 # Writes one file per input, as libFuzzer expects. The line number keeps inputs with the same name apart.
-unpack_corpus() { # TARGET DIRECTORY
+unpack_corpus() { # CORPUS_FILE DIRECTORY
   local name bytes line=0
   rm -rf "$2"
   mkdir -p "$2"
   while read -r name bytes; do
     line=$((line + 1))
     printf '%b' "$bytes" >"$2/$line-$name"
-  done < <(awk '{ gsub(/../, "\\\\x&", $2); print }' "fuzz/corpus/$1.txt")
+  done < <(awk '{ gsub(/../, "\\\\x&", $2); print }' "$1")
+}
+
+run_fuzzer() { # TARGET DIRECTORY... -- LIBFUZZER_OPTION...
+  cargo fuzz run --sanitizer none --dev "$@" -timeout=20 -malloc_limit_mb=64 -rss_limit_mb=1024
+}
+
+fuzz_target() { # TARGET
+  local work=fuzz/work/$1 result="no failure" executions coverage
+  mkdir -p "$work"
+  unpack_corpus "fuzz/corpus/$1.txt" "$work.corpus"
+  if ! run_fuzzer "$1" "$work" "$work.corpus" -- -max_total_time="$seconds" -max_len=4096 -print_final_stats=1 \
+    >"$work.log" 2>&1; then
+    result="FAILED, see fuzz/artifacts/$1 and $work.log"
+    status=1
+  fi
+  executions=$(sed -n 's/^stat::number_of_executed_units: *//p' "$work.log" | tail -1)
+  coverage=$(sed -n 's/^#.* cov: \([0-9]*\) .*/\1/p' "$work.log" | tail -1)
+  echo "$1: ${executions:-no} executions, ${coverage:-?} edges, $result"
+}
+
+# Replays a corpus, and prints its size and coverage. Fails if an input does.
+measure_corpus() { # TARGET CORPUS_FILE
+  local work=fuzz/work/$1
+  unpack_corpus "$2" "$work.corpus"
+  run_fuzzer "$1" "$work.corpus" -- -runs=0 -shuffle=0 >"$work.log" 2>&1 || return 1
+  awk '{ bytes += length($2) / 2 } END { printf "%d inputs, %d bytes, ", NR, bytes }' "$2"
+  sed -n 's/^#.*INITED cov: \([0-9]*\) ft: \([0-9]*\) .*/\1 edges, \2 features/p' "$work.log"
+}
+
+# Prints the lines of the corpus that are worth keeping. Inputs that are named by a hash were found by libFuzzer.
+# The others are seeds and regression tests, and are always kept, as is the empty input, which the merge ignores.
+merge_corpus() { # TARGET
+  local corpus=fuzz/corpus/$1.txt work=fuzz/work/$1 hash_name='^[0-9a-f]{12,40} .' file
+  grep -vE "$hash_name" "$corpus" >"$work.named" || true
+  grep -E "$hash_name" "$corpus" >"$work.found" || true
+  unpack_corpus "$work.named" "$work.merged"
+  unpack_corpus "$work.found" "$work.corpus"
+  run_fuzzer "$1" "$work.merged" "$work.corpus" -- -set_cover_merge=1 >"$work.log" 2>&1 || return 1
+  cat "$work.named"
+  # libFuzzer renames the inputs that it adds to their SHA-1, so their lines are found by content.
+  for file in "$work.merged"/*; do
+    if [[ ${file##*/} =~ ^[0-9a-f]{40}$ ]]; then hexadecimal "$file" && echo; fi
+  done | awk 'FILENAME == "-" { added[$1]; next } $2 in added { print; delete added[$2] }' - "$work.found"
+}
+
+minimise_target() { # TARGET
+  local corpus=fuzz/corpus/$1.txt work=fuzz/work/$1 before after
+  # The replay comes first, because the merge would silently drop an input that fails.
+  if before=$(measure_corpus "$1" "$corpus") && merge_corpus "$1" >"$work.minimised" &&
+    after=$(measure_corpus "$1" "$work.minimised"); then
+    LC_ALL=C sort -u -o "$corpus" "$work.minimised"
+    echo "$1: $before -> $after"
+  else
+    echo "$1: FAILED, see $work.log; the corpus is unchanged"
+    status=1
+  fi
 }
 
 if [ "${1:-}" = --add ]; then
@@ -49,11 +110,17 @@ if [ "${1:-}" = --add ]; then
   exit
 fi
 
+minimise=false
+if [ "${1:-}" = --minimise ]; then
+  minimise=true
+  shift
+fi
 minutes=1
 targets=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --minutes)
+      ! $minimise || wrong_line "--minimise takes no --minutes"
       [ $# -gt 1 ] || wrong_line "--minutes needs a value"
       minutes=$2
       shift
@@ -90,18 +157,6 @@ if ! cargo fuzz build --sanitizer none --dev >fuzz/work/build.log 2>&1; then
 fi
 status=0
 for target in "${targets[@]}"; do
-  work=fuzz/work/$target
-  mkdir -p "$work"
-  unpack_corpus "$target" "$work.corpus"
-  result="no failure"
-  if ! cargo fuzz run --sanitizer none --dev "$target" "$work" "$work.corpus" -- \
-    -max_total_time="$seconds" -timeout=20 -malloc_limit_mb=64 -rss_limit_mb=1024 -max_len=4096 \
-    -print_final_stats=1 >"$work.log" 2>&1; then
-    result="FAILED, see fuzz/artifacts/$target and $work.log"
-    status=1
-  fi
-  executions=$(sed -n 's/^stat::number_of_executed_units: *//p' "$work.log" | tail -1)
-  coverage=$(sed -n 's/^#.* cov: \([0-9]*\) .*/\1/p' "$work.log" | tail -1)
-  echo "$target: ${executions:-no} executions, ${coverage:-?} edges, $result"
+  if $minimise; then minimise_target "$target"; else fuzz_target "$target"; fi
 done
 exit "$status"
