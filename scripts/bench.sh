@@ -19,7 +19,7 @@
 #   --keep DIRECTORY      keeps the replicas' log files there
 # Cells of --wan (all by default):
 #   saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
-#   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency
+#   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads
 #
 # The C++ API is measured if cmake and a C++ compiler are installed. Mako's allocator is measured if libjemalloc.so.2
 # is installed (Debian: libjemalloc2).
@@ -92,7 +92,7 @@ against() { # COMMIT [OPTION]...
 build_wan() { # DIRECTORY LIBRARY
   local compile=("${CXX:-c++}" -std=c++14 -O2 -pthread -ffunction-sections -Iinclude) source object
   mkdir -p "$1"
-  for source in ctest/wan/link_emulator.cc ctest/wan/wan_replica.cc include/mako_raft/raft_main_helper.cc; do
+  for source in ctest/wan/{link_emulator,wan_replica,wan_reader}.cc include/mako_raft/raft_main_helper.cc; do
     object=$1/$(basename "$source" .cc).o
     if [ ! -e "$object" ] || [ -n "$(find ctest/wan include \( -name '*.cc' -o -name '*.h' \) -newer "$object")" ]; then
       "${compile[@]}" -c -o "$object" "$source"
@@ -105,6 +105,10 @@ build_wan() { # DIRECTORY LIBRARY
   # RPATH, unlike RUNPATH, takes precedence over LD_LIBRARY_PATH.
   "${compile[@]}" -o "$1/wan_replica" "$1/wan_replica.o" "$1/raft_main_helper.o" "$1/libmako_raft.so.0" \
     "-Wl,--gc-sections,--disable-new-dtags,-rpath,\$ORIGIN"
+  rm -f "$1/wan_reader"
+  if grep -q mako_raft_shard_read_barrier "$2"; then
+    "${compile[@]}" -o "$1/wan_reader" "$1/wan_reader.o" "$1/libmako_raft.so.0" "-Wl,--disable-new-dtags,-rpath,\$ORIGIN"
+  fi
 }
 
 wan() { # [OPTION]... [CELL]...

@@ -38,7 +38,8 @@ for ((i = 0; i < repeats; ++i)); do
   alone=$rate has_loaded=false
   : >"$work/$third.log"
   start "$third"
-  grep -q -m1 "fetching the snapshot" <(exec tail -n +1 -f "$work/$third.log")
+  grep -q -m1 "fetching the snapshot" <(exec timeout "$patience" tail -n +1 -f "$work/$third.log") ||
+    fail "$third fetched no snapshot: the table is too small to fill the log, so take a larger one"
   measure
   if $has_loaded; then echo "the table was loaded too soon: take a larger one" && exit 1; fi
   ratios+=("$((rate * 100 / alone))")

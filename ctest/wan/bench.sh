@@ -12,7 +12,7 @@ export LC_ALL=C
 . "$(dirname "$0")/shard.sh"
 
 all_cells=(saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
-  elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency)
+  elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads)
 
 # run_cell NAME. A link is "ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT [ROUND_TRIP_MS_OF_HOST_3]".
 run_cell() {
@@ -31,6 +31,7 @@ run_cell() {
     tpcc-lz4) compression_cell lz4 1.9 ;;
     tpcc-zstd) compression_cell zstd 2.4 ;;
     snapshot) snapshot_cell ;;
+    reads) reads_cell ;;
     tls) tls_cell ;;
     tls-latency) use_tls && full_log_cell ;;
   esac
@@ -318,6 +319,23 @@ compression_cell() {
   measure_saturated 32
   report "$slowest_rate MB/s ($(calculate "$slowest_rate / $link_rate" 2)x the link rate)" \
     "${2:+${2}x the link rate}" "${2:+$slowest_rate >= $2 * $link_rate}"
+}
+
+reads_cell() {
+  local deadline times=() median
+  shard_reader=$programs/wan_reader
+  [ -x "$shard_reader" ] || fail "this library has no read barrier"
+  start_cell "50 0 0"
+  start_load 0
+  wait_for_full_log || fail "the log was not full after 40 s"
+  measure "$seconds / 4"
+  for ((deadline = SECONDS + seconds; SECONDS < deadline; )); do
+    read_on_follower
+    times+=($((state[3.read_us] / 1000)))
+  done
+  mapfile -t times < <(printf '%s\n' "${times[@]}" | sort -n)
+  median=${times[${#times[@]} / 2]}
+  report "${#times[@]} barriers at $slowest_rate MB/s: median $median ms, slowest ${times[-1]} ms" "none fails or is stale" 1
 }
 
 has_loaded_snapshot() {

@@ -3,6 +3,7 @@
 #ifndef WAN_LOG_SERIES_H
 #define WAN_LOG_SERIES_H
 
+#include <atomic>
 #include <cstdint>
 #include <cstring>
 #include <random>
@@ -47,6 +48,24 @@ class LogSeries {
   }
 
   std::vector<std::string> bodies_;
+};
+
+// Compares the logs of one partition with its series.
+class Checker {
+ public:
+  Checker(Shape shape, uint32_t partition) : series_(shape, partition) {}
+
+  bool is_next(const char* log, size_t length) {
+    const std::string& expected = series_.log(position_);
+    return length == expected.size() && std::memcmp(log, expected.data(), length) == 0;
+  }
+
+  uint64_t position() const { return position_; }
+  void seek(uint64_t position) { position_ = position; }
+
+ private:
+  LogSeries series_;
+  std::atomic<uint64_t> position_{0};
 };
 
 #endif  // WAN_LOG_SERIES_H

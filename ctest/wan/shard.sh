@@ -5,6 +5,8 @@
 
 shard_partitions=24
 shard_status_port=18000
+# If this is the path of wan_reader, host 3 runs that program.
+shard_reader=
 # The last answer of each replica: ${state[HOST.NAME]}. wan_replica.cc has the names.
 declare -A state
 
@@ -25,10 +27,11 @@ shard_is_ready() {
 
 # host_start_replica HOST [SHAPE]
 host_start_replica() {
-  local name=${shard_processes[$1 - 1]} host_prefix=()
+  local name=${shard_processes[$1 - 1]} host_prefix=() program=$shard_program
+  [ "$1" != 3 ] || program=${shard_reader:-$program}
   set_host_prefix "$1"
   MAKO_RAFT_CONTROL_PORT=$shard_status_port MAKO_RAFT_CONTROL_SOCKET=off \
-    replica_start "$name" "${host_prefix[@]}" "$shard_program" "${2:-$shard_shape}" "$shard_snapshot_mb" \
+    replica_start "$name" "${host_prefix[@]}" "$program" "${2:-$shard_shape}" "$shard_snapshot_mb" \
     -f "$shard_directory/shard.yml" -P "$name"
 }
 
@@ -49,6 +52,14 @@ ask() {
 ask_all() {
   local host
   for host in 1 2 3; do ask "$host" "$@"; done
+}
+
+# read_on_follower: fails unless host 3 has, after a read barrier, every log that the leader had delivered before it.
+read_on_follower() {
+  ask 1 state
+  ask 3 read
+  ((state[3.delivered] >= state[1.delivered])) ||
+    fail "after a read barrier the follower has ${state[3.delivered]} logs, but the leader had ${state[1.delivered]}"
 }
 
 # shard_drain: stops the load and waits until every replica has every log, or none has received one for 10 s.

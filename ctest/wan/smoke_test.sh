@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks the tools of the wide-area benchmark at a low rate, without any assertion about speed.
 #
-#   smoke_test.sh LINK_EMULATOR WAN_REPLICA
+#   smoke_test.sh LINK_EMULATOR WAN_REPLICA WAN_READER
 set -euo pipefail
 # shellcheck source=ctest/wan/network.sh
 . "$(dirname "$0")/network.sh"
@@ -22,9 +22,11 @@ has_committed_on_every_partition() {
 
 network_start "$1"
 network_links "$round_trip_ms"
+shard_reader=$3
 shard_start "$2" "$directory"
 ask 1 load 5 4
 wait_until 30 has_committed_on_every_partition || fail "only ${state[1.delivered]} logs were committed"
+for _ in {1..10}; do read_on_follower; done
 shard_drain
 ((wrong_logs == 0 && missing_logs == 0)) || fail "$wrong_logs logs are wrong and $missing_logs are missing"
 ((state[1.least_us] >= round_trip_ms * 1000)) ||
@@ -32,6 +34,7 @@ shard_drain
 
 # A replica that expects other logs must reject all of them.
 host_kill_replica 3
+shard_reader=
 host_start_replica 3 tpcc
 shard_drain
 ((wrong_logs == state[1.submitted])) || fail "the check rejected $wrong_logs of ${state[1.submitted]} wrong logs"

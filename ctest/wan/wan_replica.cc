@@ -22,24 +22,6 @@
 
 namespace {
 
-// Compares the logs of one partition with its series.
-class Checker {
- public:
-  Checker(Shape shape, uint32_t partition) : series_(shape, partition) {}
-
-  bool is_next(const char* log, size_t length) {
-    const std::string& expected = series_.log(position_);
-    return length == expected.size() && std::memcmp(log, expected.data(), length) == 0;
-  }
-
-  uint64_t position() const { return position_; }
-  void seek(uint64_t position) { position_ = position; }
-
- private:
-  LogSeries series_;
-  std::atomic<uint64_t> position_{0};
-};
-
 bool read_exactly(mako_raft_state_reader* reader, void* buffer, size_t length) {
   for (size_t done = 0, got = 0; done < length; done += got) {
     const mako_raft_status status =
