@@ -1,4 +1,5 @@
-//! Starts the running test again in a child process. The tests of the command use this file too.
+//! Child processes of the Rust tests, which may be the running test again. The tests of the command
+//! and the driver of the snapshot tests use this file too.
 
 #![allow(dead_code, reason = "no test program uses all of it")]
 

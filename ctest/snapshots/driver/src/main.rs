@@ -10,6 +10,8 @@
 mod cases;
 mod demo;
 mod network;
+#[path = "../../../../tests/harness/process.rs"]
+mod process;
 mod replica;
 mod shard;
 mod soak;

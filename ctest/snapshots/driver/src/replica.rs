@@ -7,13 +7,14 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{kill_process, Pid, Signal};
 use serde_json::Value;
 
 use crate::network::Host;
+use crate::process::Process;
 
 pub const STATUS_PORT_OFFSET: u16 = 10_000;
 const ANSWER_TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
@@ -25,21 +26,14 @@ pub struct Replica {
     status_address: SocketAddr,
     /// Its place in the emulated network. `None` on loopback.
     host: Option<Host>,
-    process: Option<Process>,
+    process: Option<Running>,
 }
 
-struct Process {
-    child: Child,
+struct Running {
+    child: Process,
     /// Its standard input and output.
     channel: UnixStream,
     is_frozen: bool,
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Replica {
@@ -99,10 +93,10 @@ impl Replica {
         channel.set_read_timeout(ANSWER_TIMEOUT).unwrap();
         let log = File::options().create(true).append(true).open(self.stem.with_extension("log"));
         command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
-        let child = command.stderr(log.unwrap()).spawn().expect("the host starts");
+        let child = Process::spawn(command.stderr(log.unwrap()));
         // The command holds the child's end of the channel, which would hide the child's death.
         drop(command);
-        self.process = Some(Process { child, channel, is_frozen: false });
+        self.process = Some(Running { child, channel, is_frozen: false });
         self.tell(knobs);
     }
 
