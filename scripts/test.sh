@@ -79,6 +79,14 @@ all_tests() {
   # The network tests report themselves as skipped without these, or without the right to use them.
   [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
   wait
+
+  # The release build uses the CPU time that the following steps leave, much of it while tests wait for
+  # timers. It must end before ctest starts, which runs many processes at once.
+  nice -n 19 timeout "$step_seconds" bash -c '. scripts/tools.sh
+    configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
+      build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
+  local release_build=$!
+
   cargo_test
   if [ "$(id -u)" -eq 0 ]; then
     # These need root, so they are marked as ignored and were counted as skipped above.
@@ -86,13 +94,6 @@ all_tests() {
     cargo_test --test data_directory -- --ignored
     skipped=$((skipped - (passed + failed - before)))
   fi
-
-  # Most of the release build uses one core, so it overlaps with the other builds and with the planted
-  # bugs, which run in simulated time. It must end before ctest starts, whose tests use real timers.
-  timeout "$step_seconds" bash -c '. scripts/tools.sh
-    configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
-      build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
-  local release_build=$!
 
   echo "== cmake"
   step timeout "$step_seconds" bash -c '. scripts/tools.sh; build_tests Debug'
