@@ -483,12 +483,10 @@ impl EventLoop {
     /// One pass of a group, and what it asks for.
     fn advance(&mut self, index: usize) {
         let mut outputs = std::mem::take(&mut self.outputs);
-        let group = &mut self.groups[index];
-        group.replica.advance(&mut outputs);
-        if let Some(reason) = outputs.events.iter().find_map(fatal) {
-            // Nothing of this pass may leave.
-            self.shared.failure.report(reason.to_string());
-            return;
+        self.groups[index].replica.advance(&mut outputs);
+        if let Some(at) = outputs.events.iter().position(|event| matches!(event, Event::Fatal(_))) {
+            // Nothing else of this pass may leave.
+            return self.act_on(index, outputs.events.swap_remove(at));
         }
         self.take_writes(index, &mut outputs.writes);
         let group = &mut self.groups[index];
@@ -607,12 +605,5 @@ impl EventLoop {
             Event::Notice(Severity::Error, text) => log::error!("{prefix}{text}"),
             Event::Fatal(reason) => self.shared.failure.report(format!("{prefix}{reason}")),
         }
-    }
-}
-
-fn fatal(event: &Event) -> Option<&str> {
-    match event {
-        Event::Fatal(reason) => Some(reason),
-        _ => None,
     }
 }
