@@ -22,7 +22,7 @@ impl RefusedMembers {
             conf.voters.iter().chain(&conf.learners).filter_map(|&id| node.members().get(id));
         let needs = members.filter_map(|member| {
             let peer = view.peers.get(member.process)?;
-            let matched = node.progress(member.id).map_or(0, |it| it.matched);
+            let matched = node.matched(member.id);
             let is_behind = peer.report.map_or(LogIndex(0), |it| it.delivered) < droppable;
             let is_refused = peer.has_ended || is_behind && self.0.contains(&member.id);
             let may_return = !peer.is_leaving()
@@ -31,8 +31,8 @@ impl RefusedMembers {
                     view.now,
                     view.config.timing.slow_member_ms,
                 );
-            (is_refused && may_return && node.log().term(matched).is_ok())
-                .then_some((member.id, LogIndex(matched)))
+            (is_refused && may_return && node.log().term(matched.0).is_ok())
+                .then_some((member.id, matched))
         });
         let needs: Vec<(MemberId, LogIndex)> = needs.collect();
         self.0 = needs.iter().map(|&(member, _)| member).collect();

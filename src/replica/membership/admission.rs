@@ -205,8 +205,8 @@ fn others_hold(Leader { node, view, .. }: &Leader, newcomer: &Member, start: Log
         let peer = view.peers.get(member.process);
         let is_away = peer
             .is_none_or(|peer| !peer.was_heard_as(member, view.now, view.config.timing.absent_ms));
-        let matched = node.progress(member.id).map_or(0, |progress| progress.matched);
-        is_away || node.has_outrun(member.id) || matched >= start.0
+        let matched = node.matched(member.id);
+        is_away || node.has_outrun(member.id) || matched >= start
     })
 }
 

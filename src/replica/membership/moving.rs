@@ -52,9 +52,7 @@ fn what_keeps(leader: &Leader, gone: (MemberId, ProcessId)) -> Option<String> {
     let lineage = node.lineage().id;
     let votes = |process: ProcessId| {
         let id = view.peers.get(process).and_then(|peer| peer.member_in(lineage));
-        let matched = id.and_then(|id| node.progress(id)).map_or(0, |progress| progress.matched);
-        id.is_some_and(|id| node.log().conf_state().voters.contains(&id.get()))
-            && leader.has_the_end(matched)
+        id.is_some_and(|id| node.has_voter(id) && leader.has_the_end(node.matched(id).0))
     };
     let others = || view.config.voters.iter().copied().filter(|&process| process != view.config.me);
     // A later leader with other files would admit it again if it is connected.
