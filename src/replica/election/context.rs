@@ -41,7 +41,7 @@ pub struct RaftState {
     pub id: MemberId,
     pub term: Term,
     pub role: StateRole,
-    pub knows_leader: bool,
+    pub leader: Option<MemberId>,
     /// The term and index of the last entry.
     pub log_end: (Term, LogIndex),
     pub commit: LogIndex,
@@ -62,7 +62,7 @@ impl RaftState {
             id: node.id(),
             term: node.term(),
             role: node.role(),
-            knows_leader: node.leader().is_some(),
+            leader: node.leader(),
             log_end: node.log_end(),
             commit: node.commit_index(),
             elapsed_ticks: node.election_elapsed_ticks(),
@@ -94,6 +94,6 @@ pub enum Verdict {
     Deliver,
     /// Drop it: this member's own campaign takes precedence.
     Ignore,
-    /// Abandon this member's campaign, then pass it to raft-rs.
+    /// Abandon this member's campaign or forget its leader, then pass it to raft-rs.
     Yield,
 }

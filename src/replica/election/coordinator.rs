@@ -1,7 +1,8 @@
 //! The events of the election component, and its decisions.
 //!
 //! A member campaigns if it has no reason to abstain, its turn has come, and a survey finds no
-//! better member.
+//! better member. A leader that has lost its quorum goes first, because electing any other member
+//! would lose the logs that its host has executed.
 
 use std::ops::Range;
 
@@ -15,7 +16,7 @@ use super::eligibility::Abstention;
 use super::roles::{Candidate, NewFollower};
 use super::survey::{is_better, Survey};
 use super::timer::Timer;
-use crate::ids::{LogIndex, ProcessId, Term, Time};
+use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
 use crate::replica::config::Timing;
 use crate::types::message::{Fitness, PeerMessage};
 
@@ -85,6 +86,20 @@ impl Election {
         vec![Action::ForgetLeader]
     }
 
+    /// This member has stepped down in `term` because no majority answered, and its host still
+    /// submits logs. The answers may only be late, so it campaigns at once.
+    pub fn quorum_lost(&mut self, term: Term, now: Time) {
+        self.candidate().led_term = Some(term);
+        self.campaign_at_once(now);
+    }
+
+    /// A new link to another member can carry Raft messages. It may complete a majority.
+    pub fn member_connected(&mut self, term: Term, now: Time) {
+        if self.has_led(term) {
+            self.campaign_at_once(now);
+        }
+    }
+
     /// A follower's link has come back. If all links had failed, as when a NAT loses its table, the
     /// one to the leader may follow in a moment, and an election would lose its accepted logs.
     ///
@@ -98,6 +113,8 @@ impl Election {
     ) {
         let recent = heard.filter(|&at| now.millis_since(at) < election_ms / 2);
         if recent.count() < voters / 2 {
+            // A survey that began without links would end in a campaign, whatever the timer says.
+            self.candidate = None;
             self.timer.hold_until(self.timer.staggered(now.plus_millis(election_ms)));
         }
     }
@@ -112,6 +129,10 @@ impl Election {
         // designated one may have a short log. Waiting on would leave the shard without a leader.
         if let Some(follower) = &mut self.new_follower {
             follower.waits_until = follower.waits_until.min(self.timer.staggered(now));
+        }
+        if is_pre_vote_for_next_term(request, raft) && raft.leader == MemberId::new(request.from) {
+            // The leader has stepped down. raft-rs would ignore it until its own lease had expired.
+            return Verdict::Yield;
         }
         if !self.crosses_own_pre_vote(request, raft) {
             return Verdict::Deliver;
@@ -133,9 +154,8 @@ impl Election {
         view: &View,
     ) -> Vec<Action> {
         let ours = self.fitness(view);
-        if view.raft.is_some_and(|raft| !raft.knows_leader) && is_better(&ours, theirs) {
-            self.candidate().due_at = Some(view.now);
-            self.is_check_due = true;
+        if view.raft.is_some_and(|raft| raft.leader.is_none()) && is_better(&ours, theirs) {
+            self.campaign_at_once(view.now);
         }
         vec![Action::Send(from, PeerMessage::Fitness(ours))]
     }
@@ -164,7 +184,8 @@ impl Election {
         if self.abstention(raft, view).is_some() || !self.take_turn(raft, view) {
             return Vec::new();
         }
-        if raft.is_blank || view.voters_to_survey.is_empty() || !self.may_defer(raft.commit) {
+        let has_no_better = raft.is_blank || self.has_led(raft.term);
+        if has_no_better || view.voters_to_survey.is_empty() || !self.may_defer(raft.commit) {
             return self.campaign(view, rng);
         }
         self.start_survey(view)
@@ -174,7 +195,7 @@ impl Election {
     /// or raft-rs would name a dead leader for ever.
     pub fn check_leader(&self, view: &View) -> Vec<Action> {
         let Some(raft) = &view.raft else { return Vec::new() };
-        let follows = raft.knows_leader && raft.role != StateRole::Leader;
+        let follows = raft.leader.is_some() && raft.role != StateRole::Leader;
         let is_silent = follows && raft.elapsed_ticks >= self.timer.longest_ticks();
         if is_silent && self.abstention(raft, view).is_some() {
             return vec![Action::ForgetLeader];
@@ -194,6 +215,15 @@ impl Election {
 
     fn candidate(&mut self) -> &mut Candidate {
         self.candidate.get_or_insert_with(Candidate::default)
+    }
+
+    fn campaign_at_once(&mut self, now: Time) {
+        self.candidate().due_at = Some(now);
+        self.is_check_due = true;
+    }
+
+    fn has_led(&self, term: Term) -> bool {
+        self.candidate.as_ref().is_some_and(|candidate| candidate.led_term == Some(term))
     }
 
     fn abstention(&self, raft: &RaftState, view: &View) -> Option<Abstention> {
@@ -230,8 +260,7 @@ impl Election {
     }
 
     fn crosses_own_pre_vote(&self, request: &Message, raft: &RaftState) -> bool {
-        request.get_msg_type() == MessageType::MsgRequestPreVote
-            && request.term.checked_sub(1) == Some(raft.term.0)
+        is_pre_vote_for_next_term(request, raft)
             && raft.role == StateRole::PreCandidate
             && raft.elapsed_ticks < self.timer.precedence_ticks()
     }
@@ -298,8 +327,14 @@ impl Election {
         }
         // Another campaign would discard the answers: allow a round trip for each kind of vote.
         self.timer.hold_until(view.now.plus_millis(2 * view.round_trip_ms));
-        self.candidate = Some(Candidate { pre_vote_term: Some(raft.term), ..Candidate::default() });
+        let candidate = self.candidate();
+        (candidate.pre_vote_term, candidate.due_at) = (Some(raft.term), None);
         self.draw_timeout(view, rng);
         vec![Action::Campaign]
     }
+}
+
+fn is_pre_vote_for_next_term(request: &Message, raft: &RaftState) -> bool {
+    request.get_msg_type() == MessageType::MsgRequestPreVote
+        && request.term.checked_sub(1) == Some(raft.term.0)
 }

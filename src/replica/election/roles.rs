@@ -23,4 +23,6 @@ pub struct Candidate {
     pub survey: Option<Survey>,
     /// The term in which this member last asked for pre-votes.
     pub pre_vote_term: Option<Term>,
+    /// The term in which this member led until it lost its quorum.
+    pub led_term: Option<Term>,
 }

@@ -32,7 +32,7 @@ impl Member {
             id: MemberId::new(2).unwrap(),
             term: Term(3),
             role: StateRole::Follower,
-            knows_leader: false,
+            leader: None,
             log_end: (Term(3), LogIndex(5)),
             commit: LogIndex(4),
             elapsed_ticks: 0,
@@ -162,7 +162,7 @@ fn a_member_that_abstains_never_campaigns_but_forgets_a_silent_leader() {
     ];
     for change in changes {
         let mut member = Member::follower(|_| {});
-        member.raft().knows_leader = true;
+        member.raft().leader = MemberId::new(1);
         change(&mut member);
         assert_eq!(member.election.check_leader(&member.view), []);
         assert_eq!(member.next_actions(), None);
@@ -238,4 +238,32 @@ fn a_follower_that_lost_all_links_waits_for_the_one_to_its_leader() {
         member.election.link_restored([heard].into_iter(), 3, 300, now);
         assert_eq!(member.ticks_to_campaign() >= TIMEOUT_TICKS, waits);
     }
+}
+
+#[test]
+fn a_restored_link_ends_a_survey_that_began_without_links() {
+    let mut member = Member::surveying();
+    member.election.link_restored([Time(0)].into_iter(), 3, 300, member.view.now);
+    assert!(member.next_actions().unwrap().0 >= TIMEOUT_TICKS);
+}
+
+#[test]
+fn a_leader_without_a_quorum_campaigns_at_once_and_with_each_new_link() {
+    let mut member = Member::follower(|view| view.voters_to_survey = [PEER].into());
+    member.election.member_connected(Term(3), member.view.now);
+    assert_eq!(member.poll(), [], "it has not led");
+    member.election.quorum_lost(Term(3), member.view.now);
+    assert_eq!((member.poll(), member.poll()), (vec![Action::Campaign], vec![]));
+    member.election.member_connected(Term(3), member.view.now);
+    assert_eq!(member.poll(), [Action::Campaign]);
+    member.raft().term = Term(4);
+    member.election.member_connected(Term(4), member.view.now);
+    assert_eq!(member.poll(), [], "another member has begun a term");
+}
+
+#[test]
+fn a_pre_vote_from_the_leader_ends_its_lease() {
+    let mut member = Member::follower(|_| {});
+    member.raft().leader = MemberId::new(1);
+    assert_eq!([3, 1].map(|id| member.pre_vote_from(id, 5)), [Verdict::Deliver, Verdict::Yield]);
 }

@@ -47,9 +47,13 @@ impl Replica {
         match &mut self.phase {
             Phase::Bootstrapping(_) => self.tick_bootstrap(),
             Phase::Member(node) => {
+                let (led, term) = (node.is_leader(), node.term());
                 (0..ticks).for_each(|_| node.tick(self.election_timeout.tick()));
                 self.out.writes.extend(node.commit_write());
                 self.observe_role();
+                if led && self.gate.is_suspended() {
+                    self.election.quorum_lost(term, now);
+                }
                 self.tick_member();
             }
             Phase::Stopped => return,

@@ -129,7 +129,11 @@ impl Replica {
     /// A peer reports its lineage. One that names this incarnation makes it a member.
     pub(super) fn on_standing(&mut self, from: ProcessId, standing: Standing) {
         let Some(peer) = self.peers.connected_mut(from) else { return };
-        (peer.standing, peer.standing_heard) = (Some(standing.clone()), self.clock.last_tick());
+        let is_first = peer.standing.replace(standing.clone()).is_none();
+        peer.standing_heard = self.clock.last_tick();
+        if let Some(node) = self.phase.node().filter(|_| is_first) {
+            self.election.member_connected(node.term(), self.clock.last_tick());
+        }
         self.phase.bootstrap_mut().into_iter().for_each(|it| it.on_standing(from, &standing));
         let Some((theirs, _)) = standing.member else { return };
         let Some(ours) = self.node().map(Node::lineage) else {

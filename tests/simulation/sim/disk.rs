@@ -336,6 +336,11 @@ impl Disk {
         }
     }
 
+    /// None of the writes that are under way reaches the disk. A crash must follow.
+    pub fn drop_pending(&mut self) {
+        self.pending.clear();
+    }
+
     /// The power of the machine fails while the process doesn't run. With `os` that may take all that it had written.
     pub fn cut_power(&mut self, random: &mut Random) {
         self.files.crash(random.next());

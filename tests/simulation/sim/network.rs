@@ -213,6 +213,15 @@ impl Network {
         self.dial_later(ends[0], ends[1], delay, schedule);
     }
 
+    /// Loses what is in flight, as a NAT does that has forgotten the connection. The ends dial again at once.
+    pub fn forget(&mut self, conn: ConnId, schedule: &mut Schedule) {
+        let c = &mut self.conns[conn];
+        c.inbound = Default::default();
+        let [a, b] = c.ends;
+        self.dial_later(a, b, 2_000, schedule);
+        self.close(conn, schedule);
+    }
+
     /// Open connections that have a life of one of `processes` at an end.
     pub fn open_conns(&self, wanted: impl Fn(&Conn) -> bool) -> Vec<ConnId> {
         (0..self.conns.len()).filter(|&id| self.conns[id].open && wanted(&self.conns[id])).collect()

@@ -211,6 +211,10 @@ fn obey(world: &mut World, words: &[&str]) -> Result<Vec<String>, String> {
             }
         }
         ["crash", who] => world.kill(life(world, who)?, "crash"),
+        ["crash", who, "before", "it", "writes"] => {
+            world.processes[process(who)? as usize].disk.drop_pending();
+            world.kill(life(world, who)?, "crash");
+        }
         ["wipe", "the", "disk", "of", who] => world.processes[process(who)? as usize].disk.wipe(),
         ["damage", "the", "log", "of", who] => world.processes[process(who)? as usize].disk.damage(),
         ["save", "the", "disk", "of", who] => world.processes[process(who)? as usize].disk.save(),

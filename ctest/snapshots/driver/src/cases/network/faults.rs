@@ -33,8 +33,7 @@ fn commits_resume_after_connections_are_dropped(plan: Plan) {
 fn commits_resume_after_control_and_bulk_connections_are_dropped(plan: Plan) {
     let network = network();
     let firewall = Firewall::install(&network);
-    // With the default timeout, an election races with the new links, and another replica may win.
-    let (mut shard, _) = start_with_bulk_connections(plan.set("election_ms", "3000"), &network);
+    let (mut shard, _) = start_with_bulk_connections(plan.unset(&["election_ms"]), &network);
     let gap = drop_and_resume(&mut shard, &firewall, &connections(&network), 32 * MIB);
     assert!(gap < PROMPT_MS, "commits stalled for {gap} ms");
 }
