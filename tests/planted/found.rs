@@ -62,7 +62,7 @@ finds! {
     a_commit_of_an_older_term_by_count_is_found: CommitOlderTermByCount, Memory, 2..50;
     an_announcement_before_earlier_logs_were_delivered_is_found: AnnounceBeforeDelivered, Memory, 1..30;
     a_callback_chosen_by_role_is_found: CallbackByRole, Memory, 1..10;
-    a_member_id_used_again_is_found: ReuseMemberId, Memory, 545..575;
+    a_member_id_used_again_is_found: ReuseMemberId, Rescue, 1..30;
     a_newcomer_that_votes_before_it_caught_up_is_found: NewcomerVotesAtOnce, Memory, 12..60;
     a_skipped_slot_is_found: SkipSlotAtNewTerm, Memory, 0..10;
     a_dropped_fragment_is_found: DropFragment, Memory, 0..20;
@@ -78,7 +78,6 @@ finds! {
     a_full_follower_that_takes_nothing_any_more_is_found: ForgetFullFollower, Memory, 13..300;
     a_former_run_that_is_believed_is_found: BelieveFormerRun, OldCopy, 0..50;
     a_newcomer_that_votes_unchecked_is_found: PromoteUnchecked, Replaced, 5..200;
-    a_witness_that_throws_a_database_away_is_found: StartOverDatabases, Replaced, 20_612..20_640;
     a_log_that_is_cut_behind_the_last_database_is_found: CutLastDatabase, Replaced, 110..500;
     who_gives_way_for_ever_is_found: GiveWayForEver, Replaced, 35..300;
     a_leader_that_saves_what_is_not_committed_is_found: SaveAsLeader, Snapshots, 0..500;

@@ -74,6 +74,7 @@ scenarios! {
     a_joint_configuration_that_lasts_until_a_heartbeat: LeaveJointLater, "76-", "in vain";
     a_newcomer_that_answered_nothing_and_is_promoted: PromoteUnheard, "78-", "to voter\n> status";
     a_generation_that_is_told_before_it_is_written: TellBeforeWritten, "81-", "a membership is on disk before it is told";
+    a_witness_that_throws_a_database_away: StartOverDatabases, "94-", "a witness that leads throws no database away";
     a_lineage_that_can_not_begin_and_is_kept: KeepVainLineage, "82-", "in vain";
     a_lineage_that_begins_with_too_few: BeginWithFew, "84-", "a generation begins once";
     a_hand_over_that_outlives_its_leadership: HandOverOutlivesLeadership, "79-", "gate agrees with announcements";
