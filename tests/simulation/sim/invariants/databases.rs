@@ -213,8 +213,10 @@ impl World {
             let is_heard = |life: &&Life| {
                 let heard = self.lives[id].holdings.heard.get(&life.process);
                 let is_other = life.id != id && life.id != newcomer.id;
-                let speaks =
-                    |&(since, last): &(u64, u64)| was_there(since) && now - last < HEARD_US;
+                // What an earlier incarnation of the process has sent says nothing about this one.
+                let speaks = |&(since, last): &(u64, u64)| {
+                    was_there(since) && now - last < HEARD_US && last >= life.holdings.started_us
+                };
                 // Of a process that runs twice the leader hears only one.
                 let is_twin = |other: &Life| {
                     (other.process == life.process && other.id != life.id)
