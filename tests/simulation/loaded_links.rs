@@ -4,6 +4,7 @@ use mako_raft::ids::ProcessId;
 use mako_raft::replica::{Limits, Timing};
 
 use crate::regressions::step_until;
+use crate::sim::life::Ask;
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::trace::Detail;
 use crate::sim::world::World;
@@ -72,6 +73,24 @@ fn overload_fills_the_link_and_causes_no_election() {
             assert!(peer.flow.bytes_per_s >= BYTES_PER_S * 9 / 10, "{round_trip_ms} ms: {peer:?}");
         }
     }
+}
+
+/// A lone voter commits without the network, so nothing else would slow its submitters down.
+#[test]
+fn learners_become_voters_although_the_load_of_a_lone_voter_exceeds_their_links() {
+    let limits =
+        Limits { window_min_bytes: 32 << 10, message_bytes: 16 << 10, ..Limits::default() };
+    let mut world = overloaded(50, true, limits);
+    world.plan.load.burst = 4;
+    let leader = world.leader().unwrap();
+    (1..3).for_each(|life| world.kill(life, "crash"));
+    world.run_until(world.now() + 3 * SECOND_US).unwrap();
+    world.ask(leader, Ask::RestoreAlone);
+    step_until(&mut world, 20_000, |world| world.leader().is_some());
+    assert!(keeps_its_leader(&mut world, 2));
+    (1..3).for_each(|process| world.start(process).unwrap());
+    assert!(keeps_its_leader(&mut world, 60));
+    assert_eq!(world.status(leader).voters.len(), 3, "{:?}", world.status(leader));
 }
 
 #[test]

@@ -3,12 +3,15 @@
 //! - `role.rs`: [`Leading`], which owns that state and is dropped with the term. Read this first
 //! - `followers.rs`: what the other members need of the log, and how many may fail
 //! - `progress.rs`: which followers keep up, and whether commits have stalled
+//! - `pacing.rs`: slows the log down for a learner that the majority needs
 //! - `absence.rs`: the members that have been silent for long
 
 mod absence;
 mod followers;
+mod pacing;
 mod progress;
 mod role;
 
 pub(super) use followers::Followers;
+pub(super) use pacing::Lag;
 pub(super) use role::Leading;

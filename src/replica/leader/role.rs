@@ -13,6 +13,7 @@ use crate::replica::snapshot::Sources;
 use crate::replica::transfer::Resignation;
 
 use super::absence::AbsentMembers;
+use super::pacing::Pacing;
 use super::progress::{CommitWatch, Marks};
 
 /// One term of leadership. The public fields are components with private state of their own.
@@ -31,6 +32,7 @@ pub struct Leading {
     pub absent: AbsentMembers,
     pub refused: RefusedMembers,
     pub admission: Admission,
+    pub pacing: Pacing,
     pub resignation: Resignation,
     pub confirmation: Confirmation,
 }
@@ -49,6 +51,7 @@ impl Leading {
             absent: AbsentMembers::default(),
             refused: RefusedMembers::default(),
             admission: Admission::default(),
+            pacing: Pacing::default(),
             resignation: Resignation::default(),
             confirmation: Confirmation::new(first_index),
         }

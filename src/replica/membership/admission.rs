@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId};
+use crate::replica::config::majority_of;
 use crate::replica::lineage::Member;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{members, Node};
@@ -129,8 +130,26 @@ impl Admission {
 
     /// A learner is promoted as soon as that neither delays commits nor leaves an entry without a voter.
     fn due_promotion(&self, leader: &Leader) -> Option<Change> {
+        let mut ready = self.eligible_learners(leader);
+        let member = ready.find(|member| missing_for_majority(leader, member) == 0)?;
+        Some(Change::Promote(member.id, member.process))
+    }
+
+    /// The most advanced learner whose promotion waits only for it to reach the end of the log.
+    pub fn awaited_learner(&self, leader: &Leader) -> Option<Member> {
+        let is_awaited = |member: &Member| {
+            missing_for_majority(leader, member) == 1
+                && !leader.has_the_end(leader.node.matched(member.id).0)
+        };
+        self.eligible_learners(leader)
+            .filter(is_awaited)
+            .max_by_key(|it| leader.node.matched(it.id))
+    }
+
+    /// The learners that can be promoted without leaving an entry without a voter.
+    fn eligible_learners<'a>(&'a self, leader: &'a Leader) -> impl Iterator<Item = Member> + 'a {
         let Leader { node, view, .. } = leader;
-        node.log().conf_state().learners.iter().find_map(|&raw| {
+        node.log().conf_state().learners.iter().filter_map(move |&raw| {
             let member = node.members().get(raw)?;
             let peer = view.peers.get(member.process)?;
             let is_connected = peer.member_in(node.lineage().id) == Some(member.id);
@@ -141,10 +160,8 @@ impl Admission {
             // The report may be older than the log start that this leader has given it.
             let start =
                 peer.report?.start.max(self.starts.get(&member.id).copied().unwrap_or_default());
-            let is_safe =
-                || commits_continue_with(leader, member) && others_hold(leader, member, start);
-            (is_voter && is_connected && has_answered && is_safe())
-                .then_some(Change::Promote(member.id, member.process))
+            (is_voter && is_connected && has_answered && others_hold(leader, member, start))
+                .then_some(*member)
         })
     }
 }
@@ -184,15 +201,16 @@ pub fn due_log_starts(Leader { node, view, .. }: &Leader) -> BTreeSet<MemberId> 
     members.filter(|&member| node.has_outrun(member) && may_restart(member)).collect()
 }
 
-/// With `newcomer` as a voter, a majority keeps up with the log.
-fn commits_continue_with(leader: &Leader, newcomer: &Member) -> bool {
+/// With `newcomer` as a voter, how many more voters would have to keep up for commits to continue.
+fn missing_for_majority(leader: &Leader, newcomer: &Member) -> usize {
     let node = leader.node;
     let keeps_up = |&&id: &&u64| {
         let progress = MemberId::new(id).and_then(|id| node.progress(id));
         id == node.id().get() || leader.has_the_end(progress.map_or(0, |it| it.matched))
     };
     let remaining = remaining_voters(node, newcomer);
-    2 * remaining.iter().chain([&newcomer.id.get()]).filter(keeps_up).count() > remaining.len() + 1
+    let keeping_up = remaining.iter().chain([&newcomer.id.get()]).filter(keeps_up).count();
+    majority_of(remaining.len() + 1).saturating_sub(keeping_up)
 }
 
 /// The remaining voters have the log up to `start`, where the newcomer's begins. Otherwise an entry

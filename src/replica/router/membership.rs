@@ -9,6 +9,7 @@ use crate::ids::{Level, LogIndex, MemberId, ProcessId};
 use crate::replica::bootstrap::{self, nodes, notices, Bootstrap, Progress, Survivor};
 use crate::replica::config::{NotResumed, Recovered};
 use crate::replica::control::Control;
+use crate::replica::leader::Lag;
 use crate::replica::lineage::{Kinship, Lineage};
 use crate::replica::membership::admission::{self, Admission};
 use crate::replica::membership::registry::{pending, Decision, LeaderView};
@@ -410,6 +411,7 @@ impl Replica {
         }
         self.raise_level();
         self.offer_log_starts();
+        self.pace_for_learner();
         let table = self.leader_view_for_work().and_then(|view| self.registry.due_table(&view));
         table.iter().for_each(|table| _ = self.propose_table(table));
 
@@ -423,6 +425,23 @@ impl Replica {
         self.observe_role();
         // One change follows another within milliseconds, so only a repeated one is held back.
         self.remind("membership", &change.to_string(), Severity::Info, change.to_string());
+    }
+
+    fn pace_for_learner(&mut self) {
+        let awaited = self.as_leader().and_then(|(leader, it)| it.awaited_learner(&leader));
+        let (election_ms, now) = (self.election_timeout.ms(), self.now());
+        let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) else { return };
+        let last = node.last_index();
+        let lag = awaited.map(|it| Lag { learner: it.id, matched: node.matched(it.id), last });
+        let begins = leading.pacing.tick(lag, election_ms, now);
+        if let Some(learner) = awaited.filter(|_| begins) {
+            let text = format!(
+                "slowing submitters down until {} has caught up and votes: the load exceeds what \
+                 it can take",
+                learner.process
+            );
+            self.remind("pacing", "", Severity::Warning, text);
+        }
     }
 
     fn raise_level(&mut self) {

@@ -94,10 +94,12 @@ impl Replica {
     // Proposing.
 
     fn may_propose(&self) -> bool {
+        let (Some(node), Some(leading)) = (self.node(), &self.leading) else { return false };
         // A larger window would only let a long log delay the short ones of other partitions.
-        let window = self.leading.as_ref().map_or(0, |leading| leading.window());
-        self.leads()
-            && !self.dispatcher.memory(self.node()).is_full()
+        let window = leading.window();
+        node.is_leader()
+            && !self.dispatcher.memory(Some(node)).is_full()
+            && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
             && self.gate.is_announced()
             && !self.transfer.has_called()
             && !self.dispatcher.backlog().is_outpaced()
