@@ -51,9 +51,9 @@ fn a_cell_is_a_line_for_people_and_a_line_of_json() {
 
 #[test]
 fn a_floor_is_one_line() {
-    for floor in ["latency 100", "hops 100", "bandwidth", "threads 2"] {
+    for floor in ["latency 100", "hops 100", "bandwidth", "fresh", "threads 2"] {
         let words: Vec<&str> = ["floor"].into_iter().chain(floor.split(' ')).collect();
-        let (text, name) = (printed(&words), words[1]);
+        let (text, name) = (printed(&words), words[1].replace("fresh", "bandwidth"));
         assert!(
             text.starts_with(&format!("floor {name}: p50 ")) && text.lines().count() == 1,
             "{text}"

@@ -3,17 +3,17 @@
 use crate::clock;
 
 use super::wire::Sender;
-use super::Floor;
+use super::{Floor, Memory};
 
 /// Blocks large enough that system calls don't matter.
 const BLOCK_BYTES: usize = 1 << 20;
 /// Queued for each receiver, so that neither waits for the other's turn.
 const QUEUED_BYTES: usize = 4 << 20;
-const WARMUP_NS: u64 = 200_000_000;
+pub const WARMUP_SECONDS: f64 = 0.2;
 
-pub fn measure(kept: Option<usize>, seconds: f64) -> Result<Floor, String> {
-    let mut sender = Sender::new(0, BLOCK_BYTES, kept)?;
-    let begin = clock::now_ns() + WARMUP_NS;
+pub fn measure(memory: Memory, seconds: f64) -> Result<Floor, String> {
+    let mut sender = Sender::new(0, BLOCK_BYTES, memory)?;
+    let begin = clock::now_ns() + (WARMUP_SECONDS * 1e9) as u64;
     let end = begin + (seconds * 1e9) as u64;
     let (mut queued, mut at_begin) = (0, None);
     loop {

@@ -14,7 +14,7 @@ use crate::clock;
 use crate::figures::{latency, Summary};
 
 use super::wire::{Sender, PATIENCE};
-use super::Floor;
+use super::{Floor, Memory};
 
 /// Before it is measured: connections and caches get warm.
 const WARMUP_NS: u64 = 200_000_000;
@@ -36,7 +36,7 @@ struct Way {
 }
 
 pub fn measure(bytes: usize, seconds: f64) -> Result<Floor, String> {
-    let sender = Sender::new(bytes, bytes, None)?;
+    let sender = Sender::new(bytes, bytes, Memory::Cached)?;
     let way = Way {
         submitted: AtomicU64::new(0),
         committed: AtomicU64::new(0),

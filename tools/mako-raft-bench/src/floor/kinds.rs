@@ -6,7 +6,7 @@ use clap::{value_parser, Subcommand};
 
 use crate::figures::text;
 
-use super::{bandwidth, fsync, hops, latency, threads, KEPT_BYTES};
+use super::{bandwidth, fsync, hops, latency, threads, Memory, FRESH_SECONDS};
 
 const SECONDS: f64 = 2.0;
 
@@ -29,6 +29,8 @@ pub enum FloorKind {
     Bandwidth,
     /// The same out of and into 256 MiB in turn, as a log has it
     Kept,
+    /// The same out of and into memory that was never used, as a growing log has it
+    Fresh,
     /// pwrite and fdatasync
     Fsync {
         /// Where the file goes
@@ -46,7 +48,7 @@ pub enum FloorKind {
     },
 }
 
-/// Measures one for two seconds.
+/// Measures one for two seconds at most.
 ///
 /// # Errors
 /// The system refuses what it needs.
@@ -54,8 +56,9 @@ pub fn print(kind: &FloorKind) -> Result<(), String> {
     let (name, floor) = match kind {
         FloorKind::Latency { bytes } => ("latency", latency(*bytes as usize, None, SECONDS)?),
         FloorKind::Hops { bytes } => ("hops", hops(*bytes as usize, SECONDS)?),
-        FloorKind::Bandwidth => ("bandwidth", bandwidth(None, SECONDS)?),
-        FloorKind::Kept => ("bandwidth", bandwidth(Some(KEPT_BYTES), SECONDS)?),
+        FloorKind::Bandwidth => ("bandwidth", bandwidth(Memory::Cached, SECONDS)?),
+        FloorKind::Kept => ("bandwidth", bandwidth(Memory::Reused, SECONDS)?),
+        FloorKind::Fresh => ("bandwidth", bandwidth(Memory::Fresh, FRESH_SECONDS)?),
         FloorKind::Fsync { directory, bytes } => {
             ("fsync", fsync(directory, *bytes as usize, 1, SECONDS)?)
         }

@@ -4,13 +4,13 @@ use crate::clock;
 use crate::figures::{latency, Summary};
 
 use super::wire::Sender;
-use super::Floor;
+use super::{Floor, Memory};
 
 /// Before it is measured: connections and caches get warm.
 const WARMUP_NS: u64 = 200_000_000;
 
 pub fn measure(bytes: usize, rate: Option<f64>, seconds: f64) -> Result<Floor, String> {
-    let mut sender = Sender::new(bytes, bytes, None)?;
+    let mut sender = Sender::new(bytes, bytes, Memory::Cached)?;
     let mut latencies = latency::histogram();
     let begin = clock::now_ns() + WARMUP_NS;
     let end = begin + (seconds * 1e9) as u64;

@@ -14,11 +14,42 @@ use std::path::Path;
 
 use crate::figures::Summary;
 
+pub use bandwidth::WARMUP_SECONDS;
 pub use kinds::{print, FloorKind};
 pub use receiver::{run as run_receiver, ReceiverOptions};
 
 /// Sent and kept in turn by a floor of bandwidth: what the log of the standard set keeps.
 pub const KEPT_BYTES: usize = 256 << 20;
+
+/// The default of `raft.log_memory_bytes`, which a growing log fills.
+pub const FRESH_BYTES: usize = 1 << 30;
+/// With the warm-up, this is too short to fill that memory at less than 1.3 GB/s.
+pub const FRESH_SECONDS: f64 = 0.6;
+
+/// The memory that a baseline sends from and receives into.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Memory {
+    /// One block, which stays in the CPU cache.
+    Cached,
+    /// [`KEPT_BYTES`] in turn, like a full Raft log.
+    Reused,
+    /// [`FRESH_BYTES`] whose pages do not exist yet, like a growing Raft log.
+    Fresh,
+}
+
+impl Memory {
+    fn kept_bytes(self) -> Option<usize> {
+        match self {
+            Self::Cached => None,
+            Self::Reused => Some(KEPT_BYTES),
+            Self::Fresh => Some(FRESH_BYTES),
+        }
+    }
+
+    fn is_fresh(self) -> bool {
+        self == Self::Fresh
+    }
+}
 
 /// A floor's figures.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,13 +77,12 @@ pub fn hops(bytes: usize, seconds: f64) -> Result<Floor, String> {
     hops::measure(bytes, seconds)
 }
 
-/// Blocks of 1 MiB to two receivers, as fast as they take them: the same again and again, which stays in the processor's caches,
-/// or `kept` bytes in turn, as a log takes and keeps what it is sent.
+/// Blocks of 1 MiB to two receivers, as fast as they take them.
 ///
 /// # Errors
 /// As of [`latency`].
-pub fn bandwidth(kept: Option<usize>, seconds: f64) -> Result<Floor, String> {
-    bandwidth::measure(kept, seconds)
+pub fn bandwidth(memory: Memory, seconds: f64) -> Result<Floor, String> {
+    bandwidth::measure(memory, seconds)
 }
 
 /// Writes of `bytes` into a file that was written before, each followed by fdatasync, by each of `writers` at once.

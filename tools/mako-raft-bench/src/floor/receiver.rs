@@ -6,7 +6,7 @@ use clap::Args;
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 
-use super::wire::{ACK_BYTES, PATIENCE};
+use super::wire::{allocate, ACK_BYTES, PATIENCE};
 
 /// Read at most so much at a time.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -20,6 +20,9 @@ pub struct ReceiverOptions {
     bytes: usize,
     /// Read into so many bytes in turn, or into the same few again where this is 0
     kept: usize,
+    /// Take the page faults of that memory while receiving, instead of before
+    #[arg(long)]
+    fresh: bool,
 }
 
 /// Reads and answers until the sender closes.
@@ -27,8 +30,7 @@ pub struct ReceiverOptions {
 /// # Errors
 /// The connection can't be made or fails.
 pub fn run(options: &ReceiverOptions) -> Result<(), String> {
-    let ReceiverOptions { port, bytes, kept } = *options;
-    match receive(port, bytes, kept) {
+    match receive(options) {
         // The sender needs one of two answers, and may close before it has read the other.
         Err(error)
             if [ErrorKind::ConnectionReset, ErrorKind::BrokenPipe].contains(&error.kind()) =>
@@ -39,7 +41,8 @@ pub fn run(options: &ReceiverOptions) -> Result<(), String> {
     }
 }
 
-fn receive(port: u16, bytes: usize, kept: usize) -> std::io::Result<()> {
+fn receive(options: &ReceiverOptions) -> std::io::Result<()> {
+    let ReceiverOptions { port, bytes, kept, fresh } = *options;
     let stream = std::net::TcpStream::connect(("127.0.0.1", port))?;
     stream.set_nodelay(true)?;
     stream.set_nonblocking(true)?;
@@ -47,8 +50,7 @@ fn receive(port: u16, bytes: usize, kept: usize) -> std::io::Result<()> {
     let mut poll = Poll::new()?;
     poll.registry().register(&mut stream, Token(0), Interest::READABLE)?;
     let mut events = Events::with_capacity(4);
-    // Touched, so that no page is for the first time in what is measured.
-    let mut buffer = vec![0x5a; kept.max(BUFFER_BYTES)];
+    let mut buffer = allocate(kept.max(BUFFER_BYTES), fresh);
     let (mut received, mut at) = (0, 0);
     loop {
         poll.poll(&mut events, Some(PATIENCE))?;

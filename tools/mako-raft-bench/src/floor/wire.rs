@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token, Waker};
 
+use super::Memory;
 use crate::cluster;
 
 /// What a receiver answers with: about the size of an acknowledgement in Raft.
@@ -17,15 +18,18 @@ pub const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Behind the peers' tokens, which count from 0.
 const WAKER: Token = Token(2);
+const FILLING: u8 = 0x5a;
 
 /// A receiving process; killed when dropped.
 pub struct Receiver(Child);
 
 impl Receiver {
-    fn start(port: u16, bytes: usize, kept: usize) -> Result<Self, String> {
+    fn start(port: u16, bytes: usize, memory: Memory) -> Result<Self, String> {
         let program = cluster::own_program()?;
+        let kept = memory.kept_bytes().unwrap_or(0);
         Command::new(program)
             .args(["floor-receiver", &port.to_string(), &bytes.to_string(), &kept.to_string()])
+            .args(memory.is_fresh().then_some("--fresh"))
             // Never written to: it ends when this process does.
             .stdin(Stdio::piped())
             .spawn()
@@ -62,6 +66,13 @@ pub struct Sender {
     pub peers: Vec<Peer>,
     block: usize,
     memory: Vec<u8>,
+    /// The memory before this offset has been written to.
+    touched: usize,
+}
+
+/// The allocator takes zeroed memory straight from the kernel, so its pages do not exist yet.
+pub fn allocate(bytes: usize, is_fresh: bool) -> Vec<u8> {
+    vec![if is_fresh { 0 } else { FILLING }; bytes]
 }
 
 fn failed(error: &std::io::Error) -> String {
@@ -69,18 +80,17 @@ fn failed(error: &std::io::Error) -> String {
 }
 
 impl Sender {
-    /// Two receivers of messages of `bytes`; they acknowledge each, or none where `bytes` is 0. `block` bytes are queued at a time,
-    /// out of `kept` bytes in turn, and read into as many in turn; else out of one block, into what one read takes.
+    /// Two receivers of messages of `bytes`; they acknowledge each, or none where `bytes` is 0. `block` bytes are queued at a time.
     ///
     /// # Errors
     /// The system refuses something.
-    pub fn new(bytes: usize, block: usize, kept: Option<usize>) -> Result<Self, String> {
+    pub fn new(bytes: usize, block: usize, memory: Memory) -> Result<Self, String> {
         let poll = Poll::new().map_err(|error| failed(&error))?;
         let mut peers = Vec::new();
         for index in 0..2 {
             let listener = TcpListener::bind("127.0.0.1:0").map_err(|error| failed(&error))?;
             let port = listener.local_addr().map_err(|error| failed(&error))?.port();
-            let receiver = Receiver::start(port, bytes, kept.unwrap_or(0))?;
+            let receiver = Receiver::start(port, bytes, memory)?;
             let (stream, _) = listener.accept().map_err(|error| failed(&error))?;
             stream
                 .set_nodelay(true)
@@ -92,13 +102,10 @@ impl Sender {
                 .map_err(|error| failed(&error))?;
             peers.push(Peer { stream, unsent: 0, at: 0, answered: 0, _receiver: receiver });
         }
-        Ok(Self {
-            poll,
-            events: Events::with_capacity(16),
-            peers,
-            block,
-            memory: vec![0x5a; kept.unwrap_or(block)],
-        })
+        let length = memory.kept_bytes().unwrap_or(block);
+        let touched = if memory.is_fresh() { 0 } else { length };
+        let memory = allocate(length, memory.is_fresh());
+        Ok(Self { poll, events: Events::with_capacity(16), peers, block, memory, touched })
     }
 
     /// What ends [`Sender::look`] from another thread.
@@ -111,6 +118,10 @@ impl Sender {
 
     /// Adds a message to each peer's queue.
     pub fn queue(&mut self) {
+        // Sending pages that were never written would read the kernel's one page of zeros.
+        let end = self.memory.len().min(self.touched + self.block);
+        self.memory[self.touched..end].fill(FILLING);
+        self.touched = end;
         self.peers.iter_mut().for_each(|peer| peer.unsent += self.block);
     }
 

@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use crate::figures::{text, Figures};
-use crate::suite::plan::{CXX, HOPS};
+use crate::suite::plan::{CXX, GROWING, GROWING_FLOOR, HOPS};
 
 use super::results::{bandwidth, p50, p99, peak_mib, rate, Results, Spread};
 
@@ -246,13 +246,13 @@ fn throughput(results: &Results) -> Vec<Measure> {
     };
     // Replicas retain their logs, so a baseline that resends one cached block would not be comparable.
     let kept = "floor bandwidth/286208 kept";
-    let share = |what, cell: &str| Measure {
+    let share = |what, cell: &str, baseline: &str| Measure {
         what,
-        taken: Taken::ratio(results, cell, kept, bandwidth, 100.0),
+        taken: Taken::ratio(results, cell, baseline, bandwidth, 100.0),
         unit: " %",
         goal: (75.0, "75 %"),
         better: Better::More,
-        floor: floor(results, kept, bandwidth, |mb| format!("{mb:.0} MB/s")),
+        floor: floor(results, baseline, bandwidth, |mb| format!("{mb:.0} MB/s")),
     };
     vec![
         rate_of("Throughput: 100 B, 1024 outstanding", "rate/100/1024", 100.0, (2.0, "2 M/s")),
@@ -260,14 +260,17 @@ fn throughput(results: &Results) -> Vec<Measure> {
         share(
             "Throughput relative to the send-and-retain baseline: 64 KiB, Raft log full",
             "bandwidth/65536",
+            kept,
         ),
         share(
             "Throughput relative to the send-and-retain baseline: 286,208 B, Raft log full",
             "bandwidth/286208",
+            kept,
         ),
         share(
-            "Throughput relative to the send-and-retain baseline: 64 KiB, Raft log growing",
-            "growing",
+            "Throughput relative to the fresh-memory baseline: 286,208 B, Raft log growing",
+            GROWING,
+            GROWING_FLOOR,
         ),
     ]
 }

@@ -16,8 +16,10 @@ this baseline with the same size and schedule.
 - **Streaming baseline:** one process sends the same 1 MiB block repeatedly to two others. The throughput rows at 100 B and \
 1 KiB show its bytes per second divided by the log size.
 - **Send-and-retain baseline:** like the streaming baseline, but the sender and the receivers cycle through 256 MiB of memory, \
-as replicas with a full Raft log do. It reuses that memory, so the comparison is stricter for a growing Raft log. The long-term \
-goal at 286,208 B is 85 %.
+as replicas with a full Raft log do. The long-term goal at 286,208 B is 85 %.
+- **Fresh-memory baseline:** the same with memory whose pages do not exist yet, as in a growing Raft log. It and its cell run \
+for 0.6 s after 0.2 s of warm-up, with a pause of 10 s before and after each. On a virtual machine that reclaims freed memory, \
+the hypervisor would otherwise disturb the next measurement.
 - **Wake-up estimate:** the throughput to expect if a log costs as much as with one partition, plus its share of the time \
 needed to wake the threads of 64 partitions. A baseline measures that time.
 - **Disk baseline:** three concurrent writers each call `pwrite` and `fdatasync` on blocks of 1 MiB. The figure is per writer.

@@ -4,12 +4,14 @@
 pub mod plan;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 
 use crate::arguments;
 use crate::faults::failover;
 use crate::figures::{text, Figures, Summary};
+use crate::floor::Memory;
 use crate::progress::Progress;
 use crate::report::{self, machine, Failure, Record, Results, Series, Setting};
 use crate::{floor, run};
@@ -20,6 +22,9 @@ use plan::{Durations, Item, Subject};
 const FLOOR_SECONDS: f64 = 1.0;
 /// The paced floor makes 191 round trips in a second, and a p99 needs some hundred.
 const PACED_FLOOR_SECONDS: f64 = 2.0;
+/// A hypervisor that reclaims freed memory stops all cores for tens of milliseconds at a time, for
+/// several seconds. Until it is done, fresh memory is also cheaper. The guest sees no event at the end.
+const RECLAIM_PAUSE: Duration = Duration::from_secs(10);
 
 /// What `suite` is asked for.
 #[derive(Clone, Debug, Args)]
@@ -79,10 +84,18 @@ pub fn run(options: &SuiteOptions) -> Result<(), String> {
     let items = wanted(options);
     let mut progress = Progress::new(items.len() * options.repeats + options.failovers);
     let mut results = Results { series: items.iter().map(series).collect(), ..Results::default() };
+    let mut has_paused = false;
     for _ in 0..options.repeats {
         for (index, item) in items.iter().enumerate() {
             progress.step(&item.name);
+            if item.uses_fresh_memory() && !has_paused {
+                std::thread::sleep(RECLAIM_PAUSE);
+            }
             let measured = measure(&item.subject, options);
+            has_paused = item.uses_fresh_memory();
+            if has_paused {
+                std::thread::sleep(RECLAIM_PAUSE);
+            }
             match &measured {
                 Ok(figures) => progress.say(&describe(item, figures)),
                 Err(what) => {
@@ -138,11 +151,14 @@ fn series(item: &Item) -> Series {
             &item.name,
             &format!("{bytes} B round trip to the faster of two receivers, {rate} logs/s offered"),
         ),
-        Subject::BandwidthFloor(None) => Series::of_floor(&item.name, "1 MiB blocks streamed to two receivers"),
-        Subject::BandwidthFloor(Some(kept)) => Series::of_floor(
+        Subject::BandwidthFloor(Memory::Cached) => Series::of_floor(&item.name, "1 MiB blocks streamed to two receivers"),
+        Subject::BandwidthFloor(Memory::Reused) => Series::of_floor(
             &item.name,
-            &format!("1 MiB blocks streamed to two receivers, cycling through {} MiB", kept >> 20),
+            &format!("1 MiB blocks streamed to two receivers, cycling through {} MiB", floor::KEPT_BYTES >> 20),
         ),
+        Subject::BandwidthFloor(Memory::Fresh) => {
+            Series::of_floor(&item.name, "1 MiB blocks streamed to two receivers, in fresh memory")
+        }
         Subject::ThreadsFloor(partitions) => {
             Series::of_floor(&item.name, &format!("4 threads per partition that wake each other in turn, {partitions} partitions"))
         }
@@ -209,7 +225,11 @@ fn measure(subject: &Subject, options: &SuiteOptions) -> Result<Figures, String>
         Subject::PacedFloor(bytes, rate) => {
             (floor::latency(*bytes, Some(*rate), PACED_FLOOR_SECONDS)?, PACED_FLOOR_SECONDS)
         }
-        Subject::BandwidthFloor(kept) => (floor::bandwidth(*kept, FLOOR_SECONDS)?, FLOOR_SECONDS),
+        Subject::BandwidthFloor(memory) => {
+            let seconds =
+                if *memory == Memory::Fresh { floor::FRESH_SECONDS } else { FLOOR_SECONDS };
+            (floor::bandwidth(*memory, seconds)?, seconds)
+        }
         Subject::DurableFloor(bytes, writers) => {
             (floor::fsync(data, *bytes, *writers, FLOOR_SECONDS)?, FLOOR_SECONDS)
         }

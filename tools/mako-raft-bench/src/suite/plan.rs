@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::cell::{Cell, Pace, Trouble};
-use crate::floor;
+use crate::floor::{self, Memory};
 use crate::payload::Sizes;
 
 /// The sizes of PERFORMANCE's axis, in bytes.
@@ -44,8 +44,8 @@ pub enum Subject {
     HopsFloor(usize),
     /// The round trip at a rate.
     PacedFloor(usize, f64),
-    /// 1 MiB blocks to two receivers; out of and into so many bytes in turn.
-    BandwidthFloor(Option<usize>),
+    /// 1 MiB blocks to two receivers.
+    BandwidthFloor(Memory),
     /// pwrite and fdatasync of so many bytes, by so many writers at once.
     DurableFloor(usize, usize),
     /// The threads of so many partitions, waking each other.
@@ -59,6 +59,13 @@ pub struct Item {
     pub name: String,
     /// What is measured.
     pub subject: Subject,
+}
+
+impl Item {
+    /// It allocates gigabytes as fast as it can, and frees them at its end.
+    pub fn uses_fresh_memory(&self) -> bool {
+        [GROWING, GROWING_FLOOR].contains(&self.name.as_str())
+    }
 }
 
 /// How long cells are measured.
@@ -90,11 +97,21 @@ pub fn items(durations: Durations, data: &Path, preload: Option<&Path>) -> Vec<I
     plan.partitions();
     plan.durable(data);
     plan.special();
+    plan.growing();
     plan.items
 }
 
 /// The floor of one small log outstanding, with the threads that it passes.
 pub const HOPS: &str = "floor hops/100";
+
+/// The cell whose Raft log grows at full speed, and its baseline.
+pub const GROWING: &str = "growing";
+pub const GROWING_FLOOR: &str = "floor growing";
+
+/// About 16 MiB of outstanding logs, which is a quarter of the default queue.
+fn saturating(log_bytes: usize) -> Pace {
+    Pace::Closed { outstanding: ((16 << 20) / log_bytes as u64).min(1024) }
+}
 
 struct Plan {
     items: Vec<Item>,
@@ -159,7 +176,7 @@ impl Plan {
     }
 
     fn rates(&mut self) {
-        self.floor("floor rate", Subject::BandwidthFloor(None));
+        self.floor("floor rate", Subject::BandwidthFloor(Memory::Cached));
         for bytes in [100, 1 << 10] {
             for outstanding in &OUTSTANDING[1..] {
                 let cell = self.cell(format!("rate/{bytes}/{outstanding}"), |cell| {
@@ -179,20 +196,30 @@ impl Plan {
             if bytes == TPCC.0 {
                 self.floor(
                     &format!("floor bandwidth/{bytes} kept"),
-                    Subject::BandwidthFloor(Some(floor::KEPT_BYTES)),
+                    Subject::BandwidthFloor(Memory::Reused),
                 );
             }
-            self.floor(&format!("floor bandwidth/{bytes}"), Subject::BandwidthFloor(None));
-            // About 16 MiB on their way, a quarter of the default queue.
-            let outstanding = ((16 << 20) / bytes as u64).min(1024);
+            self.floor(
+                &format!("floor bandwidth/{bytes}"),
+                Subject::BandwidthFloor(Memory::Cached),
+            );
             let cell = self.cell(format!("bandwidth/{bytes}"), |cell| {
-                (cell.sizes, cell.pace) = (Sizes::Fixed(bytes), Pace::Closed { outstanding });
+                (cell.sizes, cell.pace) = (Sizes::Fixed(bytes), saturating(bytes));
             });
             if bytes == TPCC.0 || bytes == 64 << 10 {
                 self.and_from_cxx(cell.clone());
                 self.and_preloaded(&format!("bandwidth/{bytes}"), cell);
             }
         }
+    }
+
+    fn growing(&mut self) {
+        self.floor(GROWING_FLOOR, Subject::BandwidthFloor(Memory::Fresh));
+        self.cell(GROWING.into(), |cell| {
+            (cell.sizes, cell.pace) = (Sizes::Fixed(TPCC.0), saturating(TPCC.0));
+            (cell.warmup, cell.seconds) = (floor::WARMUP_SECONDS, floor::FRESH_SECONDS);
+            cell.log_memory_bytes = Some(floor::FRESH_BYTES as u64);
+        });
     }
 
     fn partitions(&mut self) {
@@ -250,10 +277,6 @@ impl Plan {
         self.and_from_cxx(beside);
         let idle = self.cell("idle".into(), |cell| (cell.partitions, cell.pace) = (64, Pace::Idle));
         self.and_from_cxx(idle);
-        self.cell("growing".into(), |cell| {
-            (cell.sizes, cell.pace) = (Sizes::Fixed(64 << 10), Pace::Closed { outstanding: 256 });
-            cell.log_memory_bytes = None;
-        });
         // At this pace the log holds what comes while the follower is stopped, and nobody waits for it;
         // in the closed loop it is full after half a second, and the submitters wait.
         let (open, closed) = (Pace::Open { rate: STOPPED_RATE }, Pace::Closed { outstanding: 64 });
@@ -282,7 +305,7 @@ mod tests {
     fn names_are_unique_and_every_bandwidth_has_a_floor_just_before_it() {
         let items = set();
         for pair in items.windows(2).filter(|pair| pair[1].name.starts_with("bandwidth")) {
-            assert_eq!(pair[0].subject, Subject::BandwidthFloor(None));
+            assert_eq!(pair[0].subject, Subject::BandwidthFloor(Memory::Cached));
         }
         let mut names: Vec<&str> = items.iter().map(|item| item.name.as_str()).collect();
         names.sort_unstable();
