@@ -18,8 +18,8 @@
 #   --snapshot-mb N       the size of the snapshot (800)
 #   --keep DIRECTORY      keeps the replicas' log files there
 # Cells of --wan (all by default):
-#   saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
-#   elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads
+#   saturated-50 saturated-100 loss latency-full latency-growing latency-growing-half latency-light near-far
+#   near-far-saturated elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads
 #
 # The C++ API is measured if cmake and a C++ compiler are installed. Mako's allocator is measured if libjemalloc.so.2
 # is installed (Debian: libjemalloc2).

@@ -11,8 +11,8 @@ export LC_ALL=C
 # shellcheck source=ctest/wan/shard.sh
 . "$(dirname "$0")/shard.sh"
 
-all_cells=(saturated-50 saturated-100 loss latency-full latency-growing latency-light near-far near-far-saturated
-  elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads)
+all_cells=(saturated-50 saturated-100 loss latency-full latency-growing latency-growing-half latency-light
+  near-far near-far-saturated elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads)
 
 # run_cell NAME. A link is "ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT [ROUND_TRIP_MS_OF_HOST_3]".
 run_cell() {
@@ -21,7 +21,8 @@ run_cell() {
     saturated-100) throughput_cell "100 0 0" 80 192 ;;
     loss) throughput_cell "50 0 0.1" 75 ;;
     latency-full) full_log_cell ;;
-    latency-growing) growing_log_cell ;;
+    latency-growing) growing_log_cell 1 ;;
+    latency-growing-half) growing_log_cell 0.5 ;;
     latency-light) light_load_cell ;;
     near-far) near_far_cell ;;
     near-far-saturated) saturated_near_far_cell ;;
@@ -253,15 +254,17 @@ full_log_cell() {
   report_latency "$is_full"
 }
 
+# growing_log_cell SHARE_OF_THE_RATE
 growing_log_cell() {
   # All logs of this cell stay in memory three times, so its duration is limited.
-  local third="min($seconds, 12) / 3"
+  local third="min($seconds, 12) / 3" rate
   measure_baseline "50 0 0"
+  rate=$(calculate "$1 * $(latency_rate)")
   export MAKO_RAFT_LOG_MEMORY_BYTES=4GiB
   start_cell "50 0 0"
-  start_load "$(latency_rate)"
+  start_load "$rate"
   run_for "$third"
-  measure_latency "$(latency_rate)" "$third"
+  measure_latency "$rate" "$third"
   report_latency
 }
 
