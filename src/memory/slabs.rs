@@ -7,15 +7,18 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
 
 use super::Prefaulter;
-use crate::sys::pages;
+use crate::sys::pages::{self, Pace};
 
 /// The limit of the reserve. It lasts 50 ms at Mako's highest rate.
 const RESERVE_BYTES: usize = 32 << 20;
+/// Below this rate of growth, commit latency matters more than the CPU time for page faults.
+const FAST_BYTES_PER_S: f64 = 100e6;
 
 /// Slabs of one size, for any thread.
 #[derive(Debug)]
@@ -39,6 +42,9 @@ struct Shelf {
     /// How many of those had to be new, and the same for the period before.
     grown: usize,
     grown_before: usize,
+    /// When the last new slab was taken, and the pace that the interval before it calls for.
+    grown_at: Option<Instant>,
+    pace: Pace,
 }
 
 impl Slabs {
@@ -68,7 +74,7 @@ impl Slabs {
             }
             shelf.retired.push_front(oldest);
         }
-        shelf.grown += 1;
+        shelf.grow(self.slab_bytes, Instant::now());
         let reserved = shelf.reserve.pop_front();
         if self.lacks_reserve(shelf) {
             self.prefaulter.wake();
@@ -110,7 +116,7 @@ impl Slabs {
             return false;
         }
         let mut slab = BytesMut::with_capacity(self.slab_bytes);
-        pages::populate(slab.spare_capacity_mut());
+        pages::populate(slab.spare_capacity_mut(), || self.shelf.lock().pace);
         let mut shelf = self.shelf.lock();
         // It may have been trimmed or freed meanwhile.
         if self.lacks_reserve(&shelf) {
@@ -145,6 +151,13 @@ impl Slabs {
 }
 
 impl Shelf {
+    fn grow(&mut self, slab_bytes: usize, now: Instant) {
+        self.grown += 1;
+        let seconds = self.grown_at.replace(now).map(|at| (now - at).as_secs_f64());
+        let is_fast = seconds.is_some_and(|it| it * FAST_BYTES_PER_S < slab_bytes as f64);
+        self.pace = if is_fast { Pace::Fast } else { Pace::Gentle };
+    }
+
     fn retire(&mut self, mut rest: BytesMut) {
         rest.clear();
         if rest.capacity() > 0 {
@@ -303,6 +316,16 @@ mod tests {
         slabs.trim();
         assert_eq!(fill_reserve(), 0);
         assert!(slabs.shelf.lock().reserve.is_empty());
+    }
+
+    #[test]
+    fn the_pace_follows_the_rate_of_growth() {
+        let (mut shelf, start) = (Shelf::default(), Instant::now());
+        let paces = [0, 50, 350, 400].map(|ms| {
+            shelf.grow(16 << 20, start + std::time::Duration::from_millis(ms));
+            shelf.pace
+        });
+        assert_eq!(paces, [Pace::Gentle, Pace::Fast, Pace::Gentle, Pace::Fast]);
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl Election {
     }
 
     /// This member has stepped down in `term` because no majority answered, and its host still
-    /// submits logs. The answers may only be late, so it campaigns at once.
+    /// submits logs. The answers may just be late, so it campaigns at once.
     pub fn quorum_lost(&mut self, term: Term, now: Time) {
         self.candidate().led_term = Some(term);
         self.campaign_at_once(now);
