@@ -10,6 +10,7 @@
 
 use super::directory::Directory;
 use super::error::DiskError;
+use super::files::OpenMode;
 use super::segment::{self, Scanner, Segment, RECORDS_START};
 use crate::storage::snapshot::{is_snapshot_file, STATE};
 
@@ -97,11 +98,23 @@ impl Obsolete {
     /// Removes one of them; false where none is left.
     pub fn remove_one(&mut self, directory: &Directory) -> bool {
         let Some(number) = self.numbers.pop() else { return false };
-        if let Err(error) = directory.remove(&segment::name(number)) {
+        if let Err(error) = remove(directory, number) {
             *self = given_up(&error);
         }
         !self.numbers.is_empty()
     }
+}
+
+/// Frees the space in steps. Otherwise a run of removals keeps the disk from the log's syncs.
+fn remove(directory: &Directory, number: u32) -> Result<(), DiskError> {
+    let name = segment::name(number);
+    // A process that is out of descriptors can still remove the segment in one step.
+    let file = directory.file(&name, OpenMode::Existing).ok();
+    directory.remove(&name)?;
+    if let Some(file) = file {
+        file.shrink_if_unused();
+    }
+    Ok(())
 }
 
 /// They cost room and nothing else.

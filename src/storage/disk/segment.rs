@@ -61,6 +61,8 @@ impl Segment {
     pub fn open(directory: &Directory, number: u32) -> Result<Segment, DiskError> {
         let path = path(&directory.path, number);
         let file = directory.file(&name(number), OpenMode::Existing)?;
+        // A read may outlast the segment's removal.
+        file.pin();
         let mut block = [0; BLOCK_BYTES];
         let read = file.read_at(&mut block, 0).map_err(|e| DiskError::io("read", &path, e))?;
         let salt = u64::from_le_bytes(block[16..24].try_into().expect("eight bytes"));

@@ -13,6 +13,7 @@ use super::model::{
 };
 use crate::storage::disk::directory::meta::Meta;
 use crate::storage::disk::directory::Directory;
+use crate::storage::disk::segment::{self, Segment};
 use crate::storage::disk::simulated::SimulatedFiles;
 use crate::storage::disk::{DiskError, DiskLog, DiskOptions, Durability, Prepare, RealFiles};
 use crate::types::durable::Write;
@@ -306,4 +307,24 @@ fn the_thread_that_prepares_segments_removes_those_before_a_log_start() {
         let recovered = open().0.unwrap();
         assert_eq!((recovered.start, recovered.last_index), (Some(sample(60, 2)), 90));
     }
+}
+
+#[test]
+fn a_removed_segment_is_freed_in_steps_unless_it_is_being_read() {
+    const SEGMENT_BYTES: u64 = 32 << 20;
+    let place = tempfile::tempdir().unwrap();
+    let options = DiskOptions { segment_bytes: SEGMENT_BYTES, ..options() };
+    let (_, mut log) = DiskLog::open(place.path(), options, Arc::new(RealFiles)).unwrap();
+    let directory = Directory::open(&RealFiles, place.path()).unwrap();
+    log.append(&twenty_entries()).unwrap();
+
+    let observer = std::fs::File::open(segment::path(place.path(), 1)).unwrap();
+    log.append(&[log_start_write(50, 30, 2, vec![])]).unwrap();
+    assert_eq!(observer.metadata().unwrap().len(), 0);
+
+    let being_read = Segment::open(&directory, 2).unwrap();
+    log.append(&[log_start_write(51, 40, 2, vec![])]).unwrap();
+    assert!(!being_read.path.exists());
+    assert_eq!(being_read.length().unwrap(), SEGMENT_BYTES);
+    assert!(being_read.log_start().unwrap().is_some());
 }
