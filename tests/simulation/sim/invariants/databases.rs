@@ -302,11 +302,16 @@ impl World {
         let gives_up = &self.lives[id];
         let has_one = |life: &Life| {
             let is_other = life.id != id && life.lineage == gives_up.lineage;
-            // A reload may start just after the leader has crashed, before anyone can know that.
-            let seems_alive = |at: u64| is_reloading(gives_up) && self.now() - at < HEARD_US;
+            // A reload may start just after the leader has crashed, or has given up its database
+            // for an adopted one, before anyone can know that.
+            let is_unheard = |at: u64| is_reloading(gives_up) && self.now() - at < HEARD_US;
             let is_voter =
-                life.process < self.plan.voters && life.holdings.ended_us.is_none_or(seems_alive);
-            is_other && is_voter && !life.replica.status().is_witness && life.account.has_any_log()
+                life.process < self.plan.voters && life.holdings.ended_us.is_none_or(is_unheard);
+            let status = life.replica.status();
+            let is_superseded_leader = status.role == "leader" && self.has_adopted();
+            let seems_complete = !status.is_witness
+                || is_superseded_leader && life.holdings.complete_us.is_some_and(is_unheard);
+            is_other && is_voter && seems_complete && life.account.has_any_log()
         };
         if self.lives.iter().any(has_one) {
             return Ok(());
