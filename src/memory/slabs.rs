@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use parking_lot::Mutex;
 
 use super::Prefaulter;
-use crate::sys::pages::{self, Pace};
+use crate::sys::pages::{self, FaultMode};
 
 /// The limit of the reserve. It lasts 50 ms at Mako's highest rate.
 const RESERVE_BYTES: usize = 32 << 20;
@@ -42,9 +42,9 @@ struct Shelf {
     /// How many of those had to be new, and the same for the period before.
     grown: usize,
     grown_before: usize,
-    /// When the last new slab was taken, and the pace that the interval before it calls for.
+    /// When the last new slab was taken, and the mode that the interval before it calls for.
     grown_at: Option<Instant>,
-    pace: Pace,
+    mode: FaultMode,
 }
 
 impl Slabs {
@@ -116,7 +116,7 @@ impl Slabs {
             return false;
         }
         let mut slab = BytesMut::with_capacity(self.slab_bytes);
-        pages::populate(slab.spare_capacity_mut(), || self.shelf.lock().pace);
+        pages::populate(slab.spare_capacity_mut(), || self.shelf.lock().mode);
         let mut shelf = self.shelf.lock();
         // It may have been trimmed or freed meanwhile.
         if self.lacks_reserve(&shelf) {
@@ -155,7 +155,7 @@ impl Shelf {
         self.grown += 1;
         let seconds = self.grown_at.replace(now).map(|at| (now - at).as_secs_f64());
         let is_fast = seconds.is_some_and(|it| it * FAST_BYTES_PER_S < slab_bytes as f64);
-        self.pace = if is_fast { Pace::Fast } else { Pace::Gentle };
+        self.mode = if is_fast { FaultMode::Fast } else { FaultMode::Gentle };
     }
 
     fn retire(&mut self, mut rest: BytesMut) {
@@ -319,13 +319,13 @@ mod tests {
     }
 
     #[test]
-    fn the_pace_follows_the_rate_of_growth() {
+    fn the_fault_mode_follows_the_rate_of_growth() {
         let (mut shelf, start) = (Shelf::default(), Instant::now());
-        let paces = [0, 50, 350, 400].map(|ms| {
+        let modes = [0, 50, 350, 400].map(|ms| {
             shelf.grow(16 << 20, start + std::time::Duration::from_millis(ms));
-            shelf.pace
+            shelf.mode
         });
-        assert_eq!(paces, [Pace::Gentle, Pace::Fast, Pace::Gentle, Pace::Fast]);
+        assert_eq!(modes, [FaultMode::Gentle, FaultMode::Fast, FaultMode::Gentle, FaultMode::Fast]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ const HUGE_BYTES_MIN: usize = 4 << 20;
 
 /// How to take page faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Pace {
+pub enum FaultMode {
     /// Other threads may have to wait milliseconds for this core.
     Fast,
     /// With small pages, and letting other threads run in between. It takes more CPU time.
@@ -20,12 +20,12 @@ pub enum Pace {
     Gentle,
 }
 
-/// Takes the page faults of `memory` on the calling thread. A gentle `pace` is asked for again after
+/// Takes the page faults of `memory` on the calling thread. A gentle `mode` is asked for again after
 /// each step, because on a busy machine it could not follow a load that has just begun.
-pub fn populate(memory: &mut [MaybeUninit<u8>], pace: impl Fn() -> Pace) {
+pub fn populate(memory: &mut [MaybeUninit<u8>], mode: impl Fn() -> FaultMode) {
     let unaligned = memory.as_ptr().align_offset(page_size()).min(memory.len());
     let mut memory = &mut memory[unaligned..];
-    while !memory.is_empty() && pace() == Pace::Gentle {
+    while !memory.is_empty() && mode() == FaultMode::Gentle {
         let (step, rest) = memory.split_at_mut(GENTLE_STEP_BYTES.min(memory.len()));
         touch(step);
         memory = rest;
