@@ -205,8 +205,8 @@ pub fn due_log_starts(Leader { node, view, .. }: &Leader) -> BTreeSet<MemberId> 
 fn missing_for_majority(leader: &Leader, newcomer: &Member) -> usize {
     let node = leader.node;
     let keeps_up = |&&id: &&u64| {
-        let progress = MemberId::new(id).and_then(|id| node.progress(id));
-        id == node.id().get() || leader.has_the_end(progress.map_or(0, |it| it.matched))
+        let has_the_end = |id| leader.has_the_end(node.matched(id).0);
+        id == node.id().get() || MemberId::new(id).is_some_and(has_the_end)
     };
     let remaining = remaining_voters(node, newcomer);
     let keeping_up = remaining.iter().chain([&newcomer.id.get()]).filter(keeps_up).count();
