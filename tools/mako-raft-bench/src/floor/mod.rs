@@ -27,7 +27,7 @@ pub const FRESH_BYTES: usize = 1 << 30;
 pub const FRESH_SECONDS: f64 = 0.6;
 
 /// The memory that a baseline sends from and receives into.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Memory {
     /// One block, which stays in the CPU cache.
     Cached,

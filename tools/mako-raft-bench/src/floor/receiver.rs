@@ -1,4 +1,4 @@
-//! `floor-receiver PORT BYTES KEPT`: the far end of a floor.
+//! `floor-receiver PORT BYTES MEMORY`: the far end of a floor.
 
 use std::io::{ErrorKind, Read, Write};
 
@@ -7,6 +7,7 @@ use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 
 use super::wire::{allocate, ACK_BYTES, PATIENCE};
+use super::Memory;
 
 /// Read at most so much at a time.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -18,11 +19,8 @@ pub struct ReceiverOptions {
     port: u16,
     /// Of a message; each is answered, or none where this is 0
     bytes: usize,
-    /// Read into so many bytes in turn, or into the same few again where this is 0
-    kept: usize,
-    /// Take the page faults of that memory while receiving, instead of before
-    #[arg(long)]
-    fresh: bool,
+    /// The memory to receive into
+    memory: Memory,
 }
 
 /// Reads and answers until the sender closes.
@@ -42,7 +40,8 @@ pub fn run(options: &ReceiverOptions) -> Result<(), String> {
 }
 
 fn receive(options: &ReceiverOptions) -> std::io::Result<()> {
-    let ReceiverOptions { port, bytes, kept, fresh } = *options;
+    let ReceiverOptions { port, bytes, memory } = *options;
+    let kept = memory.kept_bytes().unwrap_or(0);
     let stream = std::net::TcpStream::connect(("127.0.0.1", port))?;
     stream.set_nodelay(true)?;
     stream.set_nonblocking(true)?;
@@ -50,7 +49,7 @@ fn receive(options: &ReceiverOptions) -> std::io::Result<()> {
     let mut poll = Poll::new()?;
     poll.registry().register(&mut stream, Token(0), Interest::READABLE)?;
     let mut events = Events::with_capacity(4);
-    let mut buffer = allocate(kept.max(BUFFER_BYTES), fresh);
+    let mut buffer = allocate(kept.max(BUFFER_BYTES), memory.is_fresh());
     let (mut received, mut at) = (0, 0);
     loop {
         poll.poll(&mut events, Some(PATIENCE))?;

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token, Waker};
 
@@ -26,10 +27,9 @@ pub struct Receiver(Child);
 impl Receiver {
     fn start(port: u16, bytes: usize, memory: Memory) -> Result<Self, String> {
         let program = cluster::own_program()?;
-        let kept = memory.kept_bytes().unwrap_or(0);
+        let memory = memory.to_possible_value().expect("no variant is skipped");
         Command::new(program)
-            .args(["floor-receiver", &port.to_string(), &bytes.to_string(), &kept.to_string()])
-            .args(memory.is_fresh().then_some("--fresh"))
+            .args(["floor-receiver", &port.to_string(), &bytes.to_string(), memory.get_name()])
             // Never written to: it ends when this process does.
             .stdin(Stdio::piped())
             .spawn()
