@@ -33,7 +33,7 @@ fn commits_resume_after_connections_are_dropped(plan: Plan) {
 fn commits_resume_after_control_and_bulk_connections_are_dropped(plan: Plan) {
     let network = network();
     let firewall = Firewall::install(&network);
-    let (mut shard, _) = start_with_bulk_connections(plan.unset(&["election_ms"]), &network);
+    let (mut shard, _) = start_with_bulk_connections(plan, &network);
     let gap = drop_and_resume(&mut shard, &firewall, &connections(&network), 32 * MIB);
     assert!(gap < PROMPT_MS, "commits stalled for {gap} ms");
 }
@@ -42,7 +42,7 @@ fn commits_resume_after_control_and_bulk_connections_are_dropped(plan: Plan) {
 fn commits_resume_after_only_bulk_connections_are_dropped(plan: Plan) {
     let network = network();
     let firewall = Firewall::install(&network);
-    let (mut shard, control) = start_with_bulk_connections(plan.unset(&["election_ms"]), &network);
+    let (mut shard, control) = start_with_bulk_connections(plan, &network);
     let mut bulk = connections(&network);
     assert!(control.iter().all(|it| bulk.contains(it)), "a link was reset without a fault");
     bulk.retain(|connection| !control.contains(connection));
@@ -58,7 +58,7 @@ fn connections(network: &Network) -> Vec<Connection> {
 
 /// Starts 43 MB/s of large logs on 50 ms links. Also returns the control connections.
 fn start_with_bulk_connections(plan: Plan, network: &Network) -> (Shard, Vec<Connection>) {
-    let plan = plan.storage(Storage::Memory);
+    let plan = plan.storage(Storage::Memory).unset(&["election_ms"]);
     let plan = plan.set("log_memory_bytes", "64MiB").set("queue_bytes", "8MiB");
     // Links without a delay have no bulk connections.
     let shard = plan.rate(50).knobs("log_bytes=100").start();
