@@ -48,6 +48,8 @@ pub enum WorkItem {
         partition: PartitionId,
         /// How many.
         logs: u32,
+        /// They are certainly not committed. Otherwise other replicas may deliver them.
+        is_certain: bool,
     },
     /// The host saves its database here: all apply workers stop at the item with this number, together.
     Save {

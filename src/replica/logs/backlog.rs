@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use crate::ids::LogIndex;
 
-use super::outbox::Decided;
+use super::outbox::{Decided, Fate};
 use super::streams::Streams;
 
 /// Exists while delivery is behind.
@@ -73,7 +73,8 @@ impl Backlog {
 
     /// Holds an outcome back until delivery reaches it. Returns false if nothing is ahead of it.
     pub fn defer(&mut self, outcome: Decided) -> bool {
-        let is_behind = |lag: &&mut Lag| outcome.committed || !lag.outcomes.is_empty();
+        let is_behind =
+            |lag: &&mut Lag| outcome.fate == Fate::Committed || !lag.outcomes.is_empty();
         let Some(lag) = self.lag.as_mut().filter(is_behind) else { return false };
         lag.undelivered_logs += u64::from(outcome.logs);
         lag.outcomes.push_back((lag.head.applied(), outcome));

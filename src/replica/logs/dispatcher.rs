@@ -18,7 +18,7 @@ use crate::storage::memory::MemoryLog;
 use super::backlog::Backlog;
 use super::history::History;
 use super::memory::Usage;
-use super::outbox::Decided;
+use super::outbox::{Decided, Fate};
 use super::streams::Streams;
 
 /// Reading from disk pauses while apply workers that make progress hold this much.
@@ -176,7 +176,8 @@ impl Dispatcher {
     #[must_use]
     pub fn settle(&mut self, outcomes: impl Iterator<Item = Decided>, out: &mut Outputs) -> bool {
         let mut has_lost = false;
-        for outcome @ Decided { partition, logs, bytes, committed } in outcomes {
+        for outcome @ Decided { partition, logs, bytes, fate } in outcomes {
+            let committed = fate == Fate::Committed;
             if bytes > 0 {
                 out.events.push(Event::Released { partition, bytes });
             }
@@ -280,7 +281,7 @@ impl Dispatcher {
             None => {}
         }
         while let Some(outcome) = self.backlog.take_outcome_through(index) {
-            if !outcome.committed {
+            if outcome.fate != Fate::Committed {
                 report_lost(outcome, out);
                 replayed.has_lost = true;
             }
@@ -312,8 +313,8 @@ impl Dispatcher {
     }
 }
 
-fn report_lost(Decided { partition, logs, .. }: Decided, out: &mut Outputs) {
-    out.deliveries.push(WorkItem::Lost { partition, logs });
+fn report_lost(Decided { partition, logs, fate, .. }: Decided, out: &mut Outputs) {
+    out.deliveries.push(WorkItem::Lost { partition, logs, is_certain: fate == Fate::Lost });
 }
 
 /// `None` for an empty entry. One that is not in memory is copied, because it may be a small part of

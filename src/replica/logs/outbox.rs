@@ -20,8 +20,18 @@ pub struct Decided {
     pub logs: u32,
     /// What leaves the queue bound.
     pub bytes: usize,
-    /// Committed, or never to be.
-    pub committed: bool,
+    /// What is known about them.
+    pub fate: Fate,
+}
+
+/// What became of an accepted log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    Committed,
+    /// It is not committed and never will be.
+    Lost,
+    /// A log start has replaced the entry that would tell.
+    Unknown,
 }
 
 #[derive(Debug, Default)]
@@ -240,7 +250,7 @@ impl Outbox {
             if !committed && front.term >= term {
                 break;
             }
-            decided.push(self.settle_front(committed));
+            decided.push(self.settle_front(if committed { Fate::Committed } else { Fate::Lost }));
         }
         self.tell_lost(decided);
     }
@@ -248,25 +258,25 @@ impl Outbox {
     /// The log goes on behind a log start: whatever became of proposals through `index`, nobody here learns it.
     pub fn lose_through(&mut self, index: LogIndex, decided: &mut Vec<Decided>) {
         while matches!(self.in_flight.front(), Some(InFlight::Proposed(front)) if front.index <= index) {
-            decided.push(self.settle_front(false));
+            decided.push(self.settle_front(Fate::Unknown));
         }
         self.tell_lost(decided);
     }
 
-    fn settle_front(&mut self, committed: bool) -> Decided {
+    fn settle_front(&mut self, fate: Fate) -> Decided {
         let Some(InFlight::Proposed(front)) = self.in_flight.pop_front() else {
             unreachable!("the caller looked at it")
         };
         self.in_flight_bytes -= front.encoded_bytes;
         self.in_flight_logs -= u64::from(front.logs);
-        Decided { partition: front.partition, logs: front.logs, bytes: front.bytes, committed }
+        Decided { partition: front.partition, logs: front.logs, bytes: front.bytes, fate }
     }
 
     fn tell_lost(&mut self, decided: &mut Vec<Decided>) {
         while let Some(&InFlight::Lost { partition, logs }) = self.in_flight.front() {
             self.in_flight.pop_front();
             self.in_flight_logs -= u64::from(logs);
-            decided.push(Decided { partition, logs, bytes: 0, committed: false });
+            decided.push(Decided { partition, logs, bytes: 0, fate: Fate::Lost });
         }
     }
 
@@ -279,7 +289,7 @@ impl Outbox {
             let bytes: usize = chunks.iter().map(|c| c.queued_bytes).sum();
             let logs: u32 = chunks.iter().map(|c| c.logs).sum();
             if bytes > 0 {
-                decided.push(Decided { partition, logs: 0, bytes, committed: false });
+                decided.push(Decided { partition, logs: 0, bytes, fate: Fate::Lost });
             }
             if logs > 0 {
                 self.queued_logs -= u64::from(logs);
@@ -319,7 +329,7 @@ mod tests {
     fn decide(outbox: &mut Outbox, index: u64, term: u64) -> Vec<(u32, bool)> {
         let mut decided = Vec::new();
         outbox.decide(LogIndex(index), Term(term), &mut decided);
-        decided.into_iter().map(|d| (d.logs, d.committed)).collect()
+        decided.into_iter().map(|d| (d.logs, d.fate == Fate::Committed)).collect()
     }
 
     #[test]

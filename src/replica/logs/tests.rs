@@ -4,7 +4,7 @@ use raft::eraftpb::Entry;
 
 use super::dispatcher::{Content, Dispatcher};
 use super::history::History;
-use super::outbox::Decided;
+use super::outbox::{Decided, Fate};
 use crate::ids::{LogIndex, PartitionId, Slot};
 use crate::replica::membership::fixture::{commit, World};
 use crate::replica::node::Node;
@@ -39,7 +39,8 @@ fn apply(dispatcher: &mut Dispatcher, entry: &Entry) -> Option<Slot> {
 }
 
 fn settle(dispatcher: &mut Dispatcher, committed: bool, out: &mut Outputs) -> bool {
-    let outcome = Decided { partition: PARTITION, logs: 1, bytes: 0, committed };
+    let fate = if committed { Fate::Committed } else { Fate::Lost };
+    let outcome = Decided { partition: PARTITION, logs: 1, bytes: 0, fate };
     dispatcher.settle([outcome].into_iter(), out)
 }
 

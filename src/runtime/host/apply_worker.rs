@@ -289,7 +289,7 @@ impl<'a> Delivering<'a> {
     fn deal_with(&mut self, item: WorkItem) -> Result<(), String> {
         match item {
             WorkItem::Deliver(delivery) => self.deliver(&delivery)?,
-            WorkItem::Lost { partition, logs } => {
+            WorkItem::Lost { partition, logs, .. } => {
                 let first_ticket = self.thread.ledger.settled() + 1;
                 self.thread.ledger.add_lost(u64::from(logs));
                 self.thread.outcome.call(partition.0, first_ticket, u64::from(logs), Outcome::Lost);
@@ -642,7 +642,7 @@ mod tests {
         let (sender, _calls) = mpsc::channel();
         running.listen(CallbackRole::Leader, "leader", &sender);
         (0..6).for_each(|_| assert!(running.ledger.accept() > 0));
-        let lost = WorkItem::Lost { partition: PARTITION, logs: 3 };
+        let lost = WorkItem::Lost { partition: PARTITION, logs: 3, is_certain: true };
         running.push(vec![logs(1, true, &[b"a", b"b"]), lost, logs(3, true, &[b"c"])]);
         let outcomes: Vec<_> = (0..4).map(|_| running.outcomes.recv_timeout(SOON).unwrap()).collect();
         let delivered = |ticket| (ticket, 1, Outcome::Delivered);

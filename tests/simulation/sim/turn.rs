@@ -150,7 +150,7 @@ impl World {
                 let run = (here || !life.snapshots.has_loaded()).then_some(life.run);
                 self.checks.deliver(lineage, partition, slot, &logs, run, here)?;
             }
-            WorkItem::Lost { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs)?,
+            WorkItem::Lost { partition, logs, is_certain } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, *is_certain)?,
             WorkItem::Save { .. } | WorkItem::Load { .. } => {}
         }
         if let Some(partition) = self.lives[id].hand_over(&item, sum) {
@@ -159,7 +159,7 @@ impl World {
         Ok(())
     }
 
-    fn lose(&mut self, id: LifeId, partition: u32, count: u32) -> Checked {
+    fn lose(&mut self, id: LifeId, partition: u32, count: u32, is_certain: bool) -> Checked {
         let is_superseded = self.has_adopted() && self.status(id).is_witness;
         let life = &mut self.lives[id];
         let logs = life.account.lose(partition as usize, count)?;
@@ -175,8 +175,8 @@ impl World {
             let text = format!("p{}, partition {partition}: {count} logs", life.process);
             return Violation::new("a hand-over loses nothing", text);
         }
-        if life.replica.status().is_witness {
-            // Its log was cut where they were decided: others may have them.
+        if !is_certain {
+            // The host is told that the outcome is unknown, so the logs may be delivered elsewhere.
             return Ok(());
         }
         self.checks.lose(life.lineage, &logs)
