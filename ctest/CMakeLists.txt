@@ -296,7 +296,8 @@ add_test(NAME surface.hosts_of_earlier_versions_find_what_they_use
   COMMAND "${CMAKE_COMMAND}" -E env "CC=${CMAKE_C_COMPILER}" "CXX=${CMAKE_CXX_COMPILER}" "NM=${CMAKE_NM}"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface.sh" "${MAKO_RAFT_ROOT}/include" "${MAKO_RAFT_LIBRARY}"
           "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_6391976.txt"
-          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d8e1c2c.txt")
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d8e1c2c.txt"
+          "${CMAKE_CURRENT_SOURCE_DIR}/surface/interface_d6cc33e.txt")
 
 # --- monitoring ---------------------------------------------------------------------------------
 

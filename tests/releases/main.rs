@@ -1,7 +1,7 @@
 //! One Rust host for each release, compiled against the current library and run.
 //!
 //! A host uses only the API of its release. Each was verified once with `cargo check` in an export
-//! of that release, as a test program that has this file without the other host. If a host stops
+//! of that release, as a test program that has this file without the other hosts. If a host stops
 //! compiling or passing, restore the API (see `src/compat/`) instead of editing the host.
 
 #![allow(deprecated, reason = "the hosts use the names of their releases")]
@@ -10,5 +10,6 @@
 mod address;
 
 mod host_6391976;
+mod host_d6cc33e;
 mod host_d8e1c2c;
 mod support;
