@@ -94,10 +94,7 @@ impl Server {
     /// The command is unknown, or the shard cannot run it now.
     pub fn execute(&self, line: &str) -> Result<String, Box<dyn Error>> {
         match split(line.trim()) {
-            ("set", pair) if pair.contains(' ') => {
-                let applied = self.shard.submit(0, pair.as_bytes())?.wait_timeout(TIMEOUT)?;
-                Ok(format!("ok, was {:?}", String::from_utf8_lossy(&applied.response)))
-            }
+            ("set", pair) if pair.contains(' ') => self.set(pair),
             ("get", key) => {
                 // Without the barrier, a follower or a deposed leader could return an old value.
                 self.shard.read_barrier(TIMEOUT).wait()?;
@@ -110,6 +107,19 @@ impl Server {
             }
             ("status", "") => Ok(format!("{:?}", self.shard.status()?)),
             _ => Err(COMMANDS.into()),
+        }
+    }
+
+    /// A client must learn whether it may repeat a write that has failed.
+    fn set(&self, pair: &str) -> Result<String, Box<dyn Error>> {
+        let not_written = |error| format!("not written: {error}");
+        let receipt = self.shard.submit(0, pair.as_bytes()).map_err(not_written)?;
+        match receipt.wait_timeout(TIMEOUT) {
+            Ok(applied) => Ok(format!("ok, was {:?}", String::from_utf8_lossy(&applied.response))),
+            Err(error @ mako_raft::Error::Lost) => Err(not_written(error).into()),
+            // After an unknown outcome or a timeout, the write may still take effect. Repeating it
+            // could then overwrite a newer value from another client.
+            Err(error) => Err(format!("possibly written: {error}").into()),
         }
     }
 }

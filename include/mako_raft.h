@@ -194,11 +194,14 @@ enum mako_raft_status
     // A defect of the library: a panic was stopped at this boundary, or the replica has stopped
     // itself. Please report it with the text.
     MAKO_RAFT_INTERNAL = 8,
-    // Only from mako_raft_receipt_wait: the log was accepted and will never be applied here. If this
-    // replica has shut down or lost its database, the others may have committed it all the same.
+    // Only from mako_raft_receipt_wait: the log was accepted, but is not committed and never will
+    // be. It is safe to submit it again.
     MAKO_RAFT_LOST = 9,
     // Only from mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now.
     MAKO_RAFT_UNAVAILABLE = 10,
+    // Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
+    // apply its result. It may be committed, so submitting it again may apply it twice.
+    MAKO_RAFT_OUTCOME_UNKNOWN = 11,
 };
 #ifndef __cplusplus
 typedef int32_t mako_raft_status;
@@ -269,7 +272,8 @@ typedef void (*mako_raft_election_callback)(void *context, int32_t code);
 // Called on the partition's thread, in ticket order per partition: the `count` logs with the
 // tickets `first_ticket`, `first_ticket` + 1, ... that mako_raft_submit gave out have been
 // delivered here (`delivered` is true: the log callback has returned for them) or are lost
-// (false: they never will be).
+// (false: they never will be delivered here). A lost log may still be committed and delivered on other
+// replicas, so it is not safe to submit it again. mako_raft_receipt_wait tells the two cases apart.
 typedef void (*mako_raft_outcome_callback)(void *context,
                                            uint32_t partition,
                                            uint64_t first_ticket,
@@ -850,9 +854,10 @@ mako_raft_status mako_raft_shard_submit(const struct mako_raft_shard *shard,
 //
 // Stores the log's slot, and what `apply` wrote as its response. Those bytes live as long as the
 // receipt. `slot`, `response` and `length` may be null.
-// Errors: MAKO_RAFT_LOST if it will never be applied here; MAKO_RAFT_UNFINISHED after the timeout,
-// when the wait may be repeated; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER if it would have to wait
-// inside a callback.
+// Errors: MAKO_RAFT_LOST if the log is certainly not committed; MAKO_RAFT_OUTCOME_UNKNOWN if it may
+// be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
+// timeout, when the wait may be repeated; MAKO_RAFT_ORDER if it would have to wait inside a callback.
+// Only MAKO_RAFT_LOST makes it safe to submit the log again.
 mako_raft_status mako_raft_receipt_wait(const struct mako_raft_receipt *receipt,
                                         int64_t timeout_ms,
                                         uint64_t *slot,

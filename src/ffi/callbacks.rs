@@ -40,7 +40,8 @@ pub type mako_raft_election_callback = Option<unsafe extern "C" fn(context: *mut
 /// Called on the partition's thread, in ticket order per partition: the `count` logs with the
 /// tickets `first_ticket`, `first_ticket` + 1, ... that mako_raft_submit gave out have been
 /// delivered here (`delivered` is true: the log callback has returned for them) or are lost
-/// (false: they never will be).
+/// (false: they never will be delivered here). A lost log may still be committed and delivered on other
+/// replicas, so it is not safe to submit it again. mako_raft_receipt_wait tells the two cases apart.
 pub type mako_raft_outcome_callback = Option<
     unsafe extern "C" fn(
         context: *mut c_void,

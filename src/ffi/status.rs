@@ -28,11 +28,14 @@ pub enum mako_raft_status {
     /// A defect of the library: a panic was stopped at this boundary, or the replica has stopped
     /// itself. Please report it with the text.
     MAKO_RAFT_INTERNAL = 8,
-    /// Only from mako_raft_receipt_wait: the log was accepted and will never be applied here. If this
-    /// replica has shut down or lost its database, the others may have committed it all the same.
+    /// Only from mako_raft_receipt_wait: the log was accepted, but is not committed and never will
+    /// be. It is safe to submit it again.
     MAKO_RAFT_LOST = 9,
     /// Only from mako_raft_shard_read_barrier: this replica cannot serve a linearizable read now.
     MAKO_RAFT_UNAVAILABLE = 10,
+    /// Only from mako_raft_receipt_wait: the log was accepted, and this replica will never learn or
+    /// apply its result. It may be committed, so submitting it again may apply it twice.
+    MAKO_RAFT_OUTCOME_UNKNOWN = 11,
 }
 
 impl mako_raft_status {
@@ -40,6 +43,7 @@ impl mako_raft_status {
     pub(super) fn of_shard(error: &crate::Error) -> Self {
         match error {
             crate::Error::Lost => Self::MAKO_RAFT_LOST,
+            crate::Error::OutcomeUnknown => Self::MAKO_RAFT_OUTCOME_UNKNOWN,
             crate::Error::Unavailable(_) => Self::MAKO_RAFT_UNAVAILABLE,
             other => Self::of(&other.clone().into()),
         }

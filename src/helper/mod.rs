@@ -101,7 +101,7 @@ impl From<crate::Error> for HelperError {
             Error::Refused(text) | Error::Unavailable(text) => Self::Order(text),
             Error::NotLeader { .. } => Self::NotLeader { leader: None },
             Error::QueueFull(text) => Self::QueueFull(text),
-            Error::Lost | Error::Unfinished(_) => Self::Unfinished(error.to_string()),
+            Error::Lost | Error::OutcomeUnknown | Error::Unfinished(_) => Self::Unfinished(error.to_string()),
             Error::ShutDown => Self::ShutDown,
             Error::Io(text) => Self::Io(text),
             Error::Internal(text) => Self::Internal(text),

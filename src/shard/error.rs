@@ -21,8 +21,7 @@ pub enum Error {
     },
     /// The partition's queue stayed full for `raft.submit_wait_ms`, so the log was not accepted.
     QueueFull(String),
-    /// The log was accepted and will never be applied on this replica. If the replica has shut down
-    /// or lost its database, the others may have committed the log all the same.
+    /// The log was accepted, but is not committed and never will be. It is safe to submit it again.
     Lost,
     /// This replica cannot serve a linearizable read now.
     Unavailable(String),
@@ -34,6 +33,9 @@ pub enum Error {
     Io(String),
     /// The replica has stopped itself, because of a failed disk or a defect.
     Internal(String),
+    /// The log was accepted, and this replica will never learn or apply its result. It may be
+    /// committed, now or later, so submitting it again may apply it twice.
+    OutcomeUnknown,
 }
 
 impl fmt::Display for Error {
@@ -52,7 +54,11 @@ impl fmt::Display for Error {
             Self::NotLeader { leader: None } => {
                 f.write_str("this replica does not lead, and knows no leader")
             }
-            Self::Lost => f.write_str("the log was accepted, but will never be applied here"),
+            Self::Lost => f.write_str("the log was not committed; it is safe to submit it again"),
+            Self::OutcomeUnknown => f.write_str(
+                "the outcome of the log is unknown; it may be committed, so submitting it again \
+                 may apply it twice",
+            ),
             Self::ShutDown => f.write_str("the replica is shutting down or has shut down"),
         }
     }

@@ -135,7 +135,9 @@ impl Shard {
     /// Queues a log on the leader. Logs of one partition are applied in the order in which they were
     /// accepted. If the queue is full, this blocks for at most `raft.submit_wait_ms`.
     ///
-    /// The result arrives once the log is committed and has been applied here, or is [`Error::Lost`].
+    /// The result arrives once the log is committed and has been applied here. Otherwise it is
+    /// [`Error::Lost`], after which the log may be submitted again, or [`Error::OutcomeUnknown`],
+    /// after which a retry may apply it twice.
     ///
     /// # Errors
     /// The log was not accepted: [`Error::NotLeader`], [`Error::QueueFull`], [`Error::ShutDown`], or
@@ -287,7 +289,7 @@ impl Shard {
     }
 
     /// Stops accepting logs, waits at most `raft.drain_ms` for the accepted ones, and ends all
-    /// threads. A repeated call returns the same result.
+    /// threads. Every accepted log then has its result. A repeated call returns the same result.
     ///
     /// # Errors
     /// [`Error::Unfinished`] if a method of the host is still running after ten seconds; its thread
@@ -313,6 +315,8 @@ impl Shard {
         self.drain();
         let patience = SHUTDOWN_PATIENCE.saturating_sub(began.elapsed()).max(JOIN_PATIENCE_MIN);
         let stopped = self.instance.runtime.shutdown_within(patience);
+        // A thread that is stuck in the host would keep its submitters waiting.
+        self.receipts.iter().for_each(Receipts::close);
         self.instance.live.wait_until_saved();
         let endpoint = self.endpoint.lock().take();
         stopped.map_err(|unfinished| {

@@ -136,8 +136,14 @@ pub(super) fn callbacks(host: Arc<dyn Host>, receipts: &Arc<[Receipts]>) -> Call
         callbacks.partitions.insert(PartitionId(partition), Arc::new(slot));
     }
     let receipts = receipts.clone();
-    callbacks.outcome.register(Some(Box::new(move |partition, first, count, outcome| {
-        (first..first + count).for_each(|it| receipts[partition as usize].decide(it, outcome));
+    callbacks.outcome.register_settlements(Some(Box::new(move |settled| {
+        for ticket in settled.tickets {
+            receipts[settled.partition as usize].decide(
+                ticket,
+                settled.outcome,
+                settled.is_certain,
+            );
+        }
     })));
     callbacks.election.register(Some(Box::new(move |code| host.leadership_changed(code == 1))));
     callbacks

@@ -25,6 +25,8 @@ struct State {
     early: HashMap<u64, Pending<Applied>>,
     /// The log whose outcome comes next.
     applied: Applied,
+    /// No more outcomes are expected.
+    is_closed: bool,
 }
 
 #[derive(Default)]
@@ -36,7 +38,11 @@ impl Receipts {
         let mut state = self.0.lock();
         state.early.remove(&ticket).unwrap_or_else(|| {
             let (completer, result) = pending();
-            state.waiting.insert(ticket, completer);
+            if state.is_closed {
+                completer.complete(Err(Error::OutcomeUnknown));
+            } else {
+                state.waiting.insert(ticket, completer);
+            }
             result
         })
     }
@@ -46,11 +52,13 @@ impl Receipts {
         self.0.lock().applied = Applied { slot, response };
     }
 
-    pub fn decide(&self, ticket: u64, outcome: Outcome) {
+    /// `is_certain`: a log that is lost here is not committed anywhere else either.
+    pub fn decide(&self, ticket: u64, outcome: Outcome, is_certain: bool) {
         let mut state = self.0.lock();
         let result = match outcome {
             Outcome::Delivered => Ok(std::mem::take(&mut state.applied)),
-            Outcome::Lost => Err(Error::Lost),
+            Outcome::Lost if is_certain => Err(Error::Lost),
+            Outcome::Lost => Err(Error::OutcomeUnknown),
         };
         let completer = state.waiting.remove(&ticket).unwrap_or_else(|| {
             let (completer, result) = pending();
@@ -60,6 +68,24 @@ impl Receipts {
         // A waker is the host's code, and may submit.
         drop(state);
         completer.complete(result);
+    }
+
+    /// The replica has ended, so the outcome of every undecided log is unknown.
+    pub fn close(&self) {
+        let mut state = self.0.lock();
+        state.is_closed = true;
+        let waiting = std::mem::take(&mut state.waiting);
+        drop(state);
+        for completer in waiting.into_values() {
+            completer.complete(Err(Error::OutcomeUnknown));
+        }
+    }
+}
+
+impl Drop for Receipts {
+    /// A dropped completer would report [`Error::ShutDown`], which a host takes for a refusal.
+    fn drop(&mut self) {
+        self.close();
     }
 }
 
@@ -72,11 +98,28 @@ mod tests {
         let receipts = Receipts::default();
         let first = receipts.claim(1);
         receipts.applied(9, b"ok".into());
-        receipts.decide(1, Outcome::Delivered);
-        receipts.decide(2, Outcome::Lost);
+        receipts.decide(1, Outcome::Delivered, true);
+        receipts.decide(2, Outcome::Lost, true);
+        receipts.decide(3, Outcome::Lost, false);
         assert_eq!(first.wait(), Ok(Applied { slot: 9, response: b"ok".into() }));
         assert_eq!(receipts.claim(2).wait(), Err(Error::Lost));
+        assert_eq!(receipts.claim(3).wait(), Err(Error::OutcomeUnknown));
         let state = receipts.0.lock();
         assert!(state.waiting.is_empty() && state.early.is_empty());
+    }
+
+    #[test]
+    fn a_log_without_an_outcome_at_the_end_is_unknown_and_stays_so() {
+        let receipts = Receipts::default();
+        let waiting = receipts.claim(2);
+        receipts.decide(1, Outcome::Lost, true);
+        receipts.close();
+        receipts.decide(2, Outcome::Delivered, true);
+        assert_eq!(receipts.claim(1).wait(), Err(Error::Lost));
+        assert_eq!(waiting.wait(), Err(Error::OutcomeUnknown));
+        assert_eq!(receipts.claim(3).wait(), Err(Error::OutcomeUnknown));
+
+        let orphan = Receipts::default().claim(1);
+        assert_eq!(orphan.wait(), Err(Error::OutcomeUnknown));
     }
 }

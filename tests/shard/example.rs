@@ -32,6 +32,10 @@ fn the_store_survives_a_restart_of_all_replicas() {
     set("set colour dark blue");
     eventually(|| servers[1].execute("snapshot"));
     set("set size 7");
+    let is_refused = |it: &kv::Server| {
+        it.execute("set size 7").is_err_and(|error| error.to_string().starts_with("not written"))
+    };
+    eventually(|| servers.iter().any(is_refused).then_some(()).ok_or("no follower refuses"));
     assert!(servers[2]
         .execute("set size")
         .is_err_and(|it| it.to_string().contains("set KEY VALUE")));

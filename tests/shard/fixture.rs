@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,12 +34,14 @@ pub struct Lists {
     pub execution: Execution,
     pub lists: [Mutex<Vec<String>>; PARTITIONS as usize],
     pub loads: AtomicUsize,
+    pub panics_in_apply: AtomicBool,
     /// Every call on the election thread.
     pub events: Mutex<Vec<&'static str>>,
 }
 
 impl Host for Lists {
     fn apply(&self, log: Log<'_>) -> Vec<u8> {
+        assert!(!self.panics_in_apply.load(Ordering::SeqCst), "the test asked for this panic");
         let mut list = self.lists[log.partition as usize].lock();
         if self.execution == Execution::AfterCommit || !log.is_own {
             list.push(String::from_utf8(log.bytes.to_vec()).unwrap());
@@ -116,12 +118,16 @@ impl Layout {
         format!("{}:{}", self.host, 7001 + number)
     }
 
-    /// The election timeout is so long that a busy machine causes no election.
     pub fn builder(&self, name: &str) -> Builder {
+        self.in_memory(name)
+            .data_dir(self.directory.path().join(name))
+            .set("log_disk_bytes", "1MiB")
+    }
+
+    /// The election timeout is so long that a busy machine causes no election.
+    pub fn in_memory(&self, name: &str) -> Builder {
         let builder =
             Builder::new(name).partitions(PARTITIONS).election_timeout(Duration::from_secs(5));
-        let builder =
-            builder.data_dir(self.directory.path().join(name)).set("log_disk_bytes", "1MiB");
         NAMES
             .iter()
             .enumerate()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam::channel::{bounded, Sender};
-use mako_raft::{Error, Host, Log, Shard};
+use mako_raft::{Applied, Error, Host, Log, Pending, Shard};
 use parking_lot::Mutex;
 use todc_utils::specifications::register::{RegisterOperation, RegisterSpecification};
 use todc_utils::{Action, History, WGLChecker};
@@ -17,26 +17,32 @@ use crate::network::Network;
 
 const WRITERS: usize = 2;
 const WRITES_PER_PHASE: usize = 12;
-/// After this, a client gives up on a replica. The outcome of its write is then unknown.
+/// After this, a client gives up on a replica. Its write may still take effect.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
-struct Register(AtomicU64);
+struct Register {
+    value: AtomicU64,
+    /// Every value that was applied, even if nobody has read it.
+    applied: Mutex<Vec<u64>>,
+}
 
 impl Host for Register {
     fn apply(&self, log: Log<'_>) -> Vec<u8> {
-        self.0.store(u64::from_le_bytes(log.bytes.try_into().unwrap()), Ordering::SeqCst);
+        let value = u64::from_le_bytes(log.bytes.try_into().unwrap());
+        self.value.store(value, Ordering::SeqCst);
+        self.applied.lock().push(value);
         Vec::new()
     }
 
     fn save(&self, _: u32, output: &mut dyn Write) -> io::Result<()> {
-        output.write_all(&self.0.load(Ordering::SeqCst).to_le_bytes())
+        output.write_all(&self.value.load(Ordering::SeqCst).to_le_bytes())
     }
 
     fn load(&self, _: u32, input: &mut dyn Read) -> io::Result<()> {
         let mut bytes = [0; 8];
         input.read_exact(&mut bytes)?;
-        self.0.store(u64::from_le_bytes(bytes), Ordering::SeqCst);
+        self.value.store(u64::from_le_bytes(bytes), Ordering::SeqCst);
         Ok(())
     }
 }
@@ -51,13 +57,22 @@ struct Experiment {
     uses_barrier: bool,
     clock: AtomicU64,
     history: Mutex<Vec<Operation>>,
+    /// The writes that a client did not see applied, by value.
+    unconfirmed: Mutex<Vec<(u64, Pending<Applied>)>>,
 }
 
 impl Experiment {
     fn start(uses_barrier: bool) -> Self {
-        let (network, replicas, clock, history) = Default::default();
-        let mut it =
-            Self { layout: Layout::new(), network, replicas, uses_barrier, clock, history };
+        let (network, replicas, clock, history, unconfirmed) = Default::default();
+        let mut it = Self {
+            layout: Layout::new(),
+            network,
+            replicas,
+            uses_barrier,
+            clock,
+            history,
+            unconfirmed,
+        };
         (0..3)
             .for_each(|at| it.network.forward(&it.layout.address(at), it.layout.address(at + 100)));
         it.replicas = (0..3).map(|at| it.replica(at)).collect();
@@ -85,10 +100,14 @@ impl Experiment {
     /// Writes a value that no other write has.
     fn write(&self, at: usize) -> Result<(), Error> {
         let start = self.now();
-        let outcome =
-            self.replicas[at].0.submit(0, &start.to_le_bytes())?.wait_timeout(CLIENT_TIMEOUT);
-        let end = if outcome.is_ok() { self.now() } else { u64::MAX };
-        self.history.lock().push(Operation(start, end, RegisterOperation::Write(start)));
+        let receipt = self.replicas[at].0.submit(0, &start.to_le_bytes())?;
+        let outcome = receipt.wait_timeout(CLIENT_TIMEOUT);
+        if outcome.is_ok() {
+            let write = Operation(start, self.now(), RegisterOperation::Write(start));
+            self.history.lock().push(write);
+        } else {
+            self.unconfirmed.lock().push((start, receipt));
+        }
         outcome.map(drop)
     }
 
@@ -97,7 +116,7 @@ impl Experiment {
         if self.uses_barrier {
             shard.read_barrier(timeout).wait()?;
         }
-        let value = RegisterOperation::Read(Some(register.0.load(Ordering::SeqCst)));
+        let value = RegisterOperation::Read(Some(register.value.load(Ordering::SeqCst)));
         self.history.lock().push(Operation(start, self.now(), value));
         Ok(())
     }
@@ -135,7 +154,22 @@ impl Experiment {
     /// Returns whether the history is linearizable.
     fn stop_and_check(self) -> bool {
         shut_down(self.replicas.iter().map(|(shard, _)| shard));
-        let history = self.history.into_inner();
+        let mut history = self.history.into_inner();
+        for (value, receipt) in self.unconfirmed.into_inner() {
+            match receipt.wait_timeout(Duration::ZERO) {
+                // It is left out of the history, so the checker rejects any read of its value.
+                Err(Error::Lost) => {
+                    let has_applied = |(_, register): &(Shard, Arc<Register>)| {
+                        register.applied.lock().contains(&value)
+                    };
+                    assert!(!self.replicas.iter().any(has_applied), "a lost write was applied");
+                }
+                Ok(_) | Err(Error::OutcomeUnknown) => {
+                    history.push(Operation(value, u64::MAX, RegisterOperation::Write(value)));
+                }
+                Err(other) => panic!("a receipt after the shutdown: {other:?}"),
+            }
+        }
         let was_read = |value| {
             history
                 .iter()

@@ -8,5 +8,6 @@ mod example;
 mod fixture;
 mod linearizability;
 mod network;
+mod outcomes;
 mod submission;
 mod two_shards;

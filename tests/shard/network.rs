@@ -1,6 +1,7 @@
 //! TCP proxies in front of the replicas, which can isolate one of them.
 //!
 //! The connections of an isolated replica stall without being closed, as in a real partition.
+//! A deaf replica can still send, but everything that is sent to it is discarded.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -14,6 +15,7 @@ use parking_lot::{Condvar, Mutex};
 pub struct Network {
     isolated: Mutex<Option<usize>>,
     changed: Condvar,
+    deaf: Mutex<Option<usize>>,
 }
 
 impl Network {
@@ -34,29 +36,45 @@ impl Network {
         self.changed.notify_all();
     }
 
+    /// `None` lets it receive again, on new connections.
+    pub fn deafen(&self, replica: Option<usize>) {
+        *self.deaf.lock() = replica;
+    }
+
+    fn is_deaf(&self, replica: usize) -> bool {
+        *self.deaf.lock() == Some(replica)
+    }
+
     fn serve(&self, mut client: &TcpStream, private: &str) -> io::Result<()> {
         let mut hello = [0; GREETING_BYTES];
         client.read_exact(&mut hello)?;
         let greeting = Greeting::decode(&hello).unwrap();
         let ends = [greeting.sender, greeting.receiver].map(|process| usize::from(process.0));
         self.wait_for_route(ends);
+        if ends.iter().any(|&end| self.is_deaf(end)) {
+            return Ok(());
+        }
         let mut server = &TcpStream::connect(private)?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         server.write_all(&hello)?;
         thread::scope(|scope| {
             scope.spawn(|| self.copy(client, server, ends));
-            self.copy(server, client, ends);
+            self.copy(server, client, [ends[1], ends[0]]);
         });
         Ok(())
     }
 
+    /// `ends` are the sender and the receiver.
     fn copy(&self, mut from: &TcpStream, mut to: &TcpStream, ends: [usize; 2]) {
         let mut buffer = [0; 16 << 10];
+        let mut has_gap = false;
         loop {
             let length = from.read(&mut buffer).unwrap_or(0);
             self.wait_for_route(ends);
-            if length == 0 || to.write_all(&buffer[..length]).is_err() {
+            if length > 0 && self.is_deaf(ends[1]) {
+                has_gap = true;
+            } else if length == 0 || has_gap || to.write_all(&buffer[..length]).is_err() {
                 let _ = to.shutdown(Shutdown::Both);
                 return;
             }

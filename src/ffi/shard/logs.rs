@@ -45,9 +45,10 @@ pub unsafe extern "C" fn mako_raft_shard_submit(
 ///
 /// Stores the log's slot, and what `apply` wrote as its response. Those bytes live as long as the
 /// receipt. `slot`, `response` and `length` may be null.
-/// Errors: MAKO_RAFT_LOST if it will never be applied here; MAKO_RAFT_UNFINISHED after the timeout,
-/// when the wait may be repeated; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER if it would have to wait
-/// inside a callback.
+/// Errors: MAKO_RAFT_LOST if the log is certainly not committed; MAKO_RAFT_OUTCOME_UNKNOWN if it may
+/// be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
+/// timeout, when the wait may be repeated; MAKO_RAFT_ORDER if it would have to wait inside a callback.
+/// Only MAKO_RAFT_LOST makes it safe to submit the log again.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_receipt_wait(
     receipt: *const mako_raft_receipt,

@@ -14,7 +14,7 @@ use crate::replica::output::{Delivery, DeliveryBody, WorkItem};
 use crate::types::snapshot::Job;
 
 use super::callbacks::{
-    inside_callback, locked, CallbackRole, HeldCallbacks, LogCall, Outcome, OutcomeSlot, PartitionCallbacks,
+    inside_callback, locked, CallbackRole, HeldCallbacks, LogCall, Outcome, OutcomeSlot, PartitionCallbacks, Settlement,
 };
 use crate::runtime::threads::failure::{panic_text, Failure};
 use super::host_log::HostBuffer;
@@ -237,16 +237,26 @@ impl WorkerThread {
         drop(left);
     }
 
-    /// Whatever was accepted and is not delivered by now never will be.
+    /// Whatever was accepted and is not delivered by now will never be delivered here. Any of it may have been proposed,
+    /// so its outcome is unknown.
     fn lose_the_rest(&self) {
-        let settled = self.ledger.settled();
-        let lost = self.ledger.accepted() - settled;
+        let lost = self.ledger.outstanding();
         if lost > 0 {
             let partition = self.worker.partition;
-            log::warn!("partition {partition}: {lost} accepted logs were not delivered and are lost");
-            self.ledger.add_lost(lost);
-            self.outcome.call(partition.0, settled + 1, lost, Outcome::Lost);
+            log::warn!(
+                "partition {partition}: {lost} accepted logs were not delivered and are lost to this replica; other \
+                 replicas may still deliver them"
+            );
+            self.lose(lost, false);
         }
+    }
+
+    /// Ends the oldest outstanding logs without a delivery. `is_certain`: no replica will deliver them.
+    fn lose(&self, logs: u64, is_certain: bool) {
+        let first = self.ledger.settled() + 1;
+        self.ledger.add_lost(logs);
+        let (partition, tickets) = (self.worker.partition.0, first..first + logs);
+        self.outcome.call(Settlement { partition, tickets, outcome: Outcome::Lost, is_certain });
     }
 }
 
@@ -289,11 +299,7 @@ impl<'a> Delivering<'a> {
     fn deal_with(&mut self, item: WorkItem) -> Result<(), String> {
         match item {
             WorkItem::Deliver(delivery) => self.deliver(&delivery)?,
-            WorkItem::Lost { partition, logs, .. } => {
-                let first_ticket = self.thread.ledger.settled() + 1;
-                self.thread.ledger.add_lost(u64::from(logs));
-                self.thread.outcome.call(partition.0, first_ticket, u64::from(logs), Outcome::Lost);
-            }
+            WorkItem::Lost { logs, is_certain, .. } => self.thread.lose(u64::from(logs), is_certain),
             WorkItem::Save { number, partition, slot } => {
                 self.thread.snapshot_jobs.run_save(Job(number), partition, slot, &self.worker.callbacks);
             }
@@ -365,7 +371,8 @@ impl<'a> Delivering<'a> {
             // Each by itself: the next callback may take long, or wait for what hangs on this outcome.
             CallbackRole::Leader => {
                 let ticket = self.thread.ledger.add_delivered();
-                self.thread.outcome.call(partition, ticket, 1, Outcome::Delivered);
+                let (tickets, outcome) = (ticket..ticket + 1, Outcome::Delivered);
+                self.thread.outcome.call(Settlement { partition, tickets, outcome, is_certain: true });
             }
             CallbackRole::Follower => self.thread.ledger.add_replayed(),
         }
@@ -429,6 +436,8 @@ mod tests {
         ledger: Arc<Ledger>,
         failure: Arc<Failure>,
         outcomes: Receiver<(u64, u64, Outcome)>,
+        /// The tickets that were reported as certainly not committed.
+        certain_losses: Receiver<u64>,
         thread: Option<std::thread::JoinHandle<()>>,
         _poll: mio::Poll,
     }
@@ -446,10 +455,14 @@ mod tests {
             let worker = Arc::new(ApplyWorker::new(PARTITION, callbacks.clone()));
             let (ledger, outcome) = (Arc::new(Ledger::default()), Arc::new(OutcomeSlot::default()));
             let (sender, outcomes) = mpsc::channel();
-            outcome.register(Some(Box::new(move |partition, first, count, how| {
+            let (loss_sender, certain_losses) = mpsc::channel();
+            outcome.register_settlements(Some(Box::new(move |Settlement { partition, tickets, outcome, is_certain }| {
                 assert_eq!(partition, PARTITION.0);
                 // The test may have ended.
-                let _ = sender.send((first, count, how));
+                let _ = sender.send((tickets.start, tickets.end - tickets.start, outcome));
+                if is_certain && outcome == Outcome::Lost {
+                    tickets.for_each(|ticket| _ = loss_sender.send(ticket));
+                }
             })));
             let thread = WorkerThread {
                 worker: worker.clone(),
@@ -461,7 +474,7 @@ mod tests {
                 chain: chain.clone(),
             };
             let thread = Some(std::thread::spawn(move || thread.run()));
-            Self { worker, callbacks, ledger, failure, outcomes, thread, _poll: poll }
+            Self { worker, callbacks, ledger, failure, outcomes, certain_losses, thread, _poll: poll }
         }
 
         /// Registers a callback that reports each call as (role's name, log, slot).
@@ -648,6 +661,20 @@ mod tests {
         let delivered = |ticket| (ticket, 1, Outcome::Delivered);
         assert_eq!(outcomes, [delivered(1), delivered(2), (3, 3, Outcome::Lost), delivered(6)]);
         running.stop();
+    }
+
+    #[test]
+    fn only_the_replica_can_call_a_loss_certain() {
+        let mut running = Running::new();
+        (0..5).for_each(|_| assert!(running.ledger.accept() > 0));
+        let lost = |logs, is_certain| WorkItem::Lost { partition: PARTITION, logs, is_certain };
+        running.push(vec![lost(1, false), lost(2, true)]);
+        assert_eq!(running.outcomes.recv_timeout(SOON), Ok((1, 1, Outcome::Lost)));
+        assert_eq!(running.outcomes.recv_timeout(SOON), Ok((2, 2, Outcome::Lost)));
+        running.stop();
+        assert_eq!(running.outcomes.recv_timeout(SOON), Ok((4, 2, Outcome::Lost)));
+        assert_eq!(running.certain_losses.try_iter().collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(running.ledger.counters(0).lost, 5);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! the thread that used to call it, between two calls.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
@@ -48,9 +49,22 @@ pub type OutcomeCallback = Box<dyn Fn(u32, u64, u64, Outcome) + Send + Sync>;
 pub enum Outcome {
     /// The callback here has returned for it.
     Delivered,
-    /// It never will be.
+    /// It will never be delivered here. It may still be committed and delivered on other replicas.
     Lost,
 }
+
+/// The end of consecutive accepted logs of one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Settlement {
+    pub partition: u32,
+    pub tickets: Range<u64>,
+    pub outcome: Outcome,
+    /// The outcome holds for the whole shard. If this is false, other replicas may deliver the logs.
+    pub is_certain: bool,
+}
+
+/// Like [`OutcomeCallback`], whose released form cannot tell a certain loss from an unknown outcome.
+type SettlementCallback = Box<dyn Fn(Settlement) + Send + Sync>;
 
 thread_local! {
     /// See [`in_callback`]. Const-initialised and without a destructor, so reading it works in C++ `thread_local`
@@ -258,12 +272,21 @@ impl ElectionSlot {
 pub struct OutcomeSlot {
     /// So that a process without the callback pays one load per delivery.
     registered: AtomicBool,
-    callback: RwLock<Option<Arc<OutcomeCallback>>>,
+    callback: RwLock<Option<Arc<SettlementCallback>>>,
 }
 
 impl OutcomeSlot {
     /// Replaces the callback, or removes it. Calls that are running end undisturbed.
     pub fn register(&self, callback: Option<OutcomeCallback>) {
+        self.register_settlements(callback.map(|callback| -> SettlementCallback {
+            Box::new(move |Settlement { partition, tickets, outcome, .. }| {
+                callback(partition, tickets.start, tickets.end - tickets.start, outcome);
+            })
+        }));
+    }
+
+    /// The same for a callback that also learns whether a loss is certain.
+    pub(crate) fn register_settlements(&self, callback: Option<SettlementCallback>) {
         let callback = callback.map(Arc::new);
         let replaced = {
             let mut slot = self.callback.write().unwrap_or_else(PoisonError::into_inner);
@@ -273,14 +296,14 @@ impl OutcomeSlot {
         drop(replaced);
     }
 
-    /// Tells the host how `count` logs from `first_ticket` on ended.
-    pub(in crate::runtime) fn call(&self, partition: u32, first_ticket: u64, count: u64, outcome: Outcome) {
-        if count == 0 || !self.registered.load(Ordering::Acquire) {
+    /// Tells the host how some of its logs ended.
+    pub(in crate::runtime) fn call(&self, settlement: Settlement) {
+        if settlement.tickets.is_empty() || !self.registered.load(Ordering::Acquire) {
             return;
         }
         let callback = self.callback.read().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(callback) = callback {
-            inside_callback(|| callback(partition, first_ticket, count, outcome));
+            inside_callback(|| callback(settlement));
         }
     }
 }
@@ -303,6 +326,18 @@ mod tests {
         slot.call(1);
         slot.call(0);
         assert_eq!(*locked(&seen), [("first", 1), ("second", 0)]);
+    }
+
+    #[test]
+    fn the_outcome_callback_reports_an_unknown_outcome_as_lost() {
+        let (slot, (sender, calls)) = (OutcomeSlot::default(), std::sync::mpsc::channel());
+        slot.register(Some(Box::new(move |partition, first, count, outcome| {
+            sender.send((partition, first, count, outcome)).unwrap();
+        })));
+        for is_certain in [true, false] {
+            slot.call(Settlement { partition: 1, tickets: 4..7, outcome: Outcome::Lost, is_certain });
+            assert_eq!(calls.try_recv(), Ok((1, 4, 3, Outcome::Lost)));
+        }
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub struct PartitionCounters {
     pub delivered_own: u64,
     /// Logs of other runs whose callback has returned.
     pub delivered_replayed: u64,
-    /// Accepted logs that will never be delivered.
+    /// Accepted logs that will never be delivered here. Some may be committed and delivered on other replicas.
     pub lost: u64,
     /// Accepted, and neither delivered nor lost yet.
     pub outstanding: u64,
