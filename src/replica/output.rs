@@ -10,6 +10,8 @@ use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 use super::message::PeerMessage;
 pub use crate::types::host_state::KeptState;
 use super::payload::LogRun;
+use crate::types::assessment::Assessment;
+pub use crate::types::assessment::Survives;
 use crate::types::histogram::Durations;
 use crate::types::link::LinkStatus;
 use crate::types::members::MemberTable;
@@ -281,15 +283,6 @@ impl fmt::Display for WaitsFor {
     }
 }
 
-/// How many further failures of processes leave a shard what it has.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Survives {
-    /// So many voters may fail, and the committed log goes on.
-    pub log: usize,
-    /// So many may fail, and somebody has a complete database.
-    pub databases: usize,
-}
-
 /// Another process, as far as this one knows.
 #[derive(Debug, Clone)]
 pub struct PeerView {
@@ -355,6 +348,10 @@ pub struct Status {
     pub is_witness: bool,
     /// What the shard survives, as its leader sees it.
     pub survives: Option<Survives>,
+    /// On the leader: the judgement of each voter, from which `survives` follows.
+    pub assessment: Option<Assessment>,
+    /// With a data directory: whether that alone rebuilds the database.
+    pub is_recoverable: Option<bool>,
     /// The host's database on its way.
     pub transfer: StateTransfer,
     /// The state of the host's database, and this replica's snapshots.

@@ -208,7 +208,10 @@ impl GroupRun {
                 self.replica.persisted(persisted);
             }
         }
-        self.writer.iter().for_each(|writer| self.replica.set_log_on_disk(writer.log_bytes()));
+        if let Some(writer) = &self.writer {
+            self.replica.set_log_on_disk(writer.log_bytes());
+            self.replica.set_free_disk_bytes(writer.room_left().bytes());
+        }
     }
 
     /// Something that the replica would act on now has arrived from another thread.

@@ -57,6 +57,8 @@ impl Level {
     pub const MEMBERS: Level = Level(5);
     /// Requests for a read index. They concern single links, so the shard need not be at this level.
     pub const READS: Level = Level::MEMBERS;
+    /// A member's health in its reports. It concerns single links, so the shard need not be at this level.
+    pub const HEALTH: Level = Level(6);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -70,7 +72,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::MEMBERS };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level(6) };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

@@ -36,6 +36,8 @@ pub struct LinkStatus {
     pub connections: usize,
     /// The bytes written to those connections, after compression.
     pub sent_bytes: u64,
+    /// The bytes of entries that have reached the peer over bulk connections.
+    pub arrived_bytes: u64,
     /// The link uses TLS.
     pub is_encrypted: bool,
     /// Entries or snapshot data are queued that no connection has taken yet.

@@ -4,6 +4,7 @@ use raft::eraftpb::MessageType;
 
 use super::ids::{LogIndex, MemberId, Term};
 
+use super::assessment::Health;
 use super::control::Preference;
 use super::lineage::Lineage;
 use super::link::Lane;
@@ -65,6 +66,8 @@ pub struct Report {
     pub is_witness: bool,
     /// From a member, to a leader of level 3 or later.
     pub credit: Option<Credit>,
+    /// From a member, to a leader of level 6 or later.
+    pub health: Option<Health>,
 }
 
 /// How much a follower can take.

@@ -9,11 +9,13 @@
 //! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
 //! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
 //! - [`read`]: the messages and errors of the read barrier
+//! - [`assessment`]: which voters the shard can count on, and what it survives
 //! - [`backup`]: what a replica offers to a backup
 //! - [`histogram`]: how long things took
 //! - `names.rs`: the names by which messages call processes
 //! - `checksum.rs`, `reader.rs`, `repeats.rs`: checksums; reading bytes; when a line about something that lasts is due again
 
+pub mod assessment;
 pub mod backup;
 pub(crate) mod checksum;
 pub mod control;

@@ -10,6 +10,7 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use super::ids::{GroupId, LogIndex, PartitionId, ProcessId, RunId, Term};
 
+use super::assessment::Health;
 use super::control::Preference;
 use super::lineage::{Lineage, Member, ANCESTORS_MAX};
 use super::link::Lane;
@@ -18,7 +19,7 @@ use super::members::MemberMessage;
 use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
 use super::read::ReadMessage;
 use super::reader::{Malformed, Reader};
-use super::snapshot::SnapshotMessage;
+use super::snapshot::{DatabaseState, SnapshotMessage};
 
 /// Payloads up to this size are copied out of their message: a log of little ones would keep the heads of all messages in
 /// memory, which nothing counts.
@@ -77,6 +78,7 @@ const LOST_ACCEPTED: u8 = 1;
 const HAS_A_START: u8 = 2;
 const IS_WITNESS: u8 = 4;
 const HAS_CREDIT: u8 = 8;
+const HAS_HEALTH: u8 = 16;
 
 /// A message's bytes, ready for one gathering write. Large payloads are shared, not copied.
 #[derive(Debug, Clone, Default)]
@@ -356,6 +358,7 @@ impl Encoder {
                     (has_a_start, HAS_A_START),
                     (report.is_witness, IS_WITNESS),
                     (report.credit.is_some(), HAS_CREDIT),
+                    (report.health.is_some(), HAS_HEALTH),
                 ];
                 w.tail.put_u8(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum());
                 if has_a_start {
@@ -364,6 +367,10 @@ impl Encoder {
                 if let Some(credit) = report.credit {
                     w.tail.put_u64_le(credit.bytes);
                     w.tail.put_u64_le(credit.received.0);
+                }
+                if let Some(Health { database, is_unrecoverable, has_stuck_callbacks, waits_for_disk, has_faulty_link }) = report.health {
+                    w.tail.put_u8(database as u8);
+                    w.tail.put_slice(&[is_unrecoverable, has_stuck_callbacks, waits_for_disk, has_faulty_link].map(u8::from));
                 }
             }
             PeerMessage::Prefer(wish) => {
@@ -422,6 +429,16 @@ impl Reader {
     fn fitness(&mut self) -> Result<Fitness, WireError> {
         let log_end = (Term(self.u64()?), LogIndex(self.u64()?));
         Ok(Fitness { log_end, is_fit: self.flag()?, has_accepted: self.flag()? })
+    }
+
+    fn health(&mut self) -> Result<Health, WireError> {
+        Ok(Health {
+            database: *DatabaseState::ALL.get(usize::from(self.u8()?)).ok_or(WireError("an unknown database state"))?,
+            is_unrecoverable: self.flag()?,
+            has_stuck_callbacks: self.flag()?,
+            waits_for_disk: self.flag()?,
+            has_faulty_link: self.flag()?,
+        })
     }
 
     fn ballot(&mut self) -> Result<Ballot, WireError> {
@@ -606,7 +623,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         RAFT => r.raft()?,
         REPORT => {
             let (delivered, droppable, flags) = (LogIndex(r.u64()?), LogIndex(r.u64()?), r.u8()?);
-            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT) != 0 {
+            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT | HAS_HEALTH) != 0 {
                 return Err(WireError("a report with a flag that there is not"));
             }
             let start = LogIndex(if flags & HAS_A_START != 0 { r.u64()? } else { 0 });
@@ -615,7 +632,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             }
             let (lost_accepted, is_witness) = (flags & LOST_ACCEPTED != 0, flags & IS_WITNESS != 0);
             let credit = if flags & HAS_CREDIT != 0 { Some(Credit { bytes: r.u64()?, received: LogIndex(r.u64()?) }) } else { None };
-            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit })
+            let health = if flags & HAS_HEALTH != 0 { Some(r.health()?) } else { None };
+            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health })
         }
         STATE => PeerMessage::State(r.u64()?, r.state()?),
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),

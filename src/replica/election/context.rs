@@ -23,6 +23,8 @@ pub struct View {
     pub database: Database,
     /// The process is neither shutting down nor excluded from the shard.
     pub takes_part: bool,
+    /// See [`super::eligibility::Abstention::FaultyLink`].
+    pub has_faulty_link: bool,
     /// Enough voters are connected to elect a leader.
     pub sees_majority: bool,
     /// The configuration asks this process to campaign first after a start.

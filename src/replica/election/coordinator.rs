@@ -66,7 +66,7 @@ impl Election {
     }
 
     pub fn draw_timeout(&mut self, view: &View, rng: &mut SmallRng) {
-        self.timer.draw(view.is_preferred && view.database.handicap() == 0, rng);
+        self.timer.draw(view.is_preferred && view.database.delay() == 0, rng);
     }
 
     pub fn tick(&mut self) {
@@ -80,7 +80,7 @@ impl Election {
 
     /// The leader's process has ended, and its lease with it.
     pub fn leader_ended(&mut self, view: &View, rng: &mut SmallRng) -> Vec<Action> {
-        let handicap_ms = view.database.handicap() as u64 * FAST_FAILOVER_MS.end;
+        let handicap_ms = view.database.delay() as u64 * FAST_FAILOVER_MS.end;
         let wait_ms = rng.gen_range(FAST_FAILOVER_MS).max(view.round_trip_ms) + handicap_ms;
         self.candidate().due_at = Some(view.now.plus_millis(wait_ms));
         vec![Action::ForgetLeader]
@@ -233,6 +233,7 @@ impl Election {
             _ if !raft.is_voter => Some(Abstention::NotVoter),
             _ if !raft.knows_members => Some(Abstention::Replaying),
             _ if !raft.is_written => Some(Abstention::Writing),
+            _ if view.has_faulty_link => Some(Abstention::FaultyLink),
             _ if self.awaits_first_campaign(view.now) && view.database.is_loading => {
                 Some(Abstention::Loading)
             }
@@ -286,7 +287,7 @@ impl Election {
         if self.new_follower.take_if(goes_first).is_some() {
             return true;
         }
-        let (is_retry, handicap) = (self.is_retry(raft.term), view.database.handicap());
+        let (is_retry, handicap) = (self.is_retry(raft.term), view.database.delay());
         !self.awaits_first_campaign(now)
             && self.timer.has_expired(raft.elapsed_ticks, is_retry, handicap, now)
     }

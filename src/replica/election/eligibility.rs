@@ -15,6 +15,8 @@ pub enum Abstention {
     Writing,
     /// It has just started and is loading its snapshot, so it would have to pass leadership on.
     Loading,
+    /// It has stepped down because its entries did not arrive, and another member may do better.
+    FaultyLink,
 }
 
 /// The condition of the host's database.
@@ -28,11 +30,19 @@ pub struct Database {
     pub is_unfit: bool,
     /// Delivery is behind because of a save or a load.
     pub has_backlog: bool,
+    /// A log callback has not returned for an election timeout.
+    pub is_stalled: bool,
     /// The host can save and load snapshots.
     pub has_snapshots: bool,
 }
 
 impl Database {
+    /// The handicap for the timers. A stalled callback counts here and not in a survey, so it decides
+    /// only between equally long logs: a shorter one would lose what the old leader has executed.
+    pub(super) fn delay(&self) -> usize {
+        self.handicap().max(self.is_stalled.into())
+    }
+
     /// The number of timeouts by which this member delays a campaign, so that a member with a
     /// better database is elected if there is one.
     pub(super) fn handicap(&self) -> usize {

@@ -47,6 +47,7 @@ impl Member {
             is_unfit: false,
             has_backlog: false,
             has_snapshots: true,
+            is_stalled: false,
         };
         let view = View {
             now: Time(0),
@@ -55,6 +56,7 @@ impl Member {
             raft: Some(raft),
             database,
             takes_part: true,
+            has_faulty_link: false,
             sees_majority: true,
             is_designated: false,
             is_preferred: false,

@@ -6,7 +6,7 @@ use crate::ids::MemberId;
 use crate::replica::lineage::Member;
 use crate::replica::membership::View;
 use crate::replica::node::Node;
-use crate::replica::output::{Severity, Survives};
+use crate::replica::output::Severity;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Change {
@@ -16,23 +16,22 @@ pub enum Change {
 }
 
 impl Change {
-    pub fn notice(&self, is_on_disk: bool, survives: Option<Survives>) -> (Severity, String) {
+    pub fn notice(&self, is_on_disk: bool, tolerance: usize) -> (Severity, String) {
         let (Member { id, process, .. }, silent_ms) = match self {
             Self::Absent(member, silent_ms) => (member, silent_ms),
             Self::Returned(Member { id, process, .. }) => {
                 return (Severity::Info, format!("{id} of {process} is reachable again"));
             }
         };
+        let replicas = if tolerance == 1 { "replica" } else { "replicas" };
         let retention = if is_on_disk {
             "the entries that it misses are kept on disk"
         } else {
             "the log is not kept for it beyond raft.log_memory_bytes"
         };
-        let (log, databases) = survives.map_or((0, 0), |it| (it.log, it.databases));
         let text = format!(
             "{id} of {process} has been silent for {silent_ms} ms (raft.absent_ms): {retention}; \
-             start it, or check its machine. More failures that the log survives: {log}; the \
-             databases: {databases}"
+             start it, or check its machine. Failure tolerance: {tolerance} {replicas}"
         );
         (Severity::Warning, text)
     }

@@ -1,15 +1,18 @@
 //! What a leader can tell about the other members.
 
-use crate::ids::{LogIndex, MemberId};
+use crate::ids::{LogIndex, MemberId, ProcessId};
 use crate::replica::config::majority_of;
 use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
 use crate::replica::logs::retention::Standpoint;
 use crate::replica::membership::View;
 use crate::replica::node::Node;
-use crate::replica::output::Survives;
-use crate::replica::snapshot::Sources;
+
+use crate::replica::snapshot::{Laggard, Sources};
 use crate::replica::timing::disk_monitor::Voter;
+use crate::replica::timing::link_monitor;
+use crate::types::assessment::{Assessment, Health, Replication, VoterFacts};
+use crate::types::snapshot::DatabaseState;
 
 use super::role::Leading;
 
@@ -22,6 +25,9 @@ pub struct Followers<'a> {
     pub sources: &'a Sources,
     /// See [`crate::replica::logs::retention::Retention::droppable`].
     pub droppable: LogIndex,
+    /// The leader's own.
+    pub health: Health,
+    pub has_stalled_disk: bool,
 }
 
 impl Followers<'_> {
@@ -65,7 +71,8 @@ impl Followers<'_> {
             member: member.id,
             has,
             is_awaited: peer.was_heard_as(member, self.view.now, self.view.config.timing.absent_ms),
-            is_in_reach: in_reach,
+            votes: self.view.config.voters.contains(&member.process),
+            has_stopped: peer.progress.stopped_ms(self.view.now) >= self.view.election_ms,
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
@@ -76,10 +83,44 @@ impl Followers<'_> {
         })
     }
 
-    /// No follower that has been heard recently needs the entries up to `index`.
-    pub fn all_have(&self, index: LogIndex) -> bool {
-        let has = |member| self.node.progress(member).is_some_and(|it| it.matched >= index.0);
-        self.standpoints().iter().all(|other| !other.is_awaited || has(other.member))
+    /// The followers that have been heard recently and lack entries up to `index`.
+    pub fn lacking(&self, index: LogIndex) -> Vec<Laggard> {
+        let laggard = |other: Standpoint| {
+            let process = self.node.members().get(other.member.get())?.process;
+            let stopped_ms = self.view.peers.get(process)?.progress.stopped_ms(self.view.now);
+            let has_stopped = stopped_ms >= self.view.config.timing.slow_member_ms;
+            let matched = self.node.matched(other.member);
+            (other.is_awaited && matched < index).then_some(Laggard {
+                process,
+                matched,
+                has_stopped,
+            })
+        };
+        self.standpoints().into_iter().filter_map(laggard).collect()
+    }
+
+    /// What the link monitor needs, or `None` if every entry is committed.
+    pub fn replication(&self) -> Option<link_monitor::Observation> {
+        let (node, commit) = (self.node, self.node.commit_index());
+        if commit == node.last_index() {
+            return None;
+        }
+        let (mut ready, mut arrived_bytes) = (usize::from(node.is_written()), Vec::new());
+        for Voter { process, matched, .. } in self.voters() {
+            let Some(peer) = self.view.peers.get(process) else { continue };
+            let is_heard =
+                peer.heard.is_some_and(|at| self.view.ms_since(at) < self.view.election_ms);
+            let can_take = peer.report.is_some_and(|report| {
+                let Some(credit) = report.credit else { return false };
+                let waits_for_disk =
+                    report.health.map_or(credit.received > matched, |it| it.waits_for_disk);
+                credit.bytes > 0 && !waits_for_disk
+            });
+            ready += usize::from(matched > commit || is_heard && can_take);
+            arrived_bytes.extend((matched <= commit).then_some((process, peer.link.arrived_bytes)));
+        }
+        let is_majority_ready = ready >= majority_of(node.log().conf_state().voters.len());
+        Some(link_monitor::Observation { commit, is_majority_ready, arrived_bytes })
     }
 
     /// The other voters that are connected.
@@ -95,34 +136,70 @@ impl Followers<'_> {
         node.log().conf_state().voters.iter().filter_map(voter).collect()
     }
 
-    /// How many more processes may fail.
-    pub fn survives(&self) -> Option<Survives> {
-        let node = self.node;
-        let conf = node.log().conf_state();
-        let others = self.standpoints();
-        let holds = |&&id: &&u64| {
-            let keeps_up = |other: &Standpoint| {
-                let progress = node.progress(other.member);
-                other.is_in_reach
-                    && progress.is_some_and(|p| self.leading.keeps_up(LogIndex(p.matched)))
-            };
-            id == node.id().get()
-                || others.iter().any(|other| other.member.get() == id && keeps_up(other))
+    /// The judgement of the shard.
+    pub fn assessment(&self) -> Assessment {
+        let (conf, view) = (self.node.log().conf_state(), &self.view);
+        let mut processes =
+            self.node.members().processes(&[&conf.voters[..], &conf.voters_outgoing].concat());
+        processes.extend(view.config.voters.iter().filter(|&&it| !view.registry.is_leaving(it)));
+        processes.sort_unstable();
+        processes.dedup();
+        let quorum = majority_of(conf.voters.len().max(conf.voters_outgoing.len()));
+        Assessment::new(processes.into_iter().map(|process| self.facts(process)), quorum)
+    }
+
+    fn facts(&self, process: ProcessId) -> VoterFacts {
+        let (node, view) = (self.node, &self.view);
+        // A joint configuration needs both majorities.
+        let votes = |member: MemberId| {
+            let outgoing = &node.log().conf_state().voters_outgoing;
+            node.has_voter(member) && (outgoing.is_empty() || outgoing.contains(&member.get()))
         };
-        let beyond_quorum = |voters: &Vec<u64>| {
-            voters.iter().filter(holds).count().saturating_sub(majority_of(voters.len()))
+        let own = VoterFacts {
+            process,
+            is_configured: view.config.voters.contains(&process)
+                && !view.registry.is_leaving(process),
+            is_connected: true,
+            is_shutting_down: view.is_leaving,
+            votes: votes(node.id()),
+            replication: if self.has_stalled_disk {
+                Replication::Stopped
+            } else {
+                Replication::Current
+            },
+            is_replaying: false,
+            health: self.health,
         };
-        let configurations = [&conf.voters, &conf.voters_outgoing];
-        let log = configurations
-            .into_iter()
-            .filter(|voters| !voters.is_empty())
-            .map(beyond_quorum)
-            .min()?;
-        let complete = others
-            .iter()
-            .filter(|other| other.could_lead && self.leading.keeps_up(other.has))
-            .count();
-        let databases = if self.view.has_database { complete } else { complete.saturating_sub(1) };
-        Some(Survives { log, databases })
+        if process == view.config.me {
+            return own;
+        }
+        let Some(peer) = view.peers.get(process).filter(|peer| peer.run.is_some()) else {
+            return VoterFacts { is_connected: false, ..own };
+        };
+        let (member, advert) = (peer.member_in(node.lineage().id), self.sources.get(process));
+        let report = peer.report.unwrap_or_default();
+        // An earlier release reports no health, so its callbacks are judged by their lag.
+        let has_replayed = report
+            .health
+            .map_or(self.leading.keeps_up(report.delivered), |_| peer.progress.has_replayed());
+        let database = match advert {
+            _ if report.is_witness => DatabaseState::Missing,
+            Some(advert) => advert.database,
+            None => DatabaseState::Clean,
+        };
+        VoterFacts {
+            is_connected: peer.heard.is_some_and(|at| view.ms_since(at) < view.election_ms),
+            is_shutting_down: peer.is_leaving(),
+            votes: member.is_some_and(votes),
+            replication: match peer.report {
+                Some(_) if !member.is_some_and(|it| node.has_outrun(it)) => {
+                    peer.progress.replication(view.election_ms, view.now)
+                }
+                _ => Replication::Behind,
+            },
+            is_replaying: !has_replayed && !advert.is_some_and(|its| its.holds_backlog()),
+            health: report.health.unwrap_or(Health { database, ..Health::default() }),
+            ..own
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The state that exists only while a member is the Raft leader.
 //!
 //! - `role.rs`: [`Leading`], which owns that state and is dropped with the term. Read this first
-//! - `followers.rs`: what the other members need of the log, and how many may fail
+//! - `followers.rs`: what the other members need of the log, and the facts for the assessment
 //! - `progress.rs`: which followers keep up, and whether commits have stalled
 //! - `pacing.rs`: slows the log down for a learner that the majority needs
 //! - `absence.rs`: the members that have been silent for long

@@ -10,6 +10,7 @@ use crate::replica::membership::View;
 use crate::replica::node::Node;
 use crate::replica::reads::Confirmation;
 use crate::replica::snapshot::Sources;
+use crate::replica::timing::follower_progress::Observation;
 use crate::replica::transfer::Resignation;
 
 use super::absence::AbsentMembers;
@@ -76,6 +77,22 @@ impl Leading {
         let every_ms = view.at_least_round_trips(2, view.election_ms / 2);
         self.marks.note(view.now, every_ms, node.last_index(), node.commit_index());
         self.commits.observe(node.commit_index(), logs_wait, view.now);
+    }
+
+    /// Records how each follower has progressed. Called on each tick.
+    pub fn observe_followers(&self, node: &Node, peers: &mut Peers, now: Time) {
+        let (lineage, last, commit) = (node.lineage().id, node.last_index(), node.commit_index());
+        for member in node.configured_members() {
+            let Some(peer) = peers.get_mut(member.process) else { continue };
+            // During a replacement, a process has two members.
+            if peer.member_in(lineage) == Some(member.id) {
+                let matched = node.matched(member.id);
+                let keeps_up = matched >= self.first_index && self.keeps_up(matched);
+                let delivered = peer.report.map(|report| report.delivered);
+                peer.progress
+                    .observe(Observation { matched, last, commit, keeps_up, delivered }, now);
+            }
+        }
     }
 
     /// Where the log ended a moment ago.

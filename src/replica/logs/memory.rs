@@ -28,6 +28,11 @@ impl Usage {
         self.bytes() >= self.limit
     }
 
+    /// A leadership transfer may exceed the bound by a half.
+    pub fn has_reserve(self) -> bool {
+        self.bytes() < self.limit + self.limit / 2
+    }
+
     /// Entries are dropped from a sixteenth below the bound, so that a shard that keeps up never waits.
     pub fn threshold(self) -> usize {
         self.limit - self.limit / 16

@@ -8,9 +8,15 @@
 //! it has: a lost machine must not stop the shard. A distant member that takes the log as fast as its network allows is
 //! not slow, unless that network is far slower than the best one: overload must slow submitters down, not cost a database.
 
+use std::collections::BTreeMap;
+
 use crate::ids::{Level, LogIndex, MemberId, Time};
 use crate::replica::membership::View;
 use crate::replica::node::Node;
+
+/// A member that was given up gets no second wait for this many times the first. Otherwise one that takes log starts and no
+/// entries would stop the shard each time that the log fills.
+const RELAPSE_PATIENCES: u64 = 20;
 
 /// How one other member stands, as the leader knows it.
 #[derive(Debug, Clone, Copy)]
@@ -21,8 +27,10 @@ pub struct Standpoint {
     pub has: LogIndex,
     /// It may still come for the rest: it was heard a while ago at most, and did not end since.
     pub is_awaited: bool,
-    /// It is connected, and was heard within the election timeout.
-    pub is_in_reach: bool,
+    /// Its process is a voter. A learner's database can never take over, so it is never indispensable.
+    pub votes: bool,
+    /// It lacks entries, and has acknowledged none for an election timeout.
+    pub has_stopped: bool,
     /// It could lead in this one's place: it is connected, votes, and its database is complete.
     pub could_lead: bool,
     /// Its network is the limit, and is not far slower than the fastest follower's.
@@ -34,6 +42,8 @@ pub struct Standpoint {
 pub struct Retention {
     droppable: LogIndex,
     holding: Option<Holding>,
+    /// When each member was last given up.
+    abandoned: BTreeMap<MemberId, Time>,
 }
 
 /// The member that keeps the log from being cut.
@@ -124,6 +134,9 @@ impl Retention {
         complete.sort_unstable_by(|a, b| b.cmp(a));
         let without_it =
             complete.get(rule.companions.max(1) - 1).copied().filter(|&has| has > slowest.has);
+        let voters_have = others.iter().filter(|other| other.votes && other.is_awaited && other.has >= gone).map(|other| other.has);
+        let without_learner = Some(voters_have.fold(own_delivered, Ord::min)).filter(|&has| !slowest.votes && has > slowest.has);
+        let without_it = without_learner.or(without_it);
         let has_kept_going = |had: LogIndex| slowest.is_close_behind && slowest.has > had;
         let before = self.holding.and_then(|before| before.full_since);
         let before = before.filter(|&(_, had)| !has_kept_going(had));
@@ -132,7 +145,10 @@ impl Retention {
             Some(Holding { member: slowest.member, is_needed: without_it.is_none(), full_since });
         let is_overdue =
             full_since.is_some_and(|(since, _)| now.millis_since(since) >= rule.patience_ms);
-        let cut = without_it.filter(|_| is_overdue)?;
+        self.abandoned.retain(|_, at| now.millis_since(*at) < rule.patience_ms.saturating_mul(RELAPSE_PATIENCES));
+        let has_relapsed = is_full && slowest.has_stopped && self.abandoned.contains_key(&slowest.member);
+        let cut = without_it.filter(|_| is_overdue || has_relapsed)?;
+        self.abandoned.insert(slowest.member, now);
         self.droppable = self.droppable.max(cut);
         self.holding = None;
         Some(slowest.member)
@@ -145,7 +161,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), is_awaited: true, is_in_reach: true, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), is_awaited: true, votes: true, has_stopped: false, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -173,6 +189,24 @@ mod tests {
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
         r.decide(LogIndex(50), &[at(2, 60), gone], WHOLE, true, RULE, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(50), None));
+    }
+
+    #[test]
+    fn a_learner_is_given_up_even_by_a_lone_voter() {
+        let (mut r, learner) = (Retention::default(), [Standpoint { votes: false, could_lead: false, ..at(2, 10) }]);
+        assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, RULE, ms(0)), None);
+        assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, RULE, ms(1_000)), MemberId::new(2));
+        assert_eq!(r.droppable(), LogIndex(50));
+    }
+
+    #[test]
+    fn a_member_that_stops_again_gets_no_second_wait() {
+        let mut r = Retention::default();
+        let others = |has| [Standpoint { has_stopped: true, ..at(2, has) }, at(3, has + 40)];
+        assert_eq!(r.decide(LogIndex(50), &others(10), WHOLE, true, RULE, ms(0)), None);
+        assert!(r.decide(LogIndex(50), &others(10), WHOLE, true, RULE, ms(1_000)).is_some());
+        assert!(r.decide(LogIndex(100), &others(60), WHOLE, true, RULE, ms(2_000)).is_some());
+        assert_eq!(r.decide(LogIndex(150), &others(110), WHOLE, true, RULE, ms(60_000)), None);
     }
 
     #[test]

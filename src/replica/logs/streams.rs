@@ -303,6 +303,11 @@ impl Streams {
         first.map_or(self.applied, |first| LogIndex(first.0 - 1))
     }
 
+    /// The oldest entry that an apply worker holds, and the last slot that this worker has delivered.
+    pub fn oldest_held(&self) -> Option<(LogIndex, Slot)> {
+        self.streams.values().filter_map(|stream| Some((stream.held.front()?.index, stream.delivered))).min()
+    }
+
     /// Index and term of the last applied entry.
     pub fn last_applied(&self) -> (LogIndex, Term) {
         (self.applied, self.last_term)

@@ -215,14 +215,17 @@ fn missing_for_majority(leader: &Leader, newcomer: &Member) -> usize {
 
 /// The remaining voters have the log up to `start`, where the newcomer's begins. Otherwise an entry
 /// could be lost while voters are replaced one by one. A voter that needs a log start itself, or has
-/// long been absent, has nothing to keep.
+/// long been absent or without progress, has nothing to keep.
 fn others_hold(Leader { node, view, .. }: &Leader, newcomer: &Member, start: LogIndex) -> bool {
     let others =
         remaining_voters(node, newcomer).into_iter().filter_map(|id| node.members().get(id));
     others.filter(|member| member.id != node.id()).all(|member| {
         let peer = view.peers.get(member.process);
-        let is_away = peer
-            .is_none_or(|peer| !peer.was_heard_as(member, view.now, view.config.timing.absent_ms));
+        let absent_ms = view.config.timing.absent_ms;
+        let is_away = peer.is_none_or(|peer| {
+            !peer.was_heard_as(member, view.now, absent_ms)
+                || peer.progress.stopped_ms(view.now) >= absent_ms
+        });
         let matched = node.matched(member.id);
         is_away || node.has_outrun(member.id) || matched >= start
     })

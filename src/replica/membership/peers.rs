@@ -10,6 +10,7 @@ use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
 use crate::replica::message::{PeerMessage, Report, Standing};
 use crate::replica::node::Node;
+use crate::replica::timing::follower_progress::FollowerProgress;
 use crate::replica::timing::round_trips::RoundTrips;
 use crate::types::link::LinkStatus;
 use crate::types::snapshot::SnapshotMessage;
@@ -51,6 +52,8 @@ pub struct Peer {
     pub commit_sent: LogIndex,
     /// What it acknowledged to this leader, when last looked at, and since when that is so.
     pub acknowledged: (LogIndex, Time),
+    /// How it follows this leader.
+    pub progress: FollowerProgress,
     /// How long its answers take.
     pub round_trips: RoundTrips,
     /// When it was last told what it seems not to have heard.
@@ -107,13 +110,16 @@ impl Peer {
         }
     }
 
-    /// It has acknowledged through `matched`. True: it goes on, and what it lacks is on its way or waits for its credit.
+    /// It has acknowledged through `matched`. True: what it lacks is on its way, or waits for its credit or its disk. If it
+    /// acknowledges nothing, this is false once in a while, in case something was lost after all.
     pub fn takes_what_is_sent(&mut self, matched: LogIndex, now: Time) -> bool {
-        if matched != self.acknowledged.0 {
+        let stands_still_ms = STANDS_STILL_MS.max(2 * self.round_trips.ms().unwrap_or(0));
+        let stands_still = matched == self.acknowledged.0 && now.millis_since(self.acknowledged.1) >= stands_still_ms;
+        if stands_still || matched != self.acknowledged.0 {
             self.acknowledged = (matched, now);
         }
-        let stands_still_ms = STANDS_STILL_MS.max(2 * self.round_trips.ms().unwrap_or(0));
-        (self.link.has_backlog || self.flow.is_paused()) && now.millis_since(self.acknowledged.1) < stands_still_ms
+        let waits_for_disk = self.report.and_then(|report| report.health).is_some_and(|health| health.waits_for_disk);
+        (self.link.has_backlog || self.flow.is_paused() || waits_for_disk) && !stands_still
     }
 
     /// Whether to tell it again what it seems not to have heard. True counts as told.
@@ -181,6 +187,7 @@ impl Peers {
                 levels: Some(levels),
                 heard: Some(now),
                 former_heard,
+                progress: if peer.last_run == Some(run) { peer.progress } else { FollowerProgress::default() },
                 round_trips: peer.round_trips.on_a_new_connection(),
                 link: peer.link_without_connection(),
                 ..Peer::default()
@@ -198,6 +205,7 @@ impl Peers {
                 heard: peer.heard,
                 former_heard: peer.former_heard,
                 departed: peer.is_leaving(),
+                progress: peer.progress,
                 round_trips: peer.round_trips.on_a_new_connection(),
                 link: peer.link_without_connection(),
                 ..Peer::default()
@@ -212,12 +220,17 @@ impl Peers {
 
     /// A leadership begins: what counts is reported to it anew, within a heartbeat.
     pub fn forget_reports(&mut self) {
-        self.peers.values_mut().for_each(|peer| peer.report = None);
+        self.peers.values_mut().for_each(|peer| (peer.report, peer.progress) = (None, FollowerProgress::default()));
     }
 
     /// All of them.
     pub fn all(&self) -> impl Iterator<Item = (ProcessId, &Peer)> {
         self.peers.iter().map(|(&id, peer)| (id, peer))
+    }
+
+    /// One process, whether or not it is connected.
+    pub fn get_mut(&mut self, process: ProcessId) -> Option<&mut Peer> {
+        self.peers.get_mut(&process)
     }
 
     /// One process, if it is of this group.

@@ -8,6 +8,7 @@ use crate::replica::membership::peers::Peer;
 use crate::replica::membership::View;
 use crate::replica::message::{Credit, PeerMessage, Report};
 use crate::replica::node::Node;
+use crate::types::assessment::Health;
 
 /// What other components contribute to a report.
 #[derive(Clone, Copy, Default)]
@@ -16,6 +17,7 @@ pub struct Own {
     pub droppable: LogIndex,
     pub is_unfit_to_lead: bool,
     pub refuses_appends: bool,
+    pub health: Health,
 }
 
 /// What the peers were last told, and when.
@@ -24,11 +26,18 @@ pub struct Reporter {
     report_at: Time,
     delivered: LogIndex,
     granted_no_credit: bool,
+    was_unrecoverable: bool,
 }
 
 impl Reporter {
     pub fn new(now: Time) -> Self {
-        Self { standing_at: now, report_at: now, delivered: LogIndex(0), granted_no_credit: false }
+        Self {
+            standing_at: now,
+            report_at: now,
+            delivered: LogIndex(0),
+            granted_no_credit: false,
+            was_unrecoverable: false,
+        }
     }
 
     pub fn is_standing_due(&self, now: Time) -> bool {
@@ -54,19 +63,26 @@ impl Reporter {
             && delivered > self.delivered;
         let credit = credit(node, dispatcher, own, view);
         let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
-        let is_urgent = frees_memory || grants_no_credit != self.granted_no_credit;
+        let is_urgent = frees_memory
+            || grants_no_credit != self.granted_no_credit
+            || own.health.is_unrecoverable != self.was_unrecoverable;
         if !is_urgent && view.ms_since(self.report_at) < view.config.timing.heartbeat_ms {
             return Vec::new();
         }
         (self.report_at, self.delivered) = (view.now, delivered);
-        self.granted_no_credit = grants_no_credit;
+        (self.granted_no_credit, self.was_unrecoverable) =
+            (grants_no_credit, own.health.is_unrecoverable);
+        let health = (level_with_leader(node, view) >= Some(Level::HEALTH)).then_some(own.health);
+        // An earlier release knows only one reason not to transfer leadership to a member.
+        let is_sick = own.health.has_stuck_callbacks || own.health.has_faulty_link;
         let report = Report {
             delivered,
-            lost_accepted: own.is_unfit_to_lead,
+            lost_accepted: own.is_unfit_to_lead || is_sick && health.is_none() && !node.is_leader(),
             droppable: if node.is_leader() { own.droppable } else { LogIndex(0) },
             start: node.log().start(),
             is_witness: !view.has_database,
             credit,
+            health,
         };
         if node.is_leader() {
             view.peers.connected().map(|(process, _)| (process, report)).collect()
@@ -76,10 +92,15 @@ impl Reporter {
     }
 }
 
+/// The highest level that both a follower and its leader support.
+fn level_with_leader(node: &Node, view: &View) -> Option<Level> {
+    let leader = view.peers.get(view.peers.leader_of(node)?)?;
+    Some(leader.levels?.max.min(view.config.levels.max))
+}
+
 /// What a follower grants its leader, if that understands it.
 fn credit(node: &Node, dispatcher: &Dispatcher, own: Own, view: &View) -> Option<Credit> {
-    let leader = view.peers.get(view.peers.leader_of(node)?)?;
-    let level = leader.levels?.max.min(view.config.levels.max);
+    let level = level_with_leader(node, view)?;
     // Half, because the leader learns of it late, and what it has sent by then still arrives.
     let held = dispatcher.streams().held_bytes();
     let free = view.config.limits.log_memory_bytes.saturating_sub(held) / 2;

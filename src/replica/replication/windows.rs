@@ -64,6 +64,17 @@ pub fn open(node: &mut Node, peers: &mut Peers, bounds: WindowBounds, now: Time)
     }
 }
 
+/// Removes the entries from an append to a follower that grants no credit. What is left still tells
+/// the leader where that follower's log ends.
+pub fn withhold_entries(node: &mut Node, peer: &Peer, message: &mut Message) {
+    if peer.flow.is_paused() && message.get_msg_type() == MessageType::MsgAppend {
+        if let Some((first, member)) = message.take_entries().first().zip(MemberId::new(message.to))
+        {
+            node.not_sent(member, LogIndex(first.index));
+        }
+    }
+}
+
 /// Counts a Raft message that is about to leave.
 pub fn sent(peer: &mut Peer, message: &Message, bounds: WindowBounds, now: Time) {
     if message.get_msg_type() != MessageType::MsgAppend {

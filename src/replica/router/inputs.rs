@@ -54,7 +54,7 @@ impl Replica {
                 if led && self.gate.is_suspended() {
                     self.election.quorum_lost(term, now);
                 }
-                self.tick_member();
+                self.tick_member(u64::from(ticks) * self.config.timing.tick_ms);
             }
             Phase::Stopped => return,
         }
@@ -94,18 +94,23 @@ impl Replica {
         self.election.set_timeout_ms(self.election_timeout.ms());
     }
 
-    fn tick_member(&mut self) {
+    fn tick_member(&mut self, elapsed_ms: u64) {
+        self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
         let logs_wait = self.outbox.undecided_logs() > 0 || !self.gate.is_announced();
         let (view, parts) = self.with_view();
         if let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) {
             leading.tick(node, logs_wait, &view);
         }
+        if let (Some(node), Some(leading)) = (self.phase.node(), &self.leading) {
+            leading.observe_followers(node, &mut self.peers, self.clock.last_tick());
+        }
         self.election.tick();
         self.send_transfer_request();
         self.send_reports();
         self.tick_log();
         self.check_disk_writes();
+        self.check_links(elapsed_ms);
         self.tick_snapshots();
         self.check_disk_reads();
         if self.leads() {
@@ -128,6 +133,7 @@ impl Replica {
             droppable: self.retention.droppable(),
             is_unfit_to_lead: self.snapshots.database().is_unfit_to_lead(),
             refuses_appends: self.refuses_appends(),
+            health: self.health(),
         };
         let (view, parts) = self.with_view();
         let Some(node) = parts.phase.node() else { return };
@@ -269,6 +275,11 @@ impl Replica {
             MessageType::MsgTimeoutNow => self.declines_transfer(),
             _ => false,
         };
+        if self.links.is_suspected()
+            && message.entries.iter().any(|it| it.term == message.term && !it.data.is_empty())
+        {
+            self.links.logs_received();
+        }
         let now = self.now();
         let Some(node) = self.phase.node_mut().filter(|_| !is_dropped) else { return };
         let peer = self.peers.connected_mut(from);

@@ -142,7 +142,7 @@ impl Replica {
         for change in leading.absent.update(node, &view) {
             let Some(followers) = self.followers() else { return };
             let is_on_disk = followers.node.log().has_older();
-            let (severity, text) = change.notice(is_on_disk, followers.survives());
+            let (severity, text) = change.notice(is_on_disk, followers.assessment().tolerance());
             self.log(severity, text);
         }
     }
@@ -166,10 +166,12 @@ impl Replica {
                 is_complete: self.has_database(),
                 is_loading: self.is_loading(),
                 is_unfit: database.is_unfit_to_lead(),
+                is_stalled: self.callbacks.stalled_ms() >= self.election_timeout.ms(),
                 has_backlog: self.dispatcher.backlog().is_active(),
                 has_snapshots: database.has_snapshots(),
             },
             takes_part: self.takes_part(),
+            has_faulty_link: self.links.is_suspected(),
             sees_majority: self.sees_a_majority(),
             is_designated: config.designated == Some(config.me) && config.campaign_at_start,
             is_preferred: self.preferred() == Some(config.me),
@@ -197,7 +199,7 @@ impl Replica {
     }
 
     /// Becomes a follower without a leader, in the same term.
-    fn step_down(&mut self) {
+    pub(super) fn step_down(&mut self) {
         self.with_node(Node::step_down);
         self.observe_role();
     }
@@ -290,6 +292,9 @@ impl Replica {
             has_snapshots: database.has_snapshots(),
             needs_reload: database.needs_reload(),
             has_backlog: self.dispatcher.backlog().is_active(),
+            is_held_up_by_host: self.is_held_up_by_host(self.unannounced_ms()),
+            first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),
+            is_settled: self.outbox.is_settled(),
             is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
             followers: transfer::followers(node, &view, &self.snapshots, keeps_up),
         })
@@ -344,6 +349,8 @@ impl Replica {
     pub(super) fn declines_transfer(&self) -> bool {
         self.incarnation.is_shutting_down
             || self.snapshots.database().is_unfit_to_lead()
+            || self.has_stuck_log_callback()
+            || self.links.is_suspected()
             || self.node().is_some_and(Node::applies_from_disk)
             || !self.outbox.is_settled()
     }
@@ -390,44 +397,6 @@ impl Replica {
                 Severity::Info,
                 format!("the preferred leader is now {leader}, as {by} asked"),
             );
-        }
-    }
-
-    // The disk.
-
-    pub(super) fn check_disk_writes(&mut self) {
-        let Some(held_up_at) = self.node().map(Node::held_up_at) else { return };
-        self.disk.tick(held_up_at);
-        let reason = self.disk.reason_to_step_down(self.election_timeout.ms());
-        if let Some(text) = reason.filter(|_| self.leads()) {
-            self.log(Severity::Warning, text);
-            self.step_down();
-        }
-    }
-
-    /// Reports failed reads. A leader that cannot read entries for a follower can still serve, and
-    /// the majority may need it, so it requests a transfer instead of stepping down.
-    pub(super) fn check_disk_reads(&mut self) {
-        let node = self.node().filter(|_| self.disk.may_retry_read(self.now()));
-        if let Some(unread) = node.and_then(Node::take_unread) {
-            let severity = if unread.is_passing { Severity::Warning } else { Severity::Error };
-            let text = format!("cannot read the entries that a member needs: {}", unread.error);
-            self.remind("read for member", "", severity, text);
-            let voters = self.followers().map(|it| it.voters()).unwrap_or_default();
-            if let Some(to) = self.disk.read_failed(&unread, &voters, self.now()) {
-                let text = format!(
-                    "requesting a leadership transfer to {to}, which has those entries; once \
-                     another process leads and all replicas vote, stop this one, move its \
-                     raft.data_dir away and start it again"
-                );
-                self.log(Severity::Error, text);
-                self.set_preferred(Some(to));
-            }
-        }
-        // Taking the error allows another attempt.
-        if let Some(error) = self.node().and_then(|node| node.log().take_put_off()) {
-            let text = format!("cannot read the entries to deliver: {error}; retrying");
-            self.remind("read to deliver", "", Severity::Warning, text);
         }
     }
 }

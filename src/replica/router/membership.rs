@@ -473,6 +473,13 @@ impl Replica {
             return;
         };
         leading.admission.starts_offered(&members, start.index);
+        // What they have reported so far describes the log that they are about to lose.
+        let processes = members.iter().filter_map(|it| node.members().get(it.get()));
+        for process in processes.map(|member| member.process) {
+            if let Some(peer) = self.peers.get_mut(process) {
+                peer.progress.expect_replay(start.index);
+            }
+        }
         node.offer_start(start, members);
     }
 

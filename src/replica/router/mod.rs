@@ -4,9 +4,11 @@
 //! - `inputs.rs`: time, links, messages and submissions
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
 //! - `leadership.rs`: elections, leadership transfer and changes of role
+//! - `health.rs`: this replica's own disk, callbacks and links
 //! - `membership.rs`: how this process becomes a member, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
 
+mod health;
 mod inputs;
 mod leadership;
 mod membership;
@@ -39,8 +41,10 @@ use super::snapshot::{Compactor, Snapshots};
 use super::status::{self, WaitLog};
 use super::submission_gate::Leadership;
 use super::throttle::Throttle;
+use super::timing::callback_monitor::CallbackMonitor;
 use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
+use super::timing::link_monitor::LinkMonitor;
 use super::transfer::{Transfer, TransferRequests};
 
 /// Facts about this start of the process.
@@ -86,7 +90,8 @@ pub struct Replica {
     transfer_requests: TransferRequests,
     transfer: Transfer,
     disk: DiskMonitor,
-
+    callbacks: CallbackMonitor,
+    links: LinkMonitor,
     outbox: Outbox,
     dispatcher: Dispatcher,
     history: History,
@@ -127,6 +132,8 @@ impl Replica {
             transfer_requests: TransferRequests::new(config.preferred, config.voters.clone()),
             transfer: Transfer::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
+            callbacks: CallbackMonitor::default(),
+            links: LinkMonitor::default(),
             outbox: Outbox::new(&config.partitions),
             dispatcher: Dispatcher::new(&config),
             history: History::new(config.spill.take()),
@@ -210,7 +217,16 @@ impl Replica {
         let (node, leading) =
             (self.node().filter(|node| node.is_leader())?, self.leading.as_ref()?);
         let (sources, droppable) = (self.snapshots.policy().sources, self.retention.droppable());
-        Some(Followers { view: self.view(), node, leading, sources, droppable })
+        let (health, has_stalled_disk) = (self.health(), self.has_stalled_disk());
+        Some(Followers {
+            view: self.view(),
+            node,
+            leading,
+            sources,
+            droppable,
+            health,
+            has_stalled_disk,
+        })
     }
 
     fn status_view(&self) -> status::View<'_> {
@@ -229,7 +245,8 @@ impl Replica {
             is_transferring: self.transfer.is_active(),
             has_lost_quorum: self.quorum.is_lost(),
             has_forced_new_cluster: self.incarnation.has_forced_new_cluster,
-            has_stalled_disk: self.disk.has_stalled_for(self.election_timeout.ms()),
+            has_stalled_disk: self.has_stalled_disk(),
+            is_recoverable: self.is_recoverable(),
             awaits_first_campaign: self.election.awaits_first_campaign(self.now()),
             awaits_substitute: self.awaits_substitute(),
         }

@@ -10,7 +10,7 @@ use crate::replica::message::PeerMessage;
 use crate::replica::output::{Event, Severity};
 use crate::replica::payload::encode_control;
 use crate::replica::replication::windows;
-use crate::replica::snapshot::{self, Action, Snapshots, View};
+use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{DatabaseState, HostProfile, RefusalKind, SnapshotEvent};
 
@@ -171,6 +171,7 @@ impl Replica {
             // A fragmented log is counted only when its last fragment has left the intake.
             has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
             workers_are_idle: streams.is_idle(),
+            is_stuck: self.is_stuck(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),
         }
@@ -359,9 +360,35 @@ impl Replica {
         let view = self.snapshot_view();
         let delivered = self.retention.droppable().min(self.dispatcher.streams().delivered_index());
         let limit = self.compactor.limit(policy, &view).min(delivered);
-        let is_unneeded =
-            |index| index <= limit && self.followers().is_none_or(|it| it.all_have(index));
-        let Some(index) = self.compactor.target(view.entries_after, is_unneeded) else { return };
+        let Some(furthest) = self.compactor.target(view.entries_after, |index| index <= limit)
+        else {
+            return;
+        };
+        let laggards = self.followers().map(|it| it.lacking(furthest)).unwrap_or_default();
+        let can_rebuild = policy.database.has_snapshots() && policy.source_count(&view) > 0;
+        let (awaited, dropped): (Vec<Laggard>, Vec<Laggard>) =
+            laggards.into_iter().partition(|it| self.compactor.waits_for(it, can_rebuild));
+        let limit = awaited.iter().map(|it| it.matched).fold(furthest, Ord::min);
+        let target = self.compactor.target(view.entries_after, |index| index <= limit);
+        if let Some(Laggard { process, .. }) =
+            awaited.iter().find(|it| self.compactor.is_far_behind(it))
+        {
+            let text = format!(
+                "the log on disk is kept for {process}, which is far behind, until the disk is \
+                 nearly full; check its callbacks, disk and network, or stop it"
+            );
+            self.remind("retention", "", Severity::Warning, text);
+        }
+        let Some(index) = target else { return };
+        for Laggard { process, .. } in
+            dropped.iter().filter(|it| (view.entries_after..index).contains(&it.matched))
+        {
+            let text = format!(
+                "no longer keeping the log on disk for {process}, which does not keep up; it will \
+                 need a snapshot. Check its callbacks, disk and network"
+            );
+            self.remind("retention", "given up", Severity::Warning, text);
+        }
         if let Some(write) = self.phase.node_mut().and_then(|it| self.compactor.compact(it, index))
         {
             self.out.writes.push(write);

@@ -97,8 +97,11 @@ impl Replica {
         let (Some(node), Some(leading)) = (self.node(), &self.leading) else { return false };
         // A larger window would only let a long log delay the short ones of other partitions.
         let window = leading.window();
+        // A transfer must commit the accepted logs, even if a stuck callback has filled the memory.
+        let memory = self.dispatcher.memory(Some(node));
+        let has_space = !memory.is_full() || self.transfer.is_active() && memory.has_reserve();
         node.is_leader()
-            && !self.dispatcher.memory(Some(node)).is_full()
+            && has_space
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
             && self.gate.is_announced()
             && !self.transfer.has_called()
@@ -167,12 +170,15 @@ impl Replica {
     fn send_raft_messages(&mut self, messages: Vec<Message>) {
         let Some(lineage) = self.lineage_id() else { return };
         let (bounds, now) = (self.config.limits.window_bounds(), self.clock.moment());
-        for message in messages {
+        for mut message in messages {
             let to = MemberId::new(message.to).and_then(|id| self.peers.process_of(lineage, id));
             let Some((to, peer)) = to.and_then(|to| Some((to, self.peers.connected_mut(to)?)))
             else {
                 continue;
             };
+            if let Some(node) = self.phase.node_mut() {
+                windows::withhold_entries(node, peer, &mut message);
+            }
             windows::sent(peer, &message, bounds, now);
             self.out.messages.push((to, PeerMessage::Raft(lineage, Box::new(message))));
         }
@@ -239,7 +245,7 @@ impl Replica {
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
         self.history.keep_after(None);
-        self.compactor.restart(self.node().map_or(0, Node::last_write));
+        self.compactor.restart(start, self.node().map_or(0, Node::last_write));
         self.transfer_requests.restart(start);
         start.table.iter().for_each(|table| self.apply_member_table(table, start.index));
         self.settle(|outbox, decided| {

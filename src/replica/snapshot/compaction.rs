@@ -80,6 +80,11 @@ impl Compaction {
         self.candidates().rfind(|&index| index > log_start && is_unneeded(index))
     }
 
+    /// The number of checkpoints after `index`, which measures the log that is kept from there on.
+    pub fn checkpoints_after(&self, index: LogIndex) -> usize {
+        self.checkpoints.iter().filter(|&&checkpoint| checkpoint > index).count()
+    }
+
     pub fn compacted(&mut self, index: LogIndex) {
         self.checkpoints.retain(|&checkpoint| checkpoint >= index);
     }

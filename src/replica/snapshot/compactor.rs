@@ -1,7 +1,7 @@
 //! Compacts the log on disk: writes checkpoints, and removes the segments that a snapshot or the
 //! host's own files have made unnecessary.
 
-use crate::ids::{Level, LogIndex, PartitionId, Slot, Term};
+use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot, Term};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::log_start::{LogStart, StreamStart};
 use crate::replica::node::Node;
@@ -12,6 +12,21 @@ use super::context::View;
 use super::host_files::HostFiles;
 use super::policy::Policy;
 
+/// The log is kept for a member that has stopped until it is this many checkpoints behind.
+const CHECKPOINTS_FOR_STOPPED: usize = 3;
+
+/// A disk with less free space than this, or half of `raft.log_disk_bytes`, is nearly full.
+const NEARLY_FULL_BYTES: u64 = 8 << 20;
+
+/// A follower that lacks entries which compaction would remove.
+#[derive(Clone, Copy, Debug)]
+pub struct Laggard {
+    pub process: ProcessId,
+    pub matched: LogIndex,
+    /// It has acknowledged nothing for `raft.slow_member_ms`.
+    pub has_stopped: bool,
+}
+
 pub struct Compactor {
     checkpoints: Compaction,
     host_files: HostFiles,
@@ -20,6 +35,7 @@ pub struct Compactor {
     is_durable: bool,
     /// The least distance between checkpoints.
     log_disk_bytes: u64,
+    free_bytes: Option<u64>,
 }
 
 impl Compactor {
@@ -31,6 +47,7 @@ impl Compactor {
             has_all_partitions: config.has_all_partitions(),
             is_durable: config.durable,
             log_disk_bytes: config.limits.log_disk_bytes,
+            free_bytes: None,
         }
     }
 
@@ -40,8 +57,23 @@ impl Compactor {
     }
 
     /// A log start in the write with this id has replaced the whole log.
-    pub fn restart(&mut self, write: u64) {
+    pub fn restart(&mut self, start: &LogStart, write: u64) {
         self.checkpoints.restart(write);
+        self.host_files.set_log_start(start);
+    }
+
+    pub fn set_free_bytes(&mut self, bytes: Option<u64>) {
+        self.free_bytes = bytes;
+    }
+
+    /// Whether the data directory alone rebuilds the database. `None` without a data directory.
+    pub fn is_recoverable(&self, policy: Policy<'_>, view: &View) -> Option<bool> {
+        let is_log_whole =
+            view.entries_after == LogIndex(0) && policy.recovery.adopted() == LogIndex(0);
+        let is_recoverable = is_log_whole
+            || policy.has_restart_point(view)
+            || self.host_files.reach_log(&self.own_partitions);
+        self.is_durable.then_some(is_recoverable)
     }
 
     /// The size of the log since its last checkpoint. It is out of date until that is on disk.
@@ -156,6 +188,17 @@ impl Compactor {
         is_unneeded: impl Fn(LogIndex) -> bool,
     ) -> Option<LogIndex> {
         self.checkpoints.target(entries_after, is_unneeded)
+    }
+
+    /// Whether the leader keeps the log for this follower. `can_rebuild`: a snapshot source exists.
+    pub fn waits_for(&self, laggard: &Laggard, can_rebuild: bool) -> bool {
+        let reserve = NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2);
+        let is_nearly_full = self.free_bytes.is_some_and(|free| free < reserve);
+        !(is_nearly_full || laggard.has_stopped && can_rebuild && self.is_far_behind(laggard))
+    }
+
+    pub fn is_far_behind(&self, laggard: &Laggard) -> bool {
+        self.checkpoints.checkpoints_after(laggard.matched) >= CHECKPOINTS_FOR_STOPPED
     }
 
     pub fn compact(&mut self, node: &mut Node, index: LogIndex) -> Option<Write> {

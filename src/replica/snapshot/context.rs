@@ -41,6 +41,9 @@ pub struct View {
     pub has_undecided_logs: bool,
     /// The apply workers have delivered everything that they were given.
     pub workers_are_idle: bool,
+    /// A log callback or the disk has stood still for `raft.slow_member_ms`. The replica then offers
+    /// nothing to its peers and asks nothing of them.
+    pub is_stuck: bool,
     /// The log on disk is compacted up to snapshots, so the stored one must be kept.
     pub compacts_by_snapshot: bool,
     /// Compaction needs a snapshot with at least this index.

@@ -504,6 +504,9 @@ impl Snapshots {
     }
 
     fn poll_load(&mut self, view: &View) {
+        if view.is_stuck && self.loader.is_draining() {
+            self.loader.cancel("a log callback does not return", &mut self.out);
+        }
         if self.policy().may_start_load(view) {
             if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
                 self.catalog.verify();
@@ -592,6 +595,9 @@ impl Snapshots {
     }
 
     fn poll_saver(&mut self, view: &View) {
+        if view.is_stuck && !view.workers_are_idle {
+            self.saver.fail("a log callback does not return", view, &mut self.out);
+        }
         if self.saver.pending().is_some() && !self.policy().is_save_justified(view) {
             self.saver.cancel("the state of the database has changed", &mut self.out);
         }

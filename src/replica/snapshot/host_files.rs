@@ -12,6 +12,8 @@ pub struct HostFiles {
     /// The checkpoints that the files have not reached yet.
     ahead: VecDeque<LogStart>,
     covered: LogIndex,
+    /// The streams where the log begins, if that is not its first entry.
+    log_start: Vec<StreamStart>,
     /// The slots that the host claimed at its start, until they have been checked.
     claimed: Vec<(PartitionId, Slot)>,
     /// Everything that was committed before this start is at or before this position.
@@ -37,13 +39,25 @@ impl HostFiles {
         }
     }
 
-    /// The latest checkpoint up to which the files contain the logs of all `own` partitions.
-    pub fn covered(&mut self, own: &[PartitionId]) -> LogIndex {
-        let is_reached = |stream: &StreamStart| {
+    pub fn set_log_start(&mut self, start: &LogStart) {
+        self.log_start.clone_from(&start.streams);
+    }
+
+    /// The files contain the logs of all `own` partitions up to the start of the Raft log.
+    pub fn reach_log(&self, own: &[PartitionId]) -> bool {
+        self.exist() && self.reach(&self.log_start, own)
+    }
+
+    fn reach(&self, streams: &[StreamStart], own: &[PartitionId]) -> bool {
+        streams.iter().all(|stream| {
             let slot = self.slots.get(&stream.partition).copied().unwrap_or_default();
             slot >= stream.last_slot || !own.contains(&stream.partition)
-        };
-        while let Some(start) = self.ahead.front().filter(|s| s.streams.iter().all(is_reached)) {
+        })
+    }
+
+    /// The latest checkpoint up to which the files contain the logs of all `own` partitions.
+    pub fn covered(&mut self, own: &[PartitionId]) -> LogIndex {
+        while let Some(start) = self.ahead.front().filter(|it| self.reach(&it.streams, own)) {
             self.covered = start.index;
             self.ahead.pop_front();
         }

@@ -56,6 +56,10 @@ impl Loader {
         self.backoff.failures()
     }
 
+    pub fn is_draining(&self) -> bool {
+        self.load.as_ref().is_some_and(|load| load.stage == Stage::Draining)
+    }
+
     pub fn is_replaying(&self) -> bool {
         self.load.as_ref().is_some_and(|load| load.stage == Stage::Replaying)
     }

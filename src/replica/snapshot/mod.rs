@@ -40,7 +40,7 @@ mod status;
 mod tests;
 mod transfer;
 
-pub(super) use compactor::Compactor;
+pub(super) use compactor::{Compactor, Laggard};
 pub(super) use context::{Action, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use policy::{Policy, Retained};

@@ -73,7 +73,7 @@ impl Policy<'_> {
             snapshot: self.catalog.id(),
             entries_after: view.entries_after,
             need: self.need(view),
-            pin: needed_after.filter(|&index| index < view.entries_after),
+            pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
             backlog_after: view.cursor,
             adopted: self.adoption.and_then(Adoption::to_log),
         }
@@ -104,7 +104,11 @@ impl Policy<'_> {
 
     pub fn ability(&self, view: &View) -> SaveAbility {
         use SaveAbility::*;
-        if view.is_retired || !view.has_all_partitions || !self.database.has_snapshots() {
+        if view.is_retired
+            || view.is_stuck
+            || !view.has_all_partitions
+            || !self.database.has_snapshots()
+        {
             return Unable;
         }
         let ability = match self.database_state(view) {
@@ -249,6 +253,7 @@ impl Policy<'_> {
     /// The database should be replaced, and an attempt may start now.
     fn is_recovering(&self, view: &View) -> bool {
         !view.is_retired
+            && !view.is_stuck
             && self.adoption.is_none()
             && self.loader.is_ready(view)
             && recovery::is_wanted(self.database, self.sources, view)
@@ -318,7 +323,15 @@ impl Policy<'_> {
         let is_offered = || self.sources.snapshots().any(|id| id.index >= self.oldest_usable(view));
         let is_met =
             self.receiver.is_receiving() || self.lacks_usable_snapshot(view) && is_offered();
-        self.shortage(view).filter(|_| !is_met)
+        self.shortage(view).filter(|_| !is_met && !view.is_stuck)
+    }
+
+    /// The stored snapshot and the entries after it can rebuild the database after a restart.
+    pub fn has_restart_point(&self, view: &View) -> bool {
+        let is_joined = |index| {
+            (view.entries_after.max(self.recovery.adopted())..=view.applied).contains(&index)
+        };
+        self.catalog.index().is_some_and(is_joined)
     }
 
     /// The transfer to start now.

@@ -8,7 +8,7 @@ use crate::types::snapshot::{
 
 use super::backoff::Backoff;
 use super::context::{Action, Actions, View};
-use super::scheduler::STALLED_SAVE_MS;
+use super::scheduler::{STALLED_SAVE_MS, STALLS_BEFORE_FALLBACK};
 
 /// The time to reach the requested entry and the end of the open logs, besides the pause.
 const PENDING_MS: u64 = 5_000;
@@ -75,6 +75,12 @@ impl Saver {
     /// The save callbacks hold up delivery.
     pub fn is_in_callbacks(&self) -> bool {
         self.callbacks.is_some()
+    }
+
+    /// The save callbacks have shown no progress for as long as the scheduler waits for them.
+    pub fn is_hung(&self, now: Time) -> bool {
+        let patience_ms = STALLED_SAVE_MS.max(2 * self.last_duration_ms) * STALLS_BEFORE_FALLBACK;
+        self.is_in_callbacks() && now.millis_since(self.last_progress) >= patience_ms
     }
 
     pub fn basis(&self) -> Option<Basis> {

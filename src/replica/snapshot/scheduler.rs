@@ -15,7 +15,7 @@ use super::context::View;
 /// It is not cancelled: a C++ host shows no progress until its callback returns.
 pub const STALLED_SAVE_MS: u64 = 25_000;
 /// A stalled follower is given this many times longer before the leader is paused instead.
-const STALLS_BEFORE_FALLBACK: u64 = 10;
+pub const STALLS_BEFORE_FALLBACK: u64 = 10;
 /// The time for a request to show in the chosen replica's advert, besides two round trips.
 const ANSWER_MS: u64 = 200;
 /// The time for the adverts of all connected replicas to arrive.

@@ -17,6 +17,7 @@ pub fn report(view: &View) -> Status {
     let (shard, followers) = (&view.shard, view.followers.as_ref());
     let (snapshot, transfer) =
         snapshot::report(view.snapshots, view.history.spilled_bytes(), &view.snapshot_view);
+    let assessment = followers.map(|it| it.assessment());
     let mut status = Status {
         election_ms: shard.election_ms,
         role: role(view),
@@ -27,7 +28,9 @@ pub fn report(view: &View) -> Status {
         restored: view.has_forced_new_cluster,
         absent: followers.map(|it| it.leading.absent.members()).unwrap_or_default(),
         is_witness: view.phase.node().is_some() && !shard.has_database,
-        survives: followers.and_then(|it| it.survives()),
+        survives: assessment.as_ref().map(|it| it.survives()),
+        assessment,
+        is_recoverable: view.is_recoverable,
         transfer,
         snapshot,
         stalls: stalls::diagnose(view),

@@ -23,6 +23,7 @@ pub struct View<'a> {
     pub is_blank: bool,
     pub is_loading: bool,
     pub is_transferring: bool,
+    pub is_recoverable: Option<bool>,
     pub has_lost_quorum: bool,
     pub has_forced_new_cluster: bool,
     /// A write has held it up for an election timeout.

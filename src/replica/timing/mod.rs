@@ -1,7 +1,15 @@
-//! The time (`clock.rs`), and the measurements that timeouts depend on: round trips to peers
-//! (`round_trips.rs`), the pace of logs (`pace.rs`), and stalls of the disk (`disk_monitor.rs`).
+//! The time, and the measurements that timeouts depend on.
+//!
+//! - `clock.rs`: the time. Read this first
+//! - `round_trips.rs`, `pace.rs`: the round trips to peers, and the pace of logs
+//! - `disk_monitor.rs`, `callback_monitor.rs`, `link_monitor.rs`: this replica's disk, callbacks
+//!   or entries stand still
+//! - `follower_progress.rs`: the same for a follower, as its leader sees it
 
+pub(super) mod callback_monitor;
 pub(super) mod clock;
 pub(super) mod disk_monitor;
+pub(super) mod follower_progress;
+pub(super) mod link_monitor;
 mod pace;
 pub(super) mod round_trips;

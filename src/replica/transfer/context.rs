@@ -28,6 +28,13 @@ pub struct View {
     pub needs_reload: bool,
     /// Delivery is behind because of a save or a load.
     pub has_backlog: bool,
+    /// The log callbacks keep this replica from serving: one does not return, or they are so far
+    /// behind that the host has not been announced for `raft.slow_member_ms`.
+    pub is_held_up_by_host: bool,
+    /// The first entry of the term. A follower that has delivered it could be announced at once.
+    pub first_index: LogIndex,
+    /// Every proposed log has been committed or lost.
+    pub is_settled: bool,
     /// Every log that was accepted here has been committed or lost.
     pub is_drained: bool,
     /// The other members that are connected.
@@ -44,11 +51,16 @@ impl View {
         self.is_shutting_down || !self.has_database
     }
 
-    /// This process is being removed, or it was elected for its log but its database awaits a
-    /// reload or is far behind.
+    /// This process is being removed, its host does not keep up, or it was elected for its log but
+    /// its database awaits a reload or is being saved.
     pub(super) fn needs_substitute(&self) -> bool {
-        let is_held_up = self.has_backlog && self.unannounced_ms >= Some(self.election_ms);
-        self.needs_reload || is_held_up || self.is_being_removed && self.is_announced
+        self.has_unfit_database()
+            || self.is_held_up_by_host
+            || self.is_being_removed && self.is_announced
+    }
+
+    pub(super) fn has_unfit_database(&self) -> bool {
+        self.needs_reload || self.has_backlog && self.unannounced_ms >= Some(self.election_ms)
     }
 }
 

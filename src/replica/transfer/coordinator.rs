@@ -86,6 +86,8 @@ impl Transfer {
         }
         let text = if view.is_being_removed {
             format!("transferring leadership to {to}: this process is being removed")
+        } else if view.is_held_up_by_host && !view.has_unfit_database() {
+            format!("transferring leadership to {to}: the log callbacks here do not keep up")
         } else if view.needs_substitute() {
             format!(
                 "transferring leadership to {to}: this database is not clean, or is being saved"
@@ -103,8 +105,14 @@ impl Transfer {
             self.stages.drained_through(view.commit.min(matched), view.now);
         }
         // A witness has accepted no logs, and inherited entries may not commit while it leads.
-        let is_decided = !view.has_database || view.commit == view.last_index && view.is_drained;
+        // Nor can a leader propose its host's early logs before that host is announced.
+        let is_stranded = view.is_held_up_by_host && !view.is_announced && view.is_settled;
+        let is_decided = !view.has_database
+            || view.commit == view.last_index && (view.is_drained || is_stranded);
         let is_settled = matched == Some(view.last_index) && is_decided;
+        if is_settled && is_stranded {
+            self.stages.intakes_drained();
+        }
         let timed_out = |to, how| {
             let text = format!(
                 "the leadership transfer to {to} timed out; this process remains \

@@ -10,7 +10,8 @@ use crate::types::message::Report;
 /// A follower's report is up to a heartbeat interval old, so it may be this many entries behind.
 const CAUGHT_UP_ENTRIES: u64 = 16;
 
-/// A reachable voter that has reported to this leader and is not shutting down.
+/// A reachable voter that has reported to this leader, is not shutting down, and has working
+/// callbacks and links.
 struct Successor<'a> {
     follower: &'a Follower,
     report: Report,
@@ -39,7 +40,10 @@ fn successors(view: &View) -> impl Iterator<Item = Successor<'_>> {
         let is_available = follower.is_voter
             && follower.heard.is_some_and(is_recent)
             && !follower.is_shutting_down;
-        let report = follower.report.filter(|_| is_available)?;
+        let is_sick = |report: &Report| {
+            report.health.is_some_and(|it| it.has_stuck_callbacks || it.has_faulty_link)
+        };
+        let report = follower.report.filter(|report| is_available && !is_sick(report))?;
         // A pausing host submits its batches, which the last report cannot cover yet.
         let is_caught_up = follower.is_paused_for
             || report.delivered.0.saturating_add(CAUGHT_UP_ENTRIES) >= view.commit.0
@@ -63,6 +67,7 @@ pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
     }
     successors(view)
         .filter(|it| it.is_caught_up && !it.report.is_witness && !it.follower.has_backlog)
+        .filter(|it| !view.is_held_up_by_host || it.report.delivered >= view.first_index)
         .filter(|it| it.may_be_asked(view, stages))
         .filter(|it| !(it.follower.is_being_removed && view.is_being_removed))
         .min_by_key(|it| (view.preferred != Some(it.follower.process), !it.follower.is_paused_for))

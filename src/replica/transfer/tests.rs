@@ -43,6 +43,9 @@ fn view() -> View {
         needs_reload: false,
         has_backlog: false,
         is_drained: true,
+        is_settled: true,
+        is_held_up_by_host: false,
+        first_index: LogIndex(60),
         followers: vec![follower(target(1)), follower(target(2))],
     }
 }

@@ -283,6 +283,10 @@ impl Link {
             min_round_trip_us,
             connections: 1 + bulk,
             sent_bytes: self.sent_bytes,
+            arrived_bytes: self
+                .striping
+                .as_ref()
+                .map_or(0, |it| it.sender().arrived_bytes(Stream::Entries)),
             is_encrypted: self.is_encrypted(),
             has_backlog: self.has_backlog(),
         }

@@ -48,6 +48,8 @@ struct Queue {
     /// The cost of each frame that is started and not delivered, and their sum.
     costs: VecDeque<usize>,
     used_credit: usize,
+    /// The cost of all delivered frames.
+    delivered_bytes: u64,
     received: Position,
     /// For how long the receiver has reported no progress although segments are on their way.
     stalled_ms: u64,
@@ -193,10 +195,18 @@ impl Sender {
             let is_stalled = received == queue.received && received < queue.sent();
             queue.stalled_ms = if is_stalled { queue.stalled_ms + elapsed_ms } else { 0 };
             let delivered = (received.frames - queue.received.frames) as usize;
-            queue.used_credit -= queue.costs.drain(..delivered).sum::<usize>();
+            let cost: usize = queue.costs.drain(..delivered).sum();
+            queue.used_credit -= cost;
+            queue.delivered_bytes += cost as u64;
             queue.received = received;
         }
         Ok(())
+    }
+
+    /// The bytes of `stream` that the receiver has reported, including those of an incomplete frame.
+    pub fn arrived_bytes(&self, stream: Stream) -> u64 {
+        let queue = &self.queues[stream as usize];
+        queue.delivered_bytes + queue.received.bytes
     }
 
     /// For how long the receiver has been waiting for the same missing segment.

@@ -1,0 +1,114 @@
+//! Routes the observations of this replica's disk, callbacks and links to the monitors in `timing/`.
+
+use super::Replica;
+use crate::replica::node::Node;
+use crate::replica::output::Severity;
+use crate::types::assessment::Health;
+
+/// A shorter wait for a callback is never a reason to act, whatever the settings are.
+const STALL_MS_MIN: u64 = 1_000;
+
+impl Replica {
+    /// Reports the free space on the file system of the data directory, if that is known.
+    pub fn set_free_disk_bytes(&mut self, bytes: Option<u64>) {
+        self.compactor.set_free_bytes(bytes);
+    }
+
+    /// What this replica reports about itself.
+    pub(super) fn health(&self) -> Health {
+        let (policy, view) = (self.snapshots.policy(), self.snapshot_view());
+        Health {
+            database: policy.database_state(&view),
+            is_unrecoverable: self.compactor.is_recoverable(policy, &view) == Some(false),
+            has_stuck_callbacks: self.has_stuck_log_callback() || policy.saver.is_hung(view.now),
+            waits_for_disk: self.node().is_some_and(|node| !node.is_written()),
+            has_faulty_link: self.links.is_suspected(),
+        }
+    }
+
+    pub(super) fn is_recoverable(&self) -> Option<bool> {
+        self.node()
+            .and(self.compactor.is_recoverable(self.snapshots.policy(), &self.snapshot_view()))
+    }
+
+    /// This replica can neither save nor recover until its host or its disk continues.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.has_stuck_log_callback() || self.disk.has_stalled_for(self.stuck_after_ms())
+    }
+
+    fn stuck_after_ms(&self) -> u64 {
+        self.config.timing.slow_member_ms.max(STALL_MS_MIN)
+    }
+
+    // The callbacks.
+
+    pub(super) fn has_stuck_log_callback(&self) -> bool {
+        self.callbacks.stalled_ms() >= self.stuck_after_ms()
+    }
+
+    /// Whether another replica should lead because of this one's log callbacks. A shard whose leader
+    /// is not announced serves nobody, so the wait is short then.
+    pub(super) fn is_held_up_by_host(&self, unannounced_ms: Option<u64>) -> bool {
+        let Some(unannounced_ms) = unannounced_ms else { return self.has_stuck_log_callback() };
+        let stalled_ms = self.callbacks.stalled_ms().min(unannounced_ms);
+        let is_behind = !self.dispatcher.streams().is_idle();
+        stalled_ms >= STALL_MS_MIN.max(2 * self.election_timeout.ms())
+            || is_behind && unannounced_ms >= self.stuck_after_ms()
+    }
+
+    // The links.
+
+    pub(super) fn check_links(&mut self, elapsed_ms: u64) {
+        let (election_ms, now) = (self.election_timeout.ms(), self.now());
+        let Some(seen) = self.followers().map(|followers| followers.replication()) else {
+            let has_leader = self.node().is_some_and(|node| node.leader().is_some());
+            return self.links.tick_follower(has_leader, election_ms, now);
+        };
+        if let Some(text) = self.links.tick_leader(seen, (elapsed_ms, election_ms), now) {
+            self.log(Severity::Warning, text);
+            self.step_down();
+        }
+    }
+
+    // The disk.
+
+    pub(super) fn has_stalled_disk(&self) -> bool {
+        self.disk.has_stalled_for(self.election_timeout.ms())
+    }
+
+    pub(super) fn check_disk_writes(&mut self) {
+        let Some(held_up_at) = self.node().map(Node::held_up_at) else { return };
+        self.disk.tick(held_up_at);
+        let reason = self.disk.reason_to_step_down(self.election_timeout.ms());
+        if let Some(text) = reason.filter(|_| self.leads()) {
+            self.log(Severity::Warning, text);
+            self.step_down();
+        }
+    }
+
+    /// Reports failed reads. A leader that cannot read entries for a follower can still serve, and
+    /// the majority may need it, so it requests a transfer instead of stepping down.
+    pub(super) fn check_disk_reads(&mut self) {
+        let node = self.node().filter(|_| self.disk.may_retry_read(self.now()));
+        if let Some(unread) = node.and_then(Node::take_unread) {
+            let severity = if unread.is_passing { Severity::Warning } else { Severity::Error };
+            let text = format!("cannot read the entries that a member needs: {}", unread.error);
+            self.remind("read for member", "", severity, text);
+            let voters = self.followers().map(|it| it.voters()).unwrap_or_default();
+            if let Some(to) = self.disk.read_failed(&unread, &voters, self.now()) {
+                let text = format!(
+                    "requesting a leadership transfer to {to}, which has those entries; once \
+                     another process leads and all replicas vote, stop this one, move its \
+                     raft.data_dir away and start it again"
+                );
+                self.log(Severity::Error, text);
+                self.set_preferred(Some(to));
+            }
+        }
+        // Taking the error allows another attempt.
+        if let Some(error) = self.node().and_then(|node| node.log().take_put_off()) {
+            let text = format!("cannot read the entries to deliver: {error}; retrying");
+            self.remind("read to deliver", "", Severity::Warning, text);
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! A follower's progress over time, as its leader sees it. Answering heartbeats is not progress.
+
+use crate::ids::{LogIndex, Time};
+use crate::types::assessment::Replication;
+
+/// A follower that has kept up stays current for this long, so that a burst changes nothing.
+const GRACE_MS: u64 = 1_500;
+
+/// One tick's observation.
+#[derive(Clone, Copy, Debug)]
+pub struct Observation {
+    pub matched: LogIndex,
+    /// The leader's last entry and its commit index.
+    pub last: LogIndex,
+    pub commit: LogIndex,
+    /// It has acknowledged what was committed a moment ago.
+    pub keeps_up: bool,
+    /// What its host has been given, once it has reported.
+    pub delivered: Option<LogIndex>,
+}
+
+/// Lasts for one leadership and one incarnation of the follower, across reconnections.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FollowerProgress {
+    matched: LogIndex,
+    /// Since when entries have been outstanding without any acknowledgement.
+    waiting_since: Option<Time>,
+    kept_up_at: Option<Time>,
+    /// The commit index at the first observation.
+    replay_target: Option<LogIndex>,
+    has_replayed: bool,
+}
+
+impl FollowerProgress {
+    pub fn observe(&mut self, seen: Observation, now: Time) {
+        let unchanged = self.waiting_since.filter(|_| seen.matched == self.matched);
+        self.waiting_since = (seen.matched < seen.last).then(|| unchanged.unwrap_or(now));
+        self.matched = seen.matched;
+        if seen.keeps_up {
+            self.kept_up_at = Some(now);
+        }
+        let target = *self.replay_target.get_or_insert(seen.commit);
+        self.has_replayed |= seen.delivered >= Some(target);
+    }
+
+    /// It is given a log start, so its host has to reach `index` before it counts again.
+    pub fn expect_replay(&mut self, index: LogIndex) {
+        (self.replay_target, self.has_replayed) = (Some(index), false);
+    }
+
+    /// For how long it has lacked entries and acknowledged none.
+    pub fn stopped_ms(&self, now: Time) -> u64 {
+        self.waiting_since.map_or(0, |since| now.millis_since(since))
+    }
+
+    pub fn replication(&self, election_ms: u64, now: Time) -> Replication {
+        if self.stopped_ms(now) >= GRACE_MS.max(2 * election_ms) {
+            Replication::Stopped
+        } else if self.kept_up_at.is_some_and(|at| now.millis_since(at) < GRACE_MS) {
+            Replication::Current
+        } else {
+            Replication::Behind
+        }
+    }
+
+    /// Its host has reached the log once. From then on it may lag, as long as it makes progress.
+    pub fn has_replayed(&self) -> bool {
+        self.has_replayed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(progress: &mut FollowerProgress, ms: u64, matched: u64, last: u64) -> Replication {
+        let (keeps_up, now) = (matched + 10 >= last, Time(0).plus_millis(ms));
+        let (matched, last) = (LogIndex(matched), LogIndex(last));
+        let delivered = Some(LogIndex(matched.0 / 2));
+        progress.observe(Observation { matched, last, commit: last, keeps_up, delivered }, now);
+        progress.replication(300, now)
+    }
+
+    #[test]
+    fn a_burst_is_tolerated_and_a_lasting_lag_or_a_stop_is_not() {
+        let mut it = FollowerProgress::default();
+        assert_eq!(after(&mut it, 0, 50, 100), Replication::Behind);
+        assert_eq!(after(&mut it, 100, 100, 100), Replication::Current);
+        assert!(!it.has_replayed());
+        assert_eq!(after(&mut it, 60_000, 100, 100), Replication::Current, "idle is not stopped");
+        assert_eq!(after(&mut it, 61_000, 200, 900), Replication::Current);
+        assert!(it.has_replayed(), "although it is far behind the log's present end");
+        assert_eq!(after(&mut it, 62_000, 300, 900), Replication::Behind);
+        assert_eq!(after(&mut it, 64_000, 300, 900), Replication::Stopped);
+        assert_eq!(after(&mut it, 64_100, 895, 900), Replication::Current);
+    }
+}

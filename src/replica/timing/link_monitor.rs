@@ -1,0 +1,136 @@
+//! Detects a leader whose heartbeats arrive and whose entries do not, as on a path that drops large
+//! packets. Raft alone would keep such a leader for ever.
+
+use std::collections::BTreeMap;
+
+use crate::ids::{LogIndex, ProcessId, Time};
+
+/// The transport replaces a link whose bulk connections stand still for three seconds, and that
+/// deserves a chance first.
+const PATIENCE_MS: u64 = 6_000;
+const PATIENCE_TIMEOUTS: u64 = 8;
+
+/// The patience doubles with each step-down that no commit has followed, up to this often.
+const DOUBLINGS_MAX: u32 = 4;
+
+/// This much of an entry that is still arriving counts as progress. Less may be small packets only.
+const PROGRESS_BYTES: u64 = 64 << 10;
+
+/// If no other replica leads within this many election timeouts, this one campaigns again.
+const ABSTENTION_TIMEOUTS: u64 = 10;
+
+/// One tick of a leader that has uncommitted entries.
+pub struct Observation {
+    pub commit: LogIndex,
+    /// A majority is connected, grants credit and does not wait for a disk.
+    pub is_majority_ready: bool,
+    /// What has arrived on the link to each voter that lacks the next entry to commit.
+    pub arrived_bytes: Vec<(ProcessId, u64)>,
+}
+
+/// Outlives a term, because a leader that loses its links is usually elected again.
+#[derive(Debug, Default)]
+pub struct LinkMonitor {
+    commit: LogIndex,
+    stalled_ms: u64,
+    arrived_bytes: BTreeMap<ProcessId, u64>,
+    step_downs: u32,
+    /// While the link is suspected: when a leader was last known.
+    suspected: Option<Time>,
+}
+
+impl LinkMonitor {
+    /// Returns the message to log if the leader must step down.
+    pub fn tick_leader(
+        &mut self,
+        seen: Option<Observation>,
+        (elapsed_ms, election_ms): (u64, u64),
+        now: Time,
+    ) -> Option<String> {
+        let Some(seen) = seen else {
+            (self.stalled_ms, self.step_downs) = (0, 0);
+            return None;
+        };
+        let mut has_progress = std::mem::replace(&mut self.commit, seen.commit) != seen.commit;
+        for (process, bytes) in seen.arrived_bytes {
+            let before = self.arrived_bytes.entry(process).or_insert(bytes);
+            // A new link counts from zero.
+            let has_grown = bytes >= *before + PROGRESS_BYTES;
+            if has_grown || bytes < *before {
+                *before = bytes;
+            }
+            has_progress |= has_grown;
+        }
+        if has_progress {
+            self.stalled_ms = 0;
+        } else if seen.is_majority_ready {
+            self.stalled_ms += elapsed_ms;
+        }
+        let patience_ms = PATIENCE_MS.max(PATIENCE_TIMEOUTS * election_ms);
+        if self.stalled_ms < patience_ms << self.step_downs.min(DOUBLINGS_MAX) {
+            return None;
+        }
+        (self.step_downs, self.suspected) = (self.step_downs + 1, Some(now));
+        Some(format!(
+            "stepping down: no entry has reached a majority for {} ms, although heartbeats arrive; \
+             check the MTU of the paths from this machine, and firewalls that drop large packets",
+            std::mem::take(&mut self.stalled_ms)
+        ))
+    }
+
+    pub fn tick_follower(&mut self, has_leader: bool, election_ms: u64, now: Time) {
+        if has_leader {
+            self.stalled_ms = 0;
+            self.suspected = self.suspected.map(|_| now);
+        }
+        self.suspected.take_if(|at| now.millis_since(*at) >= ABSTENTION_TIMEOUTS * election_ms);
+    }
+
+    /// Logs have arrived from another leader.
+    pub fn logs_received(&mut self) {
+        self.suspected = None;
+    }
+
+    /// This replica should neither campaign nor be preferred.
+    pub fn is_suspected(&self) -> bool {
+        self.suspected.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of seconds after which the leader steps down, if it does within a minute.
+    fn seconds(monitor: &mut LinkMonitor, is_ready: bool, bytes_per_s: u64) -> Option<u64> {
+        (1..60).find(|second| {
+            let arrived_bytes = vec![(ProcessId(1), second * bytes_per_s)];
+            let seen =
+                Observation { commit: LogIndex(0), is_majority_ready: is_ready, arrived_bytes };
+            monitor.tick_leader(Some(seen), (1_000, 300), Time(0)).is_some()
+        })
+    }
+
+    #[test]
+    fn only_a_stall_without_another_explanation_ends_a_leadership() {
+        assert_eq!(seconds(&mut LinkMonitor::default(), false, 0), None);
+        assert_eq!(seconds(&mut LinkMonitor::default(), true, 20_000), None);
+        let mut monitor = LinkMonitor::default();
+        assert_eq!(seconds(&mut monitor, true, 100), Some(6));
+        assert_eq!(seconds(&mut monitor, true, 100), Some(12));
+    }
+
+    #[test]
+    fn the_suspicion_lasts_until_logs_arrive_or_no_other_replica_leads() {
+        let mut monitor = LinkMonitor::default();
+        seconds(&mut monitor, true, 0).unwrap();
+        monitor.tick_follower(true, 300, Time(0).plus_millis(60_000));
+        monitor.tick_follower(false, 300, Time(0).plus_millis(62_000));
+        assert!(monitor.is_suspected());
+        monitor.tick_follower(false, 300, Time(0).plus_millis(63_000));
+        assert!(!monitor.is_suspected());
+        seconds(&mut monitor, true, 0).unwrap();
+        monitor.logs_received();
+        assert!(!monitor.is_suspected());
+    }
+}

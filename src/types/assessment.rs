@@ -1,0 +1,280 @@
+//! Which voters the shard can count on, and how many failures it survives.
+//!
+//! The status, the metrics and the guards of commands all use this one judgement. It is a pure
+//! function of what the members have reported to their leader.
+
+use std::fmt;
+
+use super::ids::ProcessId;
+use super::snapshot::DatabaseState;
+
+/// What a member reports about itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Health {
+    /// The state of its host's database.
+    pub database: DatabaseState,
+    /// It has a data directory that could not rebuild its database after a restart.
+    pub is_unrecoverable: bool,
+    /// A callback has not returned for `raft.slow_member_ms`, or a save makes no progress.
+    pub has_stuck_callbacks: bool,
+    /// It has entries that are not on its disk yet.
+    pub waits_for_disk: bool,
+    /// It has stepped down because its entries did not arrive, and has received none since.
+    pub has_faulty_link: bool,
+}
+
+/// How a member follows the leader's Raft log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replication {
+    /// It has what was committed a moment ago.
+    Current,
+    /// It is further behind.
+    Behind,
+    /// It lacks entries, and has stopped acknowledging them.
+    Stopped,
+}
+
+/// What the leader knows about one process that votes or should vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct VoterFacts {
+    /// The process.
+    pub process: ProcessId,
+    /// The configuration names it as a voter, and it is not being removed.
+    pub is_configured: bool,
+    /// It has been heard within an election timeout.
+    pub is_connected: bool,
+    /// It has announced its shutdown.
+    pub is_shutting_down: bool,
+    /// Its connected incarnation is a voter in Raft.
+    pub votes: bool,
+    /// How it follows the log.
+    pub replication: Replication,
+    /// Its host has yet to reach the logs that were committed when it joined this leader.
+    pub is_replaying: bool,
+    /// Its last report.
+    pub health: Health,
+}
+
+/// Why a voter does not count. `Display` gives a phrase that follows its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    /// See [`VoterFacts::is_connected`].
+    NotConnected,
+    /// See [`VoterFacts::is_shutting_down`].
+    ShuttingDown,
+    /// See [`Health::has_stuck_callbacks`].
+    StuckCallbacks,
+    /// See [`Replication::Stopped`].
+    NoProgress,
+    /// It has not been promoted yet.
+    NotVoting,
+    /// See [`Replication::Behind`].
+    Behind,
+    /// Its database is diverged, missing or loading.
+    Database(DatabaseState),
+    /// See [`VoterFacts::is_replaying`].
+    Replaying,
+    /// See [`Health::is_unrecoverable`].
+    NotRecoverable,
+}
+
+impl fmt::Display for Shortfall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotConnected => "is not connected",
+            Self::ShuttingDown => "is shutting down",
+            Self::StuckCallbacks => "has a callback that does not return",
+            Self::NoProgress => "does not acknowledge entries",
+            Self::NotVoting => "does not vote yet",
+            Self::Behind => "is catching up with the log",
+            Self::Database(DatabaseState::Diverged) => "has a diverged database",
+            Self::Database(DatabaseState::Loading) => "is loading a snapshot",
+            Self::Database(_) => "has no complete database",
+            Self::Replaying => "is replaying the log",
+            Self::NotRecoverable => "cannot rebuild its database from its data directory",
+        })
+    }
+}
+
+impl VoterFacts {
+    /// The most fundamental reason why it does not count, if there is one.
+    fn shortfall(&self) -> Option<Shortfall> {
+        let Health { database, is_unrecoverable, has_stuck_callbacks, .. } = self.health;
+        let is_usable = matches!(database, DatabaseState::Clean | DatabaseState::Speculative);
+        Some(match self.replication {
+            _ if !self.is_connected => Shortfall::NotConnected,
+            _ if self.is_shutting_down => Shortfall::ShuttingDown,
+            _ if has_stuck_callbacks => Shortfall::StuckCallbacks,
+            Replication::Stopped => Shortfall::NoProgress,
+            _ if !self.votes => Shortfall::NotVoting,
+            Replication::Behind => Shortfall::Behind,
+            _ if !is_usable => Shortfall::Database(database),
+            _ if self.is_replaying => Shortfall::Replaying,
+            _ if is_unrecoverable => Shortfall::NotRecoverable,
+            Replication::Current => return None,
+        })
+    }
+}
+
+/// The judgement of one voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Voter {
+    /// The process.
+    pub process: ProcessId,
+    /// See [`VoterFacts::is_configured`].
+    pub is_configured: bool,
+    /// `None` if it counts.
+    pub shortfall: Option<Shortfall>,
+}
+
+impl Voter {
+    /// It helps to commit, even if its database does not count.
+    fn holds_log(&self) -> bool {
+        use Shortfall::{Database, NotRecoverable, Replaying};
+        matches!(self.shortfall, None | Some(Database(_) | Replaying | NotRecoverable))
+    }
+}
+
+/// How many more processes may fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Survives {
+    /// This many voters may fail, and the others still commit.
+    pub log: usize,
+    /// This many may fail, and a voter that counts remains.
+    pub databases: usize,
+}
+
+/// The judgement of a shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Assessment {
+    /// The processes that vote or should vote, including the leader.
+    pub voters: Vec<Voter>,
+    /// The number of voters that a commit needs.
+    pub quorum: usize,
+}
+
+impl Assessment {
+    /// Judges each of `voters`.
+    pub fn new(voters: impl IntoIterator<Item = VoterFacts>, quorum: usize) -> Self {
+        let judge = |facts: VoterFacts| Voter {
+            process: facts.process,
+            is_configured: facts.is_configured,
+            shortfall: facts.shortfall(),
+        };
+        Self { voters: voters.into_iter().map(judge).collect(), quorum }
+    }
+
+    /// Whether `process` is a voter that counts.
+    pub fn counts(&self, process: ProcessId) -> bool {
+        self.counted().any(|it| it == process)
+    }
+
+    /// Every configured voter counts.
+    pub fn is_healthy(&self) -> bool {
+        self.voters.iter().all(|voter| !voter.is_configured || voter.shortfall.is_none())
+    }
+
+    /// The number of replicas that may be lost with their disks, after which the others still
+    /// serve and have every committed log.
+    pub fn tolerance(&self) -> usize {
+        self.counted().count().saturating_sub(self.quorum)
+    }
+
+    /// The same for the Raft log and for the databases separately.
+    pub fn survives(&self) -> Survives {
+        let logs = self.voters.iter().filter(|voter| voter.holds_log()).count();
+        let databases = self.counted().count().saturating_sub(1);
+        Survives { log: logs.saturating_sub(self.quorum), databases }
+    }
+
+    /// Whether a quorum of voters that count remains without `process`.
+    ///
+    /// # Errors
+    /// The voters that are missing for it.
+    pub fn can_stop(&self, process: ProcessId) -> Result<(), String> {
+        let remaining = self.counted().filter(|&it| it != process).count();
+        if remaining >= self.quorum {
+            return Ok(());
+        }
+        let others = self.voters.iter().filter(|voter| voter.process != process);
+        let causes: String = others
+            .filter_map(|it| Some(format!("; {} {}", it.process.name(), it.shortfall?)))
+            .collect();
+        Err(format!(
+            "without {}, the shard could count on {remaining} of the {} voters that a quorum \
+             needs{causes}",
+            process.name(),
+            self.quorum
+        ))
+    }
+
+    fn counted(&self) -> impl Iterator<Item = ProcessId> + '_ {
+        self.voters.iter().filter(|voter| voter.shortfall.is_none()).map(|voter| voter.process)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sound(process: u16) -> VoterFacts {
+        VoterFacts {
+            process: ProcessId(process),
+            is_configured: true,
+            is_connected: true,
+            is_shutting_down: false,
+            votes: true,
+            replication: Replication::Current,
+            is_replaying: false,
+            health: Health { database: DatabaseState::Speculative, ..Health::default() },
+        }
+    }
+
+    fn with_third(change: fn(&mut VoterFacts)) -> Assessment {
+        let mut third = sound(2);
+        change(&mut third);
+        Assessment::new([sound(0), sound(1), third], 2)
+    }
+
+    #[test]
+    fn a_voter_counts_only_if_every_condition_holds() {
+        let whole = with_third(|_| ());
+        assert!(whole.is_healthy() && whole.can_stop(ProcessId(0)).is_ok());
+        assert_eq!((whole.tolerance(), whole.survives()), (1, Survives { log: 1, databases: 2 }));
+
+        type Case = (fn(&mut VoterFacts), Shortfall, usize);
+        let diverged = Shortfall::Database(DatabaseState::Diverged);
+        let cases: [Case; 9] = [
+            (|it| it.is_connected = false, Shortfall::NotConnected, 0),
+            (|it| it.is_shutting_down = true, Shortfall::ShuttingDown, 0),
+            (|it| it.health.has_stuck_callbacks = true, Shortfall::StuckCallbacks, 0),
+            (|it| it.replication = Replication::Stopped, Shortfall::NoProgress, 0),
+            (|it| it.votes = false, Shortfall::NotVoting, 0),
+            (|it| it.replication = Replication::Behind, Shortfall::Behind, 0),
+            (|it| it.health.database = DatabaseState::Diverged, diverged, 1),
+            (|it| it.is_replaying = true, Shortfall::Replaying, 1),
+            (|it| it.health.is_unrecoverable = true, Shortfall::NotRecoverable, 1),
+        ];
+        for (change, shortfall, log) in cases {
+            let shard = with_third(change);
+            assert_eq!(shard.voters[2].shortfall, Some(shortfall));
+            assert_eq!((shard.tolerance(), shard.survives()), (0, Survives { log, databases: 1 }));
+            assert!(!shard.is_healthy() && shard.can_stop(ProcessId(2)).is_ok());
+            assert!(shard.can_stop(ProcessId(0)).unwrap_err().ends_with(&shortfall.to_string()));
+        }
+    }
+
+    #[test]
+    fn a_voter_that_is_being_removed_is_not_required() {
+        assert!(with_third(|it| (it.is_configured, it.is_connected) = (false, false)).is_healthy());
+    }
+
+    #[test]
+    fn a_shard_of_one_or_two_is_healthy_and_can_spare_no_voter() {
+        for voters in 1..=2 {
+            let shard = Assessment::new((0..voters).map(sound), voters.into());
+            assert!(shard.is_healthy() && shard.can_stop(ProcessId(0)).is_err());
+            assert!(shard.can_stop(ProcessId(7)).is_ok(), "a learner can be stopped");
+        }
+    }
+}
