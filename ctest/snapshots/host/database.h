@@ -1,4 +1,4 @@
-// A database without undo that can compare itself with a replay of the committed log.
+// A database that can compare itself with a replay of the committed log.
 #ifndef SNAPSHOTS_DATABASE_H
 #define SNAPSHOTS_DATABASE_H
 
@@ -51,6 +51,14 @@ class Database {
     const Lock lock(mutex_);
     batch->executed_on = tables_[partition].contents;
     tables_[partition].contents = batch->applied_to(batch->executed_on);
+  }
+
+  // Like `execute`, but the transactions take effect only if `submit` accepts their log.
+  template <typename Submit>
+  void execute_or_undo(uint32_t partition, Batch* batch, Submit submit) {
+    const Lock lock(mutex_);
+    batch->executed_on = tables_[partition].contents;
+    if (submit()) tables_[partition].contents = batch->applied_to(batch->executed_on);
   }
 
   void deliver(uint32_t partition, uint64_t slot, const char* log, size_t length, bool is_own) {
@@ -113,6 +121,13 @@ class Database {
   void declare_true() {
     const Lock lock(mutex_);
     for (Table& table : tables_) table.replayed = table.contents;
+  }
+
+  // The number of logs that the tables include.
+  uint64_t logs() const {
+    uint64_t logs = 0;
+    for (const Table& table : tables()) logs += table.slot;
+    return logs;
   }
 
   std::vector<Table> tables() const {

@@ -35,11 +35,14 @@ class Knobs {
       {"c_api", 0},      // Register the C callbacks, which see the bytes without any framing.
       {"pause", 0},      // Register the pause and resume callbacks.
       {"persisted", 0},  // Claim that the host's own files include this slot.
+      {"eager", 0},      // Execute and submit on every partition right after setup2, as Mako does.
+      {"undo", 0},       // Take those transactions back if their logs are refused.
       // Read at every use.
       {"rate", 0},           // Logs per second and partition, while this process leads.
       {"log_bytes", 16384},  // The size of a log.
       {"late_submit", 0},    // Submit the open batches after stepping down, as stock Mako does.
       {"ballast", 100000},   // Bytes added to each part of a snapshot, and checked by a load.
+      {"apply_ms", 0},       // The duration of a follower's log callback.
       {"save_ms", 50},       // The duration of a save.
       {"load_ms", 100},      // The duration of a load.
       {"history", 0},        // Remember each table after every log, for `recall_slot`.

@@ -98,6 +98,7 @@ class Host {
     }
     raft_impl::register_leader_election_callback([this](int code) {
       step_downs_ += code != 1 && workers_.leads();
+      if (code == 1) inherited_logs_ = database_.logs();
       workers_.set_leading(code == 1);
     });
 #ifndef EARLIER_LIBRARY
@@ -105,6 +106,23 @@ class Host {
       raft_impl::register_pause_callbacks([this] { pause(); }, [this] { resume(); });
     }
 #endif
+  }
+
+  // Does not wait to be told that this process leads, so the database may still be empty.
+  void execute_if_eager() {
+    if (!knobs_["eager"]) return;
+    for (uint32_t partition = 0; partition < partitions_; ++partition) {
+      Batch batch{0, {{1, 2, 3, 4}}};
+      const char* log = reinterpret_cast<const char*>(&batch);
+      if (knobs_["undo"]) {
+        database_.execute_or_undo(partition, &batch, [&] {
+          return mako_raft_submit(log, sizeof batch, partition, nullptr, nullptr) == MAKO_RAFT_OK;
+        });
+      } else {
+        database_.execute(partition, &batch);
+        raft_impl::add_log_to_nc(log, sizeof batch, partition, 0);
+      }
+    }
   }
 
   void print_state() const {
@@ -136,6 +154,7 @@ class Host {
     field("lost", lost);
     field("leads", workers_.leads() && raft_impl::is_replication_leader(0));
     field("step_downs", step_downs_);
+    field("inherited_logs", inherited_logs_);
     field("complete", raft_impl::get_database_state(0) == 1);
     field("saving", saving_);
     field("loading", loading_);
@@ -163,6 +182,7 @@ class Host {
         require(saving_ + loading_ == 0, "a log is delivered during a save or a load");
 #endif
         knobs_.wait_until_zero("hold_apply");
+        if (!is_own) std::this_thread::sleep_for(std::chrono::milliseconds(knobs_["apply_ms"]));
         database_.deliver(partition, slot, log, length, is_own);
         if (knobs_["history"]) database_.remember(partition);
         if (is_own) gaps_.committed();
@@ -249,6 +269,7 @@ class Host {
   std::atomic<uint64_t> saving_{0}, loading_{0};                        // Running callbacks.
   std::atomic<uint64_t> saves_{0}, loads_{0}, pauses_{0}, resumes_{0};  // Calls begun.
   std::atomic<uint64_t> step_downs_{0};
+  std::atomic<uint64_t> inherited_logs_{0};  // In the database when it was last told that it leads.
   mako_raft_status last_status_ = MAKO_RAFT_OK;
   uint64_t recalled_ = 0;
 };
@@ -271,6 +292,7 @@ int main(int argc, char** argv) {
   host.obey(line);
   host.register_callbacks();
   require(raft_impl::setup2() == 0, "setup2 failed");
+  host.execute_if_eager();
   for (host.print_state(); std::getline(std::cin, line); host.print_state()) host.obey(line);
   return host.shut_down();
 }

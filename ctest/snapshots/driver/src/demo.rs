@@ -1,11 +1,12 @@
 //! The main job as a timeline: replicate, fail over, compact, and rebuild the former leader.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::shard::{Plan, MIB};
 
-pub fn run(plan: Plan) {
+/// Returns how long the former leader took from its start to a complete database.
+pub fn run(plan: Plan) -> Duration {
     println!(
         "Three processes on this machine replicate a shard with 6 partitions, with logs on disk.\n\
          Like Mako, the host executes transactions before it submits them, and cannot undo them.\n"
@@ -28,14 +29,17 @@ pub fn run(plan: Plan) {
     shard.await_compaction();
     shard.say("p1 and p2 have stored a snapshot and compacted the entries that localhost lacks");
 
+    let restarted = Instant::now();
     shard.start(0);
     shard.say("localhost is started again");
     shard.wait("the recovery", || {
         shard[0].number("/snapshot/counters/fetches") > 0 && shard[0].get("complete") == 1
     });
+    let recovery = restarted.elapsed();
     assert!(shard[0].get("loads") > 0);
     let bytes = shard[0].number("/snapshot/stored/bytes");
     shard.say(&format!("localhost has fetched and loaded a snapshot of {bytes} bytes"));
+    shard.say(&format!("its recovery took {} ms", recovery.as_millis()));
     shard.wait("the transfer back", || shard[0].get("leads") == 1);
     let refused = shard[stand_in].get("refused");
     shard
@@ -55,4 +59,5 @@ pub fn run(plan: Plan) {
     }
     shard.all().rev().for_each(|i| shard[i].shut_down());
     println!("\nAll three databases are equal, and each equals a replay of the committed log.");
+    recovery
 }

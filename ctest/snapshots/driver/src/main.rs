@@ -2,6 +2,7 @@
 //!
 //! - `replica.rs`: one host process and its files
 //! - `shard.rs`: the processes of a shard, and the waits and checks that tests share. Start here
+//! - `status.rs`: the result of `mako-raft status`
 //! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
@@ -15,6 +16,7 @@ mod process;
 mod replica;
 mod shard;
 mod soak;
+mod status;
 
 use std::process::ExitCode;
 
@@ -49,7 +51,7 @@ fn run(arguments: &[&str]) -> Option<()> {
     let plan = Plan::new(host.into(), tool.into());
     match *command {
         ["test", wanted] => cases::all().find(|(name, _)| *name == wanted)?.1(plan),
-        ["demo"] => demo::run(plan),
+        ["demo"] => _ = demo::run(plan),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
         ["backups", place] => soak::backups::run(plan.storage(storage(place)?), 50),
         ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {

@@ -55,6 +55,10 @@ impl Replica {
         self.status_address.set_ip(address.into());
     }
 
+    pub fn status_port(&self) -> u16 {
+        self.status_address.port()
+    }
+
     /// Where its peers reach it.
     pub fn address(&self) -> String {
         format!("{}:{}", self.status_address.ip(), self.status_address.port() - STATUS_PORT_OFFSET)
@@ -117,6 +121,11 @@ impl Replica {
     /// Kills the process and removes its data directory.
     pub fn wipe(&mut self) {
         self.kill();
+        self.remove_data_dir();
+    }
+
+    pub fn remove_data_dir(&self) {
+        assert!(self.process.is_none(), "{} is running", self.name);
         if self.data_dir().exists() {
             fs::remove_dir_all(self.data_dir()).unwrap();
         }

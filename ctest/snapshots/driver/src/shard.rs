@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::network::Network;
 use crate::replica::{Replica, STATUS_PORT_OFFSET};
+use crate::status::Status;
 
 pub const MIB: u64 = 1 << 20;
 
@@ -233,6 +234,12 @@ impl Shard {
         self.plan.settings.insert(key, value);
     }
 
+    /// Sets knobs on the replicas that are up, and for later starts.
+    pub fn set_knobs(&mut self, knobs: &str) {
+        self.plan.knobs = format!("{} {knobs}", self.plan.knobs);
+        self.tell_all(knobs);
+    }
+
     /// A file in the directory in which the replicas and the commands run.
     pub fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
@@ -327,7 +334,13 @@ impl Shard {
     }
 
     pub fn restart_all(&mut self) {
+        self.restart_all_without_disks(&[]);
+    }
+
+    /// Kills all replicas, removes the data directories of some, and starts all again.
+    pub fn restart_all_without_disks(&mut self, lost: &[usize]) {
         self.all().for_each(|i| self[i].kill());
+        lost.iter().for_each(|&i| self[i].remove_data_dir());
         self.all().for_each(|i| self.start(i));
     }
 
@@ -350,6 +363,19 @@ impl Shard {
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), Some(expected), "mako-raft {arguments}: {text}");
         text
+    }
+
+    /// Runs `mako-raft status` on the machine of the first replica.
+    pub fn status(&self) -> Status {
+        Status::from_output(&self.try_tool(0, "status -f shard.yml --json"))
+    }
+
+    /// Waits until `mako-raft status` exits with 0, which is the gate of every procedure.
+    #[track_caller]
+    pub fn await_status(&self) -> Status {
+        self.wait_for("mako-raft status to exit with 0", || {
+            Some(self.status()).filter(Status::is_ok)
+        })
     }
 
     #[track_caller]
@@ -505,6 +531,10 @@ impl Drop for Shard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.replicas.iter().for_each(Replica::print_diagnosis);
+            if let Ok(status) = self.tool_command(0, "status -f shard.yml").output() {
+                let text = [status.stdout, status.stderr].concat();
+                eprintln!("\n== mako-raft status\n{}", String::from_utf8_lossy(&text));
+            }
             eprintln!("\nThe files are kept in {}", self.directory.display());
         } else {
             self.replicas.clear();

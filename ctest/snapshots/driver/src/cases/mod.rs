@@ -16,10 +16,13 @@ macro_rules! cases {
 mod backup;
 mod compaction;
 mod damage;
+mod early_logs;
 mod leadership;
 pub mod membership;
 mod network;
 mod operator;
+mod rebuilds;
+mod slow_members;
 mod stalls;
 mod tls;
 
@@ -28,7 +31,10 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         .into_iter()
         .flatten()
         .chain(backup::CASES)
+        .chain(early_logs::CASES)
         .chain(membership::CASES)
+        .chain(rebuilds::CASES)
+        .chain(slow_members::CASES)
         .chain(tls::CASES)
         .chain(network::all())
 }

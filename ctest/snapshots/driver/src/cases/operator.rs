@@ -5,6 +5,7 @@ use crate::shard::{Plan, Storage, MIB};
 cases! {
     the_snapshot_command_stores_a_current_snapshot,
     an_adopted_database_replaces_all_others,
+    an_adopted_database_replaces_another_snapshot_of_the_same_entry,
     force_new_cluster_serves_the_stored_snapshot,
     force_new_cluster_adopts_a_survivor_in_memory,
 }
@@ -49,6 +50,34 @@ fn an_adopted_database_replaces_all_others(plan: Plan) {
     shard.start_load();
     shard.await_commits(MIB);
     shard.converge();
+}
+
+fn an_adopted_database_replaces_another_snapshot_of_the_same_entry(plan: Plan) {
+    let mut shard = plan.unset(&["log_disk_bytes", "on_step_down"]).rate(20).start();
+    // This host never reloads, so only the replica that has not led remains a source.
+    let [former, leader, absent] = shard.roles();
+    shard.await_commits(1);
+    shard.converge();
+    shard.transfer(leader);
+    shard.start_load();
+    shard.await_commits(MIB / 16);
+    shard.converge();
+    shard.tool(absent, &format!("snapshot -f shard.yml -P {}", shard[absent].name()), 0);
+    let index = shard[absent].number("/snapshot/stored/index");
+    shard[absent].kill();
+
+    shard.wait("the loss of the source", || shard[leader].status("/snapshot/sources") == 0);
+    let adopted = shard[leader].tell("execute_unlogged=7 declare_true=1")["tables"].clone();
+    let adopt = format!("snapshot -f shard.yml --adopt -P {} --yes", shard[leader].name());
+    shard.tool(leader, &adopt, 0);
+    assert_eq!(shard[leader].number("/snapshot/stored/index"), index);
+
+    shard.start(absent);
+    shard.await_voters();
+    shard.restart(former);
+    shard.converge();
+    assert_eq!(shard[absent].tell("")["tables"], adopted);
+    shard.await_status();
 }
 
 fn force_new_cluster_serves_the_stored_snapshot(plan: Plan) {

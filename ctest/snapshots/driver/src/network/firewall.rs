@@ -66,6 +66,21 @@ impl Firewall {
         });
     }
 
+    /// Drops the packets above 1400 bytes that host `to` receives from host `from`, as a path with a
+    /// small MTU does if ICMP is blocked. The status port stays reachable.
+    pub fn drop_large_packets(&self, from: usize, to: usize, status_port: u16) {
+        let source = format!("ip saddr {} tcp sport != {status_port}", Network::address(from, 0));
+        let rule = format!("add rule ip test input {source} meta length > 1400 drop");
+        self.network.host(to).run("nft", &rule);
+    }
+
+    /// Removes the rules from all hosts.
+    pub fn clear(&self) {
+        for host in &self.network.hosts {
+            host.run("nft", "flush table ip test");
+        }
+    }
+
     /// Blocks all traffic between host `i` and the others for a while.
     pub fn isolate(&self, i: usize, verdict: Verdict, duration: Duration) {
         let statement = verdict.statement();

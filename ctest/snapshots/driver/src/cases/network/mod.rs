@@ -8,10 +8,11 @@ use crate::network::Network;
 use crate::shard::Shard;
 
 mod faults;
+mod large_packets;
 mod long_links;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [faults::CASES, long_links::CASES].into_iter().flatten()
+    [faults::CASES, large_packets::CASES, long_links::CASES].into_iter().flatten()
 }
 
 fn network() -> Network {
