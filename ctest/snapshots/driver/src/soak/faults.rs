@@ -1,10 +1,13 @@
-//! Random kills, wipes, freezes and leadership transfers under load.
+//! Random kills, wipes, freezes, restarts of the whole shard and leadership transfers under load.
+//!
+//! A fault that destroys data waits only until `mako-raft status` exits with 0, as an operator would.
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
+use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::shard::{Plan, Shard, Storage, MIB};
@@ -12,6 +15,8 @@ use crate::shard::{Plan, Shard, Storage, MIB};
 /// For one replica. The load writes this much in about two minutes.
 const DISK_BYTES: u64 = 128 * MIB;
 const FAULTS_PER_COMPARISON: usize = 8;
+/// The time to save each of the two parts of a snapshot. It changes after every comparison.
+const SAVE_MS: [u64; 4] = [2_500, 400, 10_000, 400];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
@@ -23,13 +28,13 @@ enum Fault {
     WipeTwice,
     Kill,
     KillAll,
+    /// Like `KillAll`, and as many disks are lost as the status has just reported to be survivable.
+    KillAllAndLoseDisks,
 }
 
 struct Soak {
     shard: Shard,
     random: SmallRng,
-    /// The target of the last transfer, which takes leadership back after a fault.
-    preferred: Option<usize>,
 }
 
 pub fn run(plan: Plan, minutes: u64, seed: u64) {
@@ -42,10 +47,12 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
         .set("log_disk_bytes", "1MiB")
         .patience(Duration::from_secs(120))
         .start_compacted();
-    let mut soak = Soak { shard, random: SmallRng::seed_from_u64(seed), preferred: None };
+    let mut soak = Soak { shard, random: SmallRng::seed_from_u64(seed) };
     let end = Instant::now() + Duration::from_secs(60 * minutes);
     let (mut counts, mut disk, mut memory) = (BTreeMap::new(), 0, 0);
-    loop {
+    for save_ms in SAVE_MS.into_iter().cycle() {
+        soak.shard.say(&format!("a save takes {} ms", 2 * save_ms));
+        soak.shard.set_knobs(&format!("save_ms={save_ms}"));
         for _ in 0..FAULTS_PER_COMPARISON {
             *counts.entry(soak.strike()).or_insert(0) += 1;
             for replica in soak.shard.up() {
@@ -54,7 +61,7 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
                 assert!(disk <= DISK_BYTES, "{} uses {disk} bytes of disk", replica.name());
             }
         }
-        soak.await_recovery();
+        soak.shard.await_status();
         let logs = soak.shard.converge();
         soak.shard.say(&format!("the databases are equal after {logs} logs"));
         if Instant::now() >= end {
@@ -72,34 +79,61 @@ impl Soak {
         use Fault::*;
         let storage = self.shard.storage();
         let faults: &[Fault] = match storage {
-            Storage::Disk => &[Transfer, Transfer, Freeze, Wipe, WipeTwice, Kill, Kill, KillAll],
+            Storage::Disk => &[
+                Transfer,
+                Transfer,
+                Freeze,
+                Wipe,
+                Wipe,
+                WipeTwice,
+                Kill,
+                Kill,
+                KillAll,
+                KillAllAndLoseDisks,
+                KillAllAndLoseDisks,
+            ],
             Storage::Memory => &[Transfer, Transfer, Freeze, Wipe, Wipe, WipeTwice],
         };
-        let fault = faults[self.random.gen_range(0..faults.len())];
-        // Faults overlap with the last recovery, unless they could destroy the last source.
-        if matches!((fault, storage), (Wipe | WipeTwice, _) | (Freeze, Storage::Memory)) {
-            self.await_recovery();
+        let fault = *faults.choose(&mut self.random).unwrap();
+        let hits_leader = fault != Transfer && self.random.gen();
+        let position = if hits_leader { 0 } else { self.random.gen_range(1..3) };
+        // Other faults overlap with the last recovery. In memory a frozen replica can lose its
+        // database, because the others compact past it.
+        let needs_status = match fault {
+            Wipe | WipeTwice => true,
+            Freeze => storage == Storage::Memory,
+            KillAllAndLoseDisks => self.random.gen(),
+            Transfer | Kill | KillAll => false,
+        };
+        if needs_status {
+            self.shard.await_status();
         }
         let roles = self.shard.roles();
-        let committed = self.shard[roles[0]].get("logs");
-        let hits_leader = fault != Transfer && self.random.gen();
-        let victim = roles[if hits_leader { 0 } else { self.random.gen_range(1..3) }];
+        let (committed, victim) = (self.shard[roles[0]].get("logs"), roles[position]);
         let role = if hits_leader { "leader" } else { "follower" };
         self.shard.say(&format!("{fault:?}: {} ({role})", self.shard[victim].name()));
         self.apply(fault, victim);
-        self.shard.wait("a leader with all committed logs", || {
-            self.shard[self.shard.leader()].get("logs") > committed
+
+        let inherited = self.shard.wait_for("a leader that commits", || {
+            let state = self.shard[self.shard.leader()].tell("");
+            let [logs, inherited] =
+                ["logs", "inherited_logs"].map(|it| state[it].as_u64().unwrap());
+            (logs > committed.max(inherited)).then_some(inherited)
         });
+        // Under load the number of logs would soon hide a loss.
+        if matches!(fault, KillAll | KillAllAndLoseDisks) || hits_leader && fault != Freeze {
+            assert!(
+                inherited >= committed,
+                "the leader began with {inherited} of {committed} logs"
+            );
+        }
         self.idle(2_000);
         fault
     }
 
     fn apply(&mut self, fault: Fault, victim: usize) {
         match fault {
-            Fault::Transfer => {
-                self.shard.transfer(victim);
-                self.preferred = Some(victim);
-            }
+            Fault::Transfer => self.shard.transfer(victim),
             Fault::Freeze => {
                 self.shard[victim].set_frozen(true);
                 self.idle(8_000);
@@ -122,27 +156,17 @@ impl Soak {
                 self.shard.start(victim);
             }
             Fault::KillAll => self.shard.restart_all(),
+            Fault::KillAllAndLoseDisks => {
+                let count = self.shard.status().failure_tolerance() as usize;
+                let lost: Vec<_> = self.shard.all().cycle().skip(victim).take(count).collect();
+                self.shard.say(&format!("losing {count} of the disks"));
+                self.shard.restart_all_without_disks(&lost);
+            }
         }
     }
 
     /// Lets the next step fall at a random point of the saves and loads.
     fn idle(&mut self, longest_ms: u64) {
         sleep(Duration::from_millis(self.random.gen_range(0..longest_ms)));
-    }
-
-    /// Waits until a majority and a snapshot source would survive the loss of any replica.
-    fn await_recovery(&self) {
-        let shard = &self.shard;
-        shard.await_voters();
-        shard.wait("two clean followers", || {
-            let [leader, followers @ ..] = shard.roles();
-            let logs = shard[leader].get("logs");
-            let is_current = |i: usize| {
-                shard[i].status("/database_state") == "clean" && shard[i].get("logs") >= logs
-            };
-            // In memory, a pending transfer would make one of the followers speculative.
-            (shard.storage() == Storage::Disk || self.preferred.is_none_or(|i| i == leader))
-                && followers.into_iter().all(is_current)
-        });
     }
 }
