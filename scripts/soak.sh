@@ -18,8 +18,8 @@
 # Or snapshots with a host like Mako (scripts/soak_snapshots.sh lists the options):
 #   scripts/soak.sh --backups            fifty backups under load, each restored and checked
 #   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
-#   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes and transfers (default 30)
-#   scripts/soak.sh --upgrade            a rolling upgrade from commit d8e1c2c, and a rollback
+#   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes, transfers and restarts of the shard (default 30)
+#   scripts/soak.sh --upgrade            a rolling upgrade from each of the commits d8e1c2c and d6cc33e, and a rollback
 # Each of these three takes --rtt MS, which puts emulated links with that round trip between the replicas.
 #
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]

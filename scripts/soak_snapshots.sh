@@ -5,20 +5,23 @@
 #       A wiped follower recovers a 1 GB database under 50 MB/s. Needs 4 GB of memory, 40 GB in
 #       $TMPDIR and an otherwise idle machine.
 #   scripts/soak.sh --faults [disk|memory] [pause|reload] [MINUTES] [--seed N]
-#       Random kills, wipes, freezes and transfers (default 30 minutes). The variants run side by side.
+#       Random kills, wipes, freezes, transfers and restarts of the whole shard, with fast and slow
+#       saves (default 30 minutes). The variants run side by side.
 #   scripts/soak.sh --backups [disk|memory]
 #       Fifty backups under load and compaction, each restored and compared with the committed log.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
-#       A rolling upgrade and a rollback. The earlier version (default d8e1c2c) is built from the git
-#       history, or in the given source directory.
+#       A rolling upgrade and a rollback. The earlier version (by default d8e1c2c and then d6cc33e) is
+#       built from the git history, or in the given source directory.
 #
 # Without a choice of variant, all variants run. With --rtt MS, each mode but --backups runs its replicas on emulated
 # links with that round trip; the exit status is 77 if this machine does not allow the emulation.
+# With --debug, the debug build of the tests is used instead of a release build. Several calls may run at the same time.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 
-mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) from=d8e1c2c rtt=
+mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
+releases=(d8e1c2c d6cc33e) build_type=Release cargo_profile=release
 case $mode in
   --recovery | --backups | --faults | --upgrade) shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
@@ -26,6 +29,7 @@ esac
 while [ $# -gt 0 ]; do
   case $mode:$1 in
     *:disk | *:memory) storages=("$1") ;;
+    *:--debug) build_type=Debug cargo_profile=dev ;;
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
@@ -33,21 +37,32 @@ while [ $# -gt 0 ]; do
     --faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
     --upgrade:--from)
       [ $# -gt 1 ] || wrong_line "--from needs a value"
-      from=$2
+      releases=("$2")
       shift
       ;;
     *) wrong_line "no such option: \"$1\"" ;;
   esac
   shift
 done
-if [ "$mode" = --upgrade ] && [ ! -d "$from" ]; then
-  commit=$(git -C "$root_dir" rev-parse --verify --quiet "$from^{commit}") ||
-    wrong_line "there is no commit or directory \"$from\""
+if [ "$mode" = --upgrade ]; then
+  for from in "${releases[@]}"; do
+    [ -d "$from" ] || git -C "$root_dir" cat-file -e "$from^{commit}" 2>/dev/null ||
+      wrong_line "there is no commit or directory \"$from\""
+  done
 fi
 
+# Calls that run at the same time share the build tree, so they take turns to update it.
+exclusively() { # COMMAND...
+  local lock
+  exec {lock}<"$root_dir/scripts/soak_snapshots.sh"
+  flock "$lock"
+  "$@" {lock}<&-
+  exec {lock}<&-
+}
+
 # shellcheck disable=SC2119
-need_tools
-build_tests Release snapshot_test link_emulator
+exclusively need_tools
+exclusively build_tests "$build_type" snapshot_test link_emulator
 programs=$build/ctest/snapshots
 
 # Each call gets a network of its own, so the variants can run side by side.
@@ -66,21 +81,31 @@ drive() { # ARGUMENT...
 # A machine that does not allow the network ends the script here, with status 77.
 in_network true
 
-# Builds today's host against the earlier library, as $old/snapshot_host.
-build_old_host() {
-  old=$programs/old
-  mkdir -p "$old"
-  if [ -n "${commit:-}" ]; then
-    from=$old/$commit
-    mkdir -p "$from"
-    git -C "$root_dir" archive "$commit" | tar -xf - -C "$from"
+# Builds today's host against an earlier library. Sets `old_host`, and `old_level` to that library's highest level.
+build_old_host() { # COMMIT|DIRECTORY
+  local source=$1 old flags=()
+  if [ -d "$source" ]; then
+    old=$programs/old/directory-$(realpath "$source" | cksum | cut -d ' ' -f 1)
+    mkdir -p "$old"
+  else
+    old=$programs/old/$(git -C "$root_dir" rev-parse "$1^{commit}")
+    source=$old/source
+    mkdir -p "$source"
+    git -C "$root_dir" archive "$1" | tar -xf - -C "$source"
   fi
-  cargo build --quiet --locked --release --workspace --lib \
-    --manifest-path "$from/Cargo.toml" --target-dir "$from/target"
-  cp "$from/target/release/libmako_raft.so" "$old/libmako_raft.so.0"
-  "${CXX:-g++}" -std=c++14 -O1 -pthread -DEARLIER_LIBRARY -I"$from/include" -o "$old/snapshot_host" \
-    "$root_dir/ctest/snapshots/host/main.cc" "$from/include/mako_raft/raft_main_helper.cc" \
+  old_host=$old/snapshot_host old_level=5
+  # The pause callbacks came after the release with level 2.
+  if ! grep -q mako_raft_register_pause "$source/include/mako_raft.h"; then
+    old_level=2 flags=(-DEARLIER_LIBRARY)
+  fi
+  cargo build --quiet --locked --profile "$cargo_profile" --workspace --lib \
+    --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
+  # This replaces the file instead of writing into it, because another call may be running it.
+  install "$source/target/${build_type,,}/libmako_raft.so" "$old/libmako_raft.so.0"
+  "${CXX:-g++}" -std=c++14 -O1 -pthread "${flags[@]}" -I"$source/include" -o "$old_host.new" \
+    "$root_dir/ctest/snapshots/host/main.cc" "$source/include/mako_raft/raft_main_helper.cc" \
     "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
+  mv "$old_host.new" "$old_host"
 }
 
 # xargs keeps the runs in the foreground, so that Ctrl-C ends them all.
@@ -102,10 +127,12 @@ case $mode in
     done
     ;;
   --upgrade)
-    build_old_host
-    for storage in "${storages[@]}"; do
-      echo "== $storage"
-      drive upgrade "$storage" "$old/snapshot_host"
+    for from in "${releases[@]}"; do
+      exclusively build_old_host "$from"
+      for storage in "${storages[@]}"; do
+        echo "== from $from, $storage"
+        drive upgrade "$storage" "$old_host" "$old_level"
+      done
     done
     ;;
 esac

@@ -29,7 +29,7 @@ Usage: snapshot-test list
        snapshot-test HOST MAKO_RAFT recovery disk|memory
        snapshot-test HOST MAKO_RAFT backups disk|memory
        snapshot-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
-       snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST";
+       snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST OLD_LEVEL";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -59,8 +59,9 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
             soak::faults::run(plan.storage(storage(place)?), minutes, seed);
         }
-        ["upgrade", place, old] => {
-            soak::upgrade::run(plan.storage(storage(place)?), old.as_ref(), host.as_ref());
+        ["upgrade", place, old, level] => {
+            let old = soak::upgrade::Release::new(old.as_ref(), level)?;
+            soak::upgrade::run(plan.storage(storage(place)?), old, host.as_ref());
         }
         _ => return None,
     }

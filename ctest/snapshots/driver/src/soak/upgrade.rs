@@ -4,23 +4,36 @@ use std::path::Path;
 
 use crate::shard::{Plan, Shard, MIB};
 
-/// The highest level of the earlier version.
-const OLD_LEVEL: &str = "2";
+/// An earlier release.
+#[derive(Clone, Copy)]
+pub struct Release<'a> {
+    /// Today's host, built against that release.
+    host: &'a Path,
+    /// Its highest level.
+    level: &'static str,
+}
 
-pub fn run(plan: Plan, old: &Path, new: &Path) {
-    // The earlier version must finish a transfer before the log in memory has turned over.
+impl<'a> Release<'a> {
+    /// `None` if no release has that level.
+    pub fn new(host: &'a Path, level: &str) -> Option<Self> {
+        Some(Self { host, level: ["2", "5"].into_iter().find(|&known| known == level)? })
+    }
+}
+
+pub fn run(plan: Plan, Release { host: old, level }: Release, new: &Path) {
+    // The release with level 2 must finish a transfer before the log in memory has turned over.
     let plan = plan.set("log_memory_bytes", "8MiB").rate(80).knobs("parts=2 ballast=1000000");
     let mut shard = plan.host(old).start_compacted();
     shard.say("three old replicas have compacted their logs");
 
-    // A leader of the earlier version serves no snapshot, so each follower loads from the other.
+    // Followers serve snapshots before the leader does, so each follower loads from the other.
     let [leader, first, second] = shard.roles();
-    shard.use_version(new, Some(OLD_LEVEL));
+    shard.use_version(new, Some(level));
     replace(&mut shard, first, "upgraded with level_max");
     rebuild(&mut shard, first, "(new) loaded a snapshot from an old replica");
     shard.use_version(old, None);
     rebuild(&mut shard, second, "(old) loaded a snapshot from a new replica");
-    shard.use_version(new, Some(OLD_LEVEL));
+    shard.use_version(new, Some(level));
     replace(&mut shard, second, "upgraded with level_max");
     replace(&mut shard, leader, "upgraded with level_max");
 
@@ -51,6 +64,7 @@ fn rebuild(shard: &mut Shard, i: usize, event: &str) {
 fn rejoin(shard: &mut Shard, i: usize, event: &str) {
     shard.start(i);
     shard.wait("the load", || shard[i].get("loads") > 0 && shard[i].get("complete") == 1);
+    shard.await_status();
     shard.await_voters();
     shard.await_compaction();
     let logs = shard.converge();
