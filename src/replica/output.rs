@@ -136,6 +136,12 @@ pub enum Gate {
     Open,
     /// Accept and keep for a leadership to come: not leading yet, or asked for it (contract section 4).
     Queue,
+    /// The same for no-ops. Any other log is refused, because the host has executed it on a database that other leaders' logs
+    /// are changing.
+    NoOps {
+        /// Who leads.
+        leader: Option<ProcessId>,
+    },
     /// Accept and keep for the leadership that was announced: nobody is known to lead now.
     Suspended,
     /// Make submitters wait, neither accepting nor refusing: leadership is about to be handed over, and

@@ -51,6 +51,19 @@ enum Early {
     Over,
 }
 
+/// What the other components contribute to the gate.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Conditions {
+    /// All apply workers here have delivered through it.
+    pub delivered: LogIndex,
+    /// The leader is about to transfer, or has just called another to campaign.
+    pub handing_over: bool,
+    /// The host executes first, and its database has changed under it: it has received another incarnation's log, or a snapshot.
+    pub may_be_stale: bool,
+    /// Early logs are not kept while another leader is known.
+    pub follows_at_once: bool,
+}
+
 /// The announced side of leadership.
 #[derive(Debug)]
 pub struct Leadership {
@@ -63,6 +76,8 @@ pub struct Leadership {
     told_leader: Option<(Term, Option<ProcessId>)>,
     lost_to: bool,
     has_led: bool,
+    /// The gate has let in early logs of any kind since the host was last announced.
+    queues_transactions: bool,
 }
 
 impl Leadership {
@@ -78,6 +93,7 @@ impl Leadership {
             told_leader: None,
             lost_to: false,
             has_led: false,
+            queues_transactions: false,
         }
     }
 
@@ -119,20 +135,12 @@ impl Leadership {
         }
     }
 
-    /// Decides what to tell. `delivered`: all apply workers here have delivered through it. `handing_over`: the
-    /// leader is about to transfer, or has just called another to campaign.
+    /// Decides what to tell.
     ///
     /// True: what was accepted before now and is not proposed is lost. It is more than a closed gate, since after a
     /// loss the gate may stand open again, for the logs of another leadership.
-    pub fn update(
-        &mut self,
-        now: Time,
-        term: Term,
-        me: ProcessId,
-        delivered: LogIndex,
-        handing_over: bool,
-        events: &mut Vec<Event>,
-    ) -> bool {
+    pub fn update(&mut self, now: Time, term: Term, me: ProcessId, conditions: Conditions, events: &mut Vec<Event>) -> bool {
+        let Conditions { delivered, handing_over, may_be_stale, follows_at_once } = conditions;
         self.tell_leader(term, me, events);
         let is_lost = std::mem::take(&mut self.lost_to);
         if is_lost {
@@ -142,33 +150,44 @@ impl Leadership {
             // already, or was asked to: between the two, another run may have been the one to submit.
             self.set_gate(Gate::Closed { leader: self.leader() }, events);
         }
+        // The queued logs were executed before the database changed. Closing the gate also ends those in the intakes.
+        let is_outdated = may_be_stale && self.queues_transactions && !is_lost;
+        if may_be_stale {
+            (self.early, self.queues_transactions) = (Early::Over, false);
+        }
+        if is_outdated {
+            self.set_gate(Gate::Closed { leader: self.leader() }, events);
+        }
         if let RaftView::Leading { since } = self.view {
             if !self.announced && delivered >= since {
                 self.announced = true;
                 self.early = Early::Over;
                 self.seek_until = None;
+                self.queues_transactions = false;
                 let has_led = std::mem::replace(&mut self.has_led, true);
                 events.push(Event::Leadership(Announcement::Gained { first: since == LogIndex(1) && !has_led }));
             }
         }
-        if self.other_since.is_some_and(|since| now.millis_since(since) >= EARLY_QUEUE_MS) {
+        if self.other_since.is_some_and(|since| follows_at_once || now.millis_since(since) >= EARLY_QUEUE_MS) {
             self.early = Early::Over;
         }
-        let gate = self.wanted_gate(now, handing_over);
+        let gate = self.wanted_gate(now, handing_over, may_be_stale);
+        self.queues_transactions |= gate == Gate::Queue;
         self.set_gate(gate, events);
-        is_lost || self.is_closed()
+        is_lost || is_outdated || self.is_closed()
     }
 
-    fn wanted_gate(&self, now: Time, handing_over: bool) -> Gate {
+    fn wanted_gate(&self, now: Time, handing_over: bool, may_be_stale: bool) -> Gate {
         let leading = matches!(self.view, RaftView::Leading { .. });
         let keeps = self.early == Early::Kept || self.seek_until.is_some_and(|until| now < until);
         match (self.announced, leading) {
             // Also while nobody leads, when the target has begun its campaign: what is accepted then is lost when it wins.
             (true, _) if handing_over => Gate::Hold,
             (true, true) => Gate::Open,
-            // Only a leader that said goodbye hands over before it was told that it leads.
-            (false, true) if handing_over => Gate::Hold,
+            // A submitter that was held would get in once the host is announced, with what it has executed before.
+            (false, true) if handing_over && !may_be_stale => Gate::Hold,
             (true, false) => Gate::Suspended,
+            (false, _) if keeps && may_be_stale => Gate::NoOps { leader: self.leader() },
             (false, _) if keeps => Gate::Queue,
             (false, _) => Gate::Closed { leader: self.leader() },
         }
@@ -186,6 +205,11 @@ impl Leadership {
             self.gate = Some(gate);
             events.push(Event::Gate(gate));
         }
+    }
+
+    /// Only no-ops are accepted now, and those accepted before are kept.
+    pub fn keeps_no_ops(&self) -> bool {
+        matches!(self.gate, Some(Gate::NoOps { .. }))
     }
 
     /// Submissions are refused now.
@@ -220,7 +244,7 @@ mod tests {
         let now = Time(0).plus_millis(ms);
         l.observe(view, now);
         let mut events = Vec::new();
-        l.update(now, Term(1), ME, LogIndex(delivered), false, &mut events);
+        l.update(now, Term(1), ME, through(delivered), &mut events);
         events.retain(|e| !matches!(e, Event::Leader { .. }));
         events
     }
@@ -253,7 +277,7 @@ mod tests {
         let hold = |l: &mut Leadership, ms, view| {
             let mut events = Vec::new();
             l.observe(view, Time(0).plus_millis(ms));
-            l.update(Time(0).plus_millis(ms), Term(1), ME, LogIndex(5), true, &mut events);
+            l.update(Time(0).plus_millis(ms), Term(1), ME, Conditions { handing_over: true, ..through(5) }, &mut events);
             events.retain(|e| !matches!(e, Event::Leader { .. }));
             events
         };
@@ -301,10 +325,10 @@ mod tests {
             l.seek(Time(1));
             l.observe(next, Time(1));
             let mut events = Vec::new();
-            assert!(l.update(Time(1), Term(2), ME, LogIndex(5), false, &mut events), "{next:?}");
+            assert!(l.update(Time(1), Term(2), ME, through(5), &mut events), "{next:?}");
             let gates: Vec<Event> = events.into_iter().filter(|e| matches!(e, Event::Gate(_))).collect();
             assert!(matches!(gates[..], [Event::Gate(Gate::Closed { .. }), Event::Gate(Gate::Queue | Gate::Open)]), "{gates:?}");
-            assert!(!l.update(Time(2), Term(2), ME, LogIndex(5), false, &mut Vec::new()), "what came since is not lost");
+            assert!(!l.update(Time(2), Term(2), ME, through(5), &mut Vec::new()), "what came since is not lost");
         }
     }
 
@@ -315,5 +339,35 @@ mod tests {
         l.seek(Time(0));
         assert_eq!(step(&mut l, 100, OTHER, 0), [QUEUE]);
         assert_eq!(step(&mut l, 5_000, OTHER, 0), [CLOSED]);
+    }
+
+    fn through(delivered: u64) -> Conditions {
+        Conditions { delivered: LogIndex(delivered), ..Conditions::default() }
+    }
+
+    /// The gates that one update sets, and whether it loses the queued logs.
+    fn gates(l: &mut Leadership, view: RaftView, conditions: Conditions) -> (Vec<Gate>, bool) {
+        let mut events = Vec::new();
+        l.observe(view, Time(0));
+        let loses = l.update(Time(0), Term(1), ME, conditions, &mut events);
+        let gate = |event| if let Event::Gate(gate) = event { Some(gate) } else { None };
+        (events.into_iter().filter_map(gate).collect(), loses)
+    }
+
+    #[test]
+    fn early_logs_end_when_the_database_changes_under_them_even_if_the_host_leads_at_once() {
+        let mut l = Leadership::new(true);
+        assert_eq!(gates(&mut l, RaftView::Leaderless, through(0)), (vec![Gate::Queue], false));
+        let (leading, stale) = (RaftView::Leading { since: LogIndex(5) }, Conditions { may_be_stale: true, ..through(5) });
+        assert_eq!(gates(&mut l, leading, stale), (vec![Gate::Closed { leader: None }, Gate::Open], true));
+        assert_eq!(gates(&mut l, leading, stale), (vec![], false));
+    }
+
+    #[test]
+    fn a_stale_host_that_seeks_leadership_may_queue_no_ops_only() {
+        let (mut l, leader) = (Leadership::new(false), Some(ProcessId(7)));
+        l.seek(Time(0));
+        let stale = Conditions { may_be_stale: true, ..through(0) };
+        assert_eq!(gates(&mut l, RaftView::Following { leader }, stale), (vec![Gate::NoOps { leader }], false));
     }
 }

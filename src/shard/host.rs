@@ -114,7 +114,8 @@ pub(super) fn callbacks(host: Arc<dyn Host>, receipts: &Arc<[Receipts]>) -> Call
             slot
         }
     };
-    let mut callbacks = Callbacks { step_down: Arc::new(step_down), ..Callbacks::default() };
+    let mut callbacks =
+        Callbacks { step_down: Arc::new(step_down.of_shard()), ..Callbacks::default() };
     let has_snapshots = host.has_snapshots();
     for partition in 0..receipts.len() as u32 {
         let slot = PartitionCallbacks::default();

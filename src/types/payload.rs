@@ -67,7 +67,19 @@ pub struct Chunk {
     pub checksum: Option<u64>,
 }
 
+/// Whether `log` is one of Mako's no-ops, which carry no transaction.
+pub fn is_no_op(log: &[u8]) -> bool {
+    matches!(log.strip_prefix(b"no-ops:"), Some([epoch]) if epoch.is_ascii_digit())
+}
+
 impl Chunk {
+    /// Whether it holds nothing but no-ops.
+    pub fn has_only_no_ops(&self) -> bool {
+        let Ok(Payload::Logs { logs, .. }) = Payload::parse(&self.bytes) else { return false };
+        let mut logs = logs.iter();
+        logs.all(|log| log.is_ok_and(|log| is_no_op(log.bytes())))
+    }
+
     /// The same, with its checksum.
     pub fn with_checksum(self) -> Self {
         Self { checksum: Some(xxh3(&self.bytes)), ..self }

@@ -156,6 +156,11 @@ impl Outbox {
         self.queues.values().all(|q| q.chunks.is_empty())
     }
 
+    /// Something other than a no-op waits to be proposed.
+    pub fn has_queued_transactions(&self) -> bool {
+        self.queues.values().flat_map(|q| &q.chunks).any(|chunk| !chunk.has_only_no_ops())
+    }
+
     /// Nothing proposed waits for its decision.
     pub fn is_settled(&self) -> bool {
         self.in_flight.is_empty()

@@ -73,6 +73,8 @@ pub struct Streams {
     unshared_bytes: usize,
     /// The log began behind logs that were not delivered here.
     has_gap: bool,
+    /// The host has been given a log of another incarnation, or a snapshot.
+    has_foreign_data: bool,
 }
 
 /// Why a committed entry can't be applied: a bug, or bytes of another version. The replica must stop.
@@ -89,12 +91,18 @@ impl Streams {
             held_bytes: 0,
             unshared_bytes: 0,
             has_gap: false,
+            has_foreign_data: false,
         }
     }
 
     /// The host's database can have every log from the first on: none is missing here.
     pub fn is_complete(&self) -> bool {
         !self.has_gap
+    }
+
+    /// The database has changed, or will, by something that this incarnation did not execute.
+    pub fn has_foreign_data(&self) -> bool {
+        self.has_foreign_data || self.has_gap
     }
 
     /// No log is on its way to the host.
@@ -127,7 +135,7 @@ impl Streams {
     pub fn rewind(&mut self, start: &LogStart) {
         debug_assert!(self.is_idle());
         self.restart(start);
-        self.has_gap = false;
+        (self.has_gap, self.has_foreign_data) = (false, true);
         self.streams.values_mut().for_each(|stream| (stream.delivered, stream.host_has) = (stream.last_slot, Slot(0)));
     }
 
@@ -213,6 +221,7 @@ impl Streams {
         }
         stream.held.push_back(Held { index, last_slot, bytes, shared });
         stream.held_bytes += bytes;
+        self.has_foreign_data |= last_slot > stream.host_has && origin != here;
         self.held_bytes += bytes;
         self.unshared_bytes += if shared { 0 } else { bytes };
         Ok(Some(Delivery { partition, first_slot, executed_here: origin == here, body }))

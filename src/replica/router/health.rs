@@ -51,7 +51,7 @@ impl Replica {
     pub(super) fn is_held_up_by_host(&self, unannounced_ms: Option<u64>) -> bool {
         let Some(unannounced_ms) = unannounced_ms else { return self.has_stuck_log_callback() };
         let stalled_ms = self.callbacks.stalled_ms().min(unannounced_ms);
-        let is_behind = !self.dispatcher.streams().is_idle();
+        let is_behind = !self.dispatcher.streams().is_idle() || self.awaits_step_down();
         stalled_ms >= STALL_MS_MIN.max(2 * self.election_timeout.ms())
             || is_behind && unannounced_ms >= self.stuck_after_ms()
     }

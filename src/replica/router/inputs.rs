@@ -367,7 +367,7 @@ impl Replica {
     pub fn surrender(&mut self, chunk: Chunk) {
         self.clock.mark_active();
         self.accept(chunk);
-        self.lose_queued();
+        self.lose_early_logs();
     }
 
     fn accept(&mut self, chunk: Chunk) {

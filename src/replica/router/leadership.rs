@@ -12,7 +12,7 @@ use crate::replica::node::Node;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::encode_control;
 use crate::replica::phase::Phase;
-use crate::replica::submission_gate::{NeverLeads, RaftView};
+use crate::replica::submission_gate::{Conditions, NeverLeads, RaftView};
 use crate::replica::timing::round_trips;
 use crate::replica::transfer::{self, Applied, Target};
 use crate::types::snapshot::DatabaseState;
@@ -114,26 +114,55 @@ impl Replica {
             Phase::Stopped => return,
         };
         let policy = self.snapshots.policy();
-        let delivered = if policy.delays_announcement() || self.awaits_substitute() {
+        let (database, is_stale) = (policy.database, self.dispatcher.streams().has_foreign_data());
+        let delivered = if policy.delays_announcement()
+            || self.awaits_step_down()
+            || self.awaits_substitute()
+        {
             LogIndex(0)
         } else {
             self.dispatcher.streams().delivered_index()
         };
-        let holds = self.transfer.is_active() || policy.holds_submitters();
+        let conditions = Conditions {
+            delivered,
+            handing_over: self.transfer.is_active() || policy.holds_submitters(),
+            may_be_stale: is_stale && database.executes_first(),
+            follows_at_once: database.follows_at_once(),
+        };
+        let is_undeclared = !database.executes_first() && !database.applies_after_commit();
         let (now, events) = (self.clock.last_tick(), &mut self.out.events);
         let first_event = events.len();
-        let loses = self.gate.update(now, term, self.config.me, delivered, holds, events);
+        let loses = self.gate.update(now, term, self.config.me, conditions, events);
         for event in &events[first_event..] {
             match event {
-                Event::Leadership(Leadership::Gained { .. }) => self.snapshots.became_leader(),
+                Event::Leadership(Leadership::Gained { .. }) => {
+                    if is_stale && is_undeclared && !loses && self.outbox.has_queued_transactions()
+                    {
+                        self.snapshots.stale_log_kept();
+                    }
+                    self.snapshots.became_leader();
+                }
                 Event::Leadership(Leadership::Lost) => self.snapshots.lost_leadership(),
                 _ => {}
             }
         }
         self.run_snapshot_actions();
         if loses && !self.outbox.is_queue_empty() {
+            self.lose_early_logs();
+        }
+    }
+
+    /// The queued logs are lost, unless they are all no-ops for a leadership that is still sought.
+    pub(super) fn lose_early_logs(&mut self) {
+        if !self.gate.keeps_no_ops() || self.outbox.has_queued_transactions() {
             self.lose_queued();
         }
+    }
+
+    /// Until its step-down callback returns, the host may submit a batch from its last leadership.
+    pub(super) fn awaits_step_down(&self) -> bool {
+        let database = self.snapshots.database();
+        database.is_stepping_down() && database.executes_first()
     }
 
     pub(super) fn report_absent_members(&mut self) {
@@ -326,6 +355,10 @@ impl Replica {
         let resignation = self.leading.as_mut().map(|leading| &mut leading.resignation);
         let actions = self.transfer.plan(&view, resignation);
         self.run_transfer_actions(actions);
+        if self.gate.is_closed() || self.gate.keeps_no_ops() {
+            // No transaction can be in an intake queue.
+            self.transfer.intakes_drained();
+        }
         let Some(view) = self.transfer_view() else { return };
         let actions = self.transfer.advance(&view);
         self.run_transfer_actions(actions);

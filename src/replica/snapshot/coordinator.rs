@@ -153,6 +153,16 @@ impl Snapshots {
         self.database.log_lost();
     }
 
+    /// The early logs of an undeclared host are committed although its database has changed since.
+    pub fn stale_log_kept(&mut self) {
+        self.database.stale_log_kept();
+        let text = "committing logs that were submitted before this host was announced as leader, \
+                    although it has since received logs of others; if it had executed them, they \
+                    may overwrite newer data. Submit only after the election callback, or set \
+                    raft.on_step_down so that such logs are refused";
+        self.out.push(Action::Log(Severity::Warning, text.to_owned()));
+    }
+
     /// The host has executed a transaction, which spoils whatever relies on it standing idle.
     pub fn invalidate(&mut self, view: &View) {
         let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");

@@ -15,6 +15,8 @@ enum Taint {
     Probed,
     /// The host stepped down without a pause, so it may have held a batch.
     SteppedDown,
+    /// An undeclared host's early log was committed, and may have been executed on stale data.
+    Stale,
     /// A log was refused with an error code.
     Refused,
     /// A log was refused and the host was not told.
@@ -52,6 +54,21 @@ impl Database {
     /// The database never contains a log before it is committed, so a lost log leaves no trace.
     pub fn applies_after_commit(&self) -> bool {
         self.host.applies_after_commit
+    }
+
+    /// The host has declared that it executes a transaction before it submits the log.
+    pub fn executes_first(&self) -> bool {
+        !self.applies_after_commit()
+            && (self.host.has_declared || self.policy() != OnStepDown::Unknown)
+    }
+
+    pub fn follows_at_once(&self) -> bool {
+        self.host.follows_at_once
+    }
+
+    /// The host may still be executing for a leadership that has ended.
+    pub fn is_stepping_down(&self) -> bool {
+        self.pending_step_downs > 0
     }
 
     pub fn can_pause(&self) -> bool {
@@ -106,6 +123,10 @@ impl Database {
         }
     }
 
+    pub fn stale_log_kept(&mut self) {
+        self.taint = self.taint.max(Taint::Stale);
+    }
+
     pub fn log_lost(&mut self) {
         self.taint = Taint::Lost;
     }
@@ -128,6 +149,7 @@ impl Database {
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
             (_, Taint::Lost | Taint::Dropped) => Diverged,
+            (_, Taint::Stale) => Speculative,
             (Undo, _) => Clean,
             (_, Taint::SteppedDown) | (Unknown, Taint::Probed) => Speculative,
             (_, Taint::Probed | Taint::Refused) if self.has_snapshots() => Diverged,
@@ -202,8 +224,9 @@ impl Database {
 
     /// Whether the contents of the database allow a save.
     pub fn save_ability(&self, has_undecided_logs: bool) -> SaveAbility {
-        let is_idle_and_undeclared =
-            self.policy() == OnStepDown::Unknown && self.is_at_rest(has_undecided_logs);
+        let is_idle_and_undeclared = self.policy() == OnStepDown::Unknown
+            && self.is_at_rest(has_undecided_logs)
+            && self.taint < Taint::Stale;
         match self.state(has_undecided_logs) {
             DatabaseState::Clean => SaveAbility::Now,
             _ if self.is_leading && self.can_save_as_leader() => SaveAbility::WithPause,

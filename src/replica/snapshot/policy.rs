@@ -203,7 +203,7 @@ impl Policy<'_> {
 
     // Leadership.
 
-    /// The host must not be told that it leads, because it would execute during the save.
+    /// The host must not be told that it leads: it would execute during the save.
     pub fn delays_announcement(&self) -> bool {
         self.saver.is_in_callbacks() && self.database.policy() != OnStepDown::SavesAsLeader
     }

@@ -23,6 +23,8 @@ pub struct StepDownSlot {
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
     pub(in crate::runtime) applies_after_commit: bool,
+    /// The host uses `Shard`, and has said there when it executes.
+    pub(in crate::runtime) is_of_shard: bool,
 }
 
 impl StepDownSlot {
@@ -30,6 +32,11 @@ impl StepDownSlot {
     pub fn after_commit() -> Self {
         let declaration = Mutex::new(Some(OnStepDown::SavesAsLeader));
         Self { declaration, applies_after_commit: true, ..Self::default() }
+    }
+
+    /// Marks the slot as that of a `Shard`.
+    pub fn of_shard(self) -> Self {
+        Self { is_of_shard: true, ..self }
     }
 
     /// Overrides `raft.on_step_down`.

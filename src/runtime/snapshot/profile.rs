@@ -104,7 +104,17 @@ impl ProfileSource {
         };
         let (can_pause, applies_after_commit) =
             (self.step_down.can_pause(), self.step_down.applies_after_commit);
-        HostProfile { partitions, on_step_down, can_pause, applies_after_commit }
+        let is_of_shard = self.step_down.is_of_shard;
+        // This outlasts the withdrawal of `reload`, which says nothing about when the host executes.
+        let has_declared = is_of_shard || can_pause || on_step_down != OnStepDown::Unknown;
+        HostProfile {
+            partitions,
+            on_step_down,
+            can_pause,
+            applies_after_commit,
+            has_declared,
+            follows_at_once: is_of_shard,
+        }
     }
 
     /// A host that is not told of a step-down cannot have stopped its workers for a reload.

@@ -16,6 +16,7 @@ use bytes::BytesMut;
 
 use crate::ids::{PartitionId, ProcessId};
 use crate::replica::output::Gate;
+use crate::replica::payload;
 use crate::replica::payload::{fragments_within, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
 use crate::types::snapshot::RefusalKind;
 
@@ -230,7 +231,7 @@ impl Intake {
 
     fn submit_short(&self, log: &[u8], attempt: &mut Attempt) -> Result<u64, Outside> {
         let cost = log.len() + PER_LOG_BYTES;
-        let mut queue = self.admit(cost, attempt)?;
+        let mut queue = self.admit(log, cost, attempt)?;
         self.queued_bytes.fetch_add(cost, Ordering::SeqCst);
         queue.push_short(log, self.origin, self.partition, &self.buffers.short);
         self.filled.store(true, Ordering::Relaxed);
@@ -240,13 +241,13 @@ impl Intake {
     fn submit_long(&self, log: &[u8], attempt: &mut Attempt) -> Result<u64, Outside> {
         // Room is taken before the copy is made, so that copies in the making are bounded too.
         let cost = log.len() + PER_LOG_BYTES;
-        let queue = self.admit(cost, attempt)?;
+        let queue = self.admit(log, cost, attempt)?;
         self.queued_bytes.fetch_add(cost, Ordering::SeqCst);
         drop(queue);
         let chunks = self.own_chunks(log);
         // The gate may have changed during the copy; there is room already. In one step, or the copy would be made again.
         let mut rest = Attempt { goes_in_steps: false, ..*attempt };
-        let mut queue = self.admit(0, &mut rest).inspect_err(|_| self.give_back(cost))?;
+        let mut queue = self.admit(log, 0, &mut rest).inspect_err(|_| self.give_back(cost))?;
         queue.close_open();
         queue.ready.extend(chunks);
         self.filled.store(true, Ordering::Relaxed);
@@ -268,11 +269,16 @@ impl Intake {
     }
 
     /// The lock, once so many bytes may be queued; 0: room for the log was taken before.
-    fn admit(&self, cost: usize, attempt: &mut Attempt) -> Result<MutexGuard<'_, Queue>, Outside> {
+    fn admit(&self, log: &[u8], cost: usize, attempt: &mut Attempt) -> Result<MutexGuard<'_, Queue>, Outside> {
         let queue = locked(&self.queue);
         let closings = *attempt.closings.get_or_insert(queue.closings);
         if let Some(refusal) = queue.refusal(closings) {
             return Err(refusal.into());
+        }
+        if let Door::Gate(Gate::NoOps { leader }) = queue.door {
+            if !payload::is_no_op(log) {
+                return Err(Refusal::NotLeader(leader).into());
+            }
         }
         if self.may_pass(&queue, cost) || in_callback() {
             return Ok(queue);
@@ -458,7 +464,7 @@ impl Queue {
             Door::Gate(Gate::Closed { leader }) => Some(Refusal::NotLeader(leader)),
             Door::Stopped => Some(Refusal::Stopped),
             // Under `Hold` a log is neither accepted nor refused yet: see `may_enter`.
-            Door::Gate(Gate::Open | Gate::Queue | Gate::Suspended | Gate::Hold) if closings == self.closings => None,
+            Door::Gate(Gate::Open | Gate::Queue | Gate::NoOps { .. } | Gate::Suspended | Gate::Hold) if closings == self.closings => None,
             Door::Gate(_) => Some(Refusal::NotLeader(None)),
         }
     }

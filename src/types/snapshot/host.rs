@@ -29,6 +29,10 @@ pub struct HostProfile {
     pub can_pause: bool,
     /// The host changes its database only when a committed log is delivered.
     pub applies_after_commit: bool,
+    /// The host has declared that it executes first, even if `on_step_down` is `Unknown`.
+    pub has_declared: bool,
+    /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
+    pub follows_at_once: bool,
 }
 
 /// How the host learned that a log was not accepted.

@@ -408,6 +408,7 @@ fn line(event: &Output) -> String {
         }
         Output::Gate(Gate::Open) => "gate open".into(),
         Output::Gate(Gate::Queue | Gate::Suspended) => "gate queues".into(),
+        Output::Gate(Gate::NoOps { .. }) => "gate queues no-ops only".into(),
         Output::Gate(Gate::Hold) => "gate holds".into(),
         Output::Gate(Gate::Closed { leader: None }) => "gate closed, leader unknown".into(),
         Output::Gate(Gate::Closed { leader: Some(leader) }) => format!("gate closed, p{} leads", leader.0),

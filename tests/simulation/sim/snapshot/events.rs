@@ -36,10 +36,10 @@ impl World {
         if plan.hosts_save && !process.is_old {
             life.host = Some(Host::new(plan.host, plan.partitions, self.host_random.fork(1)));
             life.replica.set_host_profile(HostProfile {
-                applies_after_commit: false,
                 partitions: (FIRST_PARTITION..).take(life.workers.len()).map(PartitionId).collect(),
                 on_step_down: plan.host.on_step_down,
                 can_pause: plan.host.can_pause,
+                ..HostProfile::default()
             });
         }
     }
