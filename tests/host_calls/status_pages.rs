@@ -57,6 +57,10 @@ fn a_shard_that_serves_is_healthy_and_each_page_says_so() {
     let (status, page) = get(&shard, "/");
     assert!(status == 200 && page.contains("The shard accepts logs. localhost leads."), "{page}");
     assert_eq!(json["health"], "healthy", "{json}");
+    let assessment = &json["assessment"];
+    assert_eq!((&assessment["failure_tolerance"], &assessment["quorum"]), (&0.into(), &1.into()));
+    assert_eq!(assessment["voters"][0]["counts"], true, "a speculative database is usable");
+    assert!(page.contains("Failure tolerance: 0 replicas."), "{page}");
     let shard_id = json["shard"].as_str().unwrap();
     assert!(shard_id.len() == 16 && u64::from_str_radix(shard_id, 16).is_ok(), "{shard_id}");
     assert_eq!(json["database_state"], "speculative");

@@ -12,14 +12,30 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Shard {{ $labels.shard }} has no leader and accepts no logs"
+      # The last two terms cover leaders of earlier releases, which lack the first metric.
       - alert: MakoRaftNoFailureTolerance
         expr: >-
-          min by (shard) (mako_raft_log_survives_failures) == 0
+          min by (shard) (mako_raft_failure_tolerance) == 0
+          or min by (shard) (mako_raft_log_survives_failures) == 0
           or min by (shard) (mako_raft_databases_survive_failures) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "Shard {{ $labels.shard }} would not survive another failure"
+      - alert: MakoRaftVoterStuck
+        expr: >-
+          group by (shard, process) (mako_raft_voter_shortfall{reason=~"stuck_callbacks|no_progress"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.process }} of shard {{ $labels.shard }} is connected but makes no progress"
+      # The delay leaves time for a rebuild, during which the reason changes several times.
+      - alert: MakoRaftVoterNotCounted
+        expr: group by (shard, process) (mako_raft_voter_counts == 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} cannot count on {{ $labels.process }}; run mako-raft status"
       # This compares scrapes, so it works even if the two sides cannot reach each other.
       - alert: MakoRaftShardSplit
         expr: >-

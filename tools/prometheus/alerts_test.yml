@@ -51,6 +51,39 @@ tests:
             exp_annotations:
               summary: "Shard b would not survive another failure"
 
+  - name: a voter that does not count alerts, soon if it is stuck, and even if the leader changes
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_failure_tolerance{shard="a",instance="a1"}', values: 0x9 stale}
+      - {series: 'mako_raft_log_survives_failures{shard="a",instance="a1"}', values: 1x9 stale}
+      - {series: 'mako_raft_voter_counts{shard="a",instance="a1",process="p2"}', values: 0x9 stale}
+      - {series: 'mako_raft_voter_counts{shard="a",instance="a2",process="p2"}', values: _x10 0x9}
+      - {series: 'mako_raft_voter_counts{shard="a",instance="a2",process="p1"}', values: _x10 1x9}
+      - series: 'mako_raft_voter_shortfall{shard="a",instance="a1",process="p2",reason="not_recoverable"}'
+        values: 1x9
+      - series: 'mako_raft_voter_shortfall{shard="b",instance="b1",process="p1",reason="stuck_callbacks"}'
+        values: 1x9
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MakoRaftNoFailureTolerance
+        exp_alerts:
+          - exp_labels: {severity: critical, shard: a}
+            exp_annotations:
+              summary: "Shard a would not survive another failure"
+      - eval_time: 3m
+        alertname: MakoRaftVoterStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, shard: b, process: p1}
+            exp_annotations:
+              summary: "p1 of shard b is connected but makes no progress"
+      - {eval_time: 14m, alertname: MakoRaftVoterNotCounted, exp_alerts: []}
+      - eval_time: 16m
+        alertname: MakoRaftVoterNotCounted
+        exp_alerts:
+          - exp_labels: {severity: warning, shard: a, process: p2}
+            exp_annotations:
+              summary: "Shard a cannot count on p2; run mako-raft status"
+
   - name: two leading lineages are a split, but a replica that is left in an old lineage is not
     interval: 1m
     input_series:

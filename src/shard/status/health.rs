@@ -2,8 +2,10 @@
 
 use crate::config::topology::Role;
 use crate::ids::ProcessId;
-use crate::replica::output::{PeerView, Status};
+use crate::replica::output::Status;
+use crate::types::assessment::Shortfall;
 
+use super::assessment::explanation;
 use super::moment::Moment;
 use super::snapshot::{human_age, human_size};
 
@@ -31,7 +33,7 @@ impl Level {
 
 pub(super) struct Health {
     pub level: Level,
-    /// One sentence each.
+    /// Whole sentences.
     pub problems: Vec<String>,
 }
 
@@ -40,12 +42,9 @@ impl Health {
         let mut problems = Vec::new();
         if let Ok(status) = &moment.replica {
             problems.extend(split(status));
-            let own = moment.topology.me;
-            problems.extend(member(moment, status, own, moment.has_complete_database()));
-            problems.extend(moment.peers.iter().filter_map(|it| peer(moment, status, it)));
-            if problems.is_empty() {
-                problems.extend(lag(status));
-            }
+            let peers = moment.peers.iter().map(|peer| peer.process);
+            let processes = std::iter::once(moment.topology.me).chain(peers);
+            problems.extend(processes.filter_map(|it| process(moment, status, it)));
         }
         problems.extend(moment.snapshot_report().iter().flat_map(|report| report.problems()));
         problems.extend(disk(moment));
@@ -67,17 +66,22 @@ fn split(status: &Status) -> Option<String> {
     })
 }
 
-/// Finds a follower that is slow, or frozen while its link is still open. Only the leader knows.
-fn lag(status: &Status) -> Option<String> {
-    let lags = status.survives?.databases + 1 < status.voters.len();
-    lags.then(|| "A follower is silent or does not keep up.".to_owned())
-}
-
-fn peer(moment: &Moment<'_>, status: &Status, peer: &PeerView) -> Option<String> {
-    if !peer.is_connected {
-        return Some(format!("{} is not connected.", moment.name(peer.process)));
+/// The problem of one process. The leader's assessment decides for the voters. Other replicas have
+/// none, and report what they see themselves.
+fn process(moment: &Moment<'_>, status: &Status, process: ProcessId) -> Option<String> {
+    let name = moment.name(process);
+    let mut voters = status.assessment.iter().flat_map(|assessment| &assessment.voters);
+    if let Some(voter) = voters.find(|voter| voter.process == process && voter.is_configured) {
+        return voter.shortfall.map(|shortfall| explanation(name, shortfall));
     }
-    member(moment, status, peer.process, peer.has_complete_database)
+    match moment.peers.iter().find(|peer| peer.process == process) {
+        Some(peer) if !peer.is_connected => Some(format!("{name} is not connected.")),
+        Some(peer) => member(moment, status, process, peer.has_complete_database),
+        None => member(moment, status, process, moment.has_complete_database()).or_else(|| {
+            let has_gap = status.is_recoverable == Some(false);
+            has_gap.then(|| explanation(name, Shortfall::NotRecoverable))
+        }),
+    }
 }
 
 fn member(

@@ -8,6 +8,7 @@ use crate::replica::output::PeerView;
 use crate::runtime::Port;
 use crate::types::members::MemberTable;
 
+use super::assessment;
 use super::health::Health;
 use super::links;
 use super::moment::Moment;
@@ -26,6 +27,7 @@ pub(super) fn document(moment: &Moment<'_>, table: &MemberTable) -> Value {
         "reason": accepts.err(),
         "health": health.level.word(),
         "problems": health.problems,
+        "assessment": moment.assessment().map(|it| assessment::json(it, moment.topology)),
         "database": database_word(moment.has_complete_database()),
         "replica": replica(moment),
         "processes": moment.peers.iter().map(|peer| process(moment, peer)).collect::<Vec<_>>(),
@@ -76,6 +78,8 @@ fn replica(moment: &Moment<'_>) -> Option<Value> {
         "host_state": status.transfer.to_string(),
         "disk_left": moment.runtime.room_left().map(|room| json!({ "bytes": room.bytes(), "seconds": room.seconds() })),
         "survives": status.survives.map(|survives| json!({ "log": survives.log, "databases": survives.databases })),
+        "recoverable": status.is_recoverable,
+        "shutting_down": status.leaving,
     }))
 }
 

@@ -227,6 +227,14 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
         "Further failures after which a complete database is left; only the leader knows.",
         survives.map(|survives| survives.databases),
     );
+    metrics.one(
+        "recoverable",
+        "1 while the data directory alone can rebuild the host's database.",
+        status.is_recoverable.map(u8::from),
+    );
+    if let Some(assessment) = &status.assessment {
+        super::assessment::write_metrics(metrics, assessment, moment.topology);
+    }
 }
 
 fn durations(metrics: &mut Metrics, moment: &Moment<'_>) {

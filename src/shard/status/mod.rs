@@ -4,6 +4,7 @@
 //! each page is a file of its own. Orders are taken at the control socket only (`orders.rs`). It is a convenience: where it can't
 //! be opened the library goes on without it.
 
+pub mod assessment;
 mod client;
 mod connection;
 pub mod control_socket;

@@ -5,6 +5,7 @@ use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status, WaitsFor};
 use crate::runtime::{NoAnswer, Runtime};
 use crate::transport::TransportCounters;
+use crate::types::assessment::Assessment;
 
 use super::snapshot::SnapshotReport;
 
@@ -51,6 +52,11 @@ impl<'a> Moment<'a> {
 
     pub fn is_leader(&self) -> bool {
         self.replica.as_ref().is_ok_and(|status| status.leader == Some(self.topology.me))
+    }
+
+    /// Only the leader has one.
+    pub fn assessment(&self) -> Option<&Assessment> {
+        self.replica.as_ref().ok()?.assessment.as_ref()
     }
 
     /// Its host's database has all logs; `None`: it has met no shard yet.

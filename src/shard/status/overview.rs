@@ -10,6 +10,7 @@ use crate::config::topology::Process;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
 
+use super::assessment::tolerance_sentence;
 use super::authority;
 use super::health::{Health, Level};
 use super::history::{History, Pace};
@@ -81,14 +82,8 @@ fn verdict(moment: &Moment<'_>, health: &Health) -> String {
         (Err(reason), _) => format!("This replica is out of service: {}.", escaped(&reason)),
         (_, Err(reason)) => format!("The shard accepts no logs: {}.", escaped(&reason)),
     };
-    if let Some(survives) = moment.replica.as_ref().ok().and_then(|status| status.survives) {
-        let times = |failures| match failures {
-            0 => "no further failure".to_owned(),
-            1 => "one more failure".to_owned(),
-            more => format!("{more} more failures"),
-        };
-        let (log, databases) = (times(survives.log), times(survives.databases));
-        let _ = write!(text, "<br>Its log survives {log}, and its databases survive {databases}.");
+    if let Some(assessment) = moment.assessment() {
+        let _ = write!(text, "<br>{}", tolerance_sentence(assessment.tolerance()));
     }
     let item = |problem: &String| format!("<li>{}</li>", escaped(problem));
     let problems: String = health.problems.iter().map(item).collect();

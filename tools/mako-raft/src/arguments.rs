@@ -64,17 +64,24 @@ pub struct Shard {
 }
 
 #[derive(Args)]
-#[command(after_help = "Example:  mako-raft status -f shard.yml --watch\n\n\
+#[command(after_help = "Example:  mako-raft status -f shard.yml --can-stop p1 --wait 600\n\n\
     The processes need a status port: they are started with -b, as Mako does, or the files have raft.control_port.\n\n\
-    Exit status: 0 the shard accepts logs and every replica is there with a complete database; 3 it accepts logs, and \
-    something is missing; 4 it accepts logs, and a replica's database has diverged; 1 it accepts none; 5 it is split \
-    into lineages that do not replicate to each other.")]
+    Exit status: 0 the shard accepts logs, every replica is running with a complete database, and every voter counts \
+    towards the failure tolerance; 3 it accepts logs, and something is missing; 4 it accepts logs, and a replica's database has diverged; 1 it accepts none; 5 it is split \
+    into lineages that do not replicate to each other. With --can-stop: 0 the process can be stopped; 3 the shard needs \
+    it; 1 and 5 as before.")]
 pub struct Status {
     #[command(flatten)]
     pub shard: Shard,
     /// Shows it again every two seconds, until Ctrl-C
     #[arg(long)]
     pub watch: bool,
+    /// Exits with 0 only if the shard keeps its quorum, a usable database and every committed log without this process
+    #[arg(long, value_name = "PROCESS", conflicts_with = "watch")]
+    pub can_stop: Option<String>,
+    /// Asks again until the exit status is 0, for at most this many seconds, and prints the last answer
+    #[arg(long, value_name = "SECONDS", conflicts_with = "watch", value_parser = seconds)]
+    pub wait: Option<Duration>,
     /// Prints what each replica says as JSON
     #[arg(long)]
     pub json: bool,
@@ -87,7 +94,9 @@ pub struct Status {
 #[command(after_help = "Example:  mako-raft transfer -f shard.yml --to p1\n\n\
     Run it on the machine of any replica of the shard, as the user that the replica runs as: orders go over its control \
     socket (raft.control_socket). No log is lost. The preference lasts until another one is given or all processes have \
-    ended; raft.preferred_leader in the files is for then.")]
+    ended; raft.preferred_leader in the files is for then.\n\n\
+    The command is refused if the process's callbacks hang, if it makes no progress, or if its data directory is not \
+    recoverable.")]
 pub struct Transfer {
     #[command(flatten)]
     pub shard: Shard,
@@ -273,7 +282,7 @@ pub enum Log {
         #[arg(long, default_value_t = 20)]
         count: u64,
     },
-    /// Reads the whole log and the snapshot, and says what is damaged and where
+    /// Reads the whole log and the snapshot, and reports damage or a gap between them
     Verify {
         /// A data directory (raft.data_dir), a group's folder in it, or a backup (- for standard input)
         #[arg(value_name = "PATH")]

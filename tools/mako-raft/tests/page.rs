@@ -199,6 +199,7 @@ fn assert_has_all_that_is_queried(metrics: &str) {
         "mako_raft_tls_certificate_expiry_timestamp_seconds",
         "mako_raft_tls_reload_failed",
         "mako_raft_commit_stall_cause",
+        "mako_raft_voter_shortfall",
         "mako_raft_snapshot_age_seconds",
         "mako_raft_snapshot_last_duration_seconds",
         "mako_raft_snapshot_progress_bytes",
@@ -225,15 +226,21 @@ fn the_metrics_cover_the_alerts_and_the_dashboard_and_show_a_split() {
         "mako_raft_lineage_generation 1",
         "mako_raft_peer_connected{to=\"p2\"} 1",
         "mako_raft_disk_left_bytes ",
+        "mako_raft_failure_tolerance 1",
+        "mako_raft_voter_counts{process=\"p2\"} 1",
+        "mako_raft_recoverable 1",
     ];
     assert_has_all_that_is_queried(&metrics_with(&shard, "localhost", &healthy));
+    drop(third);
+    let shortfall = "mako_raft_voter_shortfall{process=\"p2\",reason=\"not_connected\"} 1";
+    metrics_with(&shard, "localhost", &[shortfall, "mako_raft_failure_tolerance 0"]);
 
     let force = |process| {
         metrics_with(&shard, process, &["mako_raft_peer_connected{to=\"localhost\"} 0"]);
         shard.until(0, &["force-new-cluster", "-P", process, "--yes"], &[]);
         metrics_with(&shard, process, &["mako_raft_lineage_generation 2", "mako_raft_is_leader 1"]);
     };
-    drop((first, third));
+    drop(first);
     force("p1");
     drop(second);
     let _third = shard.start("p2");

@@ -1,54 +1,121 @@
-//! `mako-raft status`: one table of all replicas.
+//! `mako-raft status`: one table of all replicas. `voters.rs` decides which voters count.
+
+mod voters;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
 use serde_json::{json, Value};
 
 use crate::arguments::Status;
 use crate::replicas::Replicas;
 use crate::Unfinished;
+use voters::Voters;
 
-const AGAIN: Duration = Duration::from_secs(2);
-const UNHEALTHY: &str = "Not every replica is there with a complete database, or nobody accepts \
-                         logs. The manual's page on troubleshooting says what to do.";
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+const WAIT_INTERVAL: Duration = Duration::from_millis(100);
+/// The least time that the replicas get for an answer, however close the deadline of `--wait` is.
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// `--can-stop` does not rely on an answer that is older than this.
+const ANSWER_AGE_MAX: Duration = Duration::from_millis(500);
+const SEE_MANUAL: &str = "The manual's page on troubleshooting says what to do.";
 
 /// The name of each process, with its status or the reason why it was not reached.
 type Answers<'a> = [(&'a str, Result<Value, String>)];
 
-pub fn run(wish: &Status) -> Result<String, Unfinished> {
-    let mut replicas = Replicas::of(&wish.shard)?;
+pub fn run(arguments: &Status) -> Result<String, Unfinished> {
+    let mut replicas = Replicas::of(&arguments.shard)?;
+    let deadline = arguments.wait.map(|wait| Instant::now() + wait);
+    let time_left = || deadline.map(|it| it.saturating_duration_since(Instant::now()));
     loop {
-        let answers = replicas.statuses(wish.timeout);
+        let timeout = time_left().map_or(Duration::MAX, |left| left.max(TIMEOUT_MIN));
+        let answers = ask(&replicas, timeout.min(arguments.timeout), arguments.can_stop.is_some());
         let mut reached = answers.iter().flat_map(|(_, answer)| answer);
         if let Some(newer) = reached.find(|answer| replicas.newer_table(answer).is_some()) {
             replicas = replicas.updated_by(newer);
             continue;
         }
-        if !wish.watch {
-            replicas.note_if_stale(&replicas.configuration.topology.member_table());
+        let text = if arguments.json { document(&answers) } else { described(&answers) };
+        if arguments.watch {
+            // Home, and clear what was there.
+            let clear = if arguments.json { "" } else { "\x1b[H\x1b[J" };
+            let mut out = std::io::stdout().lock();
+            if write!(out, "{clear}{text}").and_then(|()| out.flush()).is_err() {
+                return Ok(String::new());
+            }
+            std::thread::sleep(WATCH_INTERVAL);
+            continue;
         }
-        let answers = answers.into_iter();
-        let answers: Vec<_> =
-            answers.map(|(process, answer)| (process.name.as_str(), answer)).collect();
-        let text = if wish.json { document(&answers) } else { described(&answers) };
-        if !wish.watch {
-            let Err(problem) = health(&answers) else { return Ok(text) };
-            // The table goes to standard output whatever it says.
-            crate::print(&text);
-            return Err(problem);
+        let conclusion = match &arguments.can_stop {
+            Some(name) => can_stop(&answers, &printable(&replicas.process(name)?.name)),
+            None => health(&answers).map(|()| String::new()),
+        };
+        if let Some(left) = time_left().filter(|left| conclusion.is_err() && !left.is_zero()) {
+            std::thread::sleep(left.min(WAIT_INTERVAL));
+            continue;
         }
-        // Home, and clear what was there.
-        let clear = if wish.json { "" } else { "\x1b[H\x1b[J" };
-        let mut out = std::io::stdout().lock();
-        if write!(out, "{clear}{text}").and_then(|()| out.flush()).is_err() {
-            return Ok(String::new());
-        }
-        drop(out);
-        std::thread::sleep(AGAIN);
+        replicas.note_if_stale(&replicas.configuration.topology.member_table());
+        return match conclusion {
+            Ok(_) if arguments.json => Ok(text),
+            Ok(conclusion) => Ok(text + &conclusion),
+            Err(problem) => {
+                // The table goes to standard output whatever it says.
+                crate::print(&text);
+                Err(problem)
+            }
+        };
     }
+}
+
+/// Asks all replicas. The answers grow old while a silent replica is awaited, so with
+/// `must_be_fresh` those that have answered are then asked again.
+fn ask(
+    replicas: &Replicas,
+    timeout: Duration,
+    must_be_fresh: bool,
+) -> Vec<(&str, Result<Value, String>)> {
+    let start = Instant::now();
+    let mut answers = replicas.statuses(timeout);
+    if must_be_fresh && start.elapsed() > ANSWER_AGE_MAX {
+        std::thread::scope(|scope| {
+            for (process, answer) in answers.iter_mut().filter(|(_, answer)| answer.is_ok()) {
+                scope.spawn(move || *answer = replicas.status(process, timeout.min(TIMEOUT_MIN)));
+            }
+        });
+    }
+    answers.into_iter().map(|(process, answer)| (process.name.as_str(), answer)).collect()
+}
+
+/// Fails if the shard is split or accepts no logs.
+fn check_service(answers: &Answers<'_>) -> Result<(), Unfinished> {
+    if let Some(groups) = split(answers) {
+        return Err(Unfinished::Split(format!(
+            "The shard is split into {groups}. These do not replicate to each other. Keep one, and \
+             restart the other processes with their data directories moved away."
+        )));
+    }
+    if !accepts(answers) {
+        return Err(Unfinished::Failed(format!("The shard accepts no logs. {SEE_MANUAL}")));
+    }
+    Ok(())
+}
+
+fn voters(answers: &Answers<'_>) -> Option<Voters> {
+    leader(answers).map(|leader| Voters::new(leader, answers))
+}
+
+/// The line that allows the operator to stop the process `name`.
+fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
+    check_service(answers)?;
+    let unknown = || "the leader was not reached. Check its status port.".to_owned();
+    let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(name));
+    checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {name}: {reason}")))?;
+    let leads = leader(answers).is_some_and(|leader| word(&leader["process"]) == name);
+    let advice = if leads { " It leads, so transfer leadership first." } else { "" };
+    Ok(format!("{name} can be stopped.{advice}\n"))
 }
 
 /// The most serious problem, which decides the exit status.
@@ -63,22 +130,23 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
     };
     let diverged = reached(answers).filter(|(_, answer)| answer["database_state"] == "diverged");
     let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
-    if let Some(groups) = split(answers) {
-        return Err(Unfinished::Split(format!(
-            "The shard is split into {groups}. These do not replicate to each other. Keep one, and \
-             restart the other processes with their data directories moved away."
-        )));
-    }
-    match leader(answers) {
-        _ if !accepts(answers) => Err(Unfinished::Failed(UNHEALTHY.to_owned())),
-        _ if !diverged.is_empty() => Err(Unfinished::Diverged(format!(
+    check_service(answers)?;
+    if !diverged.is_empty() {
+        return Err(Unfinished::Diverged(format!(
             "The database has diverged from the log on {}. Restart the process unless it reloads by \
              itself; see the manual's page on snapshots.",
             diverged.join(", ")
-        ))),
-        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => Ok(()),
-        _ => Err(Unfinished::NotYet(UNHEALTHY.to_owned())),
+        )));
     }
+    let problem = match voters(answers) {
+        Some(voters) if !voters.is_healthy() => {
+            let problems: Vec<&str> = voters.problems().collect();
+            format!("Not every voter counts: {}", problems.join(" "))
+        }
+        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => return Ok(()),
+        _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
+    };
+    Err(Unfinished::NotYet(problem))
 }
 
 /// The processes of each lineage, if more than one lineage is active.
@@ -111,10 +179,11 @@ fn document(answers: &Answers<'_>) -> String {
     format!("{}\n", Value::Array(each.collect()))
 }
 
-/// What the leader says of itself.
+/// What the leader says of itself. A deposed one may not know of its successor yet.
 fn leader<'a>(answers: &'a Answers<'_>) -> Option<&'a Value> {
-    let mut reached = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-    reached.find(|answer| answer["replica"]["role"] == "leader")
+    let reached = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+    let leaders = reached.filter(|answer| answer["replica"]["role"] == "leader");
+    leaders.max_by_key(|answer| answer["replica"]["term"].as_u64())
 }
 
 fn accepts(answers: &Answers<'_>) -> bool {
@@ -136,9 +205,12 @@ fn described(answers: &Answers<'_>) -> String {
     crate::table::format(&rows, 2) + "\n" + &verdict(answers) + "\n" + &notes(answers)
 }
 
-/// A line for each stall, snapshot operation and piece of advice.
+/// A line for each voter that does not count, stall, snapshot operation and piece of advice.
 fn notes(answers: &Answers<'_>) -> String {
     let mut text = String::new();
+    if let Some(voters) = voters(answers) {
+        text.extend(voters.problems().map(|problem| format!("{problem}\n")));
+    }
     for (name, answer) in reached(answers) {
         for stall in answer["stalls"].as_array().into_iter().flatten() {
             let (process, reason) = (word(&stall["process"]), word(&stall["reason"]));
@@ -218,11 +290,8 @@ fn verdict(answers: &Answers<'_>) -> String {
             printable(reason.unwrap_or("no replica is reached"))
         );
     }
-    let survives = leader(answers).map(|leader| &leader["replica"]["survives"]);
-    let text = match survives.and_then(|it| it["log"].as_u64().zip(it["databases"].as_u64())) {
-        Some((log, databases)) => format!(
-            "The shard accepts logs. More failures that its log survives: {log}; its databases: {databases}."
-        ),
+    let text = match voters(answers) {
+        Some(it) => format!("The shard accepts logs. {}", tolerance_sentence(it.tolerance())),
         None => "The shard accepts logs.".to_owned(),
     };
     match leader(answers).and_then(|leader| leader["snapshot"]["sources"].as_u64()) {
@@ -238,75 +307,4 @@ pub fn printable(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A healthy replica of a version that reports neither a database state nor snapshots.
-    fn earlier_version(role: &str) -> Value {
-        json!({
-            "live": true,
-            "shard_accepts_logs": true,
-            "database": "complete",
-            "replica": { "role": role, "waits_for": "nothing" },
-        })
-    }
-
-    fn in_state(role: &str, state: &str) -> Value {
-        let mut answer = earlier_version(role);
-        answer["database_state"] = state.into();
-        answer
-    }
-
-    #[test]
-    fn a_speculative_leader_and_an_earlier_version_are_healthy() {
-        let answers = [
-            ("p1", Ok(in_state("leader", "speculative"))),
-            ("p2", Ok(earlier_version("follower"))),
-        ];
-        health(&answers).unwrap();
-        let text = described(&answers);
-        let row: Vec<&str> = text.lines().nth(2).unwrap().split_whitespace().collect();
-        assert_eq!(row, ["p2", "follower", "complete", "unknown", "unknown", "nothing"]);
-    }
-
-    #[test]
-    fn divergence_outranks_a_missing_replica_but_not_an_outage() {
-        let mut answers = [
-            ("p1", Ok(in_state("leader", "speculative"))),
-            ("p2", Ok(in_state("follower", "diverged"))),
-            ("p3", Err("connection refused".to_owned())),
-        ];
-        assert!(matches!(health(&answers), Err(Unfinished::Diverged(text)) if text.contains("p2")));
-        answers[0].1.as_mut().unwrap()["shard_accepts_logs"] = false.into();
-        assert!(matches!(health(&answers), Err(Unfinished::Failed(_))));
-    }
-
-    #[test]
-    fn two_active_lineages_are_a_split() {
-        let member = |role, id| {
-            let mut answer = earlier_version(role);
-            answer["replica"]["lineage"] = json!({ "id": id, "generation": 2 });
-            Ok(answer)
-        };
-        let mut answers = [("p1", member("leader", "a")), ("p2", member("leader", "b"))];
-        assert!(matches!(health(&answers), Err(Unfinished::Split(_))));
-        let groups = "lineage a (generation 2: p1) and lineage b (generation 2: p2)";
-        assert!(described(&answers).contains(groups));
-        answers[1].1 = member("superseded", "b");
-        assert!(matches!(health(&answers), Err(Unfinished::NotYet(_))));
-        answers[1].1 = member("follower", "a");
-        health(&answers).unwrap();
-    }
-
-    #[test]
-    fn a_stall_names_the_replica_that_causes_it() {
-        let mut leader = in_state("leader", "clean");
-        leader["stalls"] = json!([{ "process": "p2", "reason": "is not connected" }]);
-        assert!(described(&[("p1", Ok(leader))]).ends_with("stalled: p2 is not connected.\n"));
-    }
-
-    #[test]
-    fn a_terminal_gets_no_orders_from_a_name() {
-        assert_eq!(printable("p1\x1b[2J\n"), "p1\u{fffd}[2J\u{fffd}");
-    }
-}
+mod tests;

@@ -1,0 +1,168 @@
+//! The judgements of `status`, with made-up answers.
+
+use super::*;
+
+/// A healthy replica of a version that reports neither a database state nor snapshots.
+fn earlier_version(role: &str) -> Value {
+    json!({
+        "live": true,
+        "shard_accepts_logs": true,
+        "database": "complete",
+        "replica": { "role": role, "waits_for": "nothing" },
+    })
+}
+
+fn in_state(role: &str, state: &str) -> Value {
+    let mut answer = earlier_version(role);
+    answer["database_state"] = state.into();
+    answer
+}
+
+#[test]
+fn a_speculative_leader_and_an_earlier_version_are_healthy() {
+    let answers =
+        [("p1", Ok(in_state("leader", "speculative"))), ("p2", Ok(earlier_version("follower")))];
+    health(&answers).unwrap();
+    let text = described(&answers);
+    let row: Vec<&str> = text.lines().nth(2).unwrap().split_whitespace().collect();
+    assert_eq!(row, ["p2", "follower", "complete", "unknown", "unknown", "nothing"]);
+}
+
+#[test]
+fn divergence_outranks_a_missing_replica_but_not_an_outage() {
+    let mut answers = [
+        ("p1", Ok(in_state("leader", "speculative"))),
+        ("p2", Ok(in_state("follower", "diverged"))),
+        ("p3", Err("connection refused".to_owned())),
+    ];
+    assert!(matches!(health(&answers), Err(Unfinished::Diverged(text)) if text.contains("p2")));
+    answers[0].1.as_mut().unwrap()["shard_accepts_logs"] = false.into();
+    assert!(matches!(health(&answers), Err(Unfinished::Failed(_))));
+}
+
+#[test]
+fn two_active_lineages_are_a_split() {
+    let member = |role, id| {
+        let mut answer = earlier_version(role);
+        answer["replica"]["lineage"] = json!({ "id": id, "generation": 2 });
+        Ok(answer)
+    };
+    let mut answers = [("p1", member("leader", "a")), ("p2", member("leader", "b"))];
+    assert!(matches!(health(&answers), Err(Unfinished::Split(_))));
+    let groups = "lineage a (generation 2: p1) and lineage b (generation 2: p2)";
+    assert!(described(&answers).contains(groups));
+    answers[1].1 = member("superseded", "b");
+    assert!(matches!(health(&answers), Err(Unfinished::NotYet(_))));
+    answers[1].1 = member("follower", "a");
+    health(&answers).unwrap();
+}
+
+#[test]
+fn a_stall_names_the_replica_that_causes_it() {
+    let mut leader = in_state("leader", "clean");
+    leader["stalls"] = json!([{ "process": "p2", "reason": "is not connected" }]);
+    assert!(described(&[("p1", Ok(leader))]).ends_with("stalled: p2 is not connected.\n"));
+}
+
+#[test]
+fn a_terminal_gets_no_orders_from_a_name() {
+    assert_eq!(printable("p1\x1b[2J\n"), "p1\u{fffd}[2J\u{fffd}");
+}
+
+const NAMES: [&str; 3] = ["p0", "p1", "p2"];
+
+/// The answers of three healthy voters, of which p0 leads.
+fn shard() -> [(&'static str, Result<Value, String>); 3] {
+    let mut answers = NAMES.map(|name| {
+        let mut answer = in_state(if name == "p0" { "leader" } else { "follower" }, "clean");
+        answer["process"] = name.into();
+        (answer["replica"]["term"], answer["replica"]["leader"]) = (4.into(), "p0".into());
+        (name, Ok(answer))
+    });
+    let voters = NAMES.map(|name| json!({ "process": name, "configured": true, "counts": true }));
+    answer(&mut answers, 0)["assessment"] = json!({ "quorum": 2, "voters": voters });
+    answers
+}
+
+fn answer<'a>(answers: &'a mut Answers<'_>, position: usize) -> &'a mut Value {
+    answers[position].1.as_mut().unwrap()
+}
+
+/// Only p2 can be stopped, and every form of the output gives `reason`.
+#[track_caller]
+fn assert_p2_does_not_count(answers: &Answers<'_>, reason: &str) {
+    let text = described(answers);
+    assert!(text.contains("Failure tolerance: 0 replicas.") && text.contains(reason), "{text}");
+    for result in [health(answers), can_stop(answers, "p1").map(drop)] {
+        assert!(
+            matches!(&result, Err(Unfinished::NotYet(why)) if why.contains(reason)),
+            "{result:?}"
+        );
+    }
+    assert_eq!(can_stop(answers, "p2").unwrap(), "p2 can be stopped.\n");
+}
+
+#[test]
+fn any_one_process_of_a_healthy_shard_can_be_stopped() {
+    let answers = shard();
+    health(&answers).unwrap();
+    assert!(described(&answers).contains("Failure tolerance: 1 replica."));
+    assert!(can_stop(&answers, "p0").unwrap().contains("transfer leadership first"));
+    can_stop(&answers, "p1").unwrap();
+    can_stop(&answers, "learner").unwrap();
+}
+
+#[test]
+fn a_voter_that_the_leader_does_not_count_is_named_although_it_answers_well() {
+    let mut answers = shard();
+    let voter = &mut answer(&mut answers, 0)["assessment"]["voters"][2];
+    (voter["counts"], voter["explanation"]) = (false.into(), "p2 is stuck. Restart it.".into());
+    assert_p2_does_not_count(&answers, "p2 is stuck. Restart it.");
+}
+
+#[test]
+fn the_answer_of_a_voter_overrides_a_stale_view_of_the_leader() {
+    type Change = fn(&mut Value);
+    let cases: [(Change, &str); 7] = [
+        (|it| it["live"] = false.into(), "p2 does not answer, or is out of service"),
+        (|it| it["replica"]["role"] = "unformed".into(), "p2 does not vote yet"),
+        (|it| it["replica"]["role"] = "learner".into(), "p2 does not vote yet"),
+        (|it| it["replica"]["term"] = 5.into(), "p2 does not follow the leader"),
+        (|it| it["replica"]["shutting_down"] = true.into(), "p2 is shutting down"),
+        (|it| it["database"] = "missing".into(), "p2 has no complete database"),
+        (|it| it["replica"]["recoverable"] = false.into(), "p2 cannot rebuild its database"),
+    ];
+    for (change, reason) in cases {
+        let mut answers = shard();
+        change(answer(&mut answers, 2));
+        assert_p2_does_not_count(&answers, reason);
+    }
+    let mut answers = shard();
+    answers[2].1 = Err("connection refused".to_owned());
+    assert_p2_does_not_count(&answers, "p2 does not answer");
+}
+
+#[test]
+fn a_diverged_voter_can_be_stopped_but_nothing_can_without_the_leader() {
+    let mut answers = shard();
+    answer(&mut answers, 2)["database_state"] = "diverged".into();
+    can_stop(&answers, "p2").unwrap();
+    assert!(matches!(can_stop(&answers, "p1"), Err(Unfinished::NotYet(_))));
+    answers[0].1 = Err("connection refused".to_owned());
+    assert!(matches!(can_stop(&answers, "p2"), Err(Unfinished::NotYet(_))));
+}
+
+#[test]
+fn under_a_leader_of_an_earlier_release_a_lag_only_prevents_a_stop() {
+    let mut answers = shard();
+    let leader = answer(&mut answers, 0);
+    (leader["assessment"], leader["replica"]["voters"]) = (Value::Null, json!(NAMES));
+    leader["replica"]["survives"] = json!({ "log": 1, "databases": 1 });
+    health(&answers).unwrap();
+    can_stop(&answers, "p1").unwrap();
+    answer(&mut answers, 0)["replica"]["survives"]["log"] = 0.into();
+    health(&answers).unwrap();
+    assert!(can_stop(&answers, "p1").is_err());
+    answers[2].1 = Err("connection refused".to_owned());
+    assert_p2_does_not_count(&answers, "p2 does not answer");
+}

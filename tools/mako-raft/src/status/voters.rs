@@ -1,0 +1,137 @@
+//! The leader's assessment of the voters, checked against what each of them answers.
+//!
+//! The leader notices a dead or wiped replica only after an election timeout, and a deposed leader
+//! may not know it yet. A voter therefore counts only if its own answer agrees.
+
+use mako_raft::helper::status::assessment::explanation;
+use mako_raft::ids::ProcessId;
+use mako_raft::types::assessment::{Assessment, Shortfall, Voter};
+use mako_raft::types::snapshot::DatabaseState;
+use serde_json::Value;
+
+use super::{printable, word, Answers};
+
+/// One process that votes or should vote.
+struct Entry {
+    name: String,
+    is_configured: bool,
+    /// Why it does not count, and what to do.
+    problem: Option<String>,
+}
+
+/// The voters of a shard that has a leader.
+pub struct Voters {
+    entries: Vec<Entry>,
+    quorum: usize,
+    /// No more than this many voters beyond the quorum keep up with the log.
+    spare_max: usize,
+}
+
+impl Voters {
+    pub fn new(leader: &Value, answers: &Answers<'_>) -> Self {
+        let mut voters =
+            Self::reported(&leader["assessment"]).unwrap_or_else(|| Self::listed(leader));
+        for entry in voters.entries.iter_mut().filter(|entry| entry.problem.is_none()) {
+            // During a change of the files, the leader may know a voter that these files lack.
+            let answer = answers.iter().find(|(name, _)| printable(name) == entry.name);
+            entry.problem = answer.and_then(|(_, answer)| objection(&entry.name, answer, leader));
+        }
+        voters
+    }
+
+    fn reported(assessment: &Value) -> Option<Self> {
+        let entry = |voter: &Value| Entry {
+            name: word(&voter["process"]),
+            is_configured: voter["configured"] == true,
+            problem: (voter["counts"] != true).then(|| word(&voter["explanation"])),
+        };
+        let entries = assessment["voters"].as_array()?.iter().map(entry).collect();
+        Some(Self {
+            entries,
+            quorum: assessment["quorum"].as_u64()? as usize,
+            spare_max: usize::MAX,
+        })
+    }
+
+    /// A leader of an earlier release only names its voters, so their own answers decide. It also
+    /// reports how many of them keep up with the log, but not which.
+    fn listed(leader: &Value) -> Self {
+        let names = leader["replica"]["voters"].as_array().into_iter().flatten();
+        let entry = |name| Entry { name: word(name), is_configured: true, problem: None };
+        let entries: Vec<Entry> = names.map(entry).collect();
+        let spare = leader["replica"]["survives"]["log"].as_u64().unwrap_or(0) as usize;
+        Self { quorum: entries.len() / 2 + 1, entries, spare_max: spare }
+    }
+
+    pub fn is_healthy(&self) -> bool {
+        self.assessment().is_healthy()
+    }
+
+    pub fn tolerance(&self) -> usize {
+        self.assessment().tolerance().min(self.spare_max)
+    }
+
+    /// Why each voter that does not count does not, and what to do.
+    pub fn problems(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().filter_map(|entry| entry.problem.as_deref())
+    }
+
+    /// The error says why the shard needs the process `name`.
+    pub fn can_stop(&self, name: &str) -> Result<(), String> {
+        let position = self.entries.iter().position(|entry| entry.name == name);
+        let process = ProcessId(position.unwrap_or(self.entries.len()) as u16);
+        let assessment = self.assessment();
+        assessment.can_stop(process).map_err(|_| {
+            let others = self.entries.iter().filter(|entry| entry.name != name);
+            let causes: Vec<&str> = others.filter_map(|entry| entry.problem.as_deref()).collect();
+            let causes =
+                if causes.is_empty() { "Add a voter first.".into() } else { causes.join(" ") };
+            format!(
+                "a quorum needs {} voters that count, and fewer would remain. {causes}",
+                self.quorum
+            )
+        })?;
+        if self.spare_max == 0 && assessment.counts(process) {
+            return Err("the leader reports that a follower does not keep up with the log.".into());
+        }
+        Ok(())
+    }
+
+    /// The processes are numbered by position. The judgements used here depend only on whether a
+    /// voter has a shortfall, so this also works for reasons that a later release adds.
+    fn assessment(&self) -> Assessment {
+        let voter = |(position, entry): (u16, &Entry)| Voter {
+            process: ProcessId(position),
+            is_configured: entry.is_configured,
+            shortfall: entry.problem.as_ref().map(|_| Shortfall::NotConnected),
+        };
+        Assessment { voters: (0..).zip(&self.entries).map(voter).collect(), quorum: self.quorum }
+    }
+}
+
+/// What speaks against counting on a voter, judging by its own answer.
+fn objection(name: &str, answer: &Result<Value, String>, leader: &Value) -> Option<String> {
+    let Some(answer) = answer.as_ref().ok().filter(|answer| answer["live"] == true) else {
+        return Some(format!(
+            "{name} does not answer, or is out of service. Start it, or check its status port."
+        ));
+    };
+    let (replica, role) = (&answer["replica"], answer["replica"]["role"].as_str());
+    let follows =
+        replica["term"] == leader["replica"]["term"] && replica["leader"] == leader["process"];
+    let shortfall = match answer["database_state"].as_str() {
+        _ if matches!(role, Some("unformed" | "learner")) => Shortfall::NotVoting,
+        _ if !follows => {
+            return Some(format!(
+                "{name} does not follow the leader. Wait; if this persists, check the network."
+            ));
+        }
+        _ if replica["shutting_down"] == true => Shortfall::ShuttingDown,
+        Some("diverged") => Shortfall::Database(DatabaseState::Diverged),
+        Some("loading") => Shortfall::Database(DatabaseState::Loading),
+        _ if answer["database"] != "complete" => Shortfall::Database(DatabaseState::Missing),
+        _ if replica["recoverable"] == false => Shortfall::NotRecoverable,
+        _ => return None,
+    };
+    Some(explanation(name, shortfall))
+}
