@@ -2,6 +2,7 @@
 
 use crate::ids::{Files, Level, LogIndex, MemberId, ProcessId};
 use crate::replica::node::Node;
+use crate::types::assessment::Assessment;
 
 use super::registry::LeaderView;
 use super::safety::MemberHealth;
@@ -14,10 +15,9 @@ pub struct Own {
     /// The first entry of its term.
     pub first_index: LogIndex,
     pub led_ms: u64,
-    pub is_unfit_to_lead: bool,
 }
 
-pub fn leader_view(leader: &Leader, own: Own) -> LeaderView {
+pub fn leader_view(leader: &Leader, own: Own, assessment: &Assessment) -> LeaderView {
     let Leader { node, view, .. } = leader;
     let conf = node.log().conf_state();
     let configured = node.members().processes(&[&conf.voters[..], &conf.learners].concat());
@@ -34,7 +34,7 @@ pub fn leader_view(leader: &Leader, own: Own) -> LeaderView {
         has_mixed_files: view.registry.table().is_none()
             && (view.peers.connected().any(|(_, peer)| peer.files != Files::Same)
                 || configured.iter().any(|&process| !view.config.belongs(process))),
-        members: processes.map(|&process| member_health(leader, own, process)).collect(),
+        members: processes.map(|&process| member_health(leader, assessment, process)).collect(),
     }
 }
 
@@ -46,11 +46,12 @@ pub fn member_of(node: &Node, process: ProcessId) -> Option<MemberId> {
     member
 }
 
-fn member_health(leader: &Leader, own: Own, process: ProcessId) -> MemberHealth {
+fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -> MemberHealth {
     let Leader { node, view, .. } = leader;
     let conf = node.log().conf_state();
     let voter = node.members().of_process(&conf.voters, process, None).next();
     let member = voter.or(node.members().of_process(&conf.learners, process, None).next());
+    let assessed = assessment.voters.iter().find(|voter| voter.process == process);
     let own = MemberHealth {
         process,
         is_configured: member.is_some(),
@@ -58,7 +59,7 @@ fn member_health(leader: &Leader, own: Own, process: ProcessId) -> MemberHealth 
         is_reachable: true,
         keeps_up: true,
         is_witness: !view.has_database,
-        has_database: view.has_database && !own.is_unfit_to_lead,
+        shortfall: assessed.and_then(|voter| voter.shortfall),
         supports_table: view.config.levels.contains(Level::MEMBERS),
     };
     let Some(peer) = view.peers.get(process) else { return own };
@@ -70,7 +71,6 @@ fn member_health(leader: &Leader, own: Own, process: ProcessId) -> MemberHealth 
             && !peer.is_leaving(),
         keeps_up: matched.is_some_and(|matched| leader.has_the_end(matched)),
         is_witness: peer.report.is_some_and(|it| it.is_witness),
-        has_database: peer.report.is_some_and(|it| !it.is_witness && !it.lost_accepted),
         // A process that this one has never met is refused later if it lacks the level.
         supports_table: node.level() >= Level::MEMBERS
             || peer.levels.is_none_or(|levels| levels.contains(Level::MEMBERS)),

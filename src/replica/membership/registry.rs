@@ -148,9 +148,8 @@ impl Registry {
             let reason = "a change by raft.moved_from is in progress; finish it first";
             Verdict::Refused(reason.to_owned())
         } else {
-            let checked = |next| safety::check(change, &next, &view.members).map(|()| next);
-            match change.apply(table).and_then(checked) {
-                Ok(next) => return Decision::Propose(next),
+            match change.apply(table) {
+                Ok(next) => return propose_if_safe(change, next, &view.members),
                 Err(reason) => Verdict::Refused(reason),
             }
         })
@@ -187,6 +186,16 @@ impl Registry {
         let is_open = |(term, index)| term == view.term && index > view.applied;
         view.is_settled && !self.proposed.is_some_and(is_open)
     }
+}
+
+/// A change that is unsafe only while members catch up waits for them.
+fn propose_if_safe(change: &MemberChange, next: MemberTable, members: &[MemberHealth]) -> Decision {
+    let Err(reason) = safety::check(change, &next, members) else { return Decision::Propose(next) };
+    let later: Vec<_> = members.iter().map(|it| it.after_catching_up()).collect();
+    Decision::Answer(match safety::check(change, &next, &later) {
+        Ok(()) => Verdict::Pending(format!("the other members: {reason}")),
+        Err(_) => Verdict::Refused(reason),
+    })
 }
 
 pub fn pending(what: &str) -> Verdict {

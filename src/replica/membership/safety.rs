@@ -1,7 +1,9 @@
 //! Refuses membership changes that would cost the shard its quorum or its last usable database.
 
 use crate::ids::ProcessId;
+use crate::types::assessment::Shortfall;
 use crate::types::members::{MemberChange, MemberRecord, MemberTable};
+use crate::types::snapshot::DatabaseState;
 
 /// One member of the table, as the leader sees it.
 #[derive(Clone, Copy, Debug)]
@@ -17,10 +19,37 @@ pub struct MemberHealth {
     pub keeps_up: bool,
     /// Its database lacks logs.
     pub is_witness: bool,
-    /// Its database is complete and has not diverged.
-    pub has_database: bool,
+    /// Why the assessment does not count this voter.
+    pub shortfall: Option<Shortfall>,
     /// False if it was last seen with a release or a `raft.level_max` that has no member table.
     pub supports_table: bool,
+}
+
+/// What a voter does for the shard. Each level includes the ones before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Service {
+    Nothing,
+    Answers,
+    HoldsLog,
+    Counts,
+}
+
+impl MemberHealth {
+    /// The same member after it has caught up or finished loading, which needs no operator.
+    pub fn after_catching_up(self) -> Self {
+        use Shortfall::{Behind, Database, Replaying};
+        let lasts = |it: &_| !matches!(it, Behind | Replaying | Database(DatabaseState::Loading));
+        Self { shortfall: self.shortfall.filter(lasts), ..self }
+    }
+
+    fn service(&self) -> Service {
+        match self.shortfall {
+            _ if !self.is_reachable => Service::Nothing,
+            Some(Shortfall::StuckCallbacks | Shortfall::NoProgress) => Service::Answers,
+            Some(_) => Service::HoldsLog,
+            None => Service::Counts,
+        }
+    }
 }
 
 /// Checks a change whose result is `next`.
@@ -39,11 +68,16 @@ pub fn check(
             member.name
         ));
     }
+    // The voters that remain must be as good as the one that goes. A sick voter can therefore be
+    // replaced even if another is sick too, and a sound one cannot.
+    let lost = health.iter().find(|it| it.process == target.id).map(MemberHealth::service);
+    let is_healthy =
+        |it: &MemberHealth| it.service() >= Service::Answers && Some(it.service()) >= lost;
     match change {
         MemberChange::Add(..) if target.is_voter() => check_addition(next, health),
         MemberChange::Add(..) => Ok(()),
-        MemberChange::Update(..) => check_absence(next, target, health, true, |it| it.is_reachable),
-        MemberChange::Remove(_) => check_absence(next, target, health, false, |it| it.is_reachable),
+        MemberChange::Update(..) => check_absence(next, target, health, true, is_healthy),
+        MemberChange::Remove(_) => check_absence(next, target, health, false, is_healthy),
     }
 }
 
@@ -53,7 +87,9 @@ pub fn check_removal(
     process: ProcessId,
     health: &[MemberHealth],
 ) -> Result<(), String> {
-    let is_healthy = |it: &MemberHealth| it.is_reachable && it.keeps_up;
+    let lost = health.iter().find(|it| it.process == process).map(MemberHealth::service);
+    let needed = lost.unwrap_or(Service::Nothing).clamp(Service::Answers, Service::HoldsLog);
+    let is_healthy = |it: &MemberHealth| it.service() >= needed && it.keeps_up;
     table.get(process).map_or(Ok(()), |it| check_absence(table, it, health, false, is_healthy))
 }
 
@@ -89,8 +125,12 @@ fn check_absence(
         others.iter().partition(|it| is_healthy(it));
     let (name, voters) = (&target.name, others.len() + usize::from(still_counts));
     if healthy.len() <= voters / 2 {
-        let names = unhealthy.iter().filter_map(|it| Some(table.get(it.process)?.name.as_str()));
-        let remedy = match names.collect::<Vec<_>>().join(", ") {
+        let describe = |it: &&MemberHealth| {
+            let name = &table.get(it.process)?.name;
+            Some(it.shortfall.map_or(name.clone(), |why| format!("{name}, which {why}")))
+        };
+        let remedy = match unhealthy.iter().filter_map(describe).collect::<Vec<_>>().join(", and ")
+        {
             names if names.is_empty() => "add a voter first".to_owned(),
             names => format!("first repair, replace or remove {names}"),
         };
@@ -101,8 +141,7 @@ fn check_absence(
     }
     // Even a diverged database can be adopted, which is better than having none.
     let has_database = |it: &MemberHealth| {
-        it.is_reachable
-            && it.has_database
+        it.service() == Service::Counts
             && table.get(it.process).is_some_and(|member| !member.is_leaving)
     };
     let is_last =
@@ -110,7 +149,7 @@ fn check_absence(
             && !others.iter().any(|it| has_database(it));
     if is_last {
         return Err(format!(
-            "{name} has the last usable database; wait until another voter has a complete one"
+            "{name} has the last usable database; wait until mako-raft status counts another voter"
         ));
     }
     Ok(())

@@ -392,9 +392,8 @@ impl Replica {
             applied: self.dispatcher.head().applied(),
             first_index: leading.first_index(),
             led_ms: leading.led_ms(self.now()),
-            is_unfit_to_lead: self.snapshots.database().is_unfit_to_lead(),
         };
-        Some(health::leader_view(&leader, own))
+        Some(health::leader_view(&leader, own, &self.followers()?.assessment()))
     }
 
     /// The same, if the member table needs any step.

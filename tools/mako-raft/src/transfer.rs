@@ -2,12 +2,19 @@
 
 use std::time::{Duration, Instant};
 
+use mako_raft::helper::status::assessment::word;
+use mako_raft::types::assessment::Shortfall;
+use serde_json::Value;
+
 use crate::arguments::Transfer;
 use crate::replicas::Replicas;
+use crate::status::printable;
 use crate::{ask, Unfinished};
 
 /// Between two looks whether it leads.
 const AGAIN: Duration = Duration::from_millis(200);
+/// A leader that cannot be asked must not delay the command, which may be meant to replace it.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
@@ -16,7 +23,10 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     let replicas =
         found.as_ref().map_or(replicas.clone(), |(_, status)| replicas.updated_by(status));
     let target = replicas.voter(&wish.to)?;
-    let (name, (socket, _)) = (&target.name, found?);
+    let (name, (socket, status)) = (&target.name, found?);
+    if let Some(leader) = leader_status(&replicas, status) {
+        check_successor(name, &leader)?;
+    }
     let site = target.sites.first().map_or(0, |site| site.0);
     ask::order(&socket, &format!("/preferred-leader/{site}"))?;
     let until = Instant::now() + wish.timeout;
@@ -38,5 +48,29 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
             )));
         }
         std::thread::sleep(AGAIN);
+    }
+}
+
+/// The status of the leader that a replica names in its own `status`.
+fn leader_status(replicas: &Replicas, status: Value) -> Option<Value> {
+    let leader = replicas.process(status["replica"]["leader"].as_str()?).ok()?;
+    if status["process"] == leader.name.as_str() {
+        return Some(status);
+    }
+    replicas.status(leader, LEADER_TIMEOUT).ok()
+}
+
+/// Refuses a voter that is sick. One that is only absent or catching up may be preferred, and takes
+/// over when it is ready.
+fn check_successor(name: &str, leader: &Value) -> Result<(), String> {
+    let sick = [Shortfall::StuckCallbacks, Shortfall::NoProgress, Shortfall::NotRecoverable];
+    let is_sick = |voter: &&Value| sick.iter().any(|&it| voter["reason"] == word(it));
+    let mut voters = leader["assessment"]["voters"].as_array().into_iter().flatten();
+    match voters.find(|voter| voter["process"] == name).filter(is_sick) {
+        Some(voter) => Err(format!(
+            "Leadership was not transferred: {}",
+            printable(voter["explanation"].as_str().unwrap_or(name))
+        )),
+        None => Ok(()),
     }
 }

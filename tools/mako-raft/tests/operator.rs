@@ -17,9 +17,19 @@ fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     let mut running = PROCESSES.map(|process| Some(shard.start(process)));
-    let all =
-        ["localhost  leader", "p1         follower", "p2         follower", "log survives: 1"];
-    shard.until(0, &["status"], &all);
+    let all = [
+        "localhost  leader",
+        "p1         follower",
+        "p2         follower",
+        "tolerance: 1 replica.",
+    ];
+    shard.once(0, &["status", "--wait", "30"], &all);
+    shard.once(0, &["status", "--can-stop", "p2", "--wait", "30"], &["p2 can be stopped."]);
+    shard.once(
+        2,
+        &["status", "--can-stop", "p4", "--wait", "30"],
+        &["there are localhost, p1, p2"],
+    );
     shard.until(0, &["transfer", "--to", "p1"], &["p1 leads, and is preferred from now on"]);
     shard.until(0, &["status"], &["p1         leader"]);
     shard.until(2, &["transfer", "--to", "p4"], &["there are localhost, p1, p2"]);
@@ -27,6 +37,8 @@ fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     running[2].as_ref().unwrap().freeze();
     shard.until(3, &["status", "--timeout", "1"], &["p1         leader", "no answer within 1 s"]);
     running[2] = None;
+    shard.once(3, &["status", "--can-stop", "p1", "--wait", "0"], &["Do not stop p1: ", ". p2 "]);
+    shard.once(0, &["status", "--can-stop", "p2", "--wait", "30"], &["tolerance: 0 replicas."]);
     shard.until(3, &["status"], &["p1         leader", "p2         not reached"]);
     running[0] = None;
     shard.until(1, &["status"], &["The shard accepts no logs: "]);
@@ -35,6 +47,26 @@ fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     shard.until(3, &["force-new-cluster", "-P", "p1"], &unchanged);
     shard.until(0, &["force-new-cluster", "-P", "p1", "--yes"], &["p1 goes on alone"]);
     shard.until(3, &["status"], &["p1         leader", "The shard accepts logs."]);
+}
+
+#[test]
+fn a_voter_whose_callbacks_hang_is_named_and_no_command_relies_on_it() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    shard.set("slow_member_ms: 1000");
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.once(0, &["status", "--wait", "30"], &[]);
+    std::fs::write(shard.hang_file("p2"), "").unwrap();
+    let reason = "has a callback that does not return";
+    shard.until(3, &["status"], &["Failure tolerance: 0 replicas.", reason, "or restart it"]);
+    shard.once(3, &["status", "--json"], &[r#""reason":"stuck_callbacks""#, r#""degraded""#]);
+    shard.once(3, &["status", "--can-stop", "p1"], &["Do not stop p1", reason]);
+    shard.once(0, &["status", "--can-stop", "p2", "--wait", "30"], &[]);
+    shard.once(1, &["transfer", "--to", "p2"], &["Leadership was not transferred: p2", reason]);
+    shard.once(1, &["member", "remove", "p1"], &["p2, which", reason]);
+    shard.once(0, &["member", "remove", "p2"], &["Removed p2."]);
+    shard.once(0, &["status", "--wait", "30"], &["Failure tolerance: 0 replicas."]);
+    shard.once(3, &["status", "--can-stop", "p1"], &["Add a voter first."]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 use super::*;
+use crate::types::assessment::Shortfall;
 use crate::types::members::tests::{add, at, remove, seed};
+use crate::types::snapshot::DatabaseState;
 
 fn healthy(process: u16) -> MemberHealth {
     MemberHealth {
@@ -9,7 +11,7 @@ fn healthy(process: u16) -> MemberHealth {
         is_reachable: true,
         keeps_up: true,
         is_witness: false,
-        has_database: true,
+        shortfall: None,
         supports_table: true,
     }
 }
@@ -80,12 +82,41 @@ fn each_of_two_dead_voters_in_five_can_be_removed() {
 #[test]
 fn the_last_usable_database_stays() {
     let (registry, mut view) = shard(3);
-    view.members[1..].iter_mut().for_each(|member| member.has_database = false);
-    assert_refused(&registry, &remove("p0"), &view, "last usable database");
-    assert_refused(&registry, &update("p0"), &view, "last usable database");
+    for member in &mut view.members[1..] {
+        member.is_witness = true;
+        member.shortfall = Some(Shortfall::Database(DatabaseState::Missing));
+    }
+    assert_refused(&registry, &remove("p0"), &view, "p1, which has no complete database");
+    assert_refused(&registry, &update("p0"), &view, "p2, which has no complete database");
     assert!(matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_)));
-    view.members[0].has_database = false;
+    view.members[0].shortfall = Some(Shortfall::Database(DatabaseState::Diverged));
     assert_refused(&registry, &remove("p0"), &view, "last usable database");
+}
+
+#[test]
+fn a_sick_voter_is_not_counted_on_but_can_be_replaced_or_removed() {
+    for sickness in [Shortfall::StuckCallbacks, Shortfall::NoProgress, Shortfall::NotRecoverable] {
+        let (mut registry, mut view) = shard(3);
+        view.members[2].shortfall = Some(sickness);
+        for change in [remove("p1"), update("p1")] {
+            assert_refused(&registry, &change, &view, &format!("p2, which {sickness}"));
+        }
+        view.members[1].shortfall = Some(sickness);
+        assert!(matches!(registry.decide(&update("p2"), &view), Decision::Propose(_)));
+        commit(&mut registry, &remove("p2"), &view);
+        assert_eq!(registry.due_removal(&view), Some(ProcessId(2)));
+    }
+}
+
+#[test]
+fn a_change_waits_for_a_voter_that_is_catching_up_and_a_removal_for_one_that_gets_stuck() {
+    let (mut registry, mut view) = shard(3);
+    view.members[1].shortfall = Some(Shortfall::Replaying);
+    assert!(is_pending(registry.decide(&remove("p2"), &view)));
+    view.members[1].shortfall = None;
+    commit(&mut registry, &remove("p2"), &view);
+    view.members[1].shortfall = Some(Shortfall::StuckCallbacks);
+    assert_eq!(registry.due_removal(&view), None);
 }
 
 #[test]

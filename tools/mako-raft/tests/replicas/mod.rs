@@ -18,6 +18,8 @@ pub use process::Process as Replica;
 pub const SOON: Duration = Duration::from_secs(30);
 /// The shard's directory, if the replica is to register snapshot callbacks.
 const DATABASE: &str = "MAKO_RAFT_TEST_DATABASE";
+/// A file. While it exists, the replica's log callbacks do not return.
+const HANG: &str = "MAKO_RAFT_TEST_HANG";
 /// In the order of the files.
 pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
 
@@ -76,12 +78,18 @@ impl Shard {
         self.place.path().join(process)
     }
 
+    /// While this file exists, the log callbacks of `process` do not return.
+    pub fn hang_file(&self, process: &str) -> PathBuf {
+        self.place.path().join(format!("{process}.hang"))
+    }
+
     /// Its log is on disk.
     pub fn start(&self, process: &str) -> Replica {
         let data = self.data(process).display().to_string();
         Replica::spawn(
             process::replica(&["-b", "-f", &self.file(), "-P", process, "-r", &data])
                 .envs(self.has_snapshots.then_some((DATABASE, self.place.path())))
+                .env(HANG, self.hang_file(process))
                 .env("XDG_RUNTIME_DIR", self.place.path())
                 .stdout(Stdio::null()),
         )
@@ -91,6 +99,14 @@ impl Shard {
     pub fn command(&self, words: &[&str]) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
         command.args(words).env("XDG_RUNTIME_DIR", self.place.path()).output().unwrap()
+    }
+
+    /// Runs it once with the shard's file. It must end with `status` and say all `parts`.
+    #[track_caller]
+    pub fn once(&self, status: i32, words: &[&str], parts: &[&str]) {
+        let output = self.command(&[words, &["-f", &self.file()]].concat());
+        let says_all = parts.iter().all(|part| said(&output).contains(part));
+        assert!(output.status.code() == Some(status) && says_all, "{words:?}: {output:?}");
     }
 
     /// The same with the shard's file, until it ends with `status` and says all `parts`.
@@ -121,7 +137,14 @@ pub fn be_one_if_told() {
     helper::setup(&arguments).unwrap();
     for partition in 0..2 {
         for role in [CallbackRole::Leader, CallbackRole::Follower] {
-            helper::register_log(role, partition, Box::new(|_| 0)).unwrap();
+            let hang_file = std::env::var_os(HANG).map(PathBuf::from);
+            let on_log = move || {
+                while hang_file.as_ref().is_some_and(|file| file.exists()) {
+                    std::thread::sleep(Duration::from_millis(5));
+                }
+                0
+            };
+            helper::register_log(role, partition, Box::new(move |_| on_log())).unwrap();
         }
     }
     let directory = std::env::var_os(DATABASE);
