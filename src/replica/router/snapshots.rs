@@ -153,12 +153,18 @@ impl Replica {
     pub(super) fn snapshot_view(&self) -> View {
         let (node, entries_after) = (self.node(), self.entries_after());
         let (policy, streams) = (self.snapshots.policy(), self.dispatcher.streams());
+        let leader = if self.leads() { Some(self.config.me) } else { self.leader_process() };
         View {
             now: self.clock.moment(),
             me: self.config.me,
             lineage: self.lineage_id().unwrap_or(0),
             round_trip_ms: self.peers.round_trip_ms(),
-            leader: if self.leads() { Some(self.config.me) } else { self.leader_process() },
+            leader,
+            is_leader_witness: leader
+                .and_then(|it| self.peers.get(it)?.standing.as_ref())
+                .is_some_and(|it| it.is_witness),
+            peers: self.peers.all().count(),
+            last_index: node.map_or(LogIndex(0), |node| node.last_index()),
             is_transferring: self.transfer.is_active(),
             is_retired: node.is_none() || !self.takes_part(),
             is_durable: self.config.durable,

@@ -10,7 +10,7 @@ use crate::types::snapshot::{
 use super::context::{Action, Actions, View};
 
 /// Damage should be found before the snapshot is needed.
-const SCRUB_INTERVAL_MS: u64 = 600_000;
+pub const SCRUB_INTERVAL_MS: u64 = 600_000;
 const VERIFY_RETRY_MS: u64 = 1_000;
 
 /// A snapshot that was intact when it was last read or written.

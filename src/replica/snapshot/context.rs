@@ -20,6 +20,10 @@ pub struct View {
     pub round_trip_ms: u64,
     /// The Raft leader, whose host may not have been told yet.
     pub leader: Option<ProcessId>,
+    /// The leader has reported that it has no complete database.
+    pub is_leader_witness: bool,
+    /// The number of other processes in the shard.
+    pub peers: usize,
     /// A leadership transfer is in progress.
     pub is_transferring: bool,
     /// The replica is shutting down, or is not a member of the current shard.
@@ -29,6 +33,8 @@ pub struct View {
     pub has_all_partitions: bool,
     /// The last entry that Raft has applied.
     pub applied: LogIndex,
+    /// The end of the Raft log.
+    pub last_index: LogIndex,
     /// The entries after this index can be read locally.
     pub entries_after: LogIndex,
     /// The average size of the entries in memory.

@@ -14,6 +14,7 @@ use crate::types::snapshot::{
 };
 
 use super::adoption::{Adoption, Step};
+use super::backfill::{Backfill, Demand};
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
 use super::database::Database;
@@ -52,7 +53,9 @@ pub struct Snapshots {
     receiver: Receiver,
     recovery: Recovery,
     loader: Loader,
+    /// The entries before the Raft log pass through memory, or with a data directory through the backfill.
     entry_fetcher: Option<EntryFetcher>,
+    backfill: Backfill,
     adoption: Option<Adoption>,
     request: Request,
     /// The target of a leadership transfer that is being prepared.
@@ -78,6 +81,7 @@ impl Snapshots {
             recovery: Recovery::default(),
             loader: Loader::default(),
             entry_fetcher: None,
+            backfill: Backfill::default(),
             adoption: None,
             request: Request::default(),
             successor: None,
@@ -100,6 +104,7 @@ impl Snapshots {
             receiver: &self.receiver,
             recovery: &self.recovery,
             loader: &self.loader,
+            backfill: &self.backfill,
             adoption: self.adoption.as_ref(),
             request: &self.request,
         }
@@ -180,6 +185,7 @@ impl Snapshots {
 
     pub fn found_on_disk(&mut self, state: &KeptState, lineage: &Lineage) {
         self.catalog.found(state, lineage);
+        self.backfill.resume(lineage);
     }
 
     pub fn handle_event(&mut self, event: SnapshotEvent, view: &View) {
@@ -196,6 +202,8 @@ impl Snapshots {
             Data(job, part, offset, bytes) => self.sender.data(job, part, offset, bytes, out),
             Progress(job, bytes) if self.saver.owns(job) => self.saver.set_progress(bytes, view),
             Progress(job, bytes) if self.loader.owns(job) => self.loader.set_progress(bytes),
+            GapStored(job, span) => self.backfill.stored(job, span, view),
+            GapEntries(job, entries) => self.backfill.entries_read(job, entries),
             Returned(job) => {
                 self.saver.returned(job, out);
                 self.loader.returned(job, view, out);
@@ -244,6 +252,8 @@ impl Snapshots {
             self.request.fail(reason);
         } else if self.loader.owns(job) {
             self.loader.fail(reason, 0, view, out);
+        } else if self.backfill.owns(job) {
+            self.backfill.failed(job, reason, view, out);
         } else if let Some(to) = self.sender.receiver_of(job) {
             self.sender.fail(to, reason, out);
         } else {
@@ -333,6 +343,8 @@ impl Snapshots {
     pub fn handle_entries(&mut self, from: ProcessId, entries: Vec<Entry>, view: &View) {
         if let Some(fetcher) = &mut self.entry_fetcher {
             fetcher.receive(from, entries, view);
+        } else {
+            self.backfill.receive(from, entries, view);
         }
     }
 
@@ -340,10 +352,11 @@ impl Snapshots {
 
     pub fn has_fetched_entries(&self) -> bool {
         self.entry_fetcher.as_ref().is_some_and(EntryFetcher::has_entries)
+            || self.backfill.has_entries()
     }
 
     pub fn take_fetched_entries(&mut self) -> Option<Vec<Entry>> {
-        self.entry_fetcher.as_mut()?.take()
+        self.entry_fetcher.as_mut().map_or_else(|| self.backfill.take(), EntryFetcher::take)
     }
 
     /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
@@ -517,6 +530,7 @@ impl Snapshots {
         if view.is_stuck && self.loader.is_draining() {
             self.loader.cancel("a log callback does not return", &mut self.out);
         }
+        self.recovery.note_time(view);
         if self.policy().may_start_load(view) {
             if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
                 self.catalog.verify();
@@ -537,14 +551,26 @@ impl Snapshots {
         }
         self.recovery.set_waiting(self.policy().awaits_save(view), view);
 
-        let Some(cursor) = view.cursor.filter(|&cursor| cursor < view.entries_after) else {
-            return self.entry_fetcher = None;
-        };
-        let fetcher = self.entry_fetcher.get_or_insert_with(|| EntryFetcher::new(cursor, view));
-        if !fetcher.poll(&self.sources, view, &mut self.out) && self.loader.is_active() {
+        if !self.poll_entries(view) && self.loader.is_active() {
             let reason = "no replica provides the entries after the snapshot";
             self.loader.fail(reason, 0, view, &mut self.out);
+            self.backfill.stop_fetching();
         }
+    }
+
+    /// Gets the entries between the snapshot and the Raft log. Returns false if no peer has them.
+    fn poll_entries(&mut self, view: &View) -> bool {
+        if view.is_durable {
+            let needed_after = view.cursor.or(self.loader.installing());
+            let demand = Demand { stored: self.catalog.index(), needed_after };
+            return self.backfill.poll(demand, &self.sources, view, &mut self.out);
+        }
+        let Some(cursor) = view.cursor.filter(|&cursor| cursor < view.entries_after) else {
+            self.entry_fetcher = None;
+            return true;
+        };
+        let fetcher = self.entry_fetcher.get_or_insert_with(|| EntryFetcher::new(cursor, view));
+        fetcher.poll(&self.sources, view, &mut self.out)
     }
 
     fn poll_fetch(&mut self, view: &View) {

@@ -13,12 +13,14 @@
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `loader.rs`: the load, and the replay after it
+//! - `backfill.rs`: stores the entries between the snapshot and a Raft log that starts later
 //! - `compactor.rs`: compacts the log on disk, up to a checkpoint (`compaction.rs`) that a snapshot
 //!   or the host's own files (`host_files.rs`) cover
 //! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
 //! - `status.rs`: what the operator sees
 
 mod adoption;
+mod backfill;
 mod backoff;
 mod catalog;
 mod compaction;

@@ -4,6 +4,7 @@ use crate::ids::{LogIndex, ProcessId};
 use crate::types::snapshot::{Advert, DatabaseState, Need, OnStepDown, SaveAbility};
 
 use super::adoption::Adoption;
+use super::backfill::Backfill;
 use super::catalog::Catalog;
 use super::context::View;
 use super::database::Database;
@@ -35,6 +36,7 @@ pub struct Policy<'a> {
     pub receiver: &'a Receiver,
     pub recovery: &'a Recovery,
     pub loader: &'a Loader,
+    pub backfill: &'a Backfill,
     pub adoption: Option<&'a Adoption>,
     pub request: &'a Request,
 }
@@ -54,7 +56,12 @@ fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {
 
 impl Policy<'_> {
     pub fn database_state(&self, view: &View) -> DatabaseState {
-        let is_installing = || self.receiver.is_receiving() || self.catalog.is_verifying();
+        let is_installing = || {
+            self.receiver.is_receiving()
+                || self.catalog.is_verifying()
+                || self.is_store_unknown(view)
+                || self.usable_stored(view).is_some()
+        };
         match view.has_gap {
             _ if self.loader.is_active() => DatabaseState::Loading,
             true if self.is_recovering(view) && is_installing() => DatabaseState::Loading,
@@ -64,7 +71,8 @@ impl Policy<'_> {
     }
 
     pub fn advert(&self, view: &View) -> Advert {
-        let needed_after = lowest([view.cursor, self.recovery_target(view)]);
+        let needed_after = lowest([view.cursor, self.recovery_target(view)])
+            .map(|index| self.backfill.reach(index));
         Advert {
             database: self.database_state(view),
             ability: self.ability(view),
@@ -264,7 +272,17 @@ impl Policy<'_> {
     }
 
     fn usable_stored(&self, view: &View) -> Option<LogIndex> {
-        self.catalog.index().filter(|&index| index >= self.oldest_usable(view))
+        let allowed = self.recovery.oldest_allowed(self.database);
+        self.catalog.index().filter(|&index| {
+            index >= allowed && self.backfill.reach(index) >= self.oldest_usable(view)
+        })
+    }
+
+    /// The data directory has not been read far enough to tell what it can rebuild.
+    fn is_store_unknown(&self, view: &View) -> bool {
+        self.catalog
+            .index()
+            .map_or(self.catalog.is_verifying(), |index| self.backfill.is_undecided(index, view))
     }
 
     fn lacks_usable_snapshot(&self, view: &View) -> bool {
@@ -277,6 +295,13 @@ impl Policy<'_> {
             && self.saver.is_idle()
             && !self.receiver.is_active()
             && !self.catalog.is_verifying()
+            && !self.is_store_unknown(view)
+            && !self.may_be_outrun(view)
+    }
+
+    /// A log start is on its way, or may be, after which the stored snapshot would be useless.
+    fn may_be_outrun(&self, view: &View) -> bool {
+        view.is_durable && view.has_gap && self.recovery.may_be_outrun(self.sources, view)
     }
 
     pub fn awaits_save(&self, view: &View) -> bool {
@@ -300,8 +325,7 @@ impl Policy<'_> {
     /// The snapshot that the store lacks. For a recovery the index is chosen so that any such
     /// snapshot can be used without entries from a peer.
     fn shortage(&self, view: &View) -> Option<Need> {
-        let is_unknown = self.catalog.is_verifying() && self.catalog.current().is_none();
-        if view.is_retired || is_unknown || self.loader.installing().is_some() {
+        if view.is_retired || self.is_store_unknown(view) || self.loader.installing().is_some() {
             return None;
         }
         let for_recovery = if self.lacks_usable_snapshot(view) {
@@ -328,10 +352,11 @@ impl Policy<'_> {
 
     /// The stored snapshot and the entries after it can rebuild the database after a restart.
     pub fn has_restart_point(&self, view: &View) -> bool {
-        let is_joined = |index| {
-            (view.entries_after.max(self.recovery.adopted())..=view.applied).contains(&index)
-        };
-        self.catalog.index().is_some_and(is_joined)
+        let index = self
+            .catalog
+            .index()
+            .filter(|index| (self.recovery.adopted()..=view.applied).contains(index));
+        index.is_some_and(|index| self.backfill.reach(index) >= view.entries_after)
     }
 
     /// The transfer to start now.
@@ -342,7 +367,8 @@ impl Policy<'_> {
         let need = self.shortage(view)?;
         // A snapshot beyond the local log must not replace one that a restart could use.
         let useful = if self.lacks_usable_snapshot(view) {
-            self.oldest_usable(view)..=LogIndex(u64::MAX)
+            let is_kept = view.is_durable && self.has_restart_point(view);
+            self.oldest_usable(view)..=if is_kept { view.applied } else { LogIndex(u64::MAX) }
         } else {
             need.index..=view.applied
         };

@@ -1,7 +1,7 @@
 //! Decides which snapshot can replace the local database, and which entries must be kept for it.
 
-use crate::ids::LogIndex;
-use crate::types::snapshot::{DatabaseState, OnStepDown};
+use crate::ids::{LogIndex, Time};
+use crate::types::snapshot::{Advert, DatabaseState, OnStepDown};
 
 use super::context::View;
 use super::database::Database;
@@ -11,6 +11,9 @@ use super::sources::{can_save, Sources};
 const FETCHED_BYTES_PER_MS: u64 = 64_000;
 /// A save disturbs a replica, so it is assumed to cost at least this much.
 const SAVE_MS_MIN: u64 = 5_000;
+
+/// After a start, the stored snapshot is loaded once the peers have been heard, or after this time.
+const START_MS: u64 = 500;
 
 /// The history that limits the choice of a snapshot.
 #[derive(Debug, Default)]
@@ -24,14 +27,20 @@ pub struct Recovery {
     /// A save that has not been advertised yet will be at or after this index.
     waiting_from: Option<LogIndex>,
     reserved_from: Option<LogIndex>,
+    started_at: Option<Time>,
+}
+
+fn lacks_database(state: DatabaseState) -> bool {
+    matches!(state, DatabaseState::Missing | DatabaseState::Loading)
 }
 
 /// Whether the database should be replaced now. A former leader keeps its own until another
 /// replica leads with a database.
 pub fn is_wanted(database: &Database, sources: &Sources, view: &View) -> bool {
-    let lacks_database = |state| matches!(state, DatabaseState::Missing | DatabaseState::Loading);
     let follows_a_database = view.leader.is_some_and(|leader| {
-        leader != view.me && sources.get(leader).is_none_or(|its| !lacks_database(its.database))
+        leader != view.me
+            && !view.is_leader_witness
+            && sources.get(leader).is_none_or(|its| !lacks_database(its.database))
     });
     (view.has_gap || database.needs_reload() && follows_a_database)
         && database.may_load()
@@ -41,6 +50,24 @@ pub fn is_wanted(database: &Database, sources: &Sources, view: &View) -> bool {
 impl Recovery {
     pub fn database_dropped(&mut self, seen_through: LogIndex) {
         self.seen_through = seen_through;
+    }
+
+    pub fn note_time(&mut self, view: &View) {
+        self.started_at.get_or_insert(view.now);
+    }
+
+    /// The leader has compacted entries that this Raft log lacks, or has not been heard yet. A load can
+    /// take minutes, and cannot always be interrupted.
+    pub fn may_be_outrun(&self, sources: &Sources, view: &View) -> bool {
+        let is_ahead =
+            |its: &Advert| its.entries_after > view.last_index && !lacks_database(its.database);
+        if let Some(leader) = view.leader.and_then(|leader| sources.get(leader)) {
+            return is_ahead(leader);
+        }
+        let has_heard_all = sources.all().count() >= view.peers && !sources.any(is_ahead);
+        !has_heard_all
+            && !view.is_leader()
+            && self.started_at.is_none_or(|at| view.ms_since(at) < START_MS)
     }
 
     pub fn set_base(&mut self, index: LogIndex) {

@@ -58,7 +58,10 @@ impl Executor {
             }
             (
                 Err(reason),
-                StoreTask::Verify(job) | StoreTask::Create(job, _) | StoreTask::Open(job, _),
+                StoreTask::Verify(job)
+                | StoreTask::Create(job, _)
+                | StoreTask::Open(job, _)
+                | StoreTask::Gap(job, _),
             ) => {
                 self.inbox.push(SnapshotEvent::Failed(job, reason));
             }

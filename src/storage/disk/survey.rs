@@ -22,7 +22,7 @@ use super::reader::Shared;
 use super::recovery::{self, Found};
 use super::segment::Segment;
 use crate::ids::{GroupId, MemberId, ProcessId};
-use crate::storage::snapshot::{self, OpenSnapshot, ReadError, SnapshotSurvey};
+use crate::storage::snapshot::{self, GapFile, OpenSnapshot, ReadError, SnapshotSurvey};
 use crate::sys::descriptors;
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
@@ -111,6 +111,15 @@ impl Survey {
     /// It is damaged or cannot be opened.
     pub fn open_snapshot(&self) -> Result<Option<OpenSnapshot>, ReadError> {
         snapshot::open_stored(&self.entries.directory)
+    }
+
+    /// The committed entries between the snapshot and a log that starts later, if the replica has
+    /// stored any. They count only if [`Lineage::includes`] the end of their span.
+    ///
+    /// # Errors
+    /// The file cannot be read. Damage only shortens its span.
+    pub fn open_gap_file(&self) -> Result<Option<GapFile>, DiskError> {
+        GapFile::open(&self.entries.directory)
     }
 
     fn once(directory: Directory) -> Result<Survey, DiskError> {

@@ -4,6 +4,7 @@
 //! STATE                    names the current snapshot
 //! state-<index>-p<n>       its part for partition n
 //! state-<index>-p<n>.new   a part of the draft
+//! state-entries            the entries between it and the Raft log (`gap_file.rs`)
 //! state-next               the next STATE, while a snapshot replaces one with the same index
 //! ```
 //!
@@ -21,6 +22,7 @@ use crate::storage::disk::{Directory, DiskError};
 
 use super::contents::{Contents, PartFiles};
 use super::error::is_damage;
+use super::gap_file;
 use super::part::PartFile;
 use super::state_file::{StateFile, STATE};
 
@@ -30,7 +32,7 @@ const NEXT_STATE: &str = "state-next";
 
 /// Whether this is a file of a snapshot, other than `STATE` and the draft.
 pub(in crate::storage) fn is_snapshot_file(name: &str) -> bool {
-    name.starts_with(PREFIX) && !name.ends_with(DRAFT_SUFFIX)
+    name.starts_with(PREFIX) && !name.ends_with(DRAFT_SUFFIX) && name != gap_file::NAME
 }
 
 /// Removed files. Dropping them frees their space, which is slow, so it is done without a lock.
@@ -169,7 +171,9 @@ impl DurableFiles {
         let named = unless_damaged(self.state())?;
         let used: BTreeSet<String> = named.iter().chain(current).flat_map(part_names).collect();
         let mut unused = self.directory.names()?;
-        unused.retain(|name| name.starts_with(PREFIX) && !used.contains(name));
+        unused.retain(|name| {
+            name.starts_with(PREFIX) && !used.contains(name) && name != gap_file::NAME
+        });
         unused.retain(|name| !(has_draft && name.ends_with(DRAFT_SUFFIX)));
         if unused.iter().any(|name| is_snapshot_file(name)) {
             // Otherwise a power failure could bring back a `STATE` that names them.

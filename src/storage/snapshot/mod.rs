@@ -7,6 +7,7 @@
 //! - `state_file.rs`: the format of `STATE`, which names the current snapshot
 //! - `location.rs`: where the files are created, and the free-space check
 //! - `durable.rs`: the files in a data directory, and how they survive a crash
+//! - `gap_file.rs`: the entries between the snapshot and a Raft log that starts later
 //! - `temporary.rs`: unlinked files and memory, for a replica without a data directory
 //! - `spill.rs`: the backlog of such a replica
 //! - `survey.rs`: verification from another process
@@ -16,6 +17,7 @@ mod contents;
 mod draft;
 mod durable;
 mod error;
+mod gap_file;
 mod location;
 mod part;
 mod spill;
@@ -28,6 +30,7 @@ mod tests;
 
 pub(super) use durable::is_snapshot_file;
 pub use error::ReadError;
+pub use gap_file::GapFile;
 pub use part::PartReader;
 pub use spill::SpillFile;
 pub(super) use state_file::STATE;

@@ -5,7 +5,7 @@
 //! end of the file.
 
 use std::io::IoSlice;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -43,6 +43,14 @@ impl PartFile {
     /// A file that is never synced. The path only appears in messages.
     pub fn temporary(file: Arc<dyn LogFile>, path: PathBuf) -> Arc<Self> {
         Arc::new(Self { file, path, is_durable: false })
+    }
+
+    pub fn handle(&self) -> &dyn LogFile {
+        &*self.file
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 
     fn read_exact(&self, buffer: &mut [u8], offset: u64) -> Result<(), ReadError> {

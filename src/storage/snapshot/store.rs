@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::ids::PartitionId;
 use crate::storage::disk::{Directory, DiskError};
 use crate::types::host_state::KeptState;
-use crate::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, SnapshotId, StoreTask};
+use crate::types::snapshot::{Draft, GapTask, Job, Manifest, SnapshotEvent, SnapshotId, StoreTask};
 
 use super::contents::{Contents, PartFiles};
 use super::draft::{no_part, DraftWriter};
@@ -19,7 +19,7 @@ use super::durable::{DurableFiles, Removed};
 use super::error::{describe, is_damage};
 use super::location::Location;
 use super::state_file::{StateFile, STATE};
-use super::{PartReader, ReadError};
+use super::{GapFile, PartReader, ReadError};
 
 /// Holds one snapshot and at most one draft. Every call does its I/O on the caller's thread.
 #[derive(Clone)]
@@ -34,6 +34,8 @@ struct Shared {
     current: Mutex<Option<Arc<Current>>>,
     draft: Mutex<DraftSlot>,
     transfers: Mutex<BTreeMap<Job, Arc<Transfer>>>,
+    /// Open after a scan or an append.
+    gap: Mutex<Option<GapFile>>,
     is_interrupted: AtomicBool,
 }
 
@@ -107,6 +109,7 @@ impl SnapshotStore {
             current: Mutex::new(state.map(|state| Current::new(state, PartFiles::new()))),
             draft: Mutex::new(DraftSlot::Empty),
             transfers: Mutex::default(),
+            gap: Mutex::default(),
             is_interrupted: AtomicBool::new(false),
         };
         Self { shared: Arc::new(shared) }
@@ -140,6 +143,10 @@ impl SnapshotStore {
                 self.end_draft(job, DraftSlot::Ended(job, reason));
                 None
             }
+            StoreTask::Gap(job, task) => Some(
+                self.run_on_gap(job, task)
+                    .unwrap_or_else(|reason| SnapshotEvent::Failed(job, reason)),
+            ),
             StoreTask::Discard => {
                 self.discard();
                 None
@@ -194,6 +201,43 @@ impl SnapshotStore {
             None => files.write_placeholder(),
         }
         .map_err(describe)
+    }
+
+    /// After a failure the file is closed, so that the next task starts from what it really holds.
+    fn run_on_gap(&self, job: Job, task: GapTask) -> Result<SnapshotEvent, String> {
+        let location = &self.shared.location;
+        let directory = location.durable().ok_or("there is no data directory")?.directory();
+        let mut slot = self.shared.gap.lock();
+        let open = |gap: Option<GapFile>| {
+            gap.map_or_else(|| GapFile::open(directory), |gap| Ok(Some(gap))).map_err(describe)
+        };
+        *slot = match (task, slot.take()) {
+            (GapTask::Scan, _) => open(None)?,
+            (GapTask::Append(lineage, entries), gap) => {
+                let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
+                location.check_space(bytes, bytes)?;
+                let continued = open(gap)?.filter(|gap| gap.is_continued_by(&entries));
+                let mut gap =
+                    continued.map_or_else(|| GapFile::create(directory), Ok).map_err(describe)?;
+                gap.append(lineage, &entries).map_err(describe)?;
+                Some(gap)
+            }
+            (GapTask::Read(after), gap) => {
+                let gap = open(gap)?.ok_or("the stored entries are missing")?;
+                let entries = gap.read(after).map_err(describe)?;
+                *slot = Some(gap);
+                return Ok(SnapshotEvent::GapEntries(job, entries));
+            }
+            (GapTask::Remove, _) => GapFile::remove(directory).map(|()| None).map_err(describe)?,
+        };
+        // A scan may find what a killed process has written and not synced.
+        if let Some(Err(error)) = slot.as_ref().map(GapFile::sync) {
+            *slot = None;
+            // After a failed sync, the system may return data that is not on the disk.
+            let _ = GapFile::remove(directory);
+            return Err(describe(error));
+        }
+        Ok(SnapshotEvent::GapStored(job, slot.as_ref().and_then(GapFile::span)))
     }
 
     fn verify(&self) -> Result<Manifest, ReadError> {

@@ -20,4 +20,6 @@ pub use message::{Advert, Need, SaveAbility, SaveProgress, SnapshotMessage};
 pub use status::{
     Activity, Progress, RequestState, SnapshotCounters, SnapshotStatus, Stall, StoredSnapshot,
 };
-pub use task::{Draft, Job, SnapshotEvent, SnapshotTask, Spill, SpillError, StoreTask};
+pub use task::{
+    Draft, GapSpan, GapTask, Job, SnapshotEvent, SnapshotTask, Spill, SpillError, StoreTask,
+};

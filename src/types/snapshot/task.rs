@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
-use crate::types::ids::{PartitionId, Slot};
+use crate::types::ids::{LogIndex, PartitionId, Slot};
 use crate::types::log_start::LogStart;
 
 use super::{Manifest, SnapshotId};
@@ -32,6 +32,45 @@ pub struct Draft {
 
 // `LogStart` lacks `Eq` only because raft-rs does not derive it for `ConfState`.
 impl Eq for Draft {}
+
+/// The entries in the gap file, which joins a snapshot to a Raft log that starts later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GapSpan {
+    /// The lineage in which the last of them was fetched.
+    pub lineage: u64,
+    /// The entry before the first.
+    pub after: LogIndex,
+    /// The last entry.
+    pub through: LogIndex,
+}
+
+impl GapSpan {
+    /// The last entry that follows `index` without interruption, or `index` if the file has none.
+    pub fn reach(self, index: LogIndex) -> LogIndex {
+        if self.after <= index {
+            self.through.max(index)
+        } else {
+            index
+        }
+    }
+}
+
+/// Work on the gap file.
+#[derive(Clone, Debug, PartialEq)]
+pub enum GapTask {
+    /// Verifies the whole file. Answered with `GapStored`.
+    Scan,
+    /// Stores consecutive committed entries of this lineage durably. They replace the file unless they
+    /// continue it. Answered with `GapStored`.
+    Append(u64, Vec<Entry>),
+    /// Reads some of the stored entries after this index. Answered with `GapEntries`.
+    Read(LogIndex),
+    /// Removes the file. Answered with `GapStored`.
+    Remove,
+}
+
+// raft-rs does not derive `Eq` for `Entry`.
+impl Eq for GapTask {}
 
 /// Work for the snapshot store alone. Any job may end with [`SnapshotEvent::Failed`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +102,8 @@ pub enum StoreTask {
     /// Ends a job: removes its draft, or closes its snapshot. If it is a save or a load, the host's
     /// writes or reads fail from now on with this reason.
     End(Job, String),
+    /// Work on the gap file of a data directory.
+    Gap(Job, GapTask),
     /// Removes the current snapshot.
     Discard,
 }
@@ -100,6 +141,10 @@ pub enum SnapshotEvent {
     Written(Job, PartitionId, u64),
     /// The bytes of a part at this offset.
     Data(Job, PartitionId, u64, Bytes),
+    /// What the gap file now holds durably.
+    GapStored(Job, Option<GapSpan>),
+    /// Consecutive entries from the gap file.
+    GapEntries(Job, Vec<Entry>),
     /// The host has written or read this many bytes in total.
     Progress(Job, u64),
     /// No save or load callback of this job is running, and none will start.

@@ -1,13 +1,14 @@
 //! Fetches the committed entries between a loaded snapshot and the start of the local log.
 //!
-//! A peer answers a request with a few batches of entries, followed by an empty batch.
+//! A peer answers a request with a few batches of entries, followed by an empty batch. An empty
+//! batch alone means that it does not have them.
 
 use std::collections::VecDeque;
 
 use raft::eraftpb::Entry;
 
 use crate::ids::{LogIndex, ProcessId, Time};
-use crate::types::snapshot::SnapshotMessage;
+use crate::types::snapshot::{Advert, SnapshotMessage};
 
 use crate::replica::snapshot::context::{Actions, View};
 use crate::replica::snapshot::sources::Sources;
@@ -17,7 +18,10 @@ const BATCHES_MIN: usize = 4;
 const BATCHES_MAX: usize = 16;
 /// Another peer is asked after this time, plus two round trips.
 const RETRY_MS: u64 = 1_000;
-/// The entries count as gone after this time.
+/// A peer that has refused has advertised the reason after this time.
+const REFUSED_MS: u64 = 50;
+
+/// The entries count as gone after this time, if their source has only lost its connection.
 const GIVE_UP_MS: u64 = 10_000;
 
 /// One request is outstanding at a time, so the answer grows with the round trip.
@@ -32,6 +36,9 @@ pub struct EntryFetcher {
     received_through: LogIndex,
     /// The peer, the requested index and the time.
     request: Option<(ProcessId, LogIndex, Time)>,
+    /// The peer that was asked last.
+    source: Option<ProcessId>,
+    not_before: Time,
     attempts: u32,
     last_progress: Time,
 }
@@ -42,6 +49,8 @@ impl EntryFetcher {
             batches: VecDeque::new(),
             received_through: after,
             request: None,
+            source: None,
+            not_before: view.now,
             attempts: 0,
             last_progress: view.now,
         }
@@ -60,20 +69,29 @@ impl EntryFetcher {
         if self.request.take_if(|(.., at)| is_late(*at)).is_some() {
             self.attempts += 1;
         }
-        if self.request.is_none() {
-            let source = sources.pick(self.attempts, view, |advert| advert.entries_after <= after);
+        let has_them = |advert: &Advert| advert.entries_after <= after;
+        if self.request.is_none() && view.now >= self.not_before {
+            let source = sources.pick(self.attempts, view, has_them);
             if let Some(source) = source {
                 out.send(view, source, SnapshotMessage::FetchEntries(after));
-                self.request = Some((source, after, view.now));
+                (self.request, self.source) = (Some((source, after, view.now)), Some(source));
             }
         }
-        view.ms_since(self.last_progress) < GIVE_UP_MS
+        let has_answered = |peer| peer == view.me || sources.get(peer).is_some();
+        let are_gone = !sources.any(has_them)
+            && view.leader.is_some_and(has_answered)
+            && self.source.is_none_or(has_answered)
+            && self.request.is_none();
+        !are_gone && view.ms_since(self.last_progress) < GIVE_UP_MS
     }
 
     pub fn receive(&mut self, from: ProcessId, mut batch: Vec<Entry>, view: &View) {
         if batch.is_empty() {
-            let through = self.received_through;
-            self.request.take_if(|(source, after, _)| *source == from && *after < through);
+            let answered = self.request.take_if(|(source, ..)| *source == from);
+            if answered.is_some_and(|(_, after, _)| after == self.received_through) {
+                (self.attempts, self.not_before) =
+                    (self.attempts + 1, view.now.plus_millis(REFUSED_MS));
+            }
             return;
         }
         let missing = self.received_through.0 + 1..=view.entries_after.0;
@@ -84,6 +102,12 @@ impl EntryFetcher {
             (self.received_through, self.last_progress) = (LogIndex(last.index), view.now);
             self.batches.push_back(batch);
         }
+    }
+
+    /// The last entry that [`EntryFetcher::take`] has returned, or the one at which it began.
+    pub fn taken_through(&self) -> LogIndex {
+        let next = self.batches.front().and_then(|batch| batch.first());
+        next.map_or(self.received_through, |next| LogIndex(next.index - 1))
     }
 
     pub fn has_entries(&self) -> bool {
