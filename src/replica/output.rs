@@ -50,8 +50,13 @@ pub enum WorkItem {
         partition: PartitionId,
         /// How many.
         logs: u32,
-        /// They are certainly not committed. Otherwise other replicas may deliver them.
-        is_certain: bool,
+    },
+    /// The same for logs that may be committed, so that other replicas may deliver them.
+    Unknown {
+        /// Their partition.
+        partition: PartitionId,
+        /// How many.
+        logs: u32,
     },
     /// The host saves its database here: all apply workers stop at the item with this number, together.
     Save {
@@ -78,7 +83,7 @@ impl WorkItem {
     pub fn partition(&self) -> PartitionId {
         match self {
             Self::Deliver(delivery) => delivery.partition,
-            Self::Lost { partition, .. } | Self::Save { partition, .. } | Self::Load { partition, .. } => *partition,
+            Self::Lost { partition, .. } | Self::Unknown { partition, .. } | Self::Save { partition, .. } | Self::Load { partition, .. } => *partition,
         }
     }
 }

@@ -314,7 +314,10 @@ impl Dispatcher {
 }
 
 fn report_lost(Decided { partition, logs, fate, .. }: Decided, out: &mut Outputs) {
-    out.deliveries.push(WorkItem::Lost { partition, logs, is_certain: fate == Fate::Lost });
+    out.deliveries.push(match fate {
+        Fate::Lost => WorkItem::Lost { partition, logs },
+        Fate::Committed | Fate::Unknown => WorkItem::Unknown { partition, logs },
+    });
 }
 
 /// `None` for an empty entry. One that is not in memory is copied, because it may be a small part of

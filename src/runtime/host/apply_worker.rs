@@ -189,7 +189,7 @@ impl ApplyWorker {
 fn last_slot(item: &WorkItem) -> Option<Slot> {
     match item {
         WorkItem::Deliver(delivery) => Some(Slot(delivery.first_slot.0 + u64::from(delivery.body.logs()) - 1)),
-        WorkItem::Lost { .. } | WorkItem::Save { .. } | WorkItem::Load { .. } => None,
+        WorkItem::Lost { .. } | WorkItem::Unknown { .. } | WorkItem::Save { .. } | WorkItem::Load { .. } => None,
     }
 }
 
@@ -299,7 +299,8 @@ impl<'a> Delivering<'a> {
     fn deal_with(&mut self, item: WorkItem) -> Result<(), String> {
         match item {
             WorkItem::Deliver(delivery) => self.deliver(&delivery)?,
-            WorkItem::Lost { logs, is_certain, .. } => self.thread.lose(u64::from(logs), is_certain),
+            WorkItem::Lost { logs, .. } => self.thread.lose(u64::from(logs), true),
+            WorkItem::Unknown { logs, .. } => self.thread.lose(u64::from(logs), false),
             WorkItem::Save { number, partition, slot } => {
                 self.thread.snapshot_jobs.run_save(Job(number), partition, slot, &self.worker.callbacks);
             }
@@ -655,7 +656,7 @@ mod tests {
         let (sender, _calls) = mpsc::channel();
         running.listen(CallbackRole::Leader, "leader", &sender);
         (0..6).for_each(|_| assert!(running.ledger.accept() > 0));
-        let lost = WorkItem::Lost { partition: PARTITION, logs: 3, is_certain: true };
+        let lost = WorkItem::Lost { partition: PARTITION, logs: 3 };
         running.push(vec![logs(1, true, &[b"a", b"b"]), lost, logs(3, true, &[b"c"])]);
         let outcomes: Vec<_> = (0..4).map(|_| running.outcomes.recv_timeout(SOON).unwrap()).collect();
         let delivered = |ticket| (ticket, 1, Outcome::Delivered);
@@ -667,7 +668,7 @@ mod tests {
     fn only_the_replica_can_call_a_loss_certain() {
         let mut running = Running::new();
         (0..5).for_each(|_| assert!(running.ledger.accept() > 0));
-        let lost = |logs, is_certain| WorkItem::Lost { partition: PARTITION, logs, is_certain };
+        let lost = |logs, is_certain| if is_certain { WorkItem::Lost { partition: PARTITION, logs } } else { WorkItem::Unknown { partition: PARTITION, logs } };
         running.push(vec![lost(1, false), lost(2, true)]);
         assert_eq!(running.outcomes.recv_timeout(SOON), Ok((1, 1, Outcome::Lost)));
         assert_eq!(running.outcomes.recv_timeout(SOON), Ok((2, 2, Outcome::Lost)));
@@ -764,7 +765,7 @@ mod tests {
                 run.iter().flat_map(|log| log.unwrap().bytes().to_vec()).collect()
             }
             WorkItem::Deliver(Delivery { body: DeliveryBody::Joined { fragments, .. }, .. }) => fragments.concat(),
-            WorkItem::Lost { .. } | WorkItem::Save { .. } | WorkItem::Load { .. } => Vec::new(),
+            WorkItem::Lost { .. } | WorkItem::Unknown { .. } | WorkItem::Save { .. } | WorkItem::Load { .. } => Vec::new(),
         };
         assert_eq!(kept.iter().map(bytes).collect::<Vec<Vec<u8>>>(), seen);
     }

@@ -67,7 +67,7 @@ impl Host {
         self.writes.append(&mut out.writes);
         for item in out.deliveries {
             match item {
-                WorkItem::Lost { logs, .. } => self.lost += logs,
+                WorkItem::Lost { logs, .. } | WorkItem::Unknown { logs, .. } => self.lost += logs,
                 WorkItem::Deliver(delivery) => self.worker.push_back(delivery),
                 WorkItem::Save { .. } | WorkItem::Load { .. } => {
                     panic!("this host has no callbacks for that")

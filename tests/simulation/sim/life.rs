@@ -429,7 +429,7 @@ impl Life {
         let index = (item.partition().0 - self.first_partition) as usize;
         let delivery = match item {
             WorkItem::Deliver(delivery) => delivery,
-            WorkItem::Lost { .. } => return None,
+            WorkItem::Lost { .. } | WorkItem::Unknown { .. } => return None,
             WorkItem::Save { number, .. } | WorkItem::Load { number, .. } => {
                 self.workers[index].waiting.push_back(Work::Snapshot(Job(*number)));
                 return None;

@@ -150,7 +150,8 @@ impl World {
                 let run = (here || !life.snapshots.has_loaded()).then_some(life.run);
                 self.checks.deliver(lineage, partition, slot, &logs, run, here)?;
             }
-            WorkItem::Lost { partition, logs, is_certain } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, *is_certain)?,
+            WorkItem::Lost { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, true)?,
+            WorkItem::Unknown { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, false)?,
             WorkItem::Save { .. } | WorkItem::Load { .. } => {}
         }
         if let Some(partition) = self.lives[id].hand_over(&item, sum) {
