@@ -31,9 +31,15 @@ impl Voters {
     pub fn new(leader: &Value, answers: &Answers<'_>) -> Self {
         let mut voters =
             Self::reported(&leader["assessment"]).unwrap_or_else(|| Self::listed(leader));
+        let answer_of = |name: &str| answers.iter().find(|(it, _)| printable(it) == name);
+        // During a change of the files, the leader may expect a voter that these files lack. That
+        // one matters only once it votes.
+        let votes = |name: &str| {
+            leader["replica"]["voters"].as_array().into_iter().flatten().any(|it| word(it) == name)
+        };
+        voters.entries.retain(|entry| answer_of(&entry.name).is_some() || votes(&entry.name));
         for entry in voters.entries.iter_mut().filter(|entry| entry.problem.is_none()) {
-            // During a change of the files, the leader may know a voter that these files lack.
-            let answer = answers.iter().find(|(name, _)| printable(name) == entry.name);
+            let answer = answer_of(&entry.name);
             entry.problem = answer.and_then(|(_, answer)| objection(&entry.name, answer, leader));
         }
         voters
