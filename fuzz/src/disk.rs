@@ -141,6 +141,8 @@ fn log_start(index: u64, term: u64) -> LogStart {
         preferred: None,
         wishes: Vec::new(),
         table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
     }
 }
 

@@ -8,6 +8,7 @@ use super::members::MemberTable;
 use super::ids::{Level, LogIndex, ProcessId, RunId};
 
 use super::payload::{Origin, PayloadError};
+use super::snapshot::{Epoch, SnapshotId};
 
 /// A wish for a preferred leader. Repeated until it is seen in the log, hence numbered: each takes
 /// effect once, in the order in which its run made them.
@@ -32,8 +33,11 @@ pub enum Control {
     Void,
     /// From here on members send and write what this level knows. Two bytes.
     Level(Level),
-    /// The snapshot at this index supersedes all earlier snapshots, entries and databases. Eight bytes.
+    /// As releases before level 6 wrote it: the snapshot at this index supersedes all earlier snapshots, entries and databases.
+    /// Eight bytes.
     Adopt(LogIndex),
+    /// This snapshot supersedes all others, and every database. Sixteen bytes.
+    AdoptSnapshot(SnapshotId),
     /// A new version of the member table. It is longer than any other control entry.
     Members(Arc<MemberTable>),
 }
@@ -49,13 +53,30 @@ impl Control {
         index.0.to_le_bytes()
     }
 
-    /// The reverse of [`Preference::encode`], [`Control::encode_level`] and [`Control::encode_adoption`].
+    /// The body of a control entry that adopts this snapshot.
+    pub fn encode_adopted_snapshot(id: SnapshotId) -> [u8; 16] {
+        (u128::from(id.index.0) | u128::from(id.digest) << 64).to_le_bytes()
+    }
+
+    /// The database epoch after this entry, which has the index `entry`. Of two adoptions that race, the first one counts.
+    pub fn epoch_after(&self, entry: LogIndex, before: Epoch) -> Epoch {
+        match *self {
+            Control::Adopt(index) if (before.entry..entry).contains(&index) => before.max(Epoch { entry: index, adopted: None }),
+            Control::AdoptSnapshot(id) if (before.entry..entry).contains(&id.index) => Epoch { entry, adopted: Some(id) },
+            _ => before,
+        }
+    }
+
+    /// The reverse of [`Preference::encode`] and of the functions above.
     pub fn decode(bytes: &[u8]) -> Result<Self, PayloadError> {
         if let Ok(level) = <[u8; 2]>::try_from(bytes) {
             return Ok(Control::Level(Level(u16::from_le_bytes(level))));
         }
         if let Ok(index) = <[u8; 8]>::try_from(bytes) {
             return Ok(Control::Adopt(LogIndex(u64::from_le_bytes(index))));
+        }
+        if let Ok(id) = <[u8; 16]>::try_from(bytes).map(u128::from_le_bytes) {
+            return Ok(Control::AdoptSnapshot(SnapshotId { index: LogIndex(id as u64), digest: (id >> 64) as u64 }));
         }
         if bytes.len() > Preference::BYTES {
             let table = MemberTable::decode(Bytes::copy_from_slice(bytes)).map_err(PayloadError)?;

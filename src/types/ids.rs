@@ -59,6 +59,8 @@ impl Level {
     pub const READS: Level = Level::MEMBERS;
     /// A member's health in its reports. It concerns single links, so the shard need not be at this level.
     pub const HEALTH: Level = Level(6);
+    /// Adoption by checksum, database epochs in log starts, and the mark of a snapshot that is not clean.
+    pub const EPOCHS: Level = Level::HEALTH;
 }
 
 /// The levels that a process speaks, both ends included.
@@ -72,7 +74,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level(6) };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::EPOCHS };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

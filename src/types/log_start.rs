@@ -9,7 +9,8 @@
 //! members:    count u32 | count x (id u64, process u16, incarnation u64)
 //! streams:    count u32 | count x (partition u32, last slot u64, open u8, if open: origin, total u64, length u64)
 //! preference: process u16 | count u32 | count x (origin, number u64)
-//! in version 2 only: the member table, to the end
+//! version 3:  provenance u8 | adopted u8, if adopted: entry u64, index u64, digest u64 | table u8
+//! version 2, and version 3 with a table: the member table, to the end
 //! ```
 //!
 //! Numbers are little-endian; an origin is a process u16 and its incarnation u64.
@@ -28,9 +29,11 @@ use super::lineage::Member;
 use super::members::MemberTable;
 use super::payload::Origin;
 use super::reader::{Malformed, Reader};
+use super::snapshot::{Epoch, Provenance, SnapshotId};
 
 const VERSION: u8 = 1;
 const VERSION_WITH_TABLE: u8 = 2;
+const VERSION_WITH_EPOCH: u8 = 3;
 const NOBODY: u16 = u16::MAX;
 /// No log reaches so far; a receiver must be able to count on from here.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -58,6 +61,10 @@ pub struct LogStart {
     pub wishes: Vec<(Origin, u64)>,
     /// The last member table in the log, if the members were ever changed.
     pub table: Option<Arc<MemberTable>>,
+    /// The database epoch. Only an adoption that names its snapshot is recorded here.
+    pub epoch: Epoch,
+    /// In a snapshot's manifest: the kind of database that was saved.
+    pub provenance: Provenance,
 }
 
 /// Where one partition's stream goes on.
@@ -86,7 +93,12 @@ impl LogStart {
     /// The layout above.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(256);
-        out.put_u8(if self.table.is_some() { VERSION_WITH_TABLE } else { VERSION });
+        let has_epoch = self.epoch.adopted.is_some() || self.provenance != Provenance::Clean;
+        out.put_u8(match self.table {
+            _ if has_epoch => VERSION_WITH_EPOCH,
+            Some(_) => VERSION_WITH_TABLE,
+            None => VERSION,
+        });
         out.put_u64_le(self.index.0);
         out.put_u64_le(self.term.0);
         out.put_u16_le(self.level.0);
@@ -119,6 +131,16 @@ impl LogStart {
             put_origin(&mut out, origin);
             out.put_u64_le(number);
         }
+        if has_epoch {
+            out.put_u8(self.provenance as u8);
+            out.put_u8(self.epoch.adopted.is_some().into());
+            if let Some(SnapshotId { index, digest }) = self.epoch.adopted {
+                for number in [self.epoch.entry.0, index.0, digest] {
+                    out.put_u64_le(number);
+                }
+            }
+            out.put_u8(self.table.is_some().into());
+        }
         self.table.iter().for_each(|table| out.put_slice(&table.encode()));
         out.freeze()
     }
@@ -136,7 +158,7 @@ impl LogStart {
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut rest = Reader::new(bytes);
         let version = rest.u8()?;
-        if version != VERSION && version != VERSION_WITH_TABLE {
+        if !(VERSION..=VERSION_WITH_EPOCH).contains(&version) {
             return Err("a log start of another version");
         }
         let (index, term, level) = (rest.u64()?, rest.u64()?, Level(rest.u16()?));
@@ -161,9 +183,17 @@ impl LogStart {
         })?;
         let preferred = Some(rest.u16()?).filter(|&raw| raw != NOBODY).map(ProcessId);
         let wishes = rest.list(18, |rest| Ok((rest.origin()?, rest.u64()?)))?;
-        let table = match version {
-            VERSION => None,
-            _ => Some(Arc::new(MemberTable::decode(rest.bytes(rest.rest().len())?)?)),
+        let (provenance, epoch, has_table) = match version {
+            VERSION_WITH_EPOCH => (rest.provenance()?, rest.epoch()?, rest.flag()?),
+            _ => (Provenance::Clean, Epoch::default(), version == VERSION_WITH_TABLE),
+        };
+        if version == VERSION_WITH_EPOCH && (provenance, epoch) == Default::default() {
+            return Err("a log start with an empty epoch");
+        }
+        let table = if has_table {
+            Some(Arc::new(MemberTable::decode(rest.bytes(rest.rest().len())?)?))
+        } else {
+            None
         };
         if !rest.rest().is_empty() {
             return Err("bytes behind a log start");
@@ -180,6 +210,8 @@ impl LogStart {
             preferred,
             wishes,
             table,
+            epoch,
+            provenance,
         };
         start.check().map(|()| start)
     }
@@ -193,6 +225,8 @@ impl LogStart {
         let is_wrong =
             if self.index == LogIndex(0) || self.index.0 > INDEX_MAX || self.term == Term(0) {
                 "a log start at an index or a term that can't be"
+            } else if self.epoch.entry > self.index || self.epoch.first_index() > self.epoch.entry {
+                "a log start with an adoption that lies ahead"
             } else if conf.voters.is_empty() {
                 "a log start without voters"
             } else if !all.iter().all(|ids| unique(ids)) || conf.learners.iter().any(is_voter) {
@@ -227,6 +261,18 @@ fn put_origin(out: &mut BytesMut, origin: Origin) {
 impl Reader {
     fn origin(&mut self) -> Result<Origin, Malformed> {
         Ok(Origin { process: ProcessId(self.u16()?), run: RunId(self.u64()?) })
+    }
+
+    fn provenance(&mut self) -> Result<Provenance, Malformed> {
+        Provenance::ALL.get(usize::from(self.u8()?)).copied().ok_or("an unknown kind of snapshot")
+    }
+
+    fn epoch(&mut self) -> Result<Epoch, Malformed> {
+        if !self.flag()? {
+            return Ok(Epoch::default());
+        }
+        let (entry, index, digest) = (LogIndex(self.u64()?), LogIndex(self.u64()?), self.u64()?);
+        Ok(Epoch { entry, adopted: Some(SnapshotId { index, digest }) })
     }
 
     fn open_log(&mut self) -> Result<OpenLogStart, Malformed> {
@@ -278,6 +324,8 @@ pub(crate) mod tests {
             preferred: Some(ProcessId(2)),
             wishes: vec![(origin, 3)],
             table: None,
+            epoch: Default::default(),
+            provenance: Default::default(),
         }
     }
 
@@ -288,6 +336,22 @@ pub(crate) mod tests {
         assert_eq!(LogStart::decode(bytes.clone()).unwrap(), start);
         assert!((0..bytes.len()).all(|end| LogStart::decode(bytes.slice(..end)).is_err()));
         assert!(LogStart::decode([&bytes[..], &[0]].concat().into()).is_err());
+    }
+
+    #[test]
+    fn an_epoch_and_a_mark_use_a_version_that_earlier_releases_refuse() {
+        let adopted = Some(SnapshotId { index: LogIndex(7), digest: 99 });
+        let in_epoch = LogStart { epoch: Epoch { entry: LogIndex(9), adopted }, ..sample(20, 3) };
+        let marked = LogStart { provenance: Provenance::Speculative, ..sample(20, 3) };
+        assert_eq!(sample(20, 3).encode()[0], VERSION);
+        for start in [in_epoch, marked] {
+            let bytes = start.encode();
+            assert_eq!(
+                (bytes[0], LogStart::decode(bytes.clone())),
+                (VERSION_WITH_EPOCH, Ok(start))
+            );
+            assert!((0..bytes.len()).all(|end| LogStart::decode(bytes.slice(..end)).is_err()));
+        }
     }
 
     #[test]

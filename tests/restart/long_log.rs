@@ -381,6 +381,8 @@ fn a_witness_that_starts_again_knows_at_once_the_shards_level_and_that_it_never_
         preferred: None,
         wishes: Vec::new(),
         table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
     };
     let recovered = Recovered {
         lineage,

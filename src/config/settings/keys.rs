@@ -335,7 +335,7 @@ pub const KEYS: &[Key] = &[
         default: "",
         about: "The highest [level](upgrading.md#levels) that this process offers. A lower value keeps a rollback to an \
                 earlier release possible, and a value above the newest level means the newest. 2 is offered as 3, which stores \
-                nothing new. Adopting a database needs level 4, and `mako-raft member` needs level 5.",
+                nothing new. `mako-raft member` needs level 5, and adopting a database needs level 6.",
         kind: Kind::LevelMax,
     },
 ];

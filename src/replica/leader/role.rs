@@ -24,8 +24,8 @@ pub struct Leading {
     elected_at: Time,
     /// The window that a majority needs, in bytes.
     window: usize,
-    /// The index of the last snapshot whose adoption has been proposed.
-    adopted: LogIndex,
+    /// The body of the last control entry that the snapshot components have had proposed.
+    proposed: Vec<u8>,
     /// What each member had acknowledged when it last held a backlog.
     backlogged: BTreeMap<MemberId, LogIndex>,
     marks: Marks,
@@ -45,7 +45,7 @@ impl Leading {
             first_index,
             elected_at,
             window: 0,
-            adopted: LogIndex(0),
+            proposed: Vec::new(),
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
             commits: CommitWatch::default(),
@@ -118,12 +118,12 @@ impl Leading {
         self.window = bytes;
     }
 
-    pub fn has_adopted(&self, index: LogIndex) -> bool {
-        self.adopted >= index
+    pub fn has_proposed(&self, body: &[u8]) -> bool {
+        self.proposed == body
     }
 
-    pub fn adoption_proposed(&mut self, index: LogIndex) {
-        self.adopted = index;
+    pub fn proposed(&mut self, body: &[u8]) {
+        self.proposed = body.to_vec();
     }
 
     /// Without this, a member whose backlog has just ended would seem to be behind the start of

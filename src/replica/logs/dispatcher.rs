@@ -35,8 +35,7 @@ pub enum Content {
 /// The result of replaying one entry.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Replayed {
-    /// The entry adopts the snapshot at this index.
-    pub adopted: Option<LogIndex>,
+    pub control: Option<Control>,
     pub has_lost: bool,
 }
 
@@ -267,11 +266,7 @@ impl Dispatcher {
         self.backlog.replayed(entry.data.len());
         let is_normal = entry.get_entry_type() == EntryType::EntryNormal;
         match if is_normal { parse(entry, false)? } else { None } {
-            Some(Payload::Control(body)) => {
-                if let Ok(Control::Adopt(adopted)) = Control::decode(&body) {
-                    replayed.adopted = Some(adopted);
-                }
-            }
+            Some(Payload::Control(body)) => replayed.control = Control::decode(&body).ok(),
             Some(payload) => {
                 if let Some(mut delivery) = self.streams.apply(payload, self.origin, false)? {
                     delivery.executed_here &= !self.backlog.was_reloaded(index);

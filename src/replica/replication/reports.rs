@@ -9,6 +9,7 @@ use crate::replica::membership::View;
 use crate::replica::message::{Credit, PeerMessage, Report};
 use crate::replica::node::Node;
 use crate::types::assessment::Health;
+use crate::types::snapshot::SnapshotMessage;
 
 /// What other components contribute to a report.
 #[derive(Clone, Copy, Default)]
@@ -108,9 +109,17 @@ fn credit(node: &Node, dispatcher: &Dispatcher, own: Own, view: &View) -> Option
     (level >= Level::SNAPSHOTS).then_some(Credit { bytes, received: node.last_index() })
 }
 
-/// A reload makes a witness even at level 0, whose processes cannot decode that flag.
+/// Removes what the peer's release cannot decode.
 pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
     let levels = to.and_then(|peer| peer.levels);
+    if let PeerMessage::Snapshot(_, message) = message {
+        if let (SnapshotMessage::Advert(advert), false) =
+            (&mut **message, levels.is_some_and(|it| it.know(Level::EPOCHS)))
+        {
+            (advert.candidate, advert.is_snapshot_speculative) = (None, false);
+        }
+    }
+    // A reload makes a witness even at level 0.
     if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {
         return;
     }

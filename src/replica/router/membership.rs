@@ -35,7 +35,12 @@ impl Replica {
         snapshot.iter().for_each(|it| self.snapshots.found_on_disk(it, node.lineage()));
         host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
         self.compactor.set_host_claim(host_has);
-        start.iter().for_each(|start| self.restart_from(start));
+        if let Some(start) = &start {
+            if self.compactor.has_host_files() {
+                self.snapshots.resumed_from_host_files(start);
+            }
+            self.restart_from(start);
+        }
         self.compactor.set_checkpoints(checkpoints);
         self.become_member(node);
         Ok(())

@@ -4,6 +4,7 @@ use raft::eraftpb::Entry;
 
 use super::Replica;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
+use crate::replica::config::majority_of;
 use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::PeerMessage;
@@ -12,7 +13,9 @@ use crate::replica::payload::encode_control;
 use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
-use crate::types::snapshot::{DatabaseState, HostProfile, RefusalKind, SnapshotEvent};
+use crate::types::snapshot::{
+    DatabaseState, Epoch, HostProfile, Provenance, RefusalKind, SnapshotEvent, SnapshotId,
+};
 
 impl Replica {
     // The inputs from the runtime.
@@ -38,11 +41,11 @@ impl Replica {
     /// The reason why it cannot start.
     pub fn request_snapshot(&mut self, adopt: bool) -> Result<(), String> {
         self.snapshots.policy().check_request(adopt, &self.snapshot_view())?;
-        if adopt && !self.all_support_adoption() {
+        if adopt && !self.all_support(Level::EPOCHS) {
             return Err(format!(
                 "adoption needs {} on every member; start and upgrade all replicas, and remove \
                  raft.level_max",
-                Level::ADOPTION
+                Level::EPOCHS
             ));
         }
         self.with_snapshots(|snapshots, view| snapshots.request_snapshot(adopt, view));
@@ -168,6 +171,9 @@ impl Replica {
             is_transferring: self.transfer.is_active(),
             is_retired: node.is_none() || !self.takes_part(),
             is_durable: self.config.durable,
+            may_raise_level: self.leads()
+                && node.is_some_and(|it| it.level() < Level::EPOCHS)
+                && self.all_support(Level::EPOCHS),
             has_all_partitions: self.config.has_all_partitions(),
             applied: self.dispatcher.head().applied(),
             entries_after,
@@ -227,7 +233,14 @@ impl Replica {
                 Action::DeliverFrom(start) => self.dispatcher.rewind(&start),
                 Action::SendEntries(to, after) => self.send_entries(to, after),
                 Action::CloseOpenLogs => self.outbox.close_open_logs(),
-                Action::ProposeAdoption(index) => self.propose_adoption(index),
+                Action::ProposeAdoption(id, holders) => self.propose_adoption(id, &holders),
+                Action::ProposeUnnamedAdoption(index)
+                    if index <= self.dispatcher.head().applied() =>
+                {
+                    self.propose_once(Level::ADOPTION, Some(&Control::encode_adoption(index)))
+                }
+                Action::ProposeUnnamedAdoption(_) => {}
+                Action::RaiseLevel => self.propose_once(Level::EPOCHS, None),
             }
         }
     }
@@ -305,22 +318,61 @@ impl Replica {
         }
     }
 
-    fn all_support_adoption(&self) -> bool {
-        self.node().is_some_and(|node| self.view().all_support(node, Level::ADOPTION))
+    // Adoption.
+
+    fn all_support(&self, level: Level) -> bool {
+        self.node().is_some_and(|node| self.view().all_support(node, level))
     }
 
-    fn propose_adoption(&mut self, index: LogIndex) {
-        let is_possible = index <= self.dispatcher.head().applied() && self.all_support_adoption();
+    fn propose_adoption(&mut self, id: SnapshotId, holders: &[ProcessId]) {
+        let Some(node) = self.node() else { return };
+        let member_of = |process| {
+            if process == self.config.me {
+                Some(node.id())
+            } else {
+                self.view().member_of(process, node.lineage().id)
+            }
+        };
+        let stored: Vec<u64> =
+            holders.iter().filter_map(|&it| Some(member_of(it)?.get())).collect();
+        let has_majority = |voters: &Vec<u64>| {
+            voters.is_empty()
+                || voters.iter().filter(|id| stored.contains(id)).count()
+                    >= majority_of(voters.len())
+        };
+        let conf = node.log().conf_state();
+        if id.index <= self.dispatcher.head().applied()
+            && has_majority(&conf.voters)
+            && has_majority(&conf.voters_outgoing)
+        {
+            self.propose_once(Level::EPOCHS, Some(&Control::encode_adopted_snapshot(id)));
+        }
+    }
+
+    /// Proposes `level`, and the control entry that needs it, unless this leader has just done so.
+    fn propose_once(&mut self, level: Level, body: Option<&[u8]>) {
+        let (is_supported, origin) = (self.all_support(level), self.config.origin());
         let (Some(node), Some(leading)) = (self.phase.node_mut(), &mut self.leading) else {
             return;
         };
-        let entries = [
-            encode_control(self.config.origin(), &Control::encode_level(Level::ADOPTION)),
-            encode_control(self.config.origin(), &Control::encode_adoption(index)),
-        ];
-        if is_possible && !leading.has_adopted(index) && node.propose(entries.into_iter()).is_some()
+        let level = Control::encode_level(level);
+        let bodies = std::iter::once(&level[..]).chain(body);
+        let last = body.unwrap_or(&level);
+        if is_supported
+            && !leading.has_proposed(last)
+            && node.propose(bodies.map(|body| encode_control(origin, body))).is_some()
         {
-            leading.adoption_proposed(index);
+            leading.proposed(last);
+        }
+    }
+
+    pub(super) fn apply_adoption(&mut self, control: &Control, entry: LogIndex) {
+        self.enter_epoch(control.epoch_after(entry, self.snapshots.policy().catalog.epoch()));
+    }
+
+    pub(super) fn enter_epoch(&mut self, epoch: Epoch) {
+        if epoch > self.snapshots.policy().catalog.epoch() {
+            self.with_snapshots(|snapshots, view| snapshots.enter_epoch(epoch, view));
         }
     }
 
@@ -330,6 +382,7 @@ impl Replica {
     pub(super) fn log_start(&self) -> Option<LogStart> {
         let (node, head) = (self.node()?, self.dispatcher.head());
         let (index, term) = head.last_applied();
+        let epoch = self.snapshots.policy().catalog.epoch();
         (index > LogIndex(0)).then(|| LogStart {
             index,
             term,
@@ -340,6 +393,8 @@ impl Replica {
             preferred: self.transfer_requests.preferred(),
             wishes: self.transfer_requests.seen(),
             table: self.registry.logged(),
+            epoch: if epoch.adopted.is_some() { epoch } else { Epoch::default() },
+            provenance: Provenance::Clean,
             configuration: node.log().conf_state().clone(),
         })
     }

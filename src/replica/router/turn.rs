@@ -229,9 +229,7 @@ impl Replica {
                 self.with_node(|node| node.raise_level(level));
                 self.out.events.push(Event::Level(level));
             }
-            Control::Adopt(adopted) => {
-                self.with_snapshots(|snapshots, view| snapshots.adoption_logged(adopted, view));
-            }
+            Control::Adopt(_) | Control::AdoptSnapshot(_) => self.apply_adoption(&control, index),
         }
     }
 
@@ -260,6 +258,7 @@ impl Replica {
             let reason = "the leader has compacted entries that this replica needs";
             self.database_dropped(seen_through, reason);
         }
+        self.enter_epoch(start.epoch);
     }
 
     // The backlog.
@@ -291,8 +290,8 @@ impl Replica {
         let result = entries.iter().try_for_each(|entry| {
             let replayed = self.dispatcher.replay(entry, &mut self.out)?;
             // Raft has not applied the entries that came from a peer.
-            if let Some(adopted) = replayed.adopted {
-                self.with_snapshots(|snapshots, view| snapshots.adoption_logged(adopted, view));
+            if let Some(control) = replayed.control {
+                self.apply_adoption(&control, LogIndex(entry.index));
             }
             self.note_loss(replayed.has_lost);
             Ok(())

@@ -1,9 +1,12 @@
 //! Declares the local database the truth when no snapshot source remains.
 //!
-//! The database is saved while its host does not lead and nothing is outstanding. Only then is the
-//! adoption logged, so a crash in between cannot invalidate every database without a replacement.
+//! The database is saved while its host does not lead and nothing is outstanding. The snapshot is a
+//! candidate that nobody may load. The leader logs its adoption once a majority of the voters has
+//! stored it, and nothing changes before that entry commits. The loss of the adopter therefore
+//! leaves either the old state, or the adopted one on a majority.
 
-use crate::ids::{LogIndex, Time};
+use crate::ids::Time;
+use crate::types::snapshot::SnapshotId;
 
 use super::catalog::Catalog;
 use super::context::View;
@@ -13,6 +16,9 @@ use super::database::Database;
 const QUIET_MS: u64 = 200;
 const TIMEOUT_MS: u64 = 10_000;
 
+/// The time for the peers to sync the candidate after the last byte was sent, and for the commit.
+const PUBLISH_MS: u64 = 30_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// After force-new-cluster: an intact snapshot would make the adoption unnecessary.
@@ -21,8 +27,8 @@ enum Stage {
     Draining,
     SteppingDown,
     Saving,
-    /// The snapshot at this index is stored, and the leader is asked to log that.
-    Logging(LogIndex),
+    /// The candidate is stored here, and is on its way to the peers.
+    Publishing(SnapshotId),
 }
 
 /// What the adoption needs next.
@@ -31,7 +37,7 @@ pub enum Step {
     Wait,
     Save,
     Unnecessary,
-    TimedOut,
+    Fail(&'static str),
 }
 
 /// An adoption in progress.
@@ -61,8 +67,7 @@ impl Adoption {
     pub fn suspends_leadership(&self, is_leading: bool) -> bool {
         match self.stage {
             Stage::Verifying | Stage::Draining => !is_leading,
-            Stage::SteppingDown | Stage::Saving => true,
-            Stage::Logging(_) => false,
+            Stage::SteppingDown | Stage::Saving | Stage::Publishing(_) => true,
         }
     }
 
@@ -70,10 +75,21 @@ impl Adoption {
         self.stage == Stage::Saving
     }
 
-    pub fn to_log(&self) -> Option<LogIndex> {
+    pub fn is_logged(&self) -> bool {
+        self.is_logged
+    }
+
+    pub fn candidate(&self) -> Option<SnapshotId> {
         match self.stage {
-            Stage::Logging(index) => Some(index),
+            Stage::Publishing(id) => Some(id),
             _ => None,
+        }
+    }
+
+    /// A peer is fetching a snapshot from here.
+    pub fn note_transfer(&mut self, view: &View) {
+        if self.candidate().is_some() {
+            self.since = view.now;
         }
     }
 
@@ -109,15 +125,23 @@ impl Adoption {
                 return Step::Save;
             }
             Stage::Draining | Stage::SteppingDown if view.ms_since(self.since) >= TIMEOUT_MS => {
-                return Step::TimedOut;
+                return Step::Fail("the host did not stop submitting or delivering");
+            }
+            Stage::Publishing(id) if catalog.candidate() != Some(id) => {
+                return Step::Fail(
+                    "its snapshot is damaged, or another database was adopted first",
+                );
+            }
+            Stage::Publishing(_) if view.ms_since(self.since) >= PUBLISH_MS => {
+                return Step::Fail("no majority of the voters has stored its snapshot");
             }
             _ => {}
         }
         Step::Wait
     }
 
-    /// The snapshot is stored. Returns `None` if that completes the adoption.
-    pub fn saved(self, index: LogIndex) -> Option<Self> {
-        self.is_logged.then_some(Self { stage: Stage::Logging(index), ..self })
+    /// The candidate is stored.
+    pub fn saved(&mut self, id: SnapshotId, view: &View) {
+        (self.stage, self.since) = (Stage::Publishing(id), view.now);
     }
 }

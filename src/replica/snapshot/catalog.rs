@@ -4,7 +4,7 @@ use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::lineage::Lineage;
 use crate::replica::output::{KeptState, Severity};
 use crate::types::snapshot::{
-    Job, Manifest, SnapshotCounters, SnapshotId, StoreTask, StoredSnapshot,
+    Epoch, Job, Manifest, Provenance, SnapshotCounters, SnapshotId, StoreTask, StoredSnapshot,
 };
 
 use super::context::{Action, Actions, View};
@@ -40,6 +40,8 @@ pub struct Catalog {
     /// The last time that the snapshot was stored, sent or loaded.
     used_at: Time,
     damaged: u64,
+    /// That of the last applied entry. It decides whether the stored snapshot may be used.
+    epoch: Epoch,
 }
 
 impl Catalog {
@@ -50,12 +52,43 @@ impl Catalog {
         }
     }
 
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    pub fn set_epoch(&mut self, epoch: Epoch) {
+        self.epoch = self.epoch.max(epoch);
+    }
+
+    /// The stored snapshot, unless it is superseded or waits for its adoption.
     pub fn current(&self) -> Option<&Stored> {
+        self.stored.as_ref().filter(|stored| match stored.manifest.start.provenance {
+            Provenance::Candidate => self.epoch.adopted == Some(stored.id),
+            Provenance::Clean | Provenance::Speculative => self.epoch.includes(stored.id),
+        })
+    }
+
+    /// The stored snapshot, whether or not it may be used.
+    pub fn held(&self) -> Option<&Stored> {
         self.stored.as_ref()
     }
 
+    /// The stored snapshot, if an adoption entry could still name it.
+    pub fn candidate(&self) -> Option<SnapshotId> {
+        let is_open = |stored: &&Stored| {
+            stored.manifest.start.provenance == Provenance::Candidate
+                && stored.id.index >= self.epoch.entry
+        };
+        self.held().filter(is_open).map(|stored| stored.id)
+    }
+
+    /// The current snapshot is marked as not clean.
+    pub fn is_speculative(&self) -> bool {
+        self.current().is_some_and(|it| it.manifest.start.provenance == Provenance::Speculative)
+    }
+
     pub fn id(&self) -> Option<SnapshotId> {
-        self.stored.as_ref().map(|stored| stored.id)
+        self.current().map(|stored| stored.id)
     }
 
     pub fn index(&self) -> Option<LogIndex> {
@@ -115,7 +148,7 @@ impl Catalog {
     }
 
     pub fn verified(&mut self, manifest: Manifest, view: &View) {
-        if self.id() != Some(manifest.id()) {
+        if self.held().is_none_or(|held| held.id != manifest.id()) {
             self.replace(manifest, view.me, view);
         }
         (self.verification, self.verified_at) = (Verification::None, view.now);
@@ -150,7 +183,7 @@ impl Catalog {
     }
 
     pub fn summary(&self, view: &View) -> Option<StoredSnapshot> {
-        self.stored.as_ref().map(|stored| StoredSnapshot {
+        self.current().map(|stored| StoredSnapshot {
             index: stored.id.index,
             bytes: stored.manifest.bytes(),
             age_ms: view.ms_since(stored.since),

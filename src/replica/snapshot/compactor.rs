@@ -6,6 +6,7 @@ use crate::replica::config::ReplicaConfig;
 use crate::replica::log_start::{LogStart, StreamStart};
 use crate::replica::node::Node;
 use crate::replica::output::Write;
+use crate::types::snapshot::Epoch;
 
 use super::compaction::Compaction;
 use super::context::View;
@@ -69,7 +70,7 @@ impl Compactor {
     /// Whether the data directory alone rebuilds the database. `None` without a data directory.
     pub fn is_recoverable(&self, policy: Policy<'_>, view: &View) -> Option<bool> {
         let is_log_whole =
-            view.entries_after == LogIndex(0) && policy.recovery.adopted() == LogIndex(0);
+            view.entries_after == LogIndex(0) && policy.catalog.epoch() == Epoch::default();
         let is_recoverable = is_log_whole
             || policy.has_restart_point(view)
             || self.host_files.reach_log(&self.own_partitions);

@@ -6,7 +6,7 @@ use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::output::{Severity, WorkItem};
-use crate::types::snapshot::{Job, SnapshotMessage, SnapshotTask, StoreTask};
+use crate::types::snapshot::{Job, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask};
 
 /// Peers refuse a message with a reason of more than 4,096 bytes.
 const REASON_CHARS_MAX: usize = 1_000;
@@ -29,6 +29,8 @@ pub struct View {
     /// The replica is shutting down, or is not a member of the current shard.
     pub is_retired: bool,
     pub is_durable: bool,
+    /// Every member supports marked snapshots, and the shard is not at that level yet.
+    pub may_raise_level: bool,
     /// False for a learner that replicates only some partitions.
     pub has_all_partitions: bool,
     /// The last entry that Raft has applied.
@@ -85,8 +87,12 @@ pub enum Action {
     SendEntries(ProcessId, LogIndex),
     /// As leader, finish the open fragmented logs before starting another.
     CloseOpenLogs,
-    /// As leader, log that the snapshot at this index was adopted.
-    ProposeAdoption(LogIndex),
+    /// As leader, log this adoption if the processes that have stored its snapshot are a majority.
+    ProposeAdoption(SnapshotId, Vec<ProcessId>),
+    /// As leader, log the adoption that a member of an earlier release has asked for.
+    ProposeUnnamedAdoption(LogIndex),
+    /// As leader, raise the shard to the level at which snapshots are marked.
+    RaiseLevel,
 }
 
 /// Collects actions and numbers jobs.

@@ -9,8 +9,8 @@ use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
 use crate::replica::output::{KeptState, Severity};
 use crate::types::snapshot::{
-    DatabaseState, Draft, HostProfile, Job, Manifest, RefusalKind, RequestState, SaveAbility,
-    SnapshotEvent, SnapshotMessage,
+    DatabaseState, Draft, Epoch, HostProfile, Job, Manifest, RefusalKind, RequestState,
+    SaveAbility, SnapshotEvent, SnapshotId, SnapshotMessage,
 };
 
 use super::adoption::{Adoption, Step};
@@ -223,21 +223,28 @@ impl Snapshots {
 
     /// A commit can overtake the cancellation of its job, so the catalog follows it in any case.
     fn stored(&mut self, job: Job, manifest: Manifest, view: &View) {
-        let (index, is_saved) = (manifest.start.index, self.saver.owns(job));
+        let (id, is_saved) = (manifest.id(), self.saver.owns(job));
         let source = self.receiver.owns(job).then(|| self.receiver.stored(view, &mut self.out));
         self.catalog.replace(manifest, source.flatten().unwrap_or(view.me), view);
         if is_saved {
-            self.saver.stored(index, self.catalog.bytes(), view, &mut self.out);
+            self.saver.stored(id.index, self.catalog.bytes(), view, &mut self.out);
         }
-        if let Some(adoption) = self.adoption.take_if(|it| is_saved && it.is_saving()) {
-            if adoption.is_undisturbed() {
-                self.database.adopted();
-            }
-            self.recovery.set_base(index);
-            self.adoption = adoption.saved(index);
-            let text = format!("adopted this database as the shard's state at entry {index}");
-            self.out.push(Action::Log(Severity::Warning, text));
+        match self.adoption.as_mut().filter(|it| is_saved && it.is_saving()) {
+            Some(adoption) if adoption.is_logged() => adoption.saved(id, view),
+            Some(_) => self.complete_adoption(id),
+            None => {}
         }
+    }
+
+    /// This replica's database has become the shard's state.
+    fn complete_adoption(&mut self, id: SnapshotId) {
+        if self.adoption.take().is_some_and(|adoption| adoption.is_undisturbed()) {
+            self.database.adopted();
+        }
+        self.recovery.set_base(id);
+        self.request.complete(&self.catalog);
+        let text = format!("adopted this database as the shard's state at entry {}", id.index);
+        self.out.push(Action::Log(Severity::Warning, text));
     }
 
     fn job_failed(&mut self, job: Job, reason: &str, view: &View) {
@@ -298,7 +305,7 @@ impl Snapshots {
             }
             SnapshotMessage::Save(..) => {}
             SnapshotMessage::Fetch(number, id, offsets) => {
-                let Some(stored) = self.catalog.current().filter(|stored| stored.id == id) else {
+                let Some(stored) = self.catalog.held().filter(|stored| stored.id == id) else {
                     let reason = "it no longer has that snapshot".to_owned();
                     return out.send_step(from, number, StateMessage::Refused(reason));
                 };
@@ -360,7 +367,8 @@ impl Snapshots {
     }
 
     /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
-    pub fn start_save(&mut self, start: LogStart, view: &View) {
+    pub fn start_save(&mut self, mut start: LogStart, view: &View) {
+        start.provenance = self.policy().provenance(&start);
         let partitions = self.database.partitions().to_vec();
         let (lineage, expected_bytes) = (view.lineage, self.catalog.bytes());
         let draft = Draft { lineage, start, partitions, expected_bytes, expected_id: None };
@@ -394,17 +402,32 @@ impl Snapshots {
         }
     }
 
-    /// An entry says that the snapshot at `index` was adopted.
-    pub fn adoption_logged(&mut self, index: LogIndex, view: &View) {
-        self.recovery.adoption_logged(index);
-        if self.adoption.take_if(|it| it.to_log().is_some_and(|own| own <= index)).is_some() {
-            self.request.complete(&self.catalog);
+    /// An entry or a log start says which snapshot was adopted last.
+    pub fn enter_epoch(&mut self, epoch: Epoch, view: &View) {
+        if epoch <= self.catalog.epoch() {
+            return;
         }
-        if self.recovery.is_superseded() && !view.has_gap {
-            let text = format!("the database adopted at entry {index} supersedes this one");
+        self.catalog.set_epoch(epoch);
+        self.sources.set_epoch(epoch);
+        if let Some(id) = epoch
+            .adopted
+            .filter(|&id| self.policy().adoption.and_then(Adoption::candidate) == Some(id))
+        {
+            self.complete_adoption(id);
+        }
+        if self.recovery.is_superseded(epoch) && !view.has_gap {
+            let text = format!(
+                "the database adopted at entry {} supersedes this one",
+                epoch.first_index()
+            );
             self.out.push(Action::Log(Severity::Warning, text));
             self.out.push(Action::DropDatabase);
         }
+    }
+
+    /// The host's own files reach this log start, which was read from the data directory.
+    pub fn resumed_from_host_files(&mut self, start: &LogStart) {
+        self.recovery.set_base(SnapshotId { index: start.index, ..SnapshotId::default() });
     }
 
     // Commands.
@@ -445,11 +468,11 @@ impl Snapshots {
     /// This replica is the only member of a new lineage, whose log ends at `inherited`.
     pub fn forced_new_cluster(&mut self, inherited: LogIndex, view: &View) {
         self.receiver.cancel("the shard continues from this replica", &mut self.out);
-        if self.catalog.index() > Some(inherited) {
+        if self.catalog.held().is_some_and(|held| held.id.index > inherited) {
             self.catalog.discard(&mut self.out);
         }
         let others_need_a_snapshot =
-            view.entries_after > LogIndex(0) || self.recovery.adopted() > LogIndex(0);
+            view.entries_after > LogIndex(0) || self.catalog.epoch() != Epoch::default();
         let database = &self.database;
         if others_need_a_snapshot && database.has_snapshots() && !database.can_save_as_leader() {
             self.catalog.verify();
@@ -508,12 +531,20 @@ impl Snapshots {
     fn poll_adoption(&mut self, view: &View) {
         let save_failure = self.saver.take_failure();
         let is_free = self.policy().is_free(view);
+        let is_obsolete = self.adoption.as_ref().is_some_and(|it| it.candidate().is_some())
+            && self.policy().has_clean_source(view);
         let Some(adoption) = &mut self.adoption else { return };
+        if !self.sender.is_idle() {
+            adoption.note_transfer(view);
+        }
         let failure = match adoption.poll(&self.database, &self.catalog, is_free, view) {
+            Step::Wait if is_obsolete => {
+                Some("a clean database or a usable snapshot has returned".to_owned())
+            }
             Step::Wait => save_failure.filter(|_| adoption.is_saving()),
             Step::Save => return self.saver.request(view.applied, Basis::Adoption, view),
             Step::Unnecessary => return self.adoption = None,
-            Step::TimedOut => Some("the host did not stop submitting or delivering".to_owned()),
+            Step::Fail(reason) => Some(reason.to_owned()),
         };
         if let Some(reason) = failure {
             self.adoption = None;
@@ -538,12 +569,17 @@ impl Snapshots {
                 self.loader.start(stored, self.database.partitions(), view, &mut self.out);
             }
         }
-        if self.loader.installing().is_some_and(|index| index < self.recovery.adopted()) {
+        if self
+            .loader
+            .installing()
+            .and(self.loader.snapshot())
+            .is_some_and(|id| !self.catalog.epoch().includes(id))
+        {
             self.loader.cancel("an adopted snapshot supersedes it", &mut self.out);
         }
-        if let Some(index) = self.loader.poll(view, &mut self.out) {
-            self.database.loaded();
-            self.recovery.set_base(index);
+        if let Some((id, provenance)) = self.loader.poll(view, &mut self.out) {
+            self.database.loaded(provenance);
+            self.recovery.set_base(id);
         }
         let savers = self.sources.all().filter(|(_, advert)| can_save(advert)).count();
         if savers > 1 || !(self.database.is_leading() || self.database.needs_reload()) {
@@ -581,16 +617,20 @@ impl Snapshots {
     }
 
     fn poll_catalog(&mut self, view: &View) {
-        if !self.sender.is_idle() || self.loader.is_active() {
+        if !self.sender.is_idle()
+            || self.loader.is_active()
+            || self.policy().pending_adoption().is_some()
+        {
             self.catalog.mark_used(view);
         }
         let is_obsolete = !view.compacts_by_snapshot
+            && !(view.is_durable && self.policy().has_restart_point(view))
             && !self.catalog.is_usable(view)
             && self.catalog.ms_since_used(view) >= UNUSED_MS;
-        let is_useless = |index: LogIndex| is_obsolete || index < self.recovery.adopted();
+
         // With a commit under way, the store would discard the new snapshot instead.
         let is_writing = !self.saver.is_idle() || self.receiver.is_active();
-        if self.catalog.index().is_some_and(is_useless) && !is_writing {
+        if self.catalog.held().is_some() && is_obsolete && !is_writing {
             self.catalog.discard(&mut self.out);
         }
         self.catalog.poll(view, &mut self.out);
@@ -600,9 +640,14 @@ impl Snapshots {
         let (adverts, needs) = self.policy().schedule_input(self.successor, view);
         let has_level2_source = self.level2.followers(view).next().is_some();
         let shard = Shard { adverts: &adverts, has_level2_source };
-        let view =
-            &View { is_transferring: view.is_transferring || self.pause.is_active(), ..*view };
+        // A save would replace the candidate of an adoption.
+        let adoption = self.policy().pending_adoption();
+        let is_transferring = view.is_transferring || self.pause.is_active() || adoption.is_some();
+        let view = &View { is_transferring, ..*view };
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
+            Some((_, SaveAbility::LastResort)) if view.may_raise_level && view.is_leader() => {
+                self.out.push(Action::RaiseLevel)
+            }
             Some((to, ability)) if to == view.me => self.request_save(view.applied, ability, view),
             Some((to, ability)) => {
                 self.out.send(view, to, SnapshotMessage::Save(view.applied, ability));
@@ -613,9 +658,16 @@ impl Snapshots {
             if advert.saving.is_some_and(|save| save.index.is_none()) {
                 self.out.push(Action::CloseOpenLogs);
             }
-            if let Some(index) = advert.adopted.filter(|&index| index > self.recovery.adopted()) {
-                self.out.push(Action::ProposeAdoption(index));
+            if let Some(index) = advert.adopted.filter(|&index| index > self.catalog.epoch().entry)
+            {
+                self.out.push(Action::ProposeUnnamedAdoption(index));
             }
+        }
+        if let Some(id) = adoption.filter(|_| view.is_leader()) {
+            let holders =
+                adverts.iter().filter(|(_, its)| its.candidate.is_some_and(|it| it.id == id));
+            self.out
+                .push(Action::ProposeAdoption(id, holders.map(|&(process, _)| process).collect()));
         }
     }
 

@@ -4,7 +4,9 @@
 //! read, because the host may register its callbacks at any time.
 
 use crate::ids::PartitionId;
-use crate::types::snapshot::{DatabaseState, HostProfile, OnStepDown, RefusalKind, SaveAbility};
+use crate::types::snapshot::{
+    DatabaseState, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
+};
 
 /// The worst thing that has happened since the database was last known to be clean.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +37,8 @@ pub struct Database {
     pending_step_downs: u32,
     has_led: bool,
     has_accepted: bool,
+    /// It descends from a snapshot that is marked as speculative.
+    is_inherited_speculative: bool,
 }
 
 impl Database {
@@ -132,20 +136,21 @@ impl Database {
     }
 
     /// A snapshot has replaced the database. The workers of an undeclared host may still run.
-    pub fn loaded(&mut self) {
+    pub fn loaded(&mut self, provenance: Provenance) {
+        self.is_inherited_speculative = provenance == Provenance::Speculative;
         let is_undeclared = self.policy() == OnStepDown::Unknown;
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
     }
 
     /// The database has been declared the truth, so it equals the snapshot as after a load.
     pub fn adopted(&mut self) {
-        self.loaded();
+        self.loaded(Provenance::Candidate);
     }
 
     /// The state once the host has stopped executing and every log has its outcome.
     fn state_at_rest(&self) -> DatabaseState {
         use {DatabaseState::*, OnStepDown::*};
-        match (self.policy(), self.taint) {
+        let state = match (self.policy(), self.taint) {
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
             (_, Taint::Lost | Taint::Dropped) => Diverged,
@@ -154,6 +159,11 @@ impl Database {
             (_, Taint::SteppedDown) | (Unknown, Taint::Probed) => Speculative,
             (_, Taint::Probed | Taint::Refused) if self.has_snapshots() => Diverged,
             (_, Taint::Probed | Taint::Refused) => Speculative,
+        };
+        if state == Clean && self.is_inherited_speculative {
+            Speculative
+        } else {
+            state
         }
     }
 
@@ -212,8 +222,8 @@ impl Database {
 
     /// The database could be saved even while this replica leads.
     pub fn can_save_as_leader(&self) -> bool {
-        self.policy() == OnStepDown::SavesAsLeader
-            || self.host.can_pause && self.state_at_rest() == DatabaseState::Clean
+        (self.policy() == OnStepDown::SavesAsLeader || self.host.can_pause)
+            && self.state_at_rest() == DatabaseState::Clean
     }
 
     /// The database will be clean after a planned leadership transfer.
@@ -224,13 +234,14 @@ impl Database {
 
     /// Whether the contents of the database allow a save.
     pub fn save_ability(&self, has_undecided_logs: bool) -> SaveAbility {
-        let is_idle_and_undeclared = self.policy() == OnStepDown::Unknown
+        let is_last_resort = (self.policy() == OnStepDown::Unknown
+            || self.is_inherited_speculative && !self.needs_reload())
             && self.is_at_rest(has_undecided_logs)
             && self.taint < Taint::Stale;
         match self.state(has_undecided_logs) {
             DatabaseState::Clean => SaveAbility::Now,
             _ if self.is_leading && self.can_save_as_leader() => SaveAbility::WithPause,
-            DatabaseState::Speculative if is_idle_and_undeclared => SaveAbility::LastResort,
+            DatabaseState::Speculative if is_last_resort => SaveAbility::LastResort,
             _ => SaveAbility::Unable,
         }
     }

@@ -2,7 +2,9 @@
 
 use crate::ids::{LogIndex, PartitionId, Time};
 use crate::replica::output::WorkItem;
-use crate::types::snapshot::{Activity, Job, Progress, SnapshotCounters, SnapshotTask};
+use crate::types::snapshot::{
+    Activity, Job, Progress, Provenance, SnapshotCounters, SnapshotId, SnapshotTask,
+};
 
 use super::backoff::Backoff;
 use super::catalog::Stored;
@@ -69,6 +71,11 @@ impl Loader {
         self.load.as_ref().filter(|_| !self.is_replaying()).map(|load| load.snapshot.id.index)
     }
 
+    /// The snapshot that is being loaded or replayed.
+    pub fn snapshot(&self) -> Option<SnapshotId> {
+        self.load.as_ref().map(|load| load.snapshot.id)
+    }
+
     pub fn owns(&self, job: Job) -> bool {
         self.load.as_ref().is_some_and(|load| load.stage == Stage::InCallbacks(job))
     }
@@ -93,8 +100,8 @@ impl Loader {
         self.load = Some(Load { snapshot, stage: Stage::Draining, bytes: 0, since: view.now });
     }
 
-    /// Returns the index of the snapshot at the moment when it becomes the database.
-    pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<LogIndex> {
+    /// Returns the snapshot at the moment when it becomes the database.
+    pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<(SnapshotId, Provenance)> {
         let load = self.load.as_mut()?;
         let start = &load.snapshot.manifest.start;
         match load.stage {
@@ -117,7 +124,7 @@ impl Loader {
                 out.task(SnapshotTask::Loaded(slots.collect()));
                 out.push(Action::DeliverFrom(Box::new(start.clone())));
                 load.stage = Stage::Replaying;
-                return Some(start.index);
+                return Some((load.snapshot.id, start.provenance));
             }
             Stage::Replaying if !view.has_gap && view.cursor.is_none() => {
                 let took_ms = view.ms_since(load.since);

@@ -1,7 +1,10 @@
 //! The decisions that depend on several snapshot components. Nothing here changes any state.
 
-use crate::ids::{LogIndex, ProcessId};
-use crate::types::snapshot::{Advert, DatabaseState, Need, OnStepDown, SaveAbility};
+use crate::ids::{Level, LogIndex, ProcessId};
+use crate::replica::log_start::LogStart;
+use crate::types::snapshot::{
+    Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SnapshotId,
+};
 
 use super::adoption::Adoption;
 use super::backfill::Backfill;
@@ -83,7 +86,31 @@ impl Policy<'_> {
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
             backlog_after: view.cursor,
-            adopted: self.adoption.and_then(Adoption::to_log),
+            adopted: None,
+            // Without the entries after it, the snapshot would not let this replica take the adopter's place.
+            candidate: self.catalog.candidate().filter(|id| id.index >= view.entries_after).map(
+                |id| Candidate {
+                    id,
+                    is_own: self.adoption.and_then(Adoption::candidate) == Some(id),
+                },
+            ),
+            is_snapshot_speculative: self.catalog.is_speculative(),
+        }
+    }
+
+    /// The snapshot whose adoption is being prepared, here or on a peer.
+    pub fn pending_adoption(&self) -> Option<SnapshotId> {
+        self.adoption.and_then(Adoption::candidate).or(self.sources.adopter().map(|(_, id)| id))
+    }
+
+    /// The mark of the snapshot that is about to be saved.
+    pub fn provenance(&self, start: &LogStart) -> Provenance {
+        match self.saver.basis() {
+            Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::is_logged) => {
+                Provenance::Candidate
+            }
+            Some(Basis::LastResort) if start.level >= Level::EPOCHS => Provenance::Speculative,
+            _ => Provenance::Clean,
         }
     }
 
@@ -268,11 +295,15 @@ impl Policy<'_> {
     }
 
     fn oldest_usable(&self, view: &View) -> LogIndex {
-        self.recovery.oldest_usable(self.database, self.sources, view)
+        self.recovery.oldest_usable(self.oldest_allowed(), self.sources, view)
+    }
+
+    fn oldest_allowed(&self) -> LogIndex {
+        self.recovery.oldest_allowed(self.database, self.catalog.epoch())
     }
 
     fn usable_stored(&self, view: &View) -> Option<LogIndex> {
-        let allowed = self.recovery.oldest_allowed(self.database);
+        let allowed = self.oldest_allowed();
         self.catalog.index().filter(|&index| {
             index >= allowed && self.backfill.reach(index) >= self.oldest_usable(view)
         })
@@ -329,7 +360,7 @@ impl Policy<'_> {
             return None;
         }
         let for_recovery = if self.lacks_usable_snapshot(view) {
-            Some(self.recovery.oldest_allowed(self.database).max(view.entries_after))
+            Some(self.oldest_allowed().max(view.entries_after))
         } else {
             // The host keeps rejecting the stored snapshot.
             let is_rejected = view.has_gap && self.loader.failures() >= PERSISTENT_FAILURES;
@@ -339,7 +370,10 @@ impl Policy<'_> {
         let urgent = for_recovery.or(requested);
         let is_damaged = view.compacts_by_snapshot && self.catalog.needs_replacement();
         let replacement = is_damaged.then_some(LogIndex(1));
-        let index = urgent.or(view.compaction_need).or(replacement)?.max(self.recovery.adopted());
+        let index = urgent
+            .or(view.compaction_need)
+            .or(replacement)?
+            .max(self.catalog.epoch().first_index());
         Some(Need { index, is_urgent: urgent.is_some() })
     }
 
@@ -352,10 +386,7 @@ impl Policy<'_> {
 
     /// The stored snapshot and the entries after it can rebuild the database after a restart.
     pub fn has_restart_point(&self, view: &View) -> bool {
-        let index = self
-            .catalog
-            .index()
-            .filter(|index| (self.recovery.adopted()..=view.applied).contains(index));
+        let index = self.catalog.index().filter(|&index| index <= view.applied);
         index.is_some_and(|index| self.backfill.reach(index) >= view.entries_after)
     }
 
@@ -363,6 +394,16 @@ impl Policy<'_> {
     pub fn next_fetch(&self, view: &View) -> Option<(ProcessId, Wanted)> {
         if !self.receiver.is_ready(view) || self.saver.basis().is_some() {
             return None;
+        }
+        if let Some((adopter, id)) = self.sources.adopter() {
+            // A snapshot that can rebuild a database is not given up for one that may never be adopted.
+            let is_needed = self.catalog.is_verifying()
+                || self.is_store_unknown(view)
+                || self.loader.is_active()
+                || self.has_restart_point(view) && !self.catalog.is_speculative();
+            let is_wanted =
+                !is_needed && self.catalog.candidate() != Some(id) && self.adoption.is_none();
+            return is_wanted.then_some((adopter, Wanted::Stored(id)));
         }
         let need = self.shortage(view)?;
         // A snapshot beyond the local log must not replace one that a restart could use.
@@ -372,7 +413,10 @@ impl Policy<'_> {
         } else {
             need.index..=view.applied
         };
-        let offered = self.sources.snapshots().filter(|id| useful.contains(&id.index));
+        // An adopted snapshot that is already stored becomes usable when the log reaches its adoption.
+        let is_new = |id: &SnapshotId| self.catalog.candidate() != Some(*id);
+        let offered =
+            self.sources.snapshots().filter(|id| useful.contains(&id.index) && is_new(id));
         let attempt = self.receiver.attempts();
         if let Some(id) = offered.max_by_key(|&id| (Some(id) == self.receiver.resumable(), id)) {
             let from = self.sources.pick(attempt, view, |advert| advert.snapshot == Some(id))?;
@@ -401,6 +445,7 @@ impl Policy<'_> {
             required,
             reserved.max(),
             self.recovery.waiting_from(),
+            self.pending_adoption().map(|id| id.index).filter(|&i| i >= view.entries_after),
             self.sources.lowest_pin(view),
             self.saver.draft().map(|draft| draft.start.index).filter(|&i| i >= view.entries_after),
             // A host with its own files compacts by those alone.
@@ -421,17 +466,37 @@ impl Policy<'_> {
         adverts.filter(is_source).count() + self.level2.followers(view).count()
     }
 
+    /// A connected replica can save, or has stored, a snapshot that is not marked as speculative.
+    pub fn has_clean_source(&self, view: &View) -> bool {
+        let own = self.advert(view);
+        let entries_after = self.sources.entries_after(view);
+        let is_clean = |advert: &Advert| {
+            can_save(advert)
+                || !advert.is_snapshot_speculative
+                    && advert.snapshot.is_some_and(|id| id.index >= entries_after)
+        };
+        is_clean(&own)
+            || self.sources.any(is_clean)
+            || self.level2.followers(view).next().is_some()
+            || self.has_restart_point(view) && !self.catalog.is_speculative()
+    }
+
     pub fn check_request(&self, adopt: bool, view: &View) -> Result<(), &'static str> {
         Err(match () {
             _ if !self.database.has_snapshots() => "the host has no snapshot callbacks",
             _ if view.is_retired => "this process is not an active member of the shard",
             _ if view.leader.is_none() || view.applied == LogIndex(0) => "the shard has no leader",
-            _ if self.adoption.is_some() => "an adoption is already in progress",
+            _ if self.adoption.is_some() || self.pending_adoption().is_some() => {
+                "an adoption is already in progress"
+            }
             _ if !adopt => return Ok(()),
             _ if view.has_gap || self.loader.is_active() || !view.has_all_partitions => {
                 "this replica has no complete database; adopt the database of another replica"
             }
-            _ if self.source_count(view) > 0 => {
+            _ if self.has_clean_source(view)
+                || self.sources.any(|its| its.saving.is_some())
+                || !self.saver.is_idle() =>
+            {
                 "a clean database or a usable snapshot exists, so nothing needs to be adopted"
             }
             _ => return Ok(()),

@@ -1,7 +1,7 @@
 //! Decides which snapshot can replace the local database, and which entries must be kept for it.
 
 use crate::ids::{LogIndex, Time};
-use crate::types::snapshot::{Advert, DatabaseState, OnStepDown};
+use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SnapshotId};
 
 use super::context::View;
 use super::database::Database;
@@ -20,10 +20,8 @@ const START_MS: u64 = 500;
 pub struct Recovery {
     /// The host has been given the logs up to this entry.
     seen_through: LogIndex,
-    /// The index of the last adopted snapshot. Everything older is superseded.
-    adopted: LogIndex,
-    /// The index of the snapshot from which the database descends, or 0.
-    base: LogIndex,
+    /// The snapshot from which the database descends, or index 0 if it began empty.
+    base: SnapshotId,
     /// A save that has not been advertised yet will be at or after this index.
     waiting_from: Option<LogIndex>,
     reserved_from: Option<LogIndex>,
@@ -70,35 +68,27 @@ impl Recovery {
             && self.started_at.is_none_or(|at| view.ms_since(at) < START_MS)
     }
 
-    pub fn set_base(&mut self, index: LogIndex) {
-        self.base = index;
-    }
-
-    pub fn adoption_logged(&mut self, index: LogIndex) {
-        self.adopted = self.adopted.max(index);
-    }
-
-    pub fn adopted(&self) -> LogIndex {
-        self.adopted
+    pub fn set_base(&mut self, snapshot: SnapshotId) {
+        self.base = snapshot;
     }
 
     /// The database does not descend from the last adopted snapshot.
-    pub fn is_superseded(&self) -> bool {
-        self.base < self.adopted
+    pub fn is_superseded(&self, epoch: Epoch) -> bool {
+        !epoch.includes(self.base)
     }
 
     /// The oldest snapshot that the host may load. Only a host that declared `reload` sees a slot
     /// twice, unless an adoption has replaced the history that it saw.
-    pub fn oldest_allowed(&self, database: &Database) -> LogIndex {
-        let may_rewind = database.policy() == OnStepDown::Reload || self.is_superseded();
+    pub fn oldest_allowed(&self, database: &Database, epoch: Epoch) -> LogIndex {
+        let may_rewind = database.policy() == OnStepDown::Reload || self.is_superseded(epoch);
         let seen = if may_rewind { LogIndex(0) } else { self.seen_through };
-        seen.max(self.adopted).max(LogIndex(1))
+        seen.max(epoch.first_index()).max(LogIndex(1))
     }
 
     /// The oldest allowed snapshot whose later entries are available, here or from a peer. If a new
     /// save would be quicker than fetching those entries, the snapshot does not count.
-    pub fn oldest_usable(&self, database: &Database, sources: &Sources, view: &View) -> LogIndex {
-        let available = self.oldest_allowed(database).max(sources.entries_after(view));
+    pub fn oldest_usable(&self, allowed: LogIndex, sources: &Sources, view: &View) -> LogIndex {
+        let available = allowed.max(sources.entries_after(view));
         let savers =
             sources.all().filter(|(_, its)| its.database == DatabaseState::Clean && can_save(its));
         let Some(save_ms) = savers.map(|(_, its)| its.last_save_ms).max() else { return available };

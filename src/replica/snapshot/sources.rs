@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
 use crate::replica::membership::peers::Peers;
 use crate::types::snapshot::{
-    Advert, DatabaseState, SaveAbility, SaveProgress, SnapshotId, SnapshotMessage,
+    Advert, DatabaseState, Epoch, SaveAbility, SaveProgress, SnapshotId, SnapshotMessage,
 };
 
 use super::context::{Actions, View};
@@ -32,6 +32,7 @@ pub struct Sources {
     received: BTreeMap<ProcessId, Received>,
     sent: BTreeMap<ProcessId, Option<(Advert, Time)>>,
     outrun: Vec<ProcessId>,
+    epoch: Epoch,
 }
 
 /// Whether the replica has a snapshot together with the entries after it.
@@ -86,7 +87,24 @@ impl Sources {
         self.sent.remove(&process);
     }
 
-    pub fn record(&mut self, from: ProcessId, advert: Advert, view: &View) {
+    /// A peer that has not applied an adoption yet still offers a superseded snapshot.
+    pub fn set_epoch(&mut self, epoch: Epoch) {
+        self.epoch = epoch;
+        for received in self.received.values_mut() {
+            received.advert.snapshot.take_if(|id| !epoch.includes(*id));
+        }
+    }
+
+    /// The peer that asks for its snapshot to be adopted.
+    pub fn adopter(&self) -> Option<(ProcessId, SnapshotId)> {
+        let own = |(process, advert): (ProcessId, &Advert)| {
+            Some((process, advert.candidate.filter(|it| it.is_own)?.id))
+        };
+        self.all().filter_map(own).find(|(_, id)| id.index >= self.epoch.entry)
+    }
+
+    pub fn record(&mut self, from: ProcessId, mut advert: Advert, view: &View) {
+        advert.snapshot.take_if(|id| !self.epoch.includes(*id));
         let same_pin = self.received.get(&from).filter(|old| old.advert.pin == advert.pin);
         let pinned_since = same_pin.map_or(view.now, |old| old.pinned_since);
         self.received.insert(from, Received { advert, at: view.now, pinned_since });

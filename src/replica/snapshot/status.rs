@@ -43,7 +43,9 @@ pub fn report(
 pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     let (database, own) = (policy.database, policy.advert(view));
     let is_needed = own.need.is_some() || policy.sources.any(|advert| advert.need.is_some());
-    let is_adopting = policy.adoption.is_some() || policy.sources.any(|its| its.saving.is_some());
+    let is_adopting = policy.adoption.is_some()
+        || policy.pending_adoption().is_some()
+        || policy.sources.any(|its| its.saving.is_some());
     let is_stuck = is_needed && !is_adopting && view.leader.is_some() && !policy.has_saver(view);
     Some(match own.database {
         _ if view.is_retired => return None,

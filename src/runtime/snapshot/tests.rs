@@ -130,6 +130,8 @@ fn draft(job: Job) -> Box<Draft> {
         preferred: None,
         wishes: Vec::new(),
         table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
     };
     Box::new(Draft {
         lineage: 1,

@@ -795,10 +795,10 @@ mod tests {
         let (intake, _poll) = intake(limits, Gate::Open);
         intake.submit(b"first").unwrap();
         let mut attempt = Attempt::default();
-        assert!(matches!(intake.admit(6, &mut attempt), Err(Outside::Refused(Refusal::QueueFull { .. }))));
+        assert!(matches!(intake.admit(b"", 6, &mut attempt), Err(Outside::Refused(Refusal::QueueFull { .. }))));
         let deadline = attempt.deadline;
         intake.set_gate(Gate::Hold);
-        assert!(matches!(intake.admit(0, &mut attempt), Err(Outside::Refused(Refusal::QueueFull { .. }))));
+        assert!(matches!(intake.admit(b"", 0, &mut attempt), Err(Outside::Refused(Refusal::QueueFull { .. }))));
         assert_eq!(attempt.deadline, deadline, "one bound for both");
         assert!(locked(&intake.queue).line.is_empty());
     }

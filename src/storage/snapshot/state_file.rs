@@ -52,6 +52,8 @@ impl StateFile {
             preferred: None,
             wishes: Vec::new(),
             table: None,
+            epoch: Default::default(),
+            provenance: Default::default(),
         };
         let summary = summarize(&Manifest { lineage: 0, start, parts: Vec::new() });
         Self { summary, manifest: None }

@@ -7,10 +7,12 @@ use crate::types::ids::{LogIndex, PartitionId};
 use crate::types::log_start::LogStart;
 use crate::types::reader::{Malformed, Reader};
 
+use super::{Epoch, Provenance};
+
 const PART_BYTES: usize = 4 + 8 + 8;
 
 /// Identifies a snapshot's contents on every replica that holds it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
     /// The last entry that the snapshot includes.
     pub index: LogIndex,
@@ -44,6 +46,14 @@ impl Manifest {
     /// The identity of the snapshot.
     pub fn id(&self) -> SnapshotId {
         SnapshotId { index: self.start.index, digest: xxh3(&self.encode()) }
+    }
+
+    /// Whether a database may be restored from it, if the Raft log is in `epoch`.
+    pub fn is_valid_in(&self, epoch: Epoch) -> bool {
+        match self.start.provenance {
+            Provenance::Candidate => epoch.adopted == Some(self.id()),
+            Provenance::Clean | Provenance::Speculative => self.start.index >= epoch.entry,
+        }
     }
 
     /// The total length of the parts.

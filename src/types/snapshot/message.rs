@@ -44,6 +44,15 @@ pub struct Need {
     pub is_urgent: bool,
 }
 
+/// A stored snapshot that waits for its adoption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    /// The snapshot.
+    pub id: SnapshotId,
+    /// The sender is the adopter: it asks its peers to store the snapshot, and the leader to log it.
+    pub is_own: bool,
+}
+
 /// What a replica has, does and needs. Each one replaces the last, so a lost one does no harm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Advert {
@@ -65,8 +74,12 @@ pub struct Advert {
     pub pin: Option<LogIndex>,
     /// It stores the acknowledged entries after this index until its host can take them.
     pub backlog_after: Option<LogIndex>,
-    /// It asks the leader to log that the snapshot at this index was adopted.
+    /// From an earlier release: it asks the leader to log that the snapshot at this index was adopted.
     pub adopted: Option<LogIndex>,
+    /// To peers of level 6: the snapshot that it has stored for an adoption.
+    pub candidate: Option<Candidate>,
+    /// To peers of level 6: `snapshot` is marked as not clean.
+    pub is_snapshot_speculative: bool,
 }
 
 impl Advert {
@@ -96,6 +109,7 @@ const SAVE: u8 = 2;
 const FETCH: u8 = 3;
 const MANIFEST: u8 = 4;
 const FETCH_ENTRIES: u8 = 5;
+const ADVERT_WITH_MARKS: u8 = 6;
 
 /// No log is this long, so arithmetic on a peer's index cannot overflow.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -103,6 +117,17 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 impl SnapshotMessage {
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
+            Self::Advert(advert)
+                if advert.candidate.is_some() || advert.is_snapshot_speculative =>
+            {
+                out.put_u8(ADVERT_WITH_MARKS);
+                put_advert(out, advert);
+                put_option(out, advert.candidate, |out, candidate| {
+                    put_id(out, candidate.id);
+                    out.put_u8(candidate.is_own.into());
+                });
+                out.put_u8(advert.is_snapshot_speculative.into());
+            }
             Self::Advert(advert) => {
                 out.put_u8(ADVERT);
                 put_advert(out, advert);
@@ -138,6 +163,7 @@ impl SnapshotMessage {
         let offset = |rest: &mut Reader| Ok((PartitionId(rest.u32()?), rest.u64()?));
         Ok(match rest.u8()? {
             ADVERT => Self::Advert(advert(rest)?),
+            ADVERT_WITH_MARKS => Self::Advert(advert_with_marks(rest)?),
             SAVE => Self::Save(index(rest)?, ability(rest)?),
             FETCH => Self::Fetch(rest.u64()?, id(rest)?, rest.list(12, offset)?),
             MANIFEST => {
@@ -183,7 +209,18 @@ fn advert(rest: &mut Reader) -> Result<Advert, Malformed> {
         pin: option(rest, index)?,
         backlog_after: option(rest, index)?,
         adopted: option(rest, index)?,
+        ..Advert::default()
     })
+}
+
+fn advert_with_marks(rest: &mut Reader) -> Result<Advert, Malformed> {
+    let advert = advert(rest)?;
+    let candidate = option(rest, |rest| Ok(Candidate { id: id(rest)?, is_own: rest.flag()? }))?;
+    let is_snapshot_speculative = rest.flag()?;
+    if candidate.is_none() && !is_snapshot_speculative {
+        return Err("an advert with empty marks");
+    }
+    Ok(Advert { candidate, is_snapshot_speculative, ..advert })
 }
 
 fn ability(rest: &mut Reader) -> Result<SaveAbility, Malformed> {

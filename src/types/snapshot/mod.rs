@@ -1,11 +1,13 @@
 //! The types that the snapshot modules of the core, the storage and the runtime share.
 //!
 //! - `manifest.rs`: what a stored snapshot consists of. Read this first
+//! - `epoch.rs`: which snapshots an adoption has superseded
 //! - `host.rs`: what the host declares, and the state of its database
 //! - `task.rs`: the work that the core requests, and the results that it gets back
 //! - `message.rs`: what replicas tell each other about snapshots
 //! - `status.rs`: what an operator sees
 
+mod epoch;
 mod host;
 mod manifest;
 mod message;
@@ -14,9 +16,10 @@ mod task;
 #[cfg(test)]
 mod tests;
 
+pub use epoch::{Epoch, Provenance};
 pub use host::{DatabaseState, HostProfile, OnStepDown, RefusalKind};
 pub use manifest::{Manifest, Part, SnapshotId};
-pub use message::{Advert, Need, SaveAbility, SaveProgress, SnapshotMessage};
+pub use message::{Advert, Candidate, Need, SaveAbility, SaveProgress, SnapshotMessage};
 pub use status::{
     Activity, Progress, RequestState, SnapshotCounters, SnapshotStatus, Stall, StoredSnapshot,
 };

@@ -47,6 +47,8 @@ fn advert(random: &mut SmallRng) -> Advert {
         pin: maybe(random, index),
         backlog_after: random.gen::<Option<u32>>().map(|index| LogIndex(index.into())),
         adopted: maybe(random, index),
+        candidate: maybe(random, |r| super::Candidate { id: id(r), is_own: r.gen() }),
+        is_snapshot_speculative: random.gen(),
     }
 }
 

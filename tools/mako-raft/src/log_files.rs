@@ -194,6 +194,9 @@ fn content(entry: &Entry) -> String {
                     members.collect::<Vec<_>>().join(", ")
                 )
             }
+            Ok(Control::AdoptSnapshot(id)) => {
+                format!("the snapshot {:016x} through entry {} is adopted", id.digest, id.index)
+            }
             Ok(Control::Adopt(index)) => format!("the snapshot through entry {index} is adopted"),
             Err(error) => format!("unknown: {error}"),
         },

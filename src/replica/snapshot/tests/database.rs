@@ -2,7 +2,7 @@ use crate::ids::PartitionId;
 use crate::replica::snapshot::database::Database;
 use crate::types::snapshot::DatabaseState::*;
 use crate::types::snapshot::OnStepDown::{self, *};
-use crate::types::snapshot::{HostProfile, RefusalKind, SaveAbility};
+use crate::types::snapshot::{HostProfile, Provenance, RefusalKind, SaveAbility};
 
 fn declaring(on_step_down: OnStepDown, can_pause: bool) -> Database {
     let mut database = Database::default();
@@ -51,7 +51,7 @@ fn a_pause_keeps_a_database_clean_but_never_cleans_one() {
     assert!(database.needs_reload());
     assert_eq!(database.save_ability(false), SaveAbility::Unable);
 
-    database.loaded();
+    database.loaded(Provenance::Clean);
     assert_eq!(database.state(false), Clean);
 }
 

@@ -1,5 +1,5 @@
 use crate::ids::{LogIndex, PartitionId};
-use crate::replica::snapshot::database::Database;
+
 use crate::replica::snapshot::loader::Loader;
 use crate::replica::snapshot::recovery::Recovery;
 use crate::replica::snapshot::sources::Sources;
@@ -29,7 +29,7 @@ fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
         let mut sources = Sources::default();
         let advert = Advert { ability, entries_after: LogIndex(7), ..Advert::default() };
         sources.record(FIRST, advert, &view);
-        Recovery::default().oldest_usable(&Database::default(), &sources, &view).0
+        Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
     });
     assert_eq!(oldest, [7, 9_680]);
 }

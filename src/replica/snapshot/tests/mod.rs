@@ -39,6 +39,8 @@ fn log_start(index: u64, slot: u64) -> LogStart {
         preferred: None,
         wishes: Vec::new(),
         table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
     }
 }
 

@@ -232,6 +232,8 @@ impl Seed {
             preferred: None,
             wishes: Vec::new(),
             table: None,
+            epoch: Default::default(),
+            provenance: Default::default(),
             ..old.start.clone()
         };
         if !start.streams.iter().map(|stream| &stream.partition).eq(&self.partitions) {

@@ -39,6 +39,8 @@ fn source() -> Mock {
         preferred: None,
         wishes: Vec::new(),
         table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
     };
     let checksum = twox_hash::XxHash3_64::oneshot(b"database");
     let parts = vec![Part { partition: PART, length: 8, checksum }];
