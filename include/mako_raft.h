@@ -586,6 +586,12 @@ mako_raft_status mako_raft_register_outcome_callback(mako_raft_outcome_callback 
 // and kept. A full queue makes the caller wait, for at most raft.submit_wait_ms (30 s); inside a
 // callback the log is accepted over the bound instead.
 //
+// A log that is submitted before the election callback has announced leadership may have been executed
+// on a stale database. If the host has declared that it executes first (mako_raft_set_on_step_down,
+// raft.on_step_down or mako_raft_register_pause), such logs are lost or refused once this process has
+// received a log that it did not submit since its setup, or a snapshot. Without a declaration they are
+// committed with a warning, and this database is then not used as a source of snapshots.
+//
 // Every failure is counted for the partition (from setup on; the others, and those for a partition that
 // this process has no replica of, in a number that mako_raft_worker_info_stats logs) and warned about at
 // a bounded rate:
@@ -661,7 +667,9 @@ mako_raft_status mako_raft_set_preferred_leader(int32_t site_id);
 // Makes this process the preferred leader and asks the present one to hand over. Returns when it has
 // asked, in the time of one turn of the library's loop as a rule, 10 s at most.
 // From then on logs are accepted and kept, for 5 s at most: where leadership has not come by then,
-// those that were kept are lost, and later ones are refused.
+// those that were kept are lost, and later ones are refused. If the host has declared that it executes
+// first, and has received another process's log or a snapshot, only Mako's no-ops are accepted until
+// leadership is announced: see mako_raft_submit.
 // Errors: MAKO_RAFT_INVALID in a learner, which can't lead; MAKO_RAFT_ORDER before setup2, in a replica whose
 // database misses logs (mako_raft_get_database_state), and when the library is held up for 5 s (by its
 // disk, say): it then does not ask later. MAKO_RAFT_SHUT_DOWN from
@@ -758,6 +766,9 @@ mako_raft_status mako_raft_state_read(struct mako_raft_state_reader *reader,
 // Declares what the host does with executed transactions when it stops leading, as one of
 // MAKO_RAFT_STEP_DOWN_.... This overrides the setting raft.on_step_down.
 //
+// Any value but MAKO_RAFT_STEP_DOWN_UNKNOWN also declares that the host executes before it submits,
+// which restricts the logs that it may submit before it leads: see mako_raft_submit.
+//
 // MAKO_RAFT_STEP_DOWN_RELOAD needs an election callback. It is ignored, with a warning, if
 // raft.election_codes silences `lost`.
 //
@@ -840,6 +851,10 @@ void mako_raft_shard_free(struct mako_raft_shard *shard);
 
 // Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
 // they were accepted. If the queue is full, this waits at most raft.submit_wait_ms.
+//
+// The first member also queues logs after its start, while it knows no leader. They are lost if
+// another member is elected. With `executes_before_submit`, that queue also ends when the replica
+// receives an earlier log or a snapshot.
 //
 // `*receipt` is a new handle for the outcome; `receipt` may be null.
 // Errors, after which the log was not accepted: MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL,

@@ -155,7 +155,8 @@ void send_no_ops_to_all_workers(int epoch);
 void set_preferred_leader(int site_id);
 
 // Makes this process the preferred leader and asks for leadership. Logs submitted meanwhile are kept for
-// 5 s at most; where leadership has not come by then they are lost.
+// 5 s at most; where leadership has not come by then they are lost. A host that has declared that it executes first
+// may only be able to submit no-ops until it is announced as leader: see mako_raft_submit.
 void upgrade_p1_to_leader();
 
 // Mako's epoch: 0 at start; set_epoch(-1) adds one, any other value sets it.

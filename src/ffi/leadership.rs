@@ -36,7 +36,9 @@ pub extern "C" fn mako_raft_set_preferred_leader(site_id: i32) -> mako_raft_stat
 /// Makes this process the preferred leader and asks the present one to hand over. Returns when it has
 /// asked, in the time of one turn of the library's loop as a rule, 10 s at most.
 /// From then on logs are accepted and kept, for 5 s at most: where leadership has not come by then,
-/// those that were kept are lost, and later ones are refused.
+/// those that were kept are lost, and later ones are refused. If the host has declared that it executes
+/// first, and has received another process's log or a snapshot, only Mako's no-ops are accepted until
+/// leadership is announced: see mako_raft_submit.
 /// Errors: MAKO_RAFT_INVALID in a learner, which can't lead; MAKO_RAFT_ORDER before setup2, in a replica whose
 /// database misses logs (mako_raft_get_database_state), and when the library is held up for 5 s (by its
 /// disk, say): it then does not ask later. MAKO_RAFT_SHUT_DOWN from

@@ -27,6 +27,9 @@ pub const MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER: i32 = 3;
 /// Declares what the host does with executed transactions when it stops leading, as one of
 /// MAKO_RAFT_STEP_DOWN_.... This overrides the setting raft.on_step_down.
 ///
+/// Any value but MAKO_RAFT_STEP_DOWN_UNKNOWN also declares that the host executes before it submits,
+/// which restricts the logs that it may submit before it leads: see mako_raft_submit.
+///
 /// MAKO_RAFT_STEP_DOWN_RELOAD needs an election callback. It is ignored, with a warning, if
 /// raft.election_codes silences `lost`.
 ///

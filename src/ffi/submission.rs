@@ -26,6 +26,12 @@ pub const MAKO_RAFT_UNKNOWN_SITE: u16 = 65535;
 /// and kept. A full queue makes the caller wait, for at most raft.submit_wait_ms (30 s); inside a
 /// callback the log is accepted over the bound instead.
 ///
+/// A log that is submitted before the election callback has announced leadership may have been executed
+/// on a stale database. If the host has declared that it executes first (mako_raft_set_on_step_down,
+/// raft.on_step_down or mako_raft_register_pause), such logs are lost or refused once this process has
+/// received a log that it did not submit since its setup, or a snapshot. Without a declaration they are
+/// committed with a warning, and this database is then not used as a source of snapshots.
+///
 /// Every failure is counted for the partition (from setup on; the others, and those for a partition that
 /// this process has no replica of, in a number that mako_raft_worker_info_stats logs) and warned about at
 /// a bounded rate:

@@ -139,6 +139,10 @@ impl Shard {
     /// [`Error::Lost`], after which the log may be submitted again, or [`Error::OutcomeUnknown`],
     /// after which a retry may apply it twice.
     ///
+    /// The first member also queues logs after its start, while it knows no leader. They are lost
+    /// if another member is elected. For a host that executes before it submits, that queue also
+    /// ends when the replica receives an earlier log or a snapshot.
+    ///
     /// # Errors
     /// The log was not accepted: [`Error::NotLeader`], [`Error::QueueFull`], [`Error::ShutDown`], or
     /// [`Error::Invalid`] for an unknown partition or a log above `raft.max_log_bytes`.

@@ -4,6 +4,7 @@
 mod harness;
 
 mod administration;
+mod early_logs;
 mod example;
 mod fixture;
 mod linearizability;

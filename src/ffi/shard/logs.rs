@@ -19,6 +19,10 @@ pub struct mako_raft_receipt {
 /// Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
 /// they were accepted. If the queue is full, this waits at most raft.submit_wait_ms.
 ///
+/// The first member also queues logs after its start, while it knows no leader. They are lost if
+/// another member is elected. With `executes_before_submit`, that queue also ends when the replica
+/// receives an earlier log or a snapshot.
+///
 /// `*receipt` is a new handle for the outcome; `receipt` may be null.
 /// Errors, after which the log was not accepted: MAKO_RAFT_NOT_LEADER, MAKO_RAFT_QUEUE_FULL,
 /// MAKO_RAFT_SHUT_DOWN, and MAKO_RAFT_INVALID for an unknown partition or a log that is too long.
