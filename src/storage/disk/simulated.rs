@@ -50,7 +50,7 @@ struct Disk {
     copies_on_write: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Contents {
     current: Vec<u8>,
     durable: Vec<u8>,
@@ -61,6 +61,7 @@ struct Contents {
 }
 
 /// One change of a directory. A rename is one change: no crash leaves the file under both names.
+#[derive(Clone)]
 struct NameChange {
     removed: Option<PathBuf>,
     added: Option<(PathBuf, u64)>,
@@ -130,6 +131,21 @@ impl SimulatedFiles {
             copy.replace_contents(&path, bytes);
         }
         copy
+    }
+
+    /// Another disk in exactly this state, with the same writes unsynced, and no faults.
+    pub fn fork(&self) -> SimulatedFiles {
+        let disk = self.disk.lock();
+        let fork = Disk {
+            files: disk.files.clone(),
+            next_file: disk.next_file,
+            names: disk.names.clone(),
+            durable_names: disk.durable_names.clone(),
+            unsynced_names: disk.unsynced_names.clone(),
+            directories: disk.directories.clone(),
+            ..Disk::default()
+        };
+        SimulatedFiles { disk: Arc::new(Mutex::new(fork)) }
     }
 
     /// How many bytes the system was told that it need not keep in memory.

@@ -43,6 +43,10 @@ pub struct Disk {
     pub host_files: Vec<(PartitionId, Slot)>,
     /// The index of the stored snapshot, if that is known to be intact.
     snapshot: Option<u64>,
+    /// That snapshot was saved for an adoption.
+    pub holds_candidate: bool,
+    /// A snapshot file was damaged, and no other snapshot has been stored since.
+    is_damaged: bool,
     /// How often the log was compacted.
     compactions: u64,
 }
@@ -126,18 +130,7 @@ impl Disk {
     /// Opens the log, as a starting process does, and checks that nothing acknowledged is missing. `tail_bytes`: how much
     /// of its end a life is given in memory.
     pub fn open(&mut self, process: u16, tail_bytes: impl FnOnce(&mut Random) -> u64, random: &mut Random) -> Result<Opened, Violation> {
-        let options = DiskOptions {
-            segment_bytes: random.scale(8 << 10, 256 << 10),
-            durability: if self.os { Durability::Os } else { Durability::Fsync },
-            prepare: Prepare::OnDemand,
-            memory_tail_bytes: tail_bytes(random),
-            shard_fingerprint: FINGERPRINT,
-            addressed_fingerprint: FINGERPRINT,
-            moved_from: None,
-            process: ProcessId(process),
-            group: GroupId(0),
-            partitions: vec![PartitionId(0)],
-        };
+        let options = self.options(process, random.scale(8 << 10, 256 << 10), tail_bytes(random));
         let opened = DiskLog::open(Path::new(DIRECTORY), options, Arc::new(self.files.clone()));
         let (recovered, log) = match opened {
             Ok(opened) => opened,
@@ -147,6 +140,40 @@ impl Disk {
         let older = log.reader();
         self.log = Some(log);
         Ok(Opened { recovered, older })
+    }
+
+    fn options(&self, process: u16, segment_bytes: u64, memory_tail_bytes: u64) -> DiskOptions {
+        DiskOptions {
+            segment_bytes,
+            durability: if self.os { Durability::Os } else { Durability::Fsync },
+            prepare: Prepare::OnDemand,
+            memory_tail_bytes,
+            shard_fingerprint: FINGERPRINT,
+            addressed_fingerprint: FINGERPRINT,
+            moved_from: None,
+            process: ProcessId(process),
+            group: GroupId(0),
+            partitions: vec![PartitionId(0)],
+        }
+    }
+
+    /// Opens a copy of the directory as a power failure would leave it now. With `os`, only the process fails.
+    pub fn open_after_power_failure(&self, process: u16, seed: u64) -> Result<(Option<Recovered>, DiskLog), String> {
+        let copy = self.files.fork();
+        if !self.os {
+            copy.crash(seed);
+        }
+        DiskLog::open(Path::new(DIRECTORY), self.options(process, 8 << 10, 1), Arc::new(copy)).map_err(|error| error.to_string())
+    }
+
+    /// The term of the entry that was written at `index`, if that is known.
+    pub fn written_term(&self, index: u64) -> Option<u64> {
+        (index <= self.written.last_index).then(|| self.written.term_of(index))
+    }
+
+    /// See [`Disk::damage_snapshot`].
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged
     }
 
     fn check_survivors(&mut self, process: u16, found: Option<&Recovered>) -> Checked {
@@ -195,11 +222,13 @@ impl Disk {
     /// The store has committed, verified or discarded a snapshot.
     pub fn set_snapshot(&mut self, index: Option<u64>) {
         self.snapshot = index.filter(|_| self.log.is_some());
+        self.is_damaged &= index.is_none();
     }
 
     /// Damages one file of an intact snapshot, and returns its path.
     pub fn damage_snapshot(&mut self, damage: Damage, random: &mut Random) -> Option<PathBuf> {
         let index = self.snapshot.take()?;
+        self.is_damaged = true;
         let mut paths = self.paths("STATE");
         paths.extend(self.paths(&format!("state-{index}-")));
         assert!(paths.len() > 1, "snapshot {index} is not among {:?}", self.files.paths());

@@ -101,6 +101,7 @@ impl World {
         let Some(target) = self.choose_target() else { return false };
         let process = self.lives[target].process;
         match kind {
+            Fault::OneWay | Fault::Flap if self.plan.processes() == 1 => false,
             Fault::Crash => self.crash(target),
             Fault::DiskLoss => self.lose_disk(target),
             Fault::OneWay => self.one_way(process),

@@ -20,7 +20,7 @@ use super::load::{self, LogName, LogPrint};
 use super::plan::Load;
 use super::random::Random;
 use super::schedule::LifeId;
-use super::snapshot::database::Sum;
+use super::snapshot::database::Effect;
 use super::snapshot::host::Host;
 use super::snapshot::jobs::Jobs;
 use super::trace::Trace;
@@ -98,7 +98,7 @@ impl Clock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     /// Call back for logs, the last of which has this slot.
-    Deliver { slot: Slot, logs: Sum, executed_here: bool },
+    Deliver { slot: Slot, logs: Effect, executed_here: bool },
     /// Wait until this save or load is over.
     Snapshot(Job),
 }
@@ -227,7 +227,7 @@ impl Life {
 
     /// Accepts logs of these lengths.
     pub fn accept_lengths(&mut self, partition: usize, fragment_bytes: usize, lengths: &[usize]) -> u64 {
-        if matches!(self.gate, Gate::Closed { .. } | Gate::Hold) || self.leaving || lengths.is_empty() {
+        if self.refuses_logs() || self.gate == Gate::Hold || self.leaving || lengths.is_empty() {
             return 0;
         }
         match &self.host {
@@ -242,6 +242,11 @@ impl Life {
             }
         }
         lengths.len() as u64
+    }
+
+    /// The gate refuses transactions. No simulated log is a no-op.
+    pub fn refuses_logs(&self) -> bool {
+        matches!(self.gate, Gate::Closed { .. } | Gate::NoOps { .. })
     }
 
     /// Its host, which must have snapshots.
@@ -262,7 +267,7 @@ impl Life {
 
     /// The host submits its batch, which is accepted or refused. Returns false if it has to wait.
     pub fn submit_batch(&mut self, partition: usize, fragment_bytes: usize) -> bool {
-        if self.leaving || matches!(self.gate, Gate::Closed { .. }) {
+        if self.leaving || self.refuses_logs() {
             self.host().refuse_batch(partition);
         } else if self.gate == Gate::Hold {
             return false;
@@ -425,7 +430,7 @@ impl Life {
     }
 
     /// Puts an item into its apply worker. Returns the apply worker's number when it has work now.
-    pub fn hand_over(&mut self, item: &WorkItem, logs: Sum) -> Option<usize> {
+    pub fn hand_over(&mut self, item: &WorkItem, logs: Effect) -> Option<usize> {
         let index = (item.partition().0 - self.first_partition) as usize;
         let delivery = match item {
             WorkItem::Deliver(delivery) => delivery,

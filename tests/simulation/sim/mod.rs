@@ -20,6 +20,7 @@ pub mod moving;
 pub mod network;
 pub mod operator;
 pub mod plan;
+pub mod profiles;
 pub mod random;
 pub mod reads;
 pub mod replacing;

@@ -24,6 +24,9 @@ pub type Side = usize;
 /// stalled peer, as small as a few of the largest messages.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
 
+/// A path that drops large packets carries frames up to this size.
+const SMALL_FRAME_BYTES: usize = 1_400;
+
 /// A connection between two lives.
 #[derive(Debug)]
 pub struct Conn {
@@ -47,6 +50,8 @@ struct Direction {
     last: [u64; 3],
     /// When the line has carried all bulk frames, in nanoseconds.
     free_at_ns: u64,
+    /// A large bulk frame never arrives, and neither do those behind it.
+    is_stuck: bool,
 }
 
 /// How a process's line behaves.
@@ -77,6 +82,10 @@ pub struct Network {
     /// Frames so far; keeps equal moments apart.
     order: u64,
     random: Random,
+    /// By process: its paths drop large packets.
+    pub drops_large: Vec<bool>,
+    /// By process: the bytes that were sent to it.
+    pub sent_bytes: Vec<u64>,
     /// Frames that the bound dropped.
     pub dropped: u64,
     /// The bulk bytes that wait in one direction before more are dropped.
@@ -109,6 +118,8 @@ impl Network {
             datagram,
             order: 0,
             random,
+            drops_large: vec![false; count],
+            sent_bytes: vec![0; count],
             dropped: 0,
             backlog_bytes_max: BACKLOG_BYTES_MAX,
             shared_queue_bytes: 0,
@@ -227,6 +238,13 @@ impl Network {
         (0..self.conns.len()).filter(|&id| self.conns[id].open && wanted(&self.conns[id])).collect()
     }
 
+    /// Replaces the connections whose bulk frames are stuck, as the transport does after a while.
+    pub fn reopen_stuck(&mut self, schedule: &mut Schedule) {
+        for conn in self.open_conns(|conn| conn.inbound.iter().any(|it| it.is_stuck)) {
+            self.forget(conn, schedule);
+        }
+    }
+
     /// True when `life` has an open connection to `process`.
     pub fn connected(&self, life: LifeId, process: u16) -> bool {
         self.seen[life][process as usize].is_some_and(|conn| self.conns[conn].open)
@@ -244,6 +262,12 @@ impl Network {
         let low = lines[0].latency_low_us.max(lines[1].latency_low_us);
         let high = lines[0].latency_high_us.max(lines[1].latency_high_us);
         let pace = lines[0].nanos_per_byte.max(lines[1].nanos_per_byte);
+        self.sent_bytes[usize::from(to)] += frame.len() as u64;
+        let is_too_large = frame.len() > SMALL_FRAME_BYTES && c.processes.iter().any(|&it| self.drops_large[usize::from(it)]);
+        if lane != Lane::Control && (is_too_large || c.inbound[side].is_stuck) {
+            c.inbound[side].is_stuck = true;
+            return;
+        }
         let Datagram { loss, duplication, reordering } = self.datagram;
         if lane != Lane::Control && c.inbound[side].bytes + frame.len() > self.backlog_bytes_max {
             self.dropped += 1;
@@ -283,7 +307,7 @@ impl Network {
             let c = &self.conns[conn];
             let side = usize::from(c.ends[0] == life);
             let [a, b] = c.processes.map(|process| self.lines[process as usize].latency_low_us);
-            let has_backlog = c.inbound[side].free_at_ns / 1_000 > now;
+            let has_backlog = c.inbound[side].free_at_ns / 1_000 > now || c.inbound[side].is_stuck;
             let (round_trip_us, min_round_trip_us) = (2 * a.max(b), 2 * a.max(b));
             (c.processes[side], LinkStatus { round_trip_us, min_round_trip_us, connections: 1, has_backlog, ..LinkStatus::default() })
         })

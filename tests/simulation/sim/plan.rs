@@ -3,6 +3,7 @@
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::{Limits, Timing};
 
+use super::profiles;
 use super::random::Random;
 use super::snapshot::plan::{snapshot_faults, snapshots_profile, HostPlan};
 
@@ -250,10 +251,16 @@ pub enum Profile {
     Snapshots,
     /// Shards whose members are added, moved and removed by command.
     Members,
+    /// Shards of one to four voters, with learners, in which some logs are on disk and others in memory.
+    Mixed,
+    /// A minority stays faulty, and the rest must keep committing with bounded resources.
+    Sick,
+    /// A database is adopted while a replica is away, and the adopter may fail at any step.
+    Adoption,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 11] = [
+pub const PROFILES: [(Profile, &str); 14] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -265,6 +272,9 @@ pub const PROFILES: [(Profile, &str); 11] = [
     (Profile::Moving, "moving"),
     (Profile::Snapshots, "snapshots"),
     (Profile::Members, "members"),
+    (Profile::Mixed, "mixed"),
+    (Profile::Sick, "sick"),
+    (Profile::Adoption, "adoption"),
 ];
 
 impl Profile {
@@ -350,8 +360,10 @@ pub struct Plan {
     pub learners: u16,
     /// Partitions.
     pub partitions: u32,
-    /// Logs on disk.
+    /// All voters have their logs on disk.
     pub durable: bool,
+    /// The processes of which the opposite is true.
+    pub unlike_the_rest: Vec<u16>,
     /// Their durability is `os`: nothing is synced, and a crash is that of a process alone.
     pub os: bool,
     /// Hosts save their databases, and load those of others.
@@ -413,11 +425,15 @@ impl Plan {
             Profile::Replaced => return Self::replaced(request),
             Profile::Moving => return Self::moving(request),
             Profile::Members => return Self::members(request),
+            Profile::Mixed => return profiles::mixed(snapshots_profile(Self::replaced(request))),
+            Profile::Sick => return profiles::sick(snapshots_profile(Self::replaced(request))),
+            Profile::Adoption => return profiles::adoption(snapshots_profile(Self::replaced(request))),
             Profile::Snapshots => return snapshots_profile(Self::replaced(request)),
             _ => {}
         }
         let durable = match profile {
             Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
+            Profile::Mixed | Profile::Sick | Profile::Adoption => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),
@@ -442,6 +458,7 @@ impl Plan {
             learners,
             partitions,
             durable,
+            unlike_the_rest: Vec::new(),
             os,
             hosts_save: choose_hosts(request.seed),
             host: HostPlan::new(request.seed),
@@ -487,6 +504,7 @@ impl Plan {
             learners: 0,
             partitions: random.within(1, 2) as u32,
             durable: false,
+            unlike_the_rest: Vec::new(),
             os: false,
             hosts_save: choose_hosts(request.seed),
             host: HostPlan::new(request.seed),
@@ -577,6 +595,11 @@ impl Plan {
         }
     }
 
+    /// Whether the process has a data directory.
+    pub fn has_disk(&self, process: u16) -> bool {
+        self.durable != self.unlike_the_rest.contains(&process)
+    }
+
     /// Voters and learners.
     pub fn processes(&self) -> u16 {
         self.voters + self.learners
@@ -597,6 +620,7 @@ impl Plan {
             self.learners,
             self.partitions,
             match (self.durable, self.os) {
+                _ if !self.unlike_the_rest.is_empty() => "on disk and in memory",
                 (false, _) => "in memory",
                 (true, false) => "durable",
                 (true, true) => "durable by the system",

@@ -4,14 +4,14 @@ use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::output::{Event as Output, Gate, WorkItem, Leadership, Outputs, Severity, Status};
 use mako_raft::replica::wire;
-use mako_raft::types::snapshot::{SnapshotTask, StoreTask};
+use mako_raft::types::snapshot::{SnapshotMessage, SnapshotTask, StoreTask};
 use raft::eraftpb::MessageType;
 
 use super::invariants::checks::{Checked, Violation};
 use super::describe::describe;
 use super::life::{frame, Pulse};
 use super::schedule::{Event, LifeId};
-use super::snapshot::database::{sum_of, Sum};
+use super::snapshot::database::Effect;
 use super::snapshot::host::Call;
 use super::snapshot::jobs::Operation;
 use super::world::{World, FIRST_PARTITION};
@@ -85,7 +85,7 @@ impl World {
             let process = self.lives[id].process as usize;
             self.processes[process].disk.write(write);
         }
-        if self.plan.durable {
+        if self.plan.has_disk(self.lives[id].process) {
             self.write_on(id);
         }
         for (to, message) in out.messages.drain(..) {
@@ -127,7 +127,7 @@ impl World {
     fn hand_over(&mut self, id: LifeId, item: WorkItem, lost_now: bool) -> Checked {
         let now = self.schedule.now;
         let life = &mut self.lives[id];
-        let mut sum = Sum::default();
+        let mut effect = Effect::NONE;
         match &item {
             WorkItem::Deliver(delivery) => {
                 let Some(lineage) = life.lineage else {
@@ -145,7 +145,10 @@ impl World {
                     let text = format!("partition {}: slot {slot} of another run", delivery.partition);
                     return Violation::new("leadership is announced after all earlier logs", text);
                 }
-                sum = sum_of(&logs);
+                effect = Effect::of(&logs);
+                if let Some(host) = life.host.as_mut().filter(|_| here) {
+                    host.check_reads(&logs, life.workers[partition].last_foreign.0)?;
+                }
                 // After a load the database lacks the logs that this run has executed, like any others.
                 let run = (here || !life.snapshots.has_loaded()).then_some(life.run);
                 self.checks.deliver(lineage, partition, slot, &logs, run, here)?;
@@ -154,7 +157,7 @@ impl World {
             WorkItem::Unknown { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, false)?,
             WorkItem::Save { .. } | WorkItem::Load { .. } => {}
         }
-        if let Some(partition) = self.lives[id].hand_over(&item, sum) {
+        if let Some(partition) = self.lives[id].hand_over(&item, effect) {
             self.worker_on(id, partition);
         }
         Ok(())
@@ -267,7 +270,7 @@ impl World {
         if matches!(message, PeerMessage::Raft(_, message) if message.get_msg_type() == MessageType::MsgSnapshot) {
             self.check_start_is_for(id, to)?;
         }
-        if self.plan.durable {
+        if self.plan.has_disk(self.lives[id].process) {
             self.check_is_on_disk(id, message)?;
         }
         self.check_known_checksums(id, message)?;
@@ -292,7 +295,12 @@ impl World {
         };
         let needs_level_3 = matches!(message, PeerMessage::Snapshot(..) | PeerMessage::Entries(..))
             || matches!(message, PeerMessage::Report(report) if report.credit.is_some());
-        let is_unknown = |levels: Levels| (is_new && levels == Levels::default()) || (needs_level_3 && !levels.know(Level::SNAPSHOTS));
+        let needs_level_6 = match message {
+            PeerMessage::Report(report) => report.health.is_some(),
+            PeerMessage::Snapshot(_, message) => matches!(**message, SnapshotMessage::Advert(it) if it.candidate.is_some() || it.is_snapshot_speculative),
+            _ => false,
+        };
+        let is_unknown = |levels: Levels| (is_new && levels == Levels::default()) || (needs_level_3 && !levels.know(Level::SNAPSHOTS)) || (needs_level_6 && !levels.know(Level::EPOCHS));
         if receiver.is_some_and(|life| is_unknown(life.levels)) {
             return Violation::new("an earlier version gets what it knows", format!("p{to}: {message:?}"));
         }

@@ -9,7 +9,8 @@ use mako_raft::replica::{Replica, ReplicaConfig, RestoreOrder};
 use super::invariants::account::Account;
 use super::invariants::checks::{Checked, Checks, Violation};
 use super::invariants::databases::Holdings;
-use super::invariants::snapshots::SnapshotAccount;
+use super::invariants::durability::PowerFailures;
+use super::invariants::snapshots::{CleanDatabases, SnapshotAccount};
 use super::disk::Disk;
 use super::faults::Faults;
 use super::figure8::Figure8;
@@ -41,6 +42,8 @@ pub struct Process {
     pub tail_bytes: Option<u64>,
     /// A write takes so much longer, in microseconds.
     pub disk_delay_us: u64,
+    /// No write ends for now.
+    pub is_disk_hung: bool,
     /// The next write fails.
     pub disk_fails: bool,
     /// When it starts the next time it has forgotten something, once the shard can do without; after this moment it has not.
@@ -53,6 +56,8 @@ pub struct Process {
     pub is_old: bool,
     /// Unless it is old, it offers level 2 at most.
     pub is_at_level_2: bool,
+    /// Or level 5 at most, as with `raft.level_max` during an upgrade.
+    pub is_at_level_5: bool,
     /// Which of the shard's files it has, counted from 0.
     pub edition: usize,
 }
@@ -62,6 +67,7 @@ impl Process {
         match (self.is_old, self.is_at_level_2) {
             (true, _) => Levels::default(),
             (false, true) => Levels { max: Level::HOST_STATE, ..Levels::OURS },
+            (false, false) if self.is_at_level_5 => Levels { max: Level::MEMBERS, ..Levels::OURS },
             (false, false) => Levels::OURS,
         }
     }
@@ -90,6 +96,10 @@ pub struct World {
     pub network: Network,
     /// Invariants over all replicas.
     pub checks: Checks,
+    /// What the clean databases have shown.
+    pub(super) clean_databases: CleanDatabases,
+    /// When the disks are checked.
+    pub(super) power_failures: PowerFailures,
     /// What happened.
     pub trace: Trace,
     /// Faults under way.
@@ -150,6 +160,8 @@ impl World {
             lives: Vec::new(),
             network,
             checks: Checks::new(!plan.within_tolerance()),
+            clean_databases: CleanDatabases::default(),
+            power_failures: PowerFailures::new(plan.request.seed),
             trace: Trace::new(detail),
             faults: Faults::new(random.fork(2)),
             rescue: None,
@@ -191,6 +203,9 @@ impl World {
         }
         if world.plan.faults.has(Fault::Level2) {
             world.processes.iter_mut().for_each(|process| process.is_at_level_2 = world.host_random.chance(500));
+        }
+        if world.plan.request.profile == Profile::Mixed && world.host_random.chance(200) {
+            world.processes.iter_mut().for_each(|process| process.is_at_level_5 = world.host_random.chance(500));
         }
         if world.plan.request.profile == Profile::Rescue {
             world.schedule.after(1_000_000, Event::Tidy);
@@ -348,7 +363,7 @@ impl World {
         place.current = Some(id);
         place.starts += 1;
         let mut recovered = None;
-        if self.plan.durable {
+        if self.plan.has_disk(process) {
             let at_most = self.plan.limits.log_memory_bytes.min(1 << 20) as u64;
             let chosen = place.tail_bytes.take().or(self.plan.tail_bytes);
             let tail_bytes = |random: &mut Random| chosen.unwrap_or_else(|| random.scale(1, at_most));
@@ -378,7 +393,7 @@ impl World {
     fn replica_config(&mut self, process: u16, run: RunId, clock: &Clock) -> ReplicaConfig {
         let plan = &self.plan;
         let partitions: Vec<PartitionId> = (0..plan.partitions).map(|index| PartitionId(FIRST_PARTITION + index)).collect();
-        let spills = plan.hosts_save && !plan.durable && plan.host.spill_bytes > 0;
+        let spills = plan.hosts_save && !plan.has_disk(process) && plan.host.spill_bytes > 0;
         let config = ReplicaConfig {
             group: GroupId(0),
             me: ProcessId(process),
@@ -394,7 +409,7 @@ impl World {
             preferred: plan.preferred,
             campaign_at_start: !self.processes[process as usize].stands_back,
             restore: self.processes[process as usize].restore.clone(),
-            durable: plan.durable,
+            durable: plan.has_disk(process),
             older: None,
             spill: spills.then(|| Box::new(MemorySpill::new(plan.host.spill_bytes, self.host_random.fork(0))) as _),
             timing: plan.timing.clone(),
@@ -616,6 +631,10 @@ impl World {
             return Ok(());
         }
         let process = self.lives[life].process as usize;
+        if self.processes[process].is_disk_hung {
+            self.schedule.after(RECONSIDER_US, Event::Disk(life));
+            return Ok(());
+        }
         let through = self.lives[life].writing.take().expect("a write is under way");
         let fails = std::mem::take(&mut self.processes[process].disk_fails) && self.may_crash(life);
         if let Err(error) = self.processes[process].disk.append(through, fails, &mut self.random) {

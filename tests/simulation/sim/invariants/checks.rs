@@ -7,7 +7,7 @@ use mako_raft::replica::message::PeerMessage;
 use raft::eraftpb::{Entry, Message, MessageType};
 
 use crate::sim::load::{digest, LogName, LogPrint};
-use crate::sim::snapshot::database::{sum_of, Sum};
+use crate::sim::snapshot::database::Effect;
 
 /// A check that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ struct Delivered {
     print: LogPrint,
     executed_by: Option<RunId>,
     /// The result of replaying the stream up to and including this log.
-    replay: Sum,
+    replay: Effect,
 }
 
 /// What all replicas together have shown so far.
@@ -140,7 +140,7 @@ impl Checks {
             let text = format!("partition {partition}: slot {slot} is the first after {}", stream.len());
             return Violation::new("slots follow one another", text);
         }
-        let replay = stream.last().map(|log| log.replay).unwrap_or_default() + sum_of(&[print]);
+        let replay = stream.last().map(|log| log.replay).unwrap_or_default().then(Effect::of(&[print]));
         stream.push(Delivered { print, executed_by: by, replay });
         self.place_named(lineage, partition, slot, print)
     }
@@ -257,9 +257,9 @@ impl Checks {
     }
 
     /// The result of replaying the committed logs up to `slot`, if there are that many.
-    pub fn replay(&self, lineage: Option<u64>, partition: usize, slot: u64) -> Option<Sum> {
+    pub fn replay(&self, lineage: Option<u64>, partition: usize, slot: u64) -> Option<Effect> {
         if slot == 0 {
-            return Some(Sum::default());
+            return Some(Effect::default());
         }
         Some(self.prefix(lineage?, partition, slot)?.last()?.replay)
     }

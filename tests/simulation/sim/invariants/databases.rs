@@ -16,7 +16,7 @@ use crate::sim::schedule::LifeId;
 use crate::sim::world::World;
 
 /// A leader that has run for so long has heard of all that happened before.
-const TOLD_US: u64 = 3_000_000;
+pub(super) const TOLD_US: u64 = 3_000_000;
 /// Who is silent for so long may be taken for absent: shorter than any `absent_ms`, whatever the clocks' pace.
 const HEARD_US: u64 = 700_000;
 /// A leader's commit index is remembered as often as that.
@@ -83,6 +83,13 @@ impl Holdings {
         let (since, last) = self.heard.entry(process).or_insert((now_us, now_us));
         *since = if now_us - *last > HEARD_US { now_us } else { *since };
         *last = now_us;
+    }
+
+    /// Whether a message of this incarnation has arrived.
+    pub(super) fn has_heard(&self, life: &Life) -> bool {
+        self.heard
+            .get(&life.process)
+            .is_some_and(|&(_, last)| last > life.holdings.started_us + HEARD_US / 2)
     }
 
     /// It answers the leader of a term.
@@ -168,18 +175,17 @@ impl World {
             led.clear();
             return Ok(());
         };
-        if led.back().is_some_and(|&(at, _)| now - at < MARK_US) {
-            return Ok(());
+        let is_mark = led.back().is_none_or(|&(at, _)| now - at >= MARK_US);
+        if is_mark {
+            led.push_back((now, status.commit.0));
         }
-        led.push_back((now, status.commit.0));
         while led.get(1).is_some_and(|&(at, _)| now - at >= TOLD_US) {
             led.pop_front();
         }
         let told = led.front().filter(|&&(at, _)| now - at >= TOLD_US).map(|&(_, commit)| commit);
-        match told {
-            Some(commit) => self.check_survives(id, status, survives, commit),
-            None => Ok(()),
-        }
+        self.check_power_failure(id, status, told.unwrap_or(0), is_mark)?;
+        told.filter(|_| is_mark)
+            .map_or(Ok(()), |commit| self.check_survives(id, status, survives, commit))
     }
 
     /// It stood still: what it says now was true before.
@@ -365,6 +371,7 @@ impl World {
     pub(in crate::sim) fn check_a_database_can_be_whole(&self) -> Checked {
         let is_strict =
             self.plan.within_tolerance() && self.plan.request.profile != Profile::Rescue;
+        // With all voters on disk, `check_power_failure` demands more.
         let committed = self.checks.committed().filter(|_| is_strict && !self.plan.durable);
         let Some((lineage, committed)) = committed else { return Ok(()) };
         let is_there = |life: &&Life| {
@@ -374,7 +381,11 @@ impl World {
         let log_of = |life: &Life| {
             let status = life.replica.status();
             (
-                status.first_in_memory.0,
+                if self.plan.has_disk(life.process) {
+                    life.holdings.start + 1
+                } else {
+                    status.first_in_memory.0
+                },
                 life.holdings.through(&status),
                 status.is_witness && !is_reloading(life),
             )

@@ -1,9 +1,10 @@
 //! What must hold after every step: of messages and logs (`checks.rs`), of what a host is told (`account.rs`), and of where the
-//! logs are (`databases.rs`, `snapshots.rs`); and what must hold when the faults have stopped (`settle.rs`, `recovery.rs`).
+//! logs are (`databases.rs`, `durability.rs`, `snapshots.rs`); and what must hold when the faults have stopped (`settle.rs`, `recovery.rs`).
 
 pub mod account;
 pub mod checks;
 pub mod databases;
+pub mod durability;
 pub mod recovery;
 pub mod settle;
 pub mod snapshots;

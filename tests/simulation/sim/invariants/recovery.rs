@@ -3,7 +3,7 @@
 use mako_raft::ids::Level;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
-use super::checks::{Checked, Violation};
+use super::checks::Checked;
 use super::settle::SETTLE_TICKS_MAX;
 use crate::sim::life::{Ask, Life};
 use crate::sim::plan::Profile;
@@ -16,7 +16,7 @@ fn state(life: &Life) -> DatabaseState {
 
 impl World {
     /// Whether the design lets this replica save. The replicas' own count of sources is not used.
-    fn can_save(&self, life: &Life) -> bool {
+    pub(in crate::sim) fn can_save(&self, life: &Life) -> bool {
         let Some(host) = &life.host else { return false };
         match state(life) {
             DatabaseState::Clean => true,
@@ -101,27 +101,14 @@ impl World {
         }
         let is_needed = self.current_lives().any(|life| self.should_load(life))
             && self.current_lives().all(|life| life.replica.status().snapshot.sources == 0)
-            && self.all_know(Level::ADOPTION);
+            && self.all_know(Level::EPOCHS);
         let Some(leader) = self.leader().filter(|_| is_needed) else { return Ok(()) };
         self.ask(leader, Ask::Adopt);
-        self.wait_for("an adoption repairs the databases", SETTLE_TICKS_MAX, |world| match world
-            .current_lives()
-            .find(|life| world.should_load(life))
-        {
-            Some(life) => Err(format!("p{} is {}", life.process, state(life))),
-            None => world.is_settled(),
-        })?;
-        for partition in 0..self.plan.partitions as usize {
-            let clean = self.current_lives().filter(|life| state(life) == DatabaseState::Clean);
-            let hosts = clean.filter_map(|life| life.host.as_ref());
-            let tables: Vec<_> = hosts.map(|host| host.delivered_table(partition)).collect();
-            if tables.iter().any(|table| *table != tables[0]) {
-                return Violation::new(
-                    "clean databases are equal after an adoption",
-                    format!("{tables:?}"),
-                );
+        self.wait_for("an adoption repairs the databases", SETTLE_TICKS_MAX, |world| {
+            match world.current_lives().find(|life| world.should_load(life)) {
+                Some(life) => Err(format!("p{} is {}", life.process, state(life))),
+                None => world.is_settled(),
             }
-        }
-        Ok(())
+        })
     }
 }

@@ -29,6 +29,11 @@ impl World {
         }
         self.schedule.after(self.plan.fault_gap_ms * 1_000, crate::sim::schedule::Event::Fault);
         self.run_until(self.plan.faults_ms * 1_000)?;
+        match self.plan.request.profile {
+            Profile::Sick => self.run_with_a_sick_minority()?,
+            Profile::Adoption => self.run_an_adoption()?,
+            _ => {}
+        }
         self.finish_rescues()?;
         self.stop_faults();
         if !self.plan.within_tolerance() {

@@ -3,17 +3,30 @@
 //! An adoption and a last-resort save may accept a difference. The snapshot records that exact
 //! difference, so the databases that descend from it are still checked.
 
+use std::collections::HashMap;
+
 use mako_raft::replica::output::{Event, Leadership, Severity, Status};
 use mako_raft::types::snapshot::{
-    DatabaseState, Job, Manifest, OnStepDown, SnapshotCounters, SnapshotEvent, SnapshotTask,
+    DatabaseState, Job, Manifest, OnStepDown, Provenance, SnapshotCounters, SnapshotEvent,
+    SnapshotTask,
 };
 
 use super::checks::{Checked, Violation};
 use crate::sim::plan::Fault;
 use crate::sim::run::SNAPSHOT_FIGURES;
 use crate::sim::schedule::LifeId;
-use crate::sim::snapshot::database::Table;
+use crate::sim::snapshot::database::{Effect, Table};
 use crate::sim::world::World;
+
+/// What the clean databases have shown so far.
+#[derive(Debug, Default)]
+pub struct CleanDatabases {
+    /// By lineage and entry: the process that was first clean there, and its difference from a replay.
+    seen: HashMap<(u64, u64), (u16, Effect)>,
+    /// A speculative database was saved below the level that can mark it. Databases that load that
+    /// snapshot cannot know of its difference, and the save has warned of this.
+    has_unmarked_snapshot: bool,
+}
 
 /// What one process has done with snapshots.
 #[derive(Debug, Default)]
@@ -63,7 +76,7 @@ impl World {
 
     fn equals_replay(&self, lineage: Option<u64>, partition: usize, table: Table) -> bool {
         let replay = self.checks.replay(lineage, partition, table.slot);
-        !self.checks.must_agree() || replay == Some(table.sum - table.excused)
+        !self.checks.must_agree() || replay == Some(table.excused.inverse().then(table.state))
     }
 
     /// The first partition in which the host's database differs from a replay.
@@ -81,9 +94,29 @@ impl World {
         if status.snapshot.database != DatabaseState::Clean {
             return Ok(());
         }
-        let Some((partition, table)) = self.first_difference(id) else { return Ok(()) };
+        let Some((partition, table)) = self.first_difference(id) else {
+            return self.compare_clean_databases(id, status);
+        };
         let text = format!("p{}, partition {partition}: {table:?}", self.lives[id].process);
         Violation::new("a clean database equals a replay of the log", text)
+    }
+
+    /// Each equals a replay apart from what was excused, so that has to be the same.
+    fn compare_clean_databases(&mut self, id: LifeId, status: &Status) -> Checked {
+        let life = &self.lives[id];
+        let is_compared = self.checks.must_agree() && !self.clean_databases.has_unmarked_snapshot;
+        let (Some(host), Some(lineage), true) = (&life.host, life.lineage, is_compared) else {
+            return Ok(());
+        };
+        let tables = (0..life.workers.len()).map(|partition| host.delivered_table(partition));
+        let own =
+            (life.process, tables.map(|table| table.excused).fold(Effect::NONE, Effect::then));
+        let first = *self.clean_databases.seen.entry((lineage, status.delivered.0)).or_insert(own);
+        if first.1 != own.1 {
+            let text = format!("p{} and p{} differ at entry {}", first.0, own.0, status.delivered);
+            return Violation::new("clean databases are equal", text);
+        }
+        Ok(())
     }
 
     /// A save is excused only if it is permitted and the same pass tells the operator about it.
@@ -94,7 +127,7 @@ impl World {
             )
         };
         for event in events {
-            let Event::Snapshot(SnapshotTask::Save(job, _)) = event else { continue };
+            let Event::Snapshot(SnapshotTask::Save(job, draft)) = event else { continue };
             let status = self.status(id);
             let account = &mut self.lives[id].snapshots;
             if warns("adopting") && account.may_adopt(&status) {
@@ -102,6 +135,8 @@ impl World {
             } else if warns("speculative") && self.plan.host.promise() == OnStepDown::Unknown {
                 account.last_resort = Some(*job);
                 account.last_resorts += 1;
+                self.clean_databases.has_unmarked_snapshot |=
+                    draft.start.provenance == Provenance::Clean;
             }
         }
     }
@@ -117,7 +152,9 @@ impl World {
         let table = *life.host().table_mut(partition);
         let is_excused = [life.snapshots.adoption, life.snapshots.last_resort].contains(&Some(job));
         match self.checks.replay(life.lineage, partition, table.slot) {
-            Some(replay) if is_excused => Table { excused: table.sum - replay, ..table },
+            Some(replay) if is_excused => {
+                Table { excused: table.state.then(replay.inverse()), ..table }
+            }
             _ => table,
         }
     }
@@ -203,7 +240,8 @@ impl World {
         let disk = &mut self.processes[process as usize].disk;
         match event {
             SnapshotEvent::Stored(job, manifest) | SnapshotEvent::Verified(job, manifest) => {
-                if disk.snapshot() > Some(manifest.start.index.0) {
+                // A candidate that was never adopted is of no use, whatever its index.
+                if disk.snapshot() > Some(manifest.start.index.0) && !disk.holds_candidate {
                     let text =
                         format!("p{process}: {} after {:?}", manifest.start.index, disk.snapshot());
                     return Violation::new(
@@ -212,6 +250,7 @@ impl World {
                     );
                 }
                 disk.set_snapshot(Some(manifest.start.index.0));
+                disk.holds_candidate = manifest.start.provenance == Provenance::Candidate;
                 self.check_snapshot(id, *job, manifest)
             }
             SnapshotEvent::Damaged(_, why)
@@ -249,7 +288,7 @@ impl World {
         let table = life.host.as_ref().map(|host| host.delivered_table(0)).unwrap_or_default();
         let contents = match self.first_difference(id) {
             Some(_) => " and uncommitted transactions",
-            None if table.excused.0 != 0 => " and adopted transactions",
+            None if table.excused != Effect::NONE => " and adopted transactions",
             None => "",
         };
         let stored = status

@@ -3,7 +3,8 @@
 //! A shard keeps its promises while a majority of its current voters keep their memory. Losses beyond
 //! that can lose logs by design (DESIGN "Too many lost at once"), so the fault chooser stays within.
 
-use mako_raft::ids::{Levels, MemberId};
+use mako_raft::ids::{Levels, MemberId, ProcessId};
+use mako_raft::replica::output::Status;
 
 use crate::sim::disk::Disk;
 use crate::sim::life::{Life, Pulse};
@@ -18,15 +19,7 @@ impl World {
         // Who is no member on its disk is none at all, whatever it agreed to.
         // After a rescue those that run without memory may be many: who could tell them of the shard must not be away.
         let is_seen = self.plan.request.profile != Profile::Rescue || (disk.member().is_some() && self.cannot_form_anew(life));
-        (self.plan.durable && is_seen && self.brings_its_database_back(life)) || self.may_lose(life)
-    }
-
-    /// Whether its disk has all that its host would need: the log from entry 1 on, or a database and what comes behind it. A
-    /// witness has nothing to lose.
-    fn brings_its_database_back(&self, id: LifeId) -> bool {
-        let (life, status) = (&self.lives[id], self.status(id));
-        let disk = &self.processes[life.process as usize].disk;
-        life.holdings.start == 0 || status.is_witness || self.plan.hosts_persist || disk.snapshot() >= Some(life.holdings.start)
+        (self.plan.durable && is_seen) || self.may_lose(life)
     }
 
     /// Whether everything that the life remembers may be lost.
@@ -86,9 +79,19 @@ impl World {
         // Where logs are dropped the leader says whether another database can take over.
         let is_last = (self.plan.faults.has(Fault::SmallLog) || self.plan.durable)
             && !keeps_all
-            && !self.status(id).is_witness
-            && status.survives.is_none_or(|survives| survives.databases <= usize::from(is_shrinking));
+            && self.spare_databases(&status, life.process) <= usize::from(is_shrinking);
         is_latest && still_led && has_a_database && !is_last && !status.changing_members && self.cannot_form_anew(id)
+    }
+
+    /// The other voters on which the leader counts, without those that have failed in ways that it can't know yet.
+    fn spare_databases(&self, leader: &Status, without: u16) -> usize {
+        let is_spare = |&process: &u16| {
+            let place = &self.processes[process as usize];
+            let member = place.current.map_or(place.disk.member(), |life| self.lives[life].member);
+            let is_intact = member.is_some_and(|it| leader.voter_members.contains(&it)) && !place.disk.is_damaged();
+            is_intact && leader.assessment.as_ref().is_some_and(|it| it.counts(ProcessId(process)))
+        };
+        (0..self.plan.voters).filter(|&process| process != without).filter(is_spare).count()
     }
 
     /// While an earlier version is there nobody gets a log start. Who is lost then comes back once that one is replaced, which the

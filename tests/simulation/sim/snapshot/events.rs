@@ -46,7 +46,7 @@ impl World {
 
     /// Tells a durable replica how its log has grown, and how far the host's own files reach.
     pub(in crate::sim) fn report_disk(&mut self, id: LifeId) {
-        if !self.plan.durable {
+        if !self.plan.has_disk(self.lives[id].process) {
             return;
         }
         let life = &mut self.lives[id];
@@ -183,6 +183,11 @@ impl World {
             (Pulse::Ended, _) => {}
             (Pulse::Paused, _) => self.schedule.after(RETRY_US, Event::Snapshot(id, thread)),
             (Pulse::Running, Thread::Announcer) => self.finish_call(id),
+            (Pulse::Running, Thread::Store)
+                if self.processes[self.lives[id].process as usize].is_disk_hung =>
+            {
+                self.schedule.after(10 * RETRY_US, Event::Snapshot(id, thread))
+            }
             (Pulse::Running, Thread::Store) => return self.run_store(id),
             (Pulse::Running, Thread::Callbacks(job)) => self.step_job(id, job),
         }

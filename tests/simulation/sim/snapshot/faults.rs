@@ -1,7 +1,5 @@
 //! The faults that only hosts with snapshots meet.
 
-use mako_raft::replica::output::Gate;
-
 use crate::sim::life::{Ask, Pulse};
 use crate::sim::random::Random;
 use crate::sim::schedule::{Event, LifeId};
@@ -62,7 +60,7 @@ impl World {
     /// A host that does not lead executes a transaction, and its log is refused.
     pub(in crate::sim) fn submit_stray_log(&mut self, id: LifeId) -> bool {
         let life = &mut self.lives[id];
-        let is_refused = life.pulse == Pulse::Running && matches!(life.gate, Gate::Closed { .. });
+        let is_refused = life.pulse == Pulse::Running && life.refuses_logs();
         if !is_refused || !life.host.as_ref().is_some_and(|host| host.is_idle()) {
             return false;
         }

@@ -1,13 +1,14 @@
 //! A host that executes transactions before it submits them, and holds them in batches meanwhile.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 use mako_raft::types::snapshot::{Job, OnStepDown, RefusalKind, SnapshotEvent};
 
-use super::database::{sum_of, Sum, Table};
+use super::database::{Effect, Table};
 use super::plan::HostPlan;
-use crate::sim::load::LogPrint;
+use crate::sim::invariants::checks::{Checked, Violation};
+use crate::sim::load::{LogName, LogPrint};
 use crate::sim::random::Random;
 
 /// A callback on the thread that announces leadership.
@@ -25,7 +26,9 @@ struct Partition {
     /// Executed and not yet submitted.
     batch: Vec<Bytes>,
     /// Executed here and committed, but still queued for the leader callback.
-    queued: Sum,
+    queued: Effect,
+    /// The logs of others that were replayed while the batch was held.
+    replayed_over_batch: Effect,
 }
 
 /// The host of one process.
@@ -34,6 +37,8 @@ pub struct Host {
     partitions: Vec<Partition>,
     calls: VecDeque<Call>,
     refusals: Vec<RefusalKind>,
+    /// The last slot that each undecided transaction has seen.
+    reads: HashMap<LogName, u64>,
     leads: bool,
     is_paused: bool,
     /// It submits at its start, without waiting for leadership.
@@ -52,6 +57,7 @@ impl Host {
             partitions: vec![Partition::default(); partitions as usize],
             calls: VecDeque::new(),
             refusals: Vec::new(),
+            reads: HashMap::new(),
             leads: false,
             is_paused: false,
             is_eager: random.chance(200),
@@ -84,18 +90,35 @@ impl Host {
     }
 
     /// The effect that its own transactions have before they commit.
-    fn speculation(&self, logs: Sum) -> Sum {
+    fn speculation(&self, logs: Effect) -> Effect {
         match self.plan.promise() {
-            OnStepDown::SavesAsLeader => Sum::default(),
+            OnStepDown::SavesAsLeader => Effect::default(),
             _ => logs,
         }
     }
 
     /// Executes a transaction and adds its log to the batch.
     pub fn execute(&mut self, partition: usize, log: Bytes) {
-        let effect = self.speculation(sum_of(&[LogPrint::of(&log)]));
-        self.partitions[partition].table.sum += effect;
-        self.partitions[partition].batch.push(log);
+        let print = LogPrint::of(&log);
+        let (effect, partition) =
+            (self.speculation(Effect::of(&[print])), &mut self.partitions[partition]);
+        self.reads.extend(print.name.map(|name| (name, partition.table.slot)));
+        partition.table.state = partition.table.state.then(effect);
+        partition.batch.push(log);
+    }
+
+    /// Its own `logs` are committed after the log of another incarnation in `last_foreign`.
+    pub fn check_reads(&mut self, logs: &[LogPrint], last_foreign: u64) -> Checked {
+        for log in logs {
+            let read = log.name.and_then(|name| self.reads.remove(&name));
+            // An undeclared host keeps the released queue, and is warned. It is never reported as clean.
+            let is_declared = self.plan.promise() != OnStepDown::Unknown;
+            if let Some(slot) = read.filter(|&slot| is_declared && slot < last_foreign) {
+                let text = format!("{log} has read slot {slot}, and follows slot {last_foreign}");
+                return Violation::new("a committed transaction has read all earlier logs", text);
+            }
+        }
+        Ok(())
     }
 
     /// Whether the worker has to submit before it executes more.
@@ -110,6 +133,7 @@ impl Host {
 
     /// The library accepts the batch.
     pub fn take_batch(&mut self, partition: usize) -> Vec<Bytes> {
+        self.partitions[partition].replayed_over_batch = Effect::NONE;
         std::mem::take(&mut self.partitions[partition].batch)
     }
 
@@ -129,10 +153,12 @@ impl Host {
     }
 
     fn drop_batch(&mut self, partition: usize) {
-        for log in self.take_batch(partition) {
-            if self.plan.promise() == OnStepDown::Undo {
-                self.partitions[partition].table.sum -= sum_of(&[LogPrint::of(&log)]);
-            }
+        let replayed = self.partitions[partition].replayed_over_batch;
+        let batch: Vec<LogPrint> =
+            self.take_batch(partition).iter().map(|log| LogPrint::of(log)).collect();
+        if self.plan.promise() == OnStepDown::Undo {
+            let state = &mut self.partitions[partition].table.state;
+            *state = state.then(Effect::of(&batch).then(replayed).inverse()).then(replayed);
         }
     }
 
@@ -142,24 +168,29 @@ impl Host {
     }
 
     /// Its own committed logs were queued for the leader callback.
-    pub fn queue_own(&mut self, partition: usize, logs: Sum) {
+    pub fn queue_own(&mut self, partition: usize, logs: Effect) {
         let executed = self.speculation(logs);
-        self.partitions[partition].queued += executed;
+        let queued = &mut self.partitions[partition].queued;
+        *queued = queued.then(executed);
     }
 
     /// The leader callback if `executed_here`, and otherwise the follower callback.
-    pub fn deliver(&mut self, partition: usize, slot: u64, logs: Sum, executed_here: bool) {
-        let executed = if executed_here { self.speculation(logs) } else { Sum::default() };
+    pub fn deliver(&mut self, partition: usize, slot: u64, logs: Effect, executed_here: bool) {
+        let executed = if executed_here { self.speculation(logs) } else { Effect::default() };
         let partition = &mut self.partitions[partition];
-        partition.queued -= executed;
-        partition.table.sum += logs - executed;
+        partition.queued = executed.inverse().then(partition.queued);
+        let replayed = executed.inverse().then(logs);
+        partition.table.state = partition.table.state.then(replayed);
+        if !partition.batch.is_empty() {
+            partition.replayed_over_batch = partition.replayed_over_batch.then(replayed);
+        }
         partition.table.slot = slot;
     }
 
     /// The table without the committed logs that are on their way to the leader callback.
     pub fn delivered_table(&self, partition: usize) -> Table {
         let Partition { table, queued, .. } = self.partitions[partition];
-        Table { sum: table.sum - queued, ..table }
+        Table { state: table.state.then(queued.inverse()), ..table }
     }
 
     /// The table, for the save and load callbacks.

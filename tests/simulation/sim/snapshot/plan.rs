@@ -67,7 +67,8 @@ impl HostPlan {
     }
 }
 
-fn choose(random: &mut Random, odds: &[(Fault, u64)]) -> FaultSet {
+/// Each fault with its probability, in thousandths.
+pub fn choose(random: &mut Random, odds: &[(Fault, u64)]) -> FaultSet {
     let chosen = odds.iter().filter(|(_, permille)| random.chance(*permille));
     chosen.fold(FaultSet::default(), |set, &(fault, _)| set.with(fault))
 }
@@ -75,7 +76,7 @@ fn choose(random: &mut Random, odds: &[(Fault, u64)]) -> FaultSet {
 /// The faults that `plan` meets because its hosts have snapshots.
 pub fn snapshot_faults(plan: &Plan) -> FaultSet {
     let Request { seed, profile, allowed } = plan.request;
-    if !plan.hosts_save || profile == Profile::Calm {
+    if !plan.hosts_save || matches!(profile, Profile::Calm | Profile::Sick | Profile::Adoption) {
         return FaultSet::default();
     }
     let odds = [

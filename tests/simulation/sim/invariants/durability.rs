@@ -1,0 +1,179 @@
+//! After a power failure, and the loss of as many disks as the leader reports that the shard
+//! survives, the remaining directories rebuild every committed log. This is checked on copies.
+
+use mako_raft::ids::Slot;
+use mako_raft::replica::log_start::StreamStart;
+use mako_raft::replica::output::{Status, Survives};
+use mako_raft::types::snapshot::{GapTask, Job, SnapshotEvent, StoreTask};
+
+use super::checks::{Checked, Violation};
+use super::databases::TOLD_US;
+use crate::sim::life::Life;
+use crate::sim::random::Random;
+use crate::sim::schedule::LifeId;
+use crate::sim::world::World;
+
+/// Each check opens every directory, so a run has only so many.
+const CHECKS_MAX: u32 = 10;
+
+/// Chooses the moments of the checks.
+pub struct PowerFailures {
+    random: Random,
+    checks: u32,
+    last_claim: Option<Survives>,
+}
+
+impl PowerFailures {
+    pub fn new(seed: u64) -> Self {
+        Self { random: Random::new(seed ^ 0x70_6f77_6572), checks: 0, last_claim: None }
+    }
+
+    /// At random marks, and whenever the leader begins to count on a replica that was rebuilt.
+    fn is_due(&mut self, claim: Survives, is_mark: bool, has_rebuilt: bool) -> bool {
+        let before = self.last_claim.replace(claim);
+        let has_risen =
+            before.is_some_and(|it| claim.databases > it.databases || claim.log > it.log);
+        let is_due = has_risen && has_rebuilt || is_mark && self.random.chance(30);
+        self.checks += u32::from(is_due);
+        is_due && self.checks <= CHECKS_MAX
+    }
+}
+
+/// What one directory holds.
+#[derive(Debug)]
+struct Remains {
+    process: u16,
+    /// The entry up to which it has a database.
+    database: u64,
+    /// Committed entries, each range as `(after, through)`.
+    entries: Vec<(u64, u64)>,
+}
+
+/// The last entry up to which these directories together rebuild a database.
+fn rebuilt_through(remains: &[&Remains]) -> u64 {
+    let mut reach = remains.iter().map(|it| it.database).max().unwrap_or(0);
+    let ranges = || remains.iter().flat_map(|it| &it.entries);
+    while let Some(&(_, through)) =
+        ranges().find(|&&(after, through)| after <= reach && reach < through)
+    {
+        reach = through;
+    }
+    reach
+}
+
+impl World {
+    /// `earlier_commit` is what the leader had committed a while ago. A single replica that counts
+    /// may lag by that much, and a quorum has everything.
+    pub(super) fn check_power_failure(
+        &mut self,
+        leader: LifeId,
+        status: &Status,
+        earlier_commit: u64,
+        is_mark: bool,
+    ) -> Checked {
+        let Some(claim) = status.survives.filter(|_| self.plan.durable) else { return Ok(()) };
+        let has_rebuilt = self.current_lives().any(|life| life.snapshots.has_loaded());
+        // A deposed leader may not know yet. The status command asks the others too.
+        if !self.power_failures.is_due(claim, is_mark, has_rebuilt)
+            || self.current_lives().any(|it| it.replica.status().term > status.term)
+        {
+            return Ok(());
+        }
+        let (mut remains, mut unnoticed) = (Vec::new(), 0);
+        for process in 0..self.plan.voters {
+            if self.is_lost_unnoticed(process, leader) {
+                unnoticed += 1;
+            } else {
+                remains.extend(self.remains(process, leader, status)?);
+            }
+        }
+        for (losses, commit) in
+            [(claim.log.min(claim.databases), status.commit.0), (claim.databases, earlier_commit)]
+        {
+            let Some(losses) = losses.checked_sub(unnoticed) else { continue };
+            for lost in
+                (0..1u32 << remains.len()).filter(|lost| lost.count_ones() as usize == losses)
+            {
+                let left: Vec<&Remains> = (0..)
+                    .zip(&remains)
+                    .filter(|(at, _)| lost >> at & 1 == 0)
+                    .map(|(_, it)| it)
+                    .collect();
+                if rebuilt_through(&left) < commit {
+                    let text = format!("{claim:?}, and {left:?} do not rebuild entry {commit}");
+                    return Violation::new(
+                        "the disks survive as many losses as the leader says",
+                        text,
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The disk is lost or damaged, and the leader cannot know that yet. It uses up one of the
+    /// losses that were reported.
+    fn is_lost_unnoticed(&self, process: u16, leader: LifeId) -> bool {
+        let disk = &self.processes[process as usize].disk;
+        let is_wiped = |life: &Life| {
+            let is_recent = life.holdings.ended_us.is_some_and(|at| self.now() - at < TOLD_US);
+            life.process == process && is_recent && life.member != disk.member()
+        };
+        let successor = self.processes[process as usize].current.map(|id| &self.lives[id]);
+        let is_noticed = successor
+            .is_some_and(|life| life.id == leader || self.lives[leader].holdings.has_heard(life));
+        disk.is_damaged() || self.lives.iter().any(is_wiped) && !is_noticed
+    }
+
+    fn remains(
+        &mut self,
+        process: u16,
+        leader: LifeId,
+        status: &Status,
+    ) -> Result<Option<Remains>, Violation> {
+        let disk = &self.processes[process as usize].disk;
+        if disk.lineage() != self.lives[leader].lineage {
+            return Ok(None);
+        }
+        let (found, log) = match disk
+            .open_after_power_failure(process, self.power_failures.random.next())
+        {
+            Ok((Some(found), log)) => (found, log),
+            Ok((None, _)) => return Ok(None),
+            Err(error) => {
+                return Violation::new("a log survives its crashes", format!("p{process}: {error}"))
+            }
+        };
+        let (start, store) =
+            (found.start.as_ref().map_or(0, |start| start.index.0), log.snapshot_store());
+        let is_in_files = |stream: &StreamStart| {
+            let slot = disk.host_files.iter().find(|(partition, _)| *partition == stream.partition);
+            slot.map_or(Slot(0), |&(_, slot)| slot) >= stream.last_slot
+        };
+        let from_files = found.start.as_ref().filter(|start| start.streams.iter().all(is_in_files));
+        let database = match store.run(StoreTask::Verify(Job(1))) {
+            Some(SnapshotEvent::Verified(_, manifest)) => manifest.start.index.0,
+            _ => 0,
+        };
+        let (reader, leaders) =
+            (log.reader(), &self.processes[self.lives[leader].process as usize].disk);
+        let is_committed = |&index: &u64| {
+            let term = reader.term(index).ok();
+            index <= found.hard_state.commit
+                || term == Some(status.term.0)
+                || term == leaders.written_term(index)
+        };
+        let through = (start + 1..=found.last_index.min(status.commit.0)).rfind(is_committed);
+        let mut entries = vec![(start, through.unwrap_or(start))];
+        if let Some(SnapshotEvent::GapStored(_, Some(span))) =
+            store.run(StoreTask::Gap(Job(2), GapTask::Scan))
+        {
+            entries.push((span.after.0, span.through.0));
+        }
+        Ok(Some(Remains {
+            process,
+            database: database.max(from_files.map_or(0, |_| start)),
+            entries,
+        }))
+    }
+}
