@@ -13,9 +13,6 @@ use crate::storage::memory::MemoryLog;
 use crate::types::backup;
 use crate::types::snapshot::{Spill, SpillError};
 
-/// The size of a batch of entries for a peer.
-const PEER_BATCH_BYTES: u64 = 1 << 20;
-
 /// What happened during an eviction. The texts name the limit that was reached.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Eviction {
@@ -64,14 +61,14 @@ impl History {
         &self,
         log: &MemoryLog,
         (mut after, through): (LogIndex, LogIndex),
-        batches: usize,
+        (batches, batch_bytes): (usize, u64),
         mut send: impl FnMut(Vec<Entry>),
     ) -> Result<(), (LogIndex, io::Error)> {
         for _ in 0..batches {
             if !(self.entries_after(log)..through).contains(&after) {
                 break;
             }
-            let entries = self.read(log, (after, through), PEER_BATCH_BYTES);
+            let entries = self.read(log, (after, through), batch_bytes);
             let entries = entries.map_err(|error| (after, error))?;
             after.0 += entries.len() as u64;
             send(entries);

@@ -30,7 +30,14 @@ pub fn tick(
 ) -> usize {
     let (bounds, mut windows) = (config.limits.window_bounds(), Vec::new());
     for (process, peer) in peers.all_connected_mut() {
-        peer.flow.tick(peer.link.min_round_trip_us, now);
+        // With much jitter, the shortest round trip gives a window far below what the path carries.
+        // A follower that keeps up is served anyway, but one that starts far behind would stay there.
+        let answered_us = peer
+            .round_trips
+            .ms()
+            .filter(|_| leads && peer.progress.is_catching_up())
+            .map_or(0, |ms| ms * 1_000);
+        peer.flow.tick(peer.link.min_round_trip_us.max(answered_us), now);
         // Earlier releases end a transfer that exceeds their fixed window.
         if peer.knows(Level::SNAPSHOTS) {
             set_snapshot_window(process, peer.flow.snapshot_window(bounds));

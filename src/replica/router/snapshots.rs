@@ -309,7 +309,12 @@ impl Replica {
         let count = snapshot::batches_per_request(self.peers.round_trip_ms());
         let message = |entries| (to, PeerMessage::Entries(node.lineage().id, entries));
         let send = |entries| self.out.messages.push(message(entries));
-        match self.history.read_for_peer(node.log(), range, count, send) {
+        match self.history.read_for_peer(
+            node.log(),
+            range,
+            (count, self.config.limits.message_bytes),
+            send,
+        ) {
             Ok(()) => self.out.messages.push(message(Vec::new())),
             Err((after, error)) => {
                 let text = format!("cannot read the entries after {after} for {to}: {error}");
@@ -432,7 +437,7 @@ impl Replica {
         let limit = awaited.iter().map(|it| it.matched).fold(furthest, Ord::min);
         let target = self.compactor.target(view.entries_after, |index| index <= limit);
         if let Some(Laggard { process, .. }) =
-            awaited.iter().find(|it| self.compactor.is_far_behind(it))
+            awaited.iter().find(|it| self.compactor.is_far_behind(it.matched))
         {
             let text = format!(
                 "the log on disk is kept for {process}, which is far behind, until the disk is \

@@ -344,6 +344,8 @@ impl Replica {
         let (is_on_disk, dropped) = (log.has_older(), LogIndex(log.first_in_memory() - 1));
         let (gone, is_full) =
             self.dispatcher.memory(Some(node)).pressure(is_on_disk, dropped, followers.droppable);
+        // Every member compacts its disk only as far as this allows, however much memory it has.
+        let is_full = is_full || self.compactor.is_far_behind(followers.droppable);
         let mut others = followers.standpoints();
         let rule = Rule::of(node, &mut others, &followers.view);
         let (own, now) = (self.dispatcher.held_index(), self.now());

@@ -195,11 +195,13 @@ impl Compactor {
     pub fn waits_for(&self, laggard: &Laggard, can_rebuild: bool) -> bool {
         let reserve = NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2);
         let is_nearly_full = self.free_bytes.is_some_and(|free| free < reserve);
-        !(is_nearly_full || laggard.has_stopped && can_rebuild && self.is_far_behind(laggard))
+        !(is_nearly_full
+            || laggard.has_stopped && can_rebuild && self.is_far_behind(laggard.matched))
     }
 
-    pub fn is_far_behind(&self, laggard: &Laggard) -> bool {
-        self.checkpoints.checkpoints_after(laggard.matched) >= CHECKPOINTS_FOR_STOPPED
+    /// The log after `index` is much longer than compaction would normally leave it.
+    pub fn is_far_behind(&self, index: LogIndex) -> bool {
+        self.checkpoints.checkpoints_after(index) >= CHECKPOINTS_FOR_STOPPED
     }
 
     pub fn compact(&mut self, node: &mut Node, index: LogIndex) -> Option<Write> {

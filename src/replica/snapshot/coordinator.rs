@@ -532,7 +532,7 @@ impl Snapshots {
         let save_failure = self.saver.take_failure();
         let is_free = self.policy().is_free(view);
         let is_obsolete = self.adoption.as_ref().is_some_and(|it| it.candidate().is_some())
-            && self.policy().has_clean_source(view);
+            && self.policy().has_clean_peer(view);
         let Some(adoption) = &mut self.adoption else { return };
         if !self.sender.is_idle() {
             adoption.note_transfer(view);

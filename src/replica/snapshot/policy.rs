@@ -466,19 +466,22 @@ impl Policy<'_> {
         adverts.filter(is_source).count() + self.level2.followers(view).count()
     }
 
-    /// A connected replica can save, or has stored, a snapshot that is not marked as speculative.
-    pub fn has_clean_source(&self, view: &View) -> bool {
-        let own = self.advert(view);
-        let entries_after = self.sources.entries_after(view);
-        let is_clean = |advert: &Advert| {
-            can_save(advert)
-                || !advert.is_snapshot_speculative
-                    && advert.snapshot.is_some_and(|id| id.index >= entries_after)
-        };
-        is_clean(&own)
-            || self.sources.any(is_clean)
+    /// A connected peer can save, or has stored, a snapshot that is not marked as speculative.
+    pub fn has_clean_peer(&self, view: &View) -> bool {
+        self.sources.any(|advert| self.is_clean_source(advert, view))
             || self.level2.followers(view).next().is_some()
+    }
+
+    fn has_clean_source(&self, view: &View) -> bool {
+        self.has_clean_peer(view)
+            || self.is_clean_source(&self.advert(view), view)
             || self.has_restart_point(view) && !self.catalog.is_speculative()
+    }
+
+    fn is_clean_source(&self, advert: &Advert, view: &View) -> bool {
+        let is_joined = |id: SnapshotId| id.index >= self.sources.entries_after(view);
+        can_save(advert)
+            || !advert.is_snapshot_speculative && advert.snapshot.is_some_and(is_joined)
     }
 
     pub fn check_request(&self, adopt: bool, view: &View) -> Result<(), &'static str> {

@@ -63,6 +63,11 @@ impl FollowerProgress {
         }
     }
 
+    /// It has not reached the end of the log yet, since it started or this leader was elected.
+    pub fn is_catching_up(&self) -> bool {
+        self.kept_up_at.is_none()
+    }
+
     /// Its host has reached the log once. From then on it may lag, as long as it makes progress.
     pub fn has_replayed(&self) -> bool {
         self.has_replayed

@@ -382,8 +382,8 @@ impl World {
             let text = format!("{held} logs are undecided, {} by the books", account.undecided_in_all());
             return Violation::new("accepted = delivered + lost + undecided", text);
         }
-        // A replica that is elected while it saves or awaits a reload may pass leadership on unannounced.
-        let passes_on = life.host.is_some() && life.gate == Gate::Hold && status.role == "leader";
+        // A replica that is elected while it saves, awaits a reload or is held up by its callbacks may pass leadership on unannounced.
+        let passes_on = life.gate == Gate::Hold && status.role == "leader";
         if !life.leaving && !passes_on {
             account.gate_agrees(life.gate)?;
         }

@@ -40,6 +40,8 @@ pub struct EntryFetcher {
     source: Option<ProcessId>,
     not_before: Time,
     attempts: u32,
+    /// Since the last progress. Each unanswered request may still be queued at its source.
+    timeouts: u32,
     last_progress: Time,
 }
 
@@ -52,6 +54,7 @@ impl EntryFetcher {
             source: None,
             not_before: view.now,
             attempts: 0,
+            timeouts: 0,
             last_progress: view.now,
         }
     }
@@ -64,10 +67,10 @@ impl EntryFetcher {
             self.last_progress = view.now;
             return true;
         }
-        let retry_ms = RETRY_MS + 2 * view.round_trip_ms;
+        let retry_ms = (RETRY_MS + 2 * view.round_trip_ms) << self.timeouts.min(3);
         let is_late = |at: Time| view.ms_since(at.max(self.last_progress)) >= retry_ms;
         if self.request.take_if(|(.., at)| is_late(*at)).is_some() {
-            self.attempts += 1;
+            (self.attempts, self.timeouts) = (self.attempts + 1, self.timeouts + 1);
         }
         let has_them = |advert: &Advert| advert.entries_after <= after;
         if self.request.is_none() && view.now >= self.not_before {
@@ -100,6 +103,7 @@ impl EntryFetcher {
         let is_wanted = is_next && self.batches.len() < 3 * BATCHES_MAX;
         if let Some(last) = batch.last().filter(|_| is_wanted) {
             (self.received_through, self.last_progress) = (LogIndex(last.index), view.now);
+            self.timeouts = 0;
             self.batches.push_back(batch);
         }
     }

@@ -41,8 +41,9 @@ pub struct Holdings {
     started_us: u64,
     /// By process: since when it was heard without a long pause, and when last.
     heard: BTreeMap<u16, (u64, u64)>,
-    /// By member: through where it last acknowledged a log to this one, as far as this one heard.
-    told: BTreeMap<u64, u64>,
+    /// By member: through where it last acknowledged a log to this one, as far as this one heard, and
+    /// since when that has been so.
+    told: BTreeMap<u64, (u64, u64)>,
     /// As a leader it knows these voters.
     voters: Vec<MemberId>,
     /// Since when it leads.
@@ -78,7 +79,10 @@ impl Holdings {
     /// A word of `process` came.
     pub fn hears(&mut self, process: u16, message: &PeerMessage, now_us: u64) {
         if let Some(answer) = acknowledgement(message) {
-            self.told.insert(answer.from, answer.index);
+            let told = self.told.entry(answer.from).or_insert((answer.index, now_us));
+            if told.0 != answer.index {
+                *told = (answer.index, now_us);
+            }
         }
         let (since, last) = self.heard.entry(process).or_insert((now_us, now_us));
         *since = if now_us - *last > HEARD_US { now_us } else { *since };
@@ -242,7 +246,12 @@ impl World {
                 // Who is behind the cut, for all that the leader heard, needs a log start itself.
                 let told =
                     other.member.and_then(|member| self.lives[id].holdings.told.get(&member.get()));
-                told.is_some_and(|told| told + 1 >= status.first_in_memory.0) && has < start
+                // One that has acknowledged nothing for `absent_ms` is as good as absent, and is not
+                // waited for either. Clocks go wrong by less than a fifth.
+                let is_awaited = |at: u64| now - at < self.plan.timing.absent_ms * 800;
+                told.is_some_and(|&(told, at)| {
+                    told + 1 >= status.first_in_memory.0 && is_awaited(at)
+                }) && has < start
             });
             if let Some(lacks) = lacking.next().filter(|_| was_there(leads_since)) {
                 let (votes, has) =

@@ -149,7 +149,7 @@ impl World {
         partition: usize,
     ) -> Table {
         let life = &mut self.lives[id];
-        let table = *life.host().table_mut(partition);
+        let table = life.host().table(partition);
         let is_excused = [life.snapshots.adoption, life.snapshots.last_resort].contains(&Some(job));
         match self.checks.replay(life.lineage, partition, table.slot) {
             Some(replay) if is_excused => {

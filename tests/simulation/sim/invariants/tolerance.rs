@@ -5,6 +5,8 @@
 
 use mako_raft::ids::{Levels, MemberId, ProcessId};
 use mako_raft::replica::output::Status;
+use mako_raft::types::assessment::{Shortfall, Voter};
+use mako_raft::types::snapshot::DatabaseState;
 
 use crate::sim::disk::Disk;
 use crate::sim::life::{Life, Pulse};
@@ -89,7 +91,14 @@ impl World {
             let place = &self.processes[process as usize];
             let member = place.current.map_or(place.disk.member(), |life| self.lives[life].member);
             let is_intact = member.is_some_and(|it| leader.voter_members.contains(&it)) && !place.disk.is_damaged();
-            is_intact && leader.assessment.as_ref().is_some_and(|it| it.counts(ProcessId(process)))
+            // A diverged database has every committed log too, and can be adopted.
+            let is_recoverable = place.current.is_some_and(|life| self.status(life).is_recoverable != Some(false));
+            let has_all_logs = |voter: &Voter| match voter.shortfall {
+                Some(Shortfall::Database(DatabaseState::Diverged)) => is_recoverable,
+                shortfall => shortfall.is_none(),
+            };
+            let mut voters = leader.assessment.iter().flat_map(|it| &it.voters);
+            is_intact && voters.any(|voter| voter.process == ProcessId(process) && has_all_logs(voter))
         };
         (0..self.plan.voters).filter(|&process| process != without).filter(is_spare).count()
     }

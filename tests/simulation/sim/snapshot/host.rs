@@ -27,8 +27,6 @@ struct Partition {
     batch: Vec<Bytes>,
     /// Executed here and committed, but still queued for the leader callback.
     queued: Effect,
-    /// The logs of others that were replayed while the batch was held.
-    replayed_over_batch: Effect,
 }
 
 /// The host of one process.
@@ -100,11 +98,25 @@ impl Host {
     /// Executes a transaction and adds its log to the batch.
     pub fn execute(&mut self, partition: usize, log: Bytes) {
         let print = LogPrint::of(&log);
-        let (effect, partition) =
-            (self.speculation(Effect::of(&[print])), &mut self.partitions[partition]);
+        let effect =
+            if self.can_undo() { Effect::NONE } else { self.speculation(Effect::of(&[print])) };
+        let partition = &mut self.partitions[partition];
         self.reads.extend(print.name.map(|name| (name, partition.table.slot)));
         partition.table.state = partition.table.state.then(effect);
         partition.batch.push(log);
+    }
+
+    fn can_undo(&self) -> bool {
+        self.plan.promise() == OnStepDown::Undo
+    }
+
+    /// The table as a transaction or a save sees it. A host that can undo keeps the writes of its
+    /// batch apart until they are accepted.
+    pub fn table(&self, partition: usize) -> Table {
+        let Partition { table, batch, .. } = &self.partitions[partition];
+        let apart: Vec<LogPrint> =
+            batch.iter().filter(|_| self.can_undo()).map(|log| LogPrint::of(log)).collect();
+        Table { state: table.state.then(Effect::of(&apart)), ..*table }
     }
 
     /// Its own `logs` are committed after the log of another incarnation in `last_foreign`.
@@ -133,7 +145,7 @@ impl Host {
 
     /// The library accepts the batch.
     pub fn take_batch(&mut self, partition: usize) -> Vec<Bytes> {
-        self.partitions[partition].replayed_over_batch = Effect::NONE;
+        self.partitions[partition].table = self.table(partition);
         std::mem::take(&mut self.partitions[partition].batch)
     }
 
@@ -153,13 +165,7 @@ impl Host {
     }
 
     fn drop_batch(&mut self, partition: usize) {
-        let replayed = self.partitions[partition].replayed_over_batch;
-        let batch: Vec<LogPrint> =
-            self.take_batch(partition).iter().map(|log| LogPrint::of(log)).collect();
-        if self.plan.promise() == OnStepDown::Undo {
-            let state = &mut self.partitions[partition].table.state;
-            *state = state.then(Effect::of(&batch).then(replayed).inverse()).then(replayed);
-        }
+        self.partitions[partition].batch.clear();
     }
 
     /// The refusals that the core has not been told of.
@@ -181,15 +187,12 @@ impl Host {
         partition.queued = executed.inverse().then(partition.queued);
         let replayed = executed.inverse().then(logs);
         partition.table.state = partition.table.state.then(replayed);
-        if !partition.batch.is_empty() {
-            partition.replayed_over_batch = partition.replayed_over_batch.then(replayed);
-        }
         partition.table.slot = slot;
     }
 
     /// The table without the committed logs that are on their way to the leader callback.
     pub fn delivered_table(&self, partition: usize) -> Table {
-        let Partition { table, queued, .. } = self.partitions[partition];
+        let (table, queued) = (self.table(partition), self.partitions[partition].queued);
         Table { state: table.state.then(queued.inverse()), ..table }
     }
 
