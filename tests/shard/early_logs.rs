@@ -6,7 +6,7 @@ use std::time::Duration;
 use mako_raft::shard::{DatabaseState, OnStepDown};
 use mako_raft::{Applied, Error, Execution};
 
-use crate::fixture::{eventually, shut_down_all, Layout, Replica};
+use crate::fixture::{eventually, shut_down_all, wait_for_voters, Layout, Replica, NAMES};
 use crate::harness::SOON;
 
 const EXECUTES_FIRST: Execution = Execution::BeforeSubmit(OnStepDown::Reload);
@@ -37,6 +37,11 @@ fn commit_and_stop(layout: &Layout, execution: Execution) {
     let (replicas, outcome) = start_with_early_log(layout, execution, "old", LONG);
     assert_eq!(outcome.map(|applied| applied.slot), Ok(1));
     replicas.iter().for_each(|replica| assert_eq!(replica.read(0), ["old"]));
+    // Two replicas can bootstrap a shard, but it survives a wipe only once the third votes.
+    replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
+    // A later entry makes each replica store that the last promotion is committed.
+    replicas[0].write(1, "later").unwrap();
+    replicas.iter().for_each(|replica| drop(replica.read(1)));
     shut_down_all(&replicas);
 }
 
@@ -45,6 +50,7 @@ fn the_first_member_queues_while_it_knows_no_leader_and_refuses_once_it_knows_on
     let layout = Layout::new();
     let ([a, b, c], outcome) = start_with_early_log(&layout, Execution::AfterCommit, "early", LONG);
     assert_eq!(outcome.map(|applied| applied.slot), Ok(1));
+    wait_for_voters(&a.shard, &NAMES);
     b.shard.transfer_leadership("b", SOON).unwrap();
     drop(a);
 
@@ -65,9 +71,10 @@ fn execute_on_a_stale_database(is_wiped: bool) -> Error {
     }
     let (replicas, outcome) = start_with_early_log(&layout, EXECUTES_FIRST, "stale", SHORT);
     eventually(|| {
-        let database = replicas[0].shard.status().unwrap().database;
+        let status = replicas[0].shard.status().unwrap();
         let has_reloaded = replicas[0].host.loads.load(Ordering::SeqCst) > 0;
-        (has_reloaded && database == DatabaseState::Clean).then_some(()).ok_or((database, &outcome))
+        let is_clean = status.database == DatabaseState::Clean;
+        (has_reloaded && is_clean).then_some(()).ok_or((status, &outcome))
     });
     replicas.iter().for_each(|replica| assert_eq!(replica.read(0), ["old"]));
     shut_down_all(&replicas);
