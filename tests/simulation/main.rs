@@ -3,6 +3,7 @@
 mod dropped_links;
 mod long_ways;
 mod loaded_links;
+mod pinned;
 mod regressions;
 mod sim;
 
@@ -67,31 +68,14 @@ fn invariants_hold_while_a_shard_grows_and_shrinks() {
 
 #[test]
 fn invariants_hold_when_faults_strike_during_membership_commands() {
-    all_hold(Profile::Members, 586..587); // A leaving member is elected, and its host is not told yet.
-    all_hold(Profile::Members, 1_204..1_205); // The leader has the only database, which has diverged.
     let Figures { member_changes: counts, reads, .. } = all_hold(Profile::Members, 0..60);
     assert!(reads > 10_000, "{reads} read barriers were checked");
     assert!(counts.iter().all(|&count| count >= 20), "additions, updates and removals: {counts:?}");
 }
 
-/// A new leader has old reports only, or none yet: whom it waits for, and whose database it counts.
-#[test]
-fn a_new_leader_counts_on_no_database_that_it_knows_nothing_of() {
-    all_hold(Profile::Replaced, 8_203_051..8_203_052);
-    all_hold(Profile::Memory, 9_200_144..9_200_145);
-}
-
 #[test]
 fn invariants_hold_with_logs_on_disk_under_faults() {
     all_hold(Profile::Durable, 2_000..2_040);
-}
-
-/// Transfers break, and members start again before their leader has heard them.
-#[test]
-fn the_last_database_comes_back_whatever_came_to_nothing() {
-    all_hold(Profile::Durable, 13..14);
-    all_hold(Profile::Durable, 1_002..1_003);
-    all_hold(Profile::Replaced, 1_142..1_143);
 }
 
 #[test]
@@ -116,17 +100,19 @@ fn databases_and_snapshots_equal_a_replay_of_the_log() {
 }
 
 #[test]
-fn rare_snapshot_situations_are_handled() {
-    for (profile, seed) in [
-        (Profile::Snapshots, 1_769), // The backlog of the last follower with a database ends before its next report.
-        (Profile::Snapshots, 3_354), // A peer of level 2 keeps refusing, and a last-resort save is needed.
-        (Profile::Snapshots, 5_224), // The workers of an undeclared host keep running during an adoption.
-        (Profile::Snapshots, 9_248), // After a restart, the snapshot is ahead of the commit index.
-        (Profile::Snapshots, 9_837), // Two witnesses compete in elections with the only database, which has diverged.
-        (Profile::Replaced, 429),    // A former leader reloads next to a process of level 0.
-    ] {
-        all_hold(profile, seed..seed + 1);
-    }
+fn invariants_hold_in_small_shards_and_with_disks_beside_memory() {
+    all_hold(Profile::Mixed, 0..60);
+}
+
+#[test]
+fn the_others_keep_committing_beside_a_sick_minority() {
+    all_hold(Profile::Sick, 0..25);
+}
+
+#[test]
+fn an_adoption_leaves_the_old_state_or_the_adopted_one_whenever_the_adopter_fails() {
+    let [.., adoptions, _] = all_hold(Profile::Adoption, 0..60).snapshots;
+    assert!(adoptions >= 15, "{adoptions} candidates were stored");
 }
 
 fn transcripts() -> Vec<std::path::PathBuf> {

@@ -8,6 +8,7 @@ use crate::replica::config::majority_of;
 use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::PeerMessage;
+use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::payload::encode_control;
 use crate::replica::replication::windows;
@@ -171,9 +172,7 @@ impl Replica {
             is_transferring: self.transfer.is_active(),
             is_retired: node.is_none() || !self.takes_part(),
             is_durable: self.config.durable,
-            may_raise_level: self.leads()
-                && node.is_some_and(|it| it.level() < Level::EPOCHS)
-                && self.all_support(Level::EPOCHS),
+
             has_all_partitions: self.config.has_all_partitions(),
             applied: self.dispatcher.head().applied(),
             entries_after,
@@ -286,6 +285,11 @@ impl Replica {
             Default::default()
         };
         self.dispatcher.allow_retry();
+        let is_below = |node: &Node| node.is_leader() && node.level() < Level::EPOCHS;
+        let may_raise = self.snapshots.database().has_snapshots()
+            && self.node().is_some_and(is_below)
+            && self.all_support(Level::EPOCHS);
+        self.snapshots.set_may_raise_level(may_raise);
         self.with_snapshots(|snapshots, view| snapshots.set_peers(&current, level2, view));
         self.compact_log();
     }

@@ -29,8 +29,7 @@ pub struct View {
     /// The replica is shutting down, or is not a member of the current shard.
     pub is_retired: bool,
     pub is_durable: bool,
-    /// Every member supports marked snapshots, and the shard is not at that level yet.
-    pub may_raise_level: bool,
+
     /// False for a learner that replicates only some partitions.
     pub has_all_partitions: bool,
     /// The last entry that Raft has applied.

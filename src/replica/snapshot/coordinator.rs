@@ -61,6 +61,7 @@ pub struct Snapshots {
     /// The target of a leadership transfer that is being prepared.
     successor: Option<ProcessId>,
     advice_since: Option<Time>,
+    may_raise_level: bool,
     out: Actions,
 }
 
@@ -86,6 +87,7 @@ impl Snapshots {
             request: Request::default(),
             successor: None,
             advice_since: None,
+            may_raise_level: false,
             out: Actions::default(),
         }
     }
@@ -274,6 +276,11 @@ impl Snapshots {
     pub fn set_peers(&mut self, current: &[ProcessId], level2: Vec<ProcessId>, view: &View) {
         self.sources.set_peers(current, view);
         self.level2.set_sources(level2, view);
+    }
+
+    /// Whether every member supports marked snapshots, while the shard is not at that level yet.
+    pub fn set_may_raise_level(&mut self, may: bool) {
+        self.may_raise_level = may;
     }
 
     /// See [`Sources::set_outrun`]. Must be current while a leadership transfer is prepared.
@@ -591,6 +598,7 @@ impl Snapshots {
             let reason = "no replica provides the entries after the snapshot";
             self.loader.fail(reason, 0, view, &mut self.out);
             self.backfill.stop_fetching();
+            self.recovery.entries_failed(view);
         }
     }
 
@@ -645,7 +653,7 @@ impl Snapshots {
         let is_transferring = view.is_transferring || self.pause.is_active() || adoption.is_some();
         let view = &View { is_transferring, ..*view };
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
-            Some((_, SaveAbility::LastResort)) if view.may_raise_level && view.is_leader() => {
+            Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
                 self.out.push(Action::RaiseLevel)
             }
             Some((to, ability)) if to == view.me => self.request_save(view.applied, ability, view),
@@ -683,7 +691,8 @@ impl Snapshots {
     }
 
     fn poll_saver(&mut self, view: &View) {
-        if view.is_stuck && !view.workers_are_idle {
+        let has_substitute = self.sources.any(|advert| advert.ability == SaveAbility::Now);
+        if view.is_stuck && !view.workers_are_idle && has_substitute {
             self.saver.fail("a log callback does not return", view, &mut self.out);
         }
         if self.saver.pending().is_some() && !self.policy().is_save_justified(view) {

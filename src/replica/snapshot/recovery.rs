@@ -26,6 +26,8 @@ pub struct Recovery {
     waiting_from: Option<LogIndex>,
     reserved_from: Option<LogIndex>,
     started_at: Option<Time>,
+    /// The entries up to this index did not arrive when they were asked for.
+    unobtainable_through: LogIndex,
 }
 
 fn lacks_database(state: DatabaseState) -> bool {
@@ -48,6 +50,11 @@ pub fn is_wanted(database: &Database, sources: &Sources, view: &View) -> bool {
 impl Recovery {
     pub fn database_dropped(&mut self, seen_through: LogIndex) {
         self.seen_through = seen_through;
+    }
+
+    /// Asking again would make the peers keep those entries for as long as the fault lasts.
+    pub fn entries_failed(&mut self, view: &View) {
+        self.unobtainable_through = view.entries_after;
     }
 
     pub fn note_time(&mut self, view: &View) {
@@ -88,7 +95,13 @@ impl Recovery {
     /// The oldest allowed snapshot whose later entries are available, here or from a peer. If a new
     /// save would be quicker than fetching those entries, the snapshot does not count.
     pub fn oldest_usable(&self, allowed: LogIndex, sources: &Sources, view: &View) -> LogIndex {
-        let available = allowed.max(sources.entries_after(view));
+        let mut available = allowed.max(sources.entries_after(view));
+        let has_newer = |its: &Advert| {
+            can_save(its) || its.snapshot.is_some_and(|id| id.index >= self.unobtainable_through)
+        };
+        if sources.any(has_newer) {
+            available = available.max(self.unobtainable_through);
+        }
         let savers =
             sources.all().filter(|(_, its)| its.database == DatabaseState::Clean && can_save(its));
         let Some(save_ms) = savers.map(|(_, its)| its.last_save_ms).max() else { return available };

@@ -2,7 +2,9 @@
 
 use crate::ids::{LogIndex, ProcessId};
 use crate::replica::output::{Severity, StateTransfer};
-use crate::types::snapshot::{Activity, DatabaseState, Progress, SnapshotCounters, SnapshotStatus};
+use crate::types::snapshot::{
+    Activity, Advert, DatabaseState, Progress, SnapshotCounters, SnapshotStatus,
+};
 
 use super::context::View;
 use super::policy::Policy;
@@ -47,9 +49,11 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
         || policy.pending_adoption().is_some()
         || policy.sources.any(|its| its.saving.is_some());
     let is_stuck = is_needed && !is_adopting && view.leader.is_some() && !policy.has_saver(view);
+    let is_clean = |advert: &Advert| advert.database == DatabaseState::Clean;
+    let is_any_clean = is_clean(&own) || policy.sources.any(is_clean);
     Some(match own.database {
         _ if view.is_retired => return None,
-        _ if is_stuck && policy.source_count(view) == 0 => {
+        _ if is_stuck && policy.source_count(view) == 0 && !is_any_clean => {
             "no snapshot source remains: start a replica with a clean database, or declare one \
              database the truth with `mako-raft snapshot --adopt`"
         }

@@ -45,7 +45,7 @@ pub struct Disk {
     snapshot: Option<u64>,
     /// That snapshot was saved for an adoption.
     pub holds_candidate: bool,
-    /// A snapshot file was damaged, and no other snapshot has been stored since.
+    /// The log was damaged, or a snapshot file that has not been replaced since.
     is_damaged: bool,
     /// How often the log was compacted.
     compactions: u64,
@@ -391,6 +391,7 @@ impl Disk {
 
     /// A bit of the log's beginning goes bad; the process finds that when it reads there.
     pub fn damage(&mut self) {
+        self.is_damaged = true;
         self.files.flip_bit(&Path::new(DIRECTORY).join("segment-0000000001.log"), 8 * DAMAGED_BYTE);
     }
 

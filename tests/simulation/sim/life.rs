@@ -195,6 +195,8 @@ pub struct Life {
     pub last_write: u64,
     /// First partition's number.
     pub first_partition: u32,
+    /// At its start, the stored snapshot was ahead of the commit index on its disk.
+    pub found_snapshot_ahead: bool,
     /// It promised or accepted something while the shard formed.
     pub took_part: bool,
     /// It accepted another process's lineage.

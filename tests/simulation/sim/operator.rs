@@ -6,6 +6,7 @@
 //! log on disk may be started again as soon as it has gone on, or when the others are there.
 
 use mako_raft::ids::ProcessId;
+use mako_raft::replica::output::Status;
 use mako_raft::replica::RestoreOrder;
 
 use super::invariants::checks::{Checked, Violation};
@@ -82,7 +83,8 @@ impl World {
         let runs = |(place, number): (&Process, u16)| place.twin.is_none() && (place.current.is_some() || self.away == Some(number));
         let all_run = self.processes.iter().zip(0..).all(runs);
         let is_voter = process < self.plan.voters && self.has_seat(survivor);
-        let has_database = !self.status(survivor).is_witness;
+        // The survivor may be restarted, and no design brings back what was damaged on the only disk.
+        let has_database = !self.status(survivor).is_witness && !self.processes[process as usize].disk.is_damaged();
         if self.rescue.is_some() || !is_latest || !nobody_leaves || !all_run || !is_voter || !has_database {
             return false;
         }
@@ -132,6 +134,11 @@ impl World {
                     self.schedule.after(LOOK_US, Event::Operator);
                 }
             },
+            Stage::Acting { since_us } if self.now() - since_us > ACTING_US_MAX && self.was_outrun(&rescue) => {
+                self.trace.world(self.schedule.now, || "the survivor lacks logs that only the lost members had".into());
+                (self.plan.has_lost_too_much, self.faults.on, self.away) = (true, false, None);
+                return Ok(());
+            }
             Stage::Acting { since_us } if self.now() - since_us > ACTING_US_MAX => {
                 let text = format!("p{} does not go on: {rescue:?}", rescue.survivor);
                 return Violation::new("the operator's act takes effect", text);
@@ -157,6 +164,14 @@ impl World {
         }
         self.rescue = Some(rescue);
         Ok(())
+    }
+
+    /// The survivor was so far behind that it was sent a log start before the others were lost. The leader did not count on it,
+    /// and it is right to refuse the command, because its database lacks committed logs.
+    fn was_outrun(&self, rescue: &Rescue) -> bool {
+        let survivor = self.processes[rescue.survivor as usize].current.map(|life| self.status(life));
+        let starts_later = |status: &Status| status.first_in_memory.0 > rescue.last + 1;
+        survivor.is_some_and(|it| it.is_witness && it.is_recoverable != Some(true) && starts_later(&it))
     }
 
     fn lose_process(&mut self, process: u16, comes_back: bool) {
@@ -301,7 +316,7 @@ impl World {
             for _ in 0..100 {
                 let wanted = self.rescues == 0 || self.away.is_some();
                 let candidates: Vec<LifeId> = self.current_lives().map(|life| life.id).collect();
-                let may_begin = wanted && self.plan.faults.has(super::plan::Fault::Restore);
+                let may_begin = wanted && self.plan.within_tolerance() && self.plan.faults.has(super::plan::Fault::Restore);
                 if !may_begin || candidates.into_iter().any(|life| self.begin_rescue(life)) {
                     break;
                 }

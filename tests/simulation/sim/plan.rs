@@ -364,6 +364,8 @@ pub struct Plan {
     pub durable: bool,
     /// The processes of which the opposite is true.
     pub unlike_the_rest: Vec<u16>,
+    /// Set during a run: every copy of some committed log has been destroyed.
+    pub has_lost_too_much: bool,
     /// Their durability is `os`: nothing is synced, and a crash is that of a process alone.
     pub os: bool,
     /// Hosts save their databases, and load those of others.
@@ -459,6 +461,7 @@ impl Plan {
             partitions,
             durable,
             unlike_the_rest: Vec::new(),
+            has_lost_too_much: false,
             os,
             hosts_save: choose_hosts(request.seed),
             host: HostPlan::new(request.seed),
@@ -505,6 +508,7 @@ impl Plan {
             partitions: random.within(1, 2) as u32,
             durable: false,
             unlike_the_rest: Vec::new(),
+            has_lost_too_much: false,
             os: false,
             hosts_save: choose_hosts(request.seed),
             host: HostPlan::new(request.seed),
@@ -607,7 +611,7 @@ impl Plan {
 
     /// Whether losses must stay within what the shard tolerates.
     pub fn within_tolerance(&self) -> bool {
-        self.request.profile != Profile::Reckless
+        self.request.profile != Profile::Reckless && !self.has_lost_too_much
     }
 
     /// The plan in one line.

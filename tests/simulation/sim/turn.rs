@@ -348,6 +348,9 @@ impl World {
     }
 
     fn check_status(&mut self, id: LifeId, status: Status) -> Checked {
+        if self.awaited.is_some_and(|holds| holds(self, &self.lives[id], &status)) {
+            self.awaited = None;
+        }
         self.check_holdings(id, &status)?;
         self.check_database(id, &status)?;
         let life = &mut self.lives[id];

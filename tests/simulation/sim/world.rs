@@ -82,6 +82,9 @@ pub enum Forgets {
     ByPowerCut,
 }
 
+/// Tells whether a life is in some situation, after one of its turns.
+pub type Situation = fn(&World, &Life, &Status) -> bool;
+
 /// Everything.
 pub struct World {
     /// What the seed decided.
@@ -98,6 +101,8 @@ pub struct World {
     pub checks: Checks,
     /// What the clean databases have shown.
     pub(super) clean_databases: CleanDatabases,
+    /// A situation that the run is expected to reach, until it has.
+    pub awaited: Option<Situation>,
     /// When the disks are checked.
     pub(super) power_failures: PowerFailures,
     /// What happened.
@@ -161,6 +166,7 @@ impl World {
             network,
             checks: Checks::new(!plan.within_tolerance()),
             clean_databases: CleanDatabases::default(),
+            awaited: None,
             power_failures: PowerFailures::new(plan.request.seed),
             trace: Trace::new(detail),
             faults: Faults::new(random.fork(2)),
@@ -376,6 +382,7 @@ impl World {
             format!("{} with a log through {}", found.member, found.last_index)
         });
         self.trace.story(now, process, || format!("starts as run {run}, finds {found}"));
+        let is_snapshot_ahead = recovered.as_ref().is_some_and(|it| it.state.as_ref().is_some_and(|state| state.index.0 > it.hard_state.commit));
         let begins = recovered.as_ref().and_then(|found| found.start.clone()).filter(|_| self.plan.hosts_persist);
         let replica = match Replica::new(config, recovered) {
             Ok(replica) => replica,
@@ -383,6 +390,7 @@ impl World {
         };
         self.add_life(id, process, run, clock, replica);
         self.attach_host(id);
+        self.lives[id].found_snapshot_ahead = is_snapshot_ahead;
         for stream in begins.into_iter().flat_map(|start| start.streams) {
             let partition = (stream.partition.0 - FIRST_PARTITION) as usize;
             self.lives[id].account.begin_behind(partition, stream.last_slot.0);
@@ -451,6 +459,7 @@ impl World {
             writing: None,
             last_write: 0,
             first_partition: FIRST_PARTITION,
+            found_snapshot_ahead: false,
             took_part: false,
             accepted_a_lineage: false,
             lineage: None,

@@ -82,6 +82,11 @@ impl Host {
         !self.is_paused && self.calls.is_empty()
     }
 
+    /// Whether its workers still run although it has stepped down.
+    pub fn runs_late(&self) -> bool {
+        self.late_bursts > 0
+    }
+
     /// Whether it has ever lost leadership while its workers were running.
     pub fn has_stepped_down_unpaused(&self) -> bool {
         self.has_stepped_down_unpaused

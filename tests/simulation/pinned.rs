@@ -1,0 +1,159 @@
+//! Seeds that are kept for a rare situation, and must still reach it.
+//!
+//! A change of the protocol gives every seed another course. The search then continues with the
+//! following seeds, and prints the one that should be pinned instead.
+
+use mako_raft::ids::{Level, Levels};
+use mako_raft::replica::output::Status;
+use mako_raft::types::assessment::Shortfall;
+use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
+
+use crate::sim::life::Life;
+use crate::sim::plan::{Plan, Profile, Request};
+use crate::sim::trace::Detail;
+use crate::sim::world::{Situation, World};
+
+const SEEDS_MAX: u64 = 3_000;
+
+fn reaches(profile: Profile, pinned: u64, situation: Situation) {
+    let has_reached = |&seed: &u64| {
+        let request = Request::new(seed, profile);
+        let mut world = World::new(Plan::new(request), Detail::Nothing);
+        world.awaited = Some(situation);
+        if let Err(violation) = world.run() {
+            panic!("{violation}\nrepeat with: {}", request.command());
+        }
+        world.awaited.is_none()
+    };
+    let found = (pinned..pinned + SEEDS_MAX).find(has_reached).expect("no seed reaches it");
+    assert_eq!(found, pinned, "the pinned seed no longer reaches its situation; pin {found}");
+}
+
+fn others<'a>(world: &'a World, life: &'a Life) -> impl Iterator<Item = Status> + 'a {
+    world.current_lives().filter(|it| it.id != life.id).map(|it| it.replica.status())
+}
+
+fn has_the_only_database(world: &World, life: &Life, status: &Status) -> bool {
+    !status.is_witness
+        && others(world, life).filter(|it| it.is_witness).count() + 1 >= world.plan.voters.into()
+}
+
+fn is_diverged(status: &Status) -> bool {
+    status.snapshot.database == DatabaseState::Diverged
+}
+
+#[test]
+fn a_leaving_member_is_elected_and_its_host_is_not_told_yet() {
+    reaches(Profile::Members, 0, |_, life, status| {
+        let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
+        !life.account.announced
+            && voters.any(|it| it.process.0 == life.process && !it.is_configured)
+    });
+}
+
+#[test]
+fn the_leader_has_the_only_database_and_that_has_diverged() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        status.role == "leader" && is_diverged(status) && has_the_only_database(world, life, status)
+    });
+}
+
+#[test]
+fn a_new_leader_has_no_report_of_a_witness_yet() {
+    reaches(Profile::Replaced, 0, |world, life, status| {
+        let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
+        let is_witness = |process: u16| {
+            world.processes[usize::from(process)]
+                .current
+                .is_some_and(|it| world.status(it).role == "witness")
+        };
+        !life.account.announced
+            && voters.any(|it| it.shortfall == Some(Shortfall::Behind) && is_witness(it.process.0))
+    });
+}
+
+#[test]
+fn a_replica_on_disk_recovers_after_a_failed_attempt() {
+    reaches(Profile::Snapshots, 0, |_, _, status| {
+        let counters = status.snapshot.counters;
+        status.is_recoverable == Some(true)
+            && !status.is_witness
+            && counters.fetches > 0
+            && counters.failed_loads > 0
+    });
+}
+
+#[test]
+fn the_last_follower_with_a_database_holds_a_backlog() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        let is_last = || others(world, life).all(|it| it.is_witness || it.role == "leader");
+        status.role == "follower" && status.snapshot.backlog_entries > 0 && is_last()
+    });
+}
+
+#[test]
+fn a_last_resort_save_is_needed_beside_a_peer_of_level_2() {
+    reaches(Profile::Snapshots, 0, |world, life, _| {
+        let [.., last_resorts, _, _] = life.snapshots.figures();
+        last_resorts > 0 && world.current_lives().any(|it| it.levels.max == Level::HOST_STATE)
+    });
+}
+
+#[test]
+fn the_workers_of_an_undeclared_host_keep_running_during_an_adoption() {
+    reaches(Profile::Adoption, 0, |_, life, status| {
+        life.snapshots.may_adopt(status) && life.host.as_ref().is_some_and(|it| it.runs_late())
+    });
+}
+
+#[test]
+fn after_a_restart_the_snapshot_is_ahead_of_the_commit_index() {
+    reaches(Profile::Snapshots, 0, |_, life, _| life.found_snapshot_ahead);
+}
+
+#[test]
+fn witnesses_compete_in_an_election_with_the_only_database_which_has_diverged() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        status.leader.is_none() && is_diverged(status) && has_the_only_database(world, life, status)
+    });
+}
+
+#[test]
+fn a_former_leader_reloads_beside_a_process_of_level_0() {
+    reaches(Profile::Replaced, 0, |world, life, _| {
+        let [_, _, _, _, _, reloads, ..] = life.snapshots.figures();
+        reloads > 0 && world.current_lives().any(|it| it.levels == Levels::default())
+    });
+}
+
+#[test]
+fn a_database_that_awaits_a_reload_follows_a_witness() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        let follows_a_witness =
+            || others(world, life).any(|it| it.role == "leader" && it.is_witness);
+        world.plan.host.promise() == OnStepDown::Reload
+            && is_diverged(status)
+            && follows_a_witness()
+    });
+}
+
+#[test]
+fn a_lone_voter_is_far_ahead_of_the_learners_that_it_needs() {
+    reaches(Profile::Rescue, 9, |world, life, status| {
+        let is_far_behind = |it: Status| it.role == "learner" && it.last.0 + 20_000 < status.last.0;
+        status.voter_members.len() == 1
+            && status.role == "leader"
+            && others(world, life).any(is_far_behind)
+    });
+}
+
+#[test]
+fn a_restarted_replica_needs_the_entries_between_its_snapshot_and_its_log() {
+    reaches(Profile::Snapshots, 0, |_, life, status| {
+        let has_gap = status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start);
+        has_gap
+            && status.snapshot.counters.fetches == 0
+            && status.is_recoverable == Some(true)
+            && !status.is_witness
+    });
+}
