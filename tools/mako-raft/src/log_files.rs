@@ -9,9 +9,11 @@ use mako_raft::replica::payload::Payload;
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::DiskError;
 use mako_raft::storage::snapshot::SnapshotSurvey;
+use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
 
 use crate::arguments::Log;
+use crate::restart_point::{is_compacted_without_snapshot, Finding, History};
 use crate::Unfinished;
 
 /// Read at once.
@@ -19,8 +21,8 @@ const READ_BYTES: u64 = 16 << 20;
 
 pub fn run(wish: &Log) -> Result<String, Unfinished> {
     match wish {
-        Log::List { directory } => each_log(directory, Survey::of_log, &|survey, text| {
-            *text += &described(survey);
+        Log::List { directory } => each_log(directory, Survey::of_log, &|_, survey, text| {
+            *text += &described(&survey);
             survey.segments.iter().for_each(|segment| {
                 let _ = writeln!(
                     text,
@@ -28,45 +30,86 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
                     segment.number, segment.bytes, segment.last_index
                 );
             });
-            Ok(())
+            Ok(None)
         }),
         Log::Show { directory, from, count } => {
-            each_log(directory, Survey::of_log, &|survey, text| show(survey, *from, *count, text))
+            each_log(directory, Survey::of_log, &|_, survey, text| {
+                show(&survey, *from, *count, text).map(|()| None)
+            })
         }
         Log::Verify { directory } if !directory.is_dir() => Ok(crate::backup::verify(directory)?),
-        Log::Verify { directory } => each_log(directory, Survey::of, &|survey, text| {
-            *text += &described(survey);
+        Log::Verify { directory } => each_log(directory, Survey::of, &|log, survey, text| {
+            *text += &described(&survey);
             *text += &snapshot_line(survey.snapshot.as_ref());
-            Ok(())
+            if !damage(&survey).is_empty() {
+                return Ok(None);
+            }
+            // A running replica may have changed its files meanwhile. A real problem is found twice.
+            let again = || examine(log, Survey::pinned(log).map_err(|error| error.to_string())?);
+            let (notes, problem) = match examine(log, survey) {
+                Ok((notes, None)) => (notes, None),
+                _ => again()?,
+            };
+            *text += &notes;
+            Ok(problem)
         }),
     }
 }
 
-/// Looks at each log in turn. Damage makes the command fail once all is told.
+/// Describes one log, given its directory. It may return a problem other than damage.
+type Describe<'a> = &'a dyn Fn(&Path, Survey, &mut String) -> Result<Option<String>, Unfinished>;
+
+/// Looks at each log in turn. Damage and other problems make the command fail at the end.
 fn each_log(
     directory: &Path,
     read: fn(&Path) -> Result<Survey, DiskError>,
-    tell: &dyn Fn(&Survey, &mut String) -> Result<(), Unfinished>,
+    describe: Describe<'_>,
 ) -> Result<String, Unfinished> {
-    let (mut text, mut damage) = (String::new(), Vec::new());
+    let (mut text, mut problems) = (String::new(), Vec::new());
     for log in logs_in(directory)? {
         let survey = read(&log).map_err(|error| error.to_string())?;
         let _ = writeln!(text, "{}:", log.display());
-        tell(&survey, &mut text)?;
-        damage.extend(survey.damage.as_ref().map(|damage| {
-            format!(
-                "Damaged: {damage}. Entries {} to {} before it are whole.",
-                survey.first_index, survey.last_index
-            )
-        }));
-        let snapshot_damage = survey.snapshot.and_then(|snapshot| snapshot.damage);
-        damage.extend(snapshot_damage.map(|damage| format!("Damaged snapshot: {damage}.")));
+        problems.extend(damage(&survey));
+        problems.extend(describe(&log, survey, &mut text)?);
     }
-    if damage.is_empty() {
+    if problems.is_empty() {
         return Ok(text);
     }
     crate::print(&text);
-    Err(Unfinished::Failed(damage.join("\n")))
+    Err(Unfinished::Failed(problems.join("\n")))
+}
+
+fn damage(survey: &Survey) -> Vec<String> {
+    let (first, last) = (survey.first_index, survey.last_index);
+    let in_log = survey.damage.as_ref();
+    let in_log = in_log
+        .map(|damage| format!("Damaged: {damage}. Entries {first} to {last} before it are whole."));
+    let in_snapshot = survey.snapshot.as_ref().and_then(|snapshot| snapshot.damage.as_ref());
+    in_log
+        .into_iter()
+        .chain(in_snapshot.map(|damage| format!("Damaged snapshot: {damage}.")))
+        .collect()
+}
+
+/// Notes on how the snapshot and the Raft log join, and the problem if they do not.
+fn examine(log: &Path, survey: Survey) -> Result<(String, Option<String>), String> {
+    let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?.map(|(it, _)| it);
+    let history = History::new(survey)?;
+    let Finding { unusable, mut problem } = history.examine(snapshot.as_ref())?;
+    let mut notes = String::new();
+    if snapshot.as_ref().is_some_and(|it| it.start.provenance == Provenance::Speculative) {
+        notes += "  the snapshot is marked as not clean: it may hold uncommitted transactions\n";
+    }
+    notes.extend(unusable.map(|reason| format!("  the snapshot is unusable: {reason}\n")));
+    if let Some(GapSpan { after, through, .. }) = history.gap_span() {
+        let _ = writeln!(notes, "  gap file with entries {} to {through}", after.0 + 1);
+    }
+    if problem.is_some() && is_compacted_without_snapshot(log, snapshot.is_some()) {
+        let first = history.survey().first_index;
+        let _ = writeln!(notes, "  the host's own files must hold the logs before entry {first}");
+        problem = None;
+    }
+    Ok((notes, problem.map(|problem| format!("Not recoverable: {problem}."))))
 }
 
 /// The folder of a group itself, or those that a data directory has.

@@ -124,6 +124,12 @@ fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_le
     shard.until(0, &["status", "--json"], &[r#""loads":1"#]);
     let data = shard.data("p2").display().to_string();
     expect(&shard, 0, &["log", "show", &data, "--count", "100000"], "is adopted");
+
+    expect(&shard, 0, &["log", "verify", &data], "intact");
+    let [backup, restored] = ["backup", "restored"].map(|it| shard.data(it).display().to_string());
+    shard.once(0, &["backup", "-P", "p2", "-o", &backup], &["a snapshot of 100.0 kB"]);
+    shard.once(0, &["restore", "-P", "p2", "-r", &restored, &backup], &[]);
+    expect(&shard, 0, &["log", "verify", &restored], "intact");
 }
 
 #[test]

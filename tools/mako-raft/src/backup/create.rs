@@ -7,10 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use mako_raft::ids::LogIndex;
-use mako_raft::replica::control::Control;
-use mako_raft::replica::payload::Payload;
 use mako_raft::types::backup::Holdings;
-use raft::eraftpb::{Entry, EntryType};
+use mako_raft::types::snapshot::{Epoch, Manifest};
+use raft::eraftpb::Entry;
 
 use super::directory::DirectorySource;
 use super::format::{Summary, Writer};
@@ -19,6 +18,7 @@ use super::streams::{is_standard, Output};
 use super::Source;
 use crate::arguments::{Backup, Shard};
 use crate::replicas::Replicas;
+use crate::restart_point::control;
 use crate::snapshot::Target;
 use crate::Unfinished;
 
@@ -130,12 +130,14 @@ pub(super) fn copy(
     holdings.commit = holdings.commit.max(base);
     let unwritable = |error| format!("cannot write the backup: {error}");
     let mut writer = Writer::new(output, &holdings).map_err(unwritable)?;
+    let snapshot = holdings.snapshot.as_ref();
+    let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
     while writer.last() < holdings.commit {
         let mut entries = match source.entries(writer.last()) {
             Err(_) if writer.last() >= required => break,
             entries => entries?,
         };
-        entries.iter_mut().try_for_each(|entry| strip_control(entry, base))?;
+        entries.iter_mut().try_for_each(|entry| strip_control(entry, snapshot, &mut epoch))?;
         writer.entries(&entries).map_err(unwritable)?;
     }
     for partition in holdings.snapshot.iter().flat_map(|manifest| manifest.partitions()) {
@@ -147,22 +149,22 @@ pub(super) fn copy(
 }
 
 /// Empties an entry about the old shard's leader or level, which must not affect a restored one.
-fn strip_control(entry: &mut Entry, base: LogIndex) -> Result<(), String> {
-    if entry.entry_type != EntryType::EntryNormal || entry.data.is_empty() {
-        return Ok(());
+/// An adoption changes `epoch`, and must not supersede the backup's `snapshot`.
+fn strip_control(
+    entry: &mut Entry,
+    snapshot: Option<&Manifest>,
+    epoch: &mut Epoch,
+) -> Result<(), String> {
+    let Some(control) = control(entry)? else { return Ok(()) };
+    let next = control.epoch_after(LogIndex(entry.index), *epoch);
+    if next != *epoch && !snapshot.is_some_and(|it| it.is_valid_in(next)) {
+        return Err(format!(
+            "no complete backup is possible: a database was adopted at entry {}, and this \
+             replica does not have its snapshot yet",
+            next.entry
+        ));
     }
-    let malformed = |error| format!("entry {} is malformed: {error}", entry.index);
-    let Payload::Control(control) = Payload::parse(&entry.data).map_err(malformed)? else {
-        return Ok(());
-    };
-    match Control::decode(&control).map_err(malformed)? {
-        Control::Adopt(index) if index > base => Err(format!(
-            "no complete backup is possible: a database was adopted at entry {index}, and this \
-             replica does not have its snapshot yet"
-        )),
-        _ => {
-            entry.data.clear();
-            Ok(())
-        }
-    }
+    *epoch = next;
+    entry.data.clear();
+    Ok(())
 }

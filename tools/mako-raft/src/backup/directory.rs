@@ -9,18 +9,19 @@ use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::{self, RealFiles};
 use mako_raft::storage::snapshot::PartReader;
-use mako_raft::types::backup::{Holdings, BATCH_BYTES};
+use mako_raft::types::backup::Holdings;
 use raft::eraftpb::Entry;
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
 use super::Source;
+use crate::restart_point::{is_compacted_without_snapshot, History};
 
 /// A running replica writes its commit index within milliseconds, unless its disk hangs.
 const ATTEMPTS_MAX: usize = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub struct DirectorySource {
-    survey: Survey,
+    history: History,
     holdings: Holdings,
     parts: BTreeMap<PartitionId, PartReader>,
 }
@@ -40,25 +41,31 @@ impl DirectorySource {
         // Every segment stays open. If this fails, the error names the file that was one too many.
         let limit = getrlimit(Resource::Nofile);
         let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
-        let survey = survey(&disk::group_directory(data_dir, group), required)?;
+        let directory = disk::group_directory(data_dir, group);
+        let survey = survey(&directory, required)?;
         let (lineage, _) = survey.membership.clone().ok_or("its replica never joined a shard")?;
-        let (entries_after, commit) = (survey.first_index - 1, survey.commit_index());
         let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
-        let snapshot = snapshot.filter(|(it, _)| lineage.includes(it.lineage, it.start.index));
-        let (snapshot, parts) = snapshot.unzip();
+        let history = History::new(survey)?;
+        let finding = history.examine(snapshot.as_ref().map(|(manifest, _)| manifest))?;
+        // Starting such a replica repairs nothing. The copy refuses it with the right advice.
+        let has_own_files = is_compacted_without_snapshot(&directory, snapshot.is_some());
+        if let Some(problem) = finding.problem.filter(|_| !has_own_files) {
+            return Err(format!("no complete backup is possible: {problem}"));
+        }
+        let (snapshot, parts) = snapshot.filter(|_| finding.unusable.is_none()).unzip();
         let holdings = Holdings {
             lineage: lineage.id,
             partitions,
-            entries_after: LogIndex(entries_after),
-            commit: LogIndex(commit.min(survey.last_index)),
+            entries_after: history.entries_after(),
+            commit: history.commit(),
             snapshot,
         };
-        Ok(Self { survey, holdings, parts: parts.unwrap_or_default() })
+        Ok(Self { history, holdings, parts: parts.unwrap_or_default() })
     }
 
     /// The entries at the end of the log that this replica did not know to be committed.
     pub fn undecided_entries(&self) -> u64 {
-        self.survey.last_index - self.holdings.commit.0
+        self.history.survey().last_index - self.holdings.commit.0
     }
 }
 
@@ -90,8 +97,7 @@ impl Source for DirectorySource {
     }
 
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
-        let entries = self.survey.read(after.0 + 1, self.holdings.commit.0 + 1, BATCH_BYTES);
-        entries.map_err(|error| error.to_string())
+        self.history.read(after)
     }
 
     fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {

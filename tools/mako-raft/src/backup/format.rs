@@ -22,6 +22,7 @@ use bytes::{Buf, Bytes};
 use mako_raft::helper::status::{human_age, human_size};
 use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::types::backup::{decode_entries, encode_entries, Holdings};
+use mako_raft::types::snapshot::Provenance;
 use raft::eraftpb::Entry;
 use twox_hash::XxHash3_64;
 
@@ -75,7 +76,10 @@ impl fmt::Display for Summary {
         write!(f, "backup of lineage {lineage:016x} through entry {last}, {age} old: ")?;
         match &self.holdings.snapshot {
             Some(it) => {
-                write!(f, "a snapshot of {} at entry {}", human_size(it.bytes()), it.start.index)?
+                write!(f, "a snapshot of {} at entry {}", human_size(it.bytes()), it.start.index)?;
+                if it.start.provenance == Provenance::Speculative {
+                    f.write_str(" (not clean: it may hold uncommitted transactions)")?;
+                }
             }
             None => f.write_str("no snapshot")?,
         }

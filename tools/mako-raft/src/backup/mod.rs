@@ -14,6 +14,8 @@ mod restore;
 mod streams;
 
 #[cfg(test)]
+mod directory_tests;
+#[cfg(test)]
 mod tests;
 
 use std::path::Path;

@@ -173,7 +173,7 @@ impl Drop for Staging {
     }
 }
 
-fn write_log(
+pub(super) fn write_log(
     mut reader: Reader<impl Read>,
     directory: &Path,
     options: DiskOptions,

@@ -15,9 +15,9 @@ use super::create::copy;
 use super::format::{Item, Reader};
 use super::*;
 
-const PART: PartitionId = PartitionId(0);
+pub const PART: PartitionId = PartitionId(0);
 
-struct Mock {
+pub struct Mock {
     holdings: Holdings,
     pieces: VecDeque<Bytes>,
     /// The entries after this one are gone by the time they are read.
@@ -26,7 +26,7 @@ struct Mock {
 }
 
 /// A snapshot at entry 10, and a log from 9 to 14.
-fn source() -> Mock {
+pub fn source() -> Mock {
     let id = MemberId::new(1).unwrap();
     let start = LogStart {
         index: LogIndex(10),

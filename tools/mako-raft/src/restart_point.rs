@@ -1,0 +1,157 @@
+//! What a data directory can rebuild a database from: a usable snapshot, and the entries after it.
+//!
+//! Those entries are in the Raft log, or in the gap file if the log starts later.
+
+use std::path::Path;
+
+use mako_raft::ids::LogIndex;
+use mako_raft::replica::control::Control;
+use mako_raft::replica::payload::Payload;
+use mako_raft::storage::disk::survey::Survey;
+use mako_raft::storage::snapshot::GapFile;
+use mako_raft::types::backup::BATCH_BYTES;
+use mako_raft::types::snapshot::{Epoch, GapSpan, Manifest, Provenance};
+use raft::eraftpb::{Entry, EntryType};
+
+const REMEDY: &str = "Start the replica with this version while the rest of the shard runs, which \
+                      repairs this, or use another replica";
+
+/// The committed entries of a data directory.
+pub struct History {
+    survey: Survey,
+    gap_file: Option<GapFile>,
+}
+
+/// The result of comparing a directory's snapshot with its entries.
+pub struct Finding {
+    /// Why the stored snapshot must not be loaded.
+    pub unusable: Option<String>,
+    /// Why the directory cannot rebuild the database, and what to do.
+    pub problem: Option<String>,
+}
+
+impl History {
+    pub fn new(survey: Survey) -> Result<Self, String> {
+        let gap_file = survey.open_gap_file().map_err(|error| error.to_string())?;
+        let mut history = Self { survey, gap_file };
+        if !history.gap_span().is_some_and(|span| history.includes(span.lineage, span.through)) {
+            history.gap_file = None;
+        }
+        Ok(history)
+    }
+
+    pub fn survey(&self) -> &Survey {
+        &self.survey
+    }
+
+    /// The intact entries of the gap file.
+    pub fn gap_span(&self) -> Option<GapSpan> {
+        self.gap_file.as_ref()?.span()
+    }
+
+    /// The entries after this one can be read without interruption.
+    pub fn entries_after(&self) -> LogIndex {
+        let joined = self.gap_span().filter(|span| span.through >= self.log_start());
+        joined.map_or(self.log_start(), |span| span.after.min(self.log_start()))
+    }
+
+    pub fn commit(&self) -> LogIndex {
+        LogIndex(self.survey.commit_index().min(self.survey.last_index))
+    }
+
+    /// At least one of the committed entries that follow `after`.
+    pub fn read(&self, after: LogIndex) -> Result<Vec<Entry>, String> {
+        let Some(gap_file) = self.gap_file.as_ref().filter(|_| after < self.log_start()) else {
+            let entries = self.survey.read(after.0 + 1, self.commit().0 + 1, BATCH_BYTES);
+            return entries.map_err(|error| error.to_string());
+        };
+        let mut entries = gap_file.read(after).map_err(|error| error.to_string())?;
+        entries.retain(|entry| entry.index <= self.log_start().0);
+        Ok(entries)
+    }
+
+    /// Checks that the entries continue the stored `snapshot`, or else begin with the first.
+    pub fn examine(&self, snapshot: Option<&Manifest>) -> Result<Finding, String> {
+        let unusable = snapshot.map(|it| self.objection(it)).transpose()?.flatten();
+        let usable = snapshot.filter(|_| unusable.is_none()).map(|it| it.start.index);
+        let first = self.survey.first_index;
+        let problem = match usable {
+            Some(index) if index >= self.entries_after() => None,
+            Some(index) => {
+                let reach = self.gap_span().map_or(index, |span| span.reach(index));
+                let stored = format!(", the gap file continues it to entry {reach}");
+                let stored = if reach > index { stored.as_str() } else { "" };
+                Some(format!(
+                    "the snapshot ends at entry {index}{stored}, and the Raft log begins at entry \
+                     {first}"
+                ))
+            }
+            None if first > 1 => Some(format!(
+                "there is no usable snapshot, and the Raft log begins at entry {first}"
+            )),
+            None => Some(self.final_epoch(None)?).filter(|it| *it != Epoch::default()).map(|it| {
+                format!(
+                    "there is no snapshot of the database that was adopted at entry {}",
+                    it.entry
+                )
+            }),
+        };
+        Ok(Finding { unusable, problem: problem.map(|problem| format!("{problem}. {REMEDY}")) })
+    }
+
+    fn objection(&self, snapshot: &Manifest) -> Result<Option<String>, String> {
+        if !self.includes(snapshot.lineage, snapshot.start.index) {
+            return Ok(Some("it belongs to another lineage".to_owned()));
+        }
+        let epoch = self.final_epoch(Some(snapshot))?;
+        let is_candidate = snapshot.start.provenance == Provenance::Candidate;
+        Ok(if snapshot.is_valid_in(epoch) {
+            None
+        } else if is_candidate && snapshot.start.index >= epoch.entry {
+            Some("it was saved for an adoption that is not known to be committed".to_owned())
+        } else {
+            Some(format!("the database that was adopted at entry {} supersedes it", epoch.entry))
+        })
+    }
+
+    /// The database epoch after the last committed entry.
+    fn final_epoch(&self, snapshot: Option<&Manifest>) -> Result<Epoch, String> {
+        let (base, mut epoch) =
+            snapshot.map_or_else(Default::default, |it| (it.start.index, it.start.epoch));
+        epoch = epoch.max(self.survey.start.as_ref().map_or(epoch, |start| start.epoch));
+        let mut after = self.entries_after().max(base);
+        while after < self.commit() {
+            for entry in self.read(after)? {
+                after = LogIndex(entry.index);
+                epoch = control(&entry)?.map_or(epoch, |it| it.epoch_after(after, epoch));
+            }
+        }
+        Ok(epoch)
+    }
+
+    fn log_start(&self) -> LogIndex {
+        LogIndex(self.survey.first_index - 1)
+    }
+
+    fn includes(&self, lineage: u64, index: LogIndex) -> bool {
+        self.survey.membership.as_ref().is_some_and(|(own, _)| own.includes(lineage, index))
+    }
+}
+
+/// Whether the host's own files stand in for a snapshot, which the directory cannot confirm. Only a
+/// log that is compacted without a snapshot has a file `STATE` that names none.
+pub fn is_compacted_without_snapshot(group_directory: &Path, has_snapshot: bool) -> bool {
+    !has_snapshot && group_directory.join("STATE").exists()
+}
+
+/// The contents of a control entry, or `None` for any other entry.
+pub fn control(entry: &Entry) -> Result<Option<Control>, String> {
+    if entry.entry_type != EntryType::EntryNormal || entry.data.is_empty() {
+        return Ok(None);
+    }
+    let malformed = |error| format!("entry {} is malformed: {error}", entry.index);
+    match Payload::parse(&entry.data).map_err(malformed)? {
+        Payload::Control(body) => Control::decode(&body).map(Some).map_err(malformed),
+        Payload::Logs { .. } | Payload::Fragment { .. } => Ok(None),
+    }
+}
