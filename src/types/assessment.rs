@@ -21,6 +21,8 @@ pub struct Health {
     pub waits_for_disk: bool,
     /// It has stepped down because its entries did not arrive, and has received none since.
     pub has_faulty_link: bool,
+    /// A checksum of the voters that it would have after a restart; 0 while that is changing.
+    pub stored_voters: u32,
 }
 
 /// How a member follows the leader's Raft log.
@@ -28,7 +30,7 @@ pub struct Health {
 pub enum Replication {
     /// It has what was committed a moment ago.
     Current,
-    /// It is further behind.
+    /// It is further behind, or has not stored that the last change of voters is committed.
     Behind,
     /// It lacks entries, and has stopped acknowledging them.
     Stopped,

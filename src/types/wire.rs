@@ -368,9 +368,11 @@ impl Encoder {
                     w.tail.put_u64_le(credit.bytes);
                     w.tail.put_u64_le(credit.received.0);
                 }
-                if let Some(Health { database, is_unrecoverable, has_stuck_callbacks, waits_for_disk, has_faulty_link }) = report.health {
+                if let Some(health) = report.health {
+                    let Health { database, is_unrecoverable, has_stuck_callbacks, waits_for_disk, has_faulty_link, .. } = health;
                     w.tail.put_u8(database as u8);
                     w.tail.put_slice(&[is_unrecoverable, has_stuck_callbacks, waits_for_disk, has_faulty_link].map(u8::from));
+                    w.tail.put_u32_le(health.stored_voters);
                 }
             }
             PeerMessage::Prefer(wish) => {
@@ -438,6 +440,7 @@ impl Reader {
             has_stuck_callbacks: self.flag()?,
             waits_for_disk: self.flag()?,
             has_faulty_link: self.flag()?,
+            stored_voters: self.u32()?,
         })
     }
 

@@ -37,11 +37,13 @@ fn commit_and_stop(layout: &Layout, execution: Execution) {
     let (replicas, outcome) = start_with_early_log(layout, execution, "old", LONG);
     assert_eq!(outcome.map(|applied| applied.slot), Ok(1));
     replicas.iter().for_each(|replica| assert_eq!(replica.read(0), ["old"]));
-    // Two replicas can bootstrap a shard, but it survives a wipe only once the third votes.
-    replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
-    // A later entry makes each replica store that the last promotion is committed.
-    replicas[0].write(1, "later").unwrap();
-    replicas.iter().for_each(|replica| drop(replica.read(1)));
+    // Two replicas can bootstrap a shard, but it survives a wipe only once the others have stored
+    // that the third votes. The failure tolerance says when that is so.
+    eventually(|| {
+        let status: serde_json::Value =
+            serde_json::from_str(&replicas[0].shard.status_json()).unwrap();
+        (status["assessment"]["failure_tolerance"] == 1).then_some(()).ok_or(status)
+    });
     shut_down_all(&replicas);
 }
 

@@ -155,6 +155,8 @@ impl Followers<'_> {
             let outgoing = &node.log().conf_state().voters_outgoing;
             node.has_voter(member) && (outgoing.is_empty() || outgoing.contains(&member.get()))
         };
+        // With earlier voters, it could wait for the vote of a replica that is lost.
+        let lacks_voters = |health: Health| health.stored_voters != node.voters_checksum();
         let own = VoterFacts {
             process,
             is_configured: view.config.voters.contains(&process)
@@ -164,6 +166,8 @@ impl Followers<'_> {
             votes: votes(node.id()),
             replication: if self.has_stalled_disk {
                 Replication::Stopped
+            } else if lacks_voters(self.health) {
+                Replication::Behind
             } else {
                 Replication::Current
             },
@@ -193,7 +197,12 @@ impl Followers<'_> {
             votes: member.is_some_and(votes),
             replication: match peer.report {
                 Some(_) if !member.is_some_and(|it| node.has_outrun(it)) => {
-                    peer.progress.replication(view.election_ms, view.now)
+                    match peer.progress.replication(view.election_ms, view.now) {
+                        Replication::Current if report.health.is_some_and(lacks_voters) => {
+                            Replication::Behind
+                        }
+                        replication => replication,
+                    }
                 }
                 _ => Replication::Behind,
             },

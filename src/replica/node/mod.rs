@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use protobuf::Message as _;
-use raft::eraftpb::{ConfChangeV2, Entry, EntryType, HardState, Message, MessageType};
+use raft::eraftpb::{ConfChangeV2, ConfState, Entry, EntryType, HardState, Message, MessageType};
 use raft::{Config, ProgressState, RawNode, Ready, SnapshotStatus, SoftState, StateRole, Storage as _};
 
 use crate::ids::{Level, LogIndex, MemberId, ProcessId, Term};
 use crate::storage::memory::{MemoryLog, Unread};
+use crate::types::checksum::crc32c;
 use crate::types::snapshot::Spill;
 
 use super::config::{Limits, Timing, MESSAGE_BYTES_MAX};
@@ -63,6 +64,13 @@ impl Awaiting {
     }
 }
 
+/// Never 0. raft-rs lists the voters in any order.
+fn voters_checksum(conf: &ConfState) -> u32 {
+        let sorted = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>().into_iter().chain([0]);
+    let bytes: Vec<u8> = sorted(&conf.voters).chain(sorted(&conf.voters_outgoing)).flat_map(u64::to_le_bytes).collect();
+    crc32c(&bytes).max(1)
+}
+
 fn acknowledges(message: &Message) -> bool {
     message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject
 }
@@ -94,6 +102,8 @@ pub struct Node {
     /// A commit index that no write has carried to the disk yet. Nothing is acknowledged by it, so it goes
     /// with the next entries, or with the next tick.
     unwritten_commit: Option<HardState>,
+    /// The [`voters_checksum`] that the commit index on disk leads to, and the write that synced it.
+    written_voters: (u32, u64),
     /// Entries were committed whose commitment waits for the next append.
     commit_waits: bool,
     /// What members had acknowledged to this leader before their present run began: member to term and index.
@@ -167,6 +177,7 @@ impl Node {
         let members = Members::new(&lineage);
         Ok(Self {
             passed: (raw.raft.soft_state(), raw.raft.hard_state()),
+            written_voters: (voters_checksum(raw.store().conf_state()), 0),
             raw,
             lineage,
             id,
@@ -694,14 +705,32 @@ impl Node {
         Some(Write { id: self.last_write, hard_state, entries, must_sync, ..Write::default() })
     }
 
-    /// The commit index, when no write has carried it. It spares a restart that finds no leader the wait.
+        /// The commit index, when no write has carried it. It spares a restart that finds no leader the wait.
+    /// It is synced after a change of voters, because a restart applies only the changes that it covers.
     pub fn commit_write(&mut self) -> Option<Write> {
-        let hard_state = Some(self.unwritten_commit.take()?);
+        let (voters, unwritten) = (self.voters_checksum(), self.unwritten_commit.take());
+        let must_sync = self.durable && voters != self.written_voters.0;
+        let hard_state = Some(unwritten.or_else(|| must_sync.then(|| self.log().hard_state().clone()))?);
         self.last_write += 1;
-        Some(Write { id: self.last_write, hard_state, ..Write::default() })
+        if must_sync {
+            self.written_voters = (voters, self.last_write);
+        }
+        Some(Write { id: self.last_write, hard_state, must_sync, ..Write::default() })
     }
 
-    /// A place behind which the log on disk can be cut one day: behind `start`, as far as this member has committed. `None` where
+    /// Identifies the current voters.
+    pub fn voters_checksum(&self) -> u32 {
+        voters_checksum(self.log().conf_state())
+    }
+
+    /// The same once a restart would find these voters, and 0 until then.
+    pub fn stored_voters(&self) -> u32 {
+        let (voters, (written, write)) = (self.voters_checksum(), self.written_voters);
+        let is_stored = !self.durable || written == voters && self.has_written(write);
+        if is_stored { voters } else { 0 }
+    }
+
+/// A place behind which the log on disk can be cut one day: behind `start`, as far as this member has committed. `None` where
     /// more than `bytes_max` would have to be written again.
     pub fn checkpoint(&mut self, start: LogStart, bytes_max: usize) -> Option<Write> {
         let log = self.log();

@@ -27,7 +27,8 @@ pub struct Reporter {
     report_at: Time,
     delivered: LogIndex,
     granted_no_credit: bool,
-    was_unrecoverable: bool,
+    /// The parts of its health that change whether the leader counts on this member.
+    counted_by: (bool, u32),
 }
 
 impl Reporter {
@@ -37,7 +38,7 @@ impl Reporter {
             report_at: now,
             delivered: LogIndex(0),
             granted_no_credit: false,
-            was_unrecoverable: false,
+            counted_by: (false, 0),
         }
     }
 
@@ -64,15 +65,15 @@ impl Reporter {
             && delivered > self.delivered;
         let credit = credit(node, dispatcher, own, view);
         let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
+        let counted_by = (own.health.is_unrecoverable, own.health.stored_voters);
         let is_urgent = frees_memory
             || grants_no_credit != self.granted_no_credit
-            || own.health.is_unrecoverable != self.was_unrecoverable;
+            || counted_by != self.counted_by;
         if !is_urgent && view.ms_since(self.report_at) < view.config.timing.heartbeat_ms {
             return Vec::new();
         }
         (self.report_at, self.delivered) = (view.now, delivered);
-        (self.granted_no_credit, self.was_unrecoverable) =
-            (grants_no_credit, own.health.is_unrecoverable);
+        (self.granted_no_credit, self.counted_by) = (grants_no_credit, counted_by);
         let health = (level_with_leader(node, view) >= Some(Level::HEALTH)).then_some(own.health);
         // An earlier release knows only one reason not to transfer leadership to a member.
         let is_sick = own.health.has_stuck_callbacks || own.health.has_faulty_link;

@@ -23,6 +23,7 @@ impl Replica {
             has_stuck_callbacks: self.has_stuck_log_callback() || policy.saver.is_hung(view.now),
             waits_for_disk: self.node().is_some_and(|node| !node.is_written()),
             has_faulty_link: self.links.is_suspected(),
+            stored_voters: self.node().map_or(0, Node::stored_voters),
         }
     }
 
