@@ -85,6 +85,10 @@ impl Plan {
         Self { storage, ..self }
     }
 
+    pub fn is_on_disk(&self) -> bool {
+        self.storage == Storage::Disk
+    }
+
     /// Writes the names of the emulated hosts into the shard's file, instead of their addresses.
     pub fn host_names(self) -> Self {
         Self { has_host_names: true, ..self }
@@ -367,14 +371,20 @@ impl Shard {
 
     /// Runs `mako-raft status` on the machine of the first replica.
     pub fn status(&self) -> Status {
-        Status::from_output(&self.try_tool(0, "status -f shard.yml --json"))
+        Status::from_output(self.try_tool(0, "status -f shard.yml"))
     }
 
     /// Waits until `mako-raft status` exits with 0, which is the gate of every procedure.
     #[track_caller]
     pub fn await_status(&self) -> Status {
+        let mut reported = Instant::now();
         self.wait_for("mako-raft status to exit with 0", || {
-            Some(self.status()).filter(Status::is_ok)
+            let status = self.status();
+            if reported.elapsed() >= Duration::from_secs(10) {
+                self.say(&format!("waiting for the status: {}", status.verdict().trim_end()));
+                reported = Instant::now();
+            }
+            status.is_ok().then_some(status)
         })
     }
 

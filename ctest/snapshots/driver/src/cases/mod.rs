@@ -21,7 +21,7 @@ mod leadership;
 pub mod membership;
 mod network;
 mod operator;
-mod rebuilds;
+pub mod rebuilds;
 mod slow_members;
 mod stalls;
 mod tls;

@@ -1,11 +1,13 @@
 //! A replica that is rebuilt from a snapshot recovers promptly, and can then rebuild the others.
 
+use std::fs;
 use std::time::{Duration, Instant};
 
 use crate::shard::{Plan, Shard};
 
 cases! {
     two_replaced_disks_keep_every_log_after_the_third_is_lost,
+    a_gap_in_a_data_directory_is_reported_and_closed,
     a_follower_with_an_outdated_snapshot_recovers_as_fast_as_a_wiped_one,
     the_recovery_in_the_demo_is_prompt,
 }
@@ -13,18 +15,35 @@ cases! {
 /// Allows for a busy machine, and rules out waiting for a timeout of 5 s or more.
 const ALLOWANCE: Duration = Duration::from_secs(4);
 
-/// Continues with logs that are too small to cause a checkpoint, and makes saves slow. The stored
+/// The file with the entries between the snapshot and the Raft log.
+const GAP_FILE: &str = "state-entries";
+
+/// Continues with a light load, slow saves, and no checkpoint that would call for one. The stored
 /// snapshots then stay older than the start of any rebuilt Raft log.
-fn outrun_the_snapshots(shard: &mut Shard) {
+pub fn outrun_the_snapshots(shard: &mut Shard) {
     shard.converge();
-    shard.set_knobs("log_bytes=100");
-    shard.wait("the last snapshot operation", || {
-        let is_idle = |progress| progress == serde_json::json!([]);
-        shard.up().all(|replica| is_idle(replica.status("/snapshot/progress")))
-    });
-    shard.set_knobs("save_ms=20000");
-    shard.tell_all("rate=20");
-    shard.await_commits(1_000);
+    shard.set("log_disk_bytes", "32MiB");
+    shard.restart_all();
+    shard.await_status();
+    for i in shard.all() {
+        shard.tool(i, &format!("snapshot -f shard.yml -P {}", shard[i].name()), 0);
+    }
+    shard.set_knobs("save_ms=20000 log_bytes=100");
+    shard.start_load();
+    shard.await_commits(10_000);
+}
+
+/// Checks that the directory of the stopped replica has a gap, and that starting it closes the gap.
+pub fn close_gap(shard: &mut Shard, i: usize) {
+    let directory = format!("{}.data", shard[i].name());
+    let verify = format!("log verify {directory}");
+    for command in [&verify, &format!("backup -r {directory} -o backup")] {
+        let report = shard.tool(i, command, 1);
+        assert!(report.contains("the Raft log begins at entry"), "{report}");
+    }
+    shard.start(i);
+    shard.await_status();
+    shard.tool(i, &verify, 0);
 }
 
 fn two_replaced_disks_keep_every_log_after_the_third_is_lost(plan: Plan) {
@@ -37,10 +56,33 @@ fn two_replaced_disks_keep_every_log_after_the_third_is_lost(plan: Plan) {
         assert_eq!(shard.await_status().failure_tolerance(), 1);
         shard.say(&format!("the disk of {} is replaced", shard[i].name()));
     }
-    let committed = shard[leader].get("logs");
+    for i in [first, second] {
+        assert!(!shard[i].files(GAP_FILE).is_empty(), "it waited for a save instead");
+    }
+    lose_the_disk_of(&mut shard, leader);
+}
+
+/// Restarts the whole shard, which must then have all logs without that replica's directory.
+pub fn lose_the_disk_of(shard: &mut Shard, i: usize) {
+    let committed = shard[i].get("logs");
     shard.set_knobs("save_ms=50");
-    shard.restart_all_without_disks(&[leader]);
-    assert!(shard.converge() >= committed, "committed logs were lost");
+    shard.restart_all_without_disks(&[i]);
+    shard.converge();
+    assert!(shard[shard.leader()].get("inherited_logs") >= committed, "committed logs were lost");
+}
+
+fn a_gap_in_a_data_directory_is_reported_and_closed(plan: Plan) {
+    let mut shard = plan.set("election_ms", "1000").start_compacted();
+    outrun_the_snapshots(&mut shard);
+    let [_, _, follower] = shard.roles();
+    shard[follower].wipe();
+    shard.start(follower);
+    shard.await_status();
+    shard[follower].kill();
+    // Without this file, the directory is as version 0.2.0 leaves it after a rebuild.
+    fs::remove_file(shard[follower].files(GAP_FILE).first().expect("a gap file")).unwrap();
+    close_gap(&mut shard, follower);
+    shard.converge();
 }
 
 fn a_follower_with_an_outdated_snapshot_recovers_as_fast_as_a_wiped_one(plan: Plan) {

@@ -24,7 +24,7 @@ fn a_shard_with_slow_callbacks_that_keep_up_is_never_degraded(plan: Plan) {
         assert_eq!(status["health"], "healthy", "sample {samples}: {}", status["problems"]);
         if samples % 10 == 0 {
             let status = shard.status();
-            assert!(status.is_ok(), "sample {samples}: {}", status.problem());
+            assert!(status.is_ok(), "sample {samples}: {}", status.verdict());
         }
         samples += 1;
         // Evenly, so that the samples fall into every phase of a log's replay.
@@ -70,8 +70,9 @@ fn the_log_on_disk_is_not_retained_for_a_hung_follower(plan: Plan) {
     shard.tell_all("rate=40");
     shard
         .wait("small logs", || [leader, healthy].iter().all(|&i| shard[i].disk_bytes() < 24 * MIB));
-    let status = shard.wait_for("a problem", || Some(shard.status()).filter(|it| !it.is_ok()));
-    assert!(status.problem().contains(shard[hung].name()), "{}", status.problem());
+    let problem = format!("{} has a callback that does not return", shard[hung].name());
+    shard.wait("the status to name the follower", || shard.status().verdict().contains(&problem));
+    assert!(!shard.status().is_ok());
 
     shard[hung].tell("hold_apply=0");
     shard.converge();

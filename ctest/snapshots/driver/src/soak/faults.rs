@@ -157,7 +157,7 @@ impl Soak {
             }
             Fault::KillAll => self.shard.restart_all(),
             Fault::KillAllAndLoseDisks => {
-                let count = self.shard.status().failure_tolerance() as usize;
+                let count = self.shard.status().failure_tolerance();
                 let lost: Vec<_> = self.shard.all().cycle().skip(victim).take(count).collect();
                 self.shard.say(&format!("losing {count} of the disks"));
                 self.shard.restart_all_without_disks(&lost);

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::cases::rebuilds::{close_gap, lose_the_disk_of, outrun_the_snapshots};
 use crate::shard::{Plan, Shard, MIB};
 
 /// An earlier release.
@@ -20,7 +21,15 @@ impl<'a> Release<'a> {
     }
 }
 
-pub fn run(plan: Plan, Release { host: old, level }: Release, new: &Path) {
+pub fn run(plan: Plan, old: Release, new: &Path) {
+    roll(plan.clone(), old, new);
+    if plan.is_on_disk() && old.level == "5" {
+        upgrade_directories_with_gaps(plan, old, new);
+    }
+    println!("passed: after every step the databases were equal");
+}
+
+fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     // The release with level 2 must finish a transfer before the log in memory has turned over.
     let plan = plan.set("log_memory_bytes", "8MiB").rate(80).knobs("parts=2 ballast=1000000");
     let mut shard = plan.host(old).start_compacted();
@@ -48,7 +57,39 @@ pub fn run(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     }
     let [leader, _, _] = shard.roles();
     rebuild(&mut shard, leader, "was wiped and loaded a snapshot");
-    println!("passed: after every step all replicas compacted, and the databases were equal");
+}
+
+/// Version 0.2.0 leaves a gap between the snapshot and the Raft log of a replica that it rebuilds.
+fn upgrade_directories_with_gaps(plan: Plan, old: Release, new: &Path) {
+    let mut shard = plan.host(old.host).start_compacted();
+    outrun_the_snapshots(&mut shard);
+    let [leader, followers @ ..] = shard.roles();
+    for i in followers {
+        shard.use_version(old.host, None);
+        shard[i].wipe();
+        shard.start(i);
+        shard.wait("the load", || shard[i].get("loads") > 0 && shard[i].get("complete") == 1);
+        shard.await_voters();
+        shard[i].kill();
+        shard.use_version(new, Some(old.level));
+        close_gap(&mut shard, i);
+        shard.say(&format!("{} was upgraded with a gap, and has closed it", shard[i].name()));
+    }
+    lose_the_disk_of(&mut shard, leader);
+    shard.say("all logs have survived a restart without the third disk");
+
+    shard.use_version(old.host, None);
+    shard.set("log_disk_bytes", "2MiB");
+    shard.set_knobs("log_bytes=16384");
+    for i in shard.roles().into_iter().rev() {
+        shard[i].shut_down();
+        shard.start(i);
+        shard.await_status();
+    }
+    shard.start_load();
+    shard.await_compaction();
+    let logs = shard.converge();
+    shard.say(&format!("all replicas were rolled back with their directories; {logs} logs"));
 }
 
 fn replace(shard: &mut Shard, i: usize, event: &str) {

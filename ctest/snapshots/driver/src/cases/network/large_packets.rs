@@ -14,7 +14,7 @@ cases! {
 
 fn start(plan: Plan) -> (Shard, Firewall) {
     let firewall = Firewall::install(&network());
-    let plan = plan.tls().set("election_ms", "1000").rate(3).knobs("log_bytes=286000");
+    let plan = plan.tls().set("election_ms", "750").rate(3).knobs("log_bytes=286000");
     let shard = plan.start();
     shard.await_commits(MIB);
     shard.await_status();
@@ -36,7 +36,7 @@ fn the_status_names_a_follower_that_receives_no_large_packets(plan: Plan) {
     shard.wait("the status to name the follower", || {
         let status = shard.status();
         assert!(!status.is_ok() || status.failure_tolerance() == 1, "it exits with 0 regardless");
-        status.problem().contains(shard[follower].name())
+        !status.is_ok() && status.verdict().contains(shard[follower].name())
     });
     shard.say("the status names the follower");
     // Long enough for the link to be reset and to connect again.
