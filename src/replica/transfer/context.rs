@@ -82,6 +82,8 @@ pub struct Follower {
     pub report: Option<Report>,
     /// It has delivered what was committed a moment ago.
     pub keeps_delivering: bool,
+    /// The same for its Raft log. Its link may drop large entries while it is only a few behind.
+    pub keeps_appending: bool,
     /// Its delivery is behind because of a save or a load.
     pub has_backlog: bool,
     /// The leader's host has been paused for a transfer to this follower.

@@ -29,6 +29,8 @@ pub fn followers(
             is_outrun: node.has_outrun(member),
             report: peer.report,
             keeps_delivering: peer.report.is_some_and(|report| keeps_up(report.delivered)),
+            keeps_appending: node.matched(member) >= node.commit_index()
+                || keeps_up(node.matched(member)),
             has_backlog: advert.is_some_and(|advert| advert.holds_backlog()),
             is_paused_for: snapshots.is_pausing_for(process),
         })

@@ -47,6 +47,7 @@ fn successors(view: &View) -> impl Iterator<Item = Successor<'_>> {
         // A pausing host submits its batches, which the last report cannot cover yet.
         let is_caught_up = follower.is_paused_for
             || report.delivered.0.saturating_add(CAUGHT_UP_ENTRIES) >= view.commit.0
+                && follower.keeps_appending
             || follower.keeps_delivering;
         Some(Successor { follower, report, is_caught_up })
     })

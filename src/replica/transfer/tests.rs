@@ -22,6 +22,7 @@ fn view() -> View {
         is_outrun: false,
         report: Some(Report { delivered: LAST, ..Report::default() }),
         keeps_delivering: false,
+        keeps_appending: true,
         has_backlog: false,
         is_paused_for: false,
     };
@@ -81,13 +82,14 @@ fn the_target_is_called_only_when_everything_is_committed_and_it_has_the_whole_l
 
 #[test]
 fn a_preferred_leader_that_is_not_ready_is_not_chosen() {
-    let changes: [fn(&mut Follower); 6] = [
+    let changes: [fn(&mut Follower); 7] = [
         |it| it.is_voter = false,
         |it| it.heard = None,
         |it| it.is_shutting_down = true,
         |it| it.report = None,
         |it| report(it).is_witness = true,
         |it| report(it).delivered = LogIndex(1),
+        |it| it.keeps_appending = false,
     ];
     for change in changes {
         let mut view = view();
