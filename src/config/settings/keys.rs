@@ -108,7 +108,7 @@ pub const KEYS: &[Key] = &[
         name: "slow_member_ms",
         default: "5000",
         about: "How long submitters wait for a silent or slow member while the Raft log in memory is full. After that the log \
-                is compacted anyway, and the member may become a witness.",
+                is compacted anyway, and the member may become a witness. A callback that takes this long counts as stuck.",
         kind: Kind::Time { min: 100, max: 24 * HOUR_MS, field: |settings| &mut settings.slow_member_ms },
     },
     Key {

@@ -631,10 +631,10 @@ impl Snapshots {
         {
             self.catalog.mark_used(view);
         }
-        let is_obsolete = !view.compacts_by_snapshot
-            && !(view.is_durable && self.policy().has_restart_point(view))
-            && !self.catalog.is_usable(view)
-            && self.catalog.ms_since_used(view) >= UNUSED_MS;
+        let is_useful = view.compacts_by_snapshot
+            || view.is_durable && self.policy().has_restart_point(view)
+            || self.catalog.is_usable(view);
+        let is_obsolete = !is_useful && self.catalog.ms_since_used(view) >= UNUSED_MS;
 
         // With a commit under way, the store would discard the new snapshot instead.
         let is_writing = !self.saver.is_idle() || self.receiver.is_active();

@@ -45,10 +45,11 @@ pub fn report(
 pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     let (database, own) = (policy.database, policy.advert(view));
     let is_needed = own.need.is_some() || policy.sources.any(|advert| advert.need.is_some());
-    let is_adopting = policy.adoption.is_some()
+    let is_under_way = policy.adoption.is_some()
+        || own.saving.is_some()
         || policy.pending_adoption().is_some()
         || policy.sources.any(|its| its.saving.is_some());
-    let is_stuck = is_needed && !is_adopting && view.leader.is_some() && !policy.has_saver(view);
+    let is_stuck = is_needed && !is_under_way && view.leader.is_some() && !policy.has_saver(view);
     let is_clean = |advert: &Advert| advert.database == DatabaseState::Clean;
     let is_any_clean = is_clean(&own) || policy.sources.any(is_clean);
     Some(match own.database {
