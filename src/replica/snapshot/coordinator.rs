@@ -538,7 +538,14 @@ impl Snapshots {
     fn poll_adoption(&mut self, view: &View) {
         let save_failure = self.saver.take_failure();
         let is_free = self.policy().is_free(view);
-        let is_obsolete = self.adoption.as_ref().is_some_and(|it| it.candidate().is_some())
+        // A peer offers the candidate as its snapshot once it has applied the adoption, which this
+        // replica may not have done yet.
+        let is_committed = |id| self.sources.any(|advert| advert.snapshot == Some(id));
+        let is_obsolete = self
+            .adoption
+            .as_ref()
+            .and_then(Adoption::candidate)
+            .is_some_and(|id| !is_committed(id))
             && self.policy().has_clean_peer(view);
         let Some(adoption) = &mut self.adoption else { return };
         if !self.sender.is_idle() {
