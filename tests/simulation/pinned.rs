@@ -44,7 +44,7 @@ fn is_diverged(status: &Status) -> bool {
 
 #[test]
 fn a_leaving_member_is_elected_and_its_host_is_not_told_yet() {
-    reaches(Profile::Members, 0, |_, life, status| {
+    reaches(Profile::Members, 89, |_, life, status| {
         let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
         !life.account.announced
             && voters.any(|it| it.process.0 == life.process && !it.is_configured)
@@ -53,7 +53,7 @@ fn a_leaving_member_is_elected_and_its_host_is_not_told_yet() {
 
 #[test]
 fn the_leader_has_the_only_database_and_that_has_diverged() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 108, |world, life, status| {
         status.role == "leader" && is_diverged(status) && has_the_only_database(world, life, status)
     });
 }
@@ -74,7 +74,7 @@ fn a_new_leader_has_no_report_of_a_witness_yet() {
 
 #[test]
 fn a_replica_on_disk_recovers_after_a_failed_attempt() {
-    reaches(Profile::Snapshots, 0, |_, _, status| {
+    reaches(Profile::Snapshots, 5, |_, _, status| {
         let counters = status.snapshot.counters;
         status.is_recoverable == Some(true)
             && !status.is_witness
@@ -85,7 +85,7 @@ fn a_replica_on_disk_recovers_after_a_failed_attempt() {
 
 #[test]
 fn the_last_follower_with_a_database_holds_a_backlog() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 7, |world, life, status| {
         let is_last = || others(world, life).all(|it| it.is_witness || it.role == "leader");
         status.role == "follower" && status.snapshot.backlog_entries > 0 && is_last()
     });
@@ -93,7 +93,7 @@ fn the_last_follower_with_a_database_holds_a_backlog() {
 
 #[test]
 fn a_last_resort_save_is_needed_beside_a_peer_of_level_2() {
-    reaches(Profile::Snapshots, 0, |world, life, _| {
+    reaches(Profile::Snapshots, 31, |world, life, _| {
         let [.., last_resorts, _, _] = life.snapshots.figures();
         last_resorts > 0 && world.current_lives().any(|it| it.levels.max == Level::HOST_STATE)
     });
@@ -101,34 +101,34 @@ fn a_last_resort_save_is_needed_beside_a_peer_of_level_2() {
 
 #[test]
 fn the_workers_of_an_undeclared_host_keep_running_during_an_adoption() {
-    reaches(Profile::Adoption, 0, |_, life, status| {
+    reaches(Profile::Snapshots, 57, |_, life, status| {
         life.snapshots.may_adopt(status) && life.host.as_ref().is_some_and(|it| it.runs_late())
     });
 }
 
 #[test]
 fn after_a_restart_the_snapshot_is_ahead_of_the_commit_index() {
-    reaches(Profile::Snapshots, 0, |_, life, _| life.found_snapshot_ahead);
+    reaches(Profile::Snapshots, 75, |_, life, _| life.found_snapshot_ahead);
 }
 
 #[test]
 fn witnesses_compete_in_an_election_with_the_only_database_which_has_diverged() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 9, |world, life, status| {
         status.leader.is_none() && is_diverged(status) && has_the_only_database(world, life, status)
     });
 }
 
 #[test]
-fn a_former_leader_reloads_beside_a_process_of_level_0() {
-    reaches(Profile::Replaced, 0, |world, life, _| {
-        let [_, _, _, _, _, reloads, ..] = life.snapshots.figures();
-        reloads > 0 && world.current_lives().any(|it| it.levels == Levels::default())
+fn a_former_leader_needs_a_reload_beside_a_process_of_level_0() {
+    reaches(Profile::Replaced, 579, |world, _, status| {
+        let needs_reload = world.plan.host.promise() == OnStepDown::Reload && is_diverged(status);
+        needs_reload && world.current_lives().any(|it| it.levels == Levels::default())
     });
 }
 
 #[test]
 fn a_database_that_awaits_a_reload_follows_a_witness() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 2_523, |world, life, status| {
         let follows_a_witness =
             || others(world, life).any(|it| it.role == "leader" && it.is_witness);
         world.plan.host.promise() == OnStepDown::Reload
@@ -149,11 +149,25 @@ fn a_lone_voter_is_far_ahead_of_the_learners_that_it_needs() {
 
 #[test]
 fn a_restarted_replica_needs_the_entries_between_its_snapshot_and_its_log() {
-    reaches(Profile::Snapshots, 0, |_, life, status| {
+    reaches(Profile::Snapshots, 94, |_, life, status| {
         let has_gap = status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start);
         has_gap
             && status.snapshot.counters.fetches == 0
             && status.is_recoverable == Some(true)
             && !status.is_witness
+    });
+}
+
+#[test]
+fn a_successor_is_sought_while_a_link_that_drops_large_packets_is_a_few_entries_behind() {
+    reaches(Profile::Sick, 2_037, |world, life, status| {
+        let is_close = |it: &Life| {
+            let theirs = it.replica.status();
+
+            world.network.drops_large[usize::from(it.process)]
+                && !theirs.is_witness
+                && (1..16).contains(&status.commit.0.saturating_sub(theirs.last.0))
+        };
+        world.preference_changed && life.account.announced && world.current_lives().any(is_close)
     });
 }

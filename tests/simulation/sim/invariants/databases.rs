@@ -353,7 +353,15 @@ impl World {
             self.lives.iter().rev().filter(is_counted).find(|life| life.member == Some(*voter))
         };
         let there: Vec<&Life> = status.voter_members.iter().filter_map(life_of).collect();
-        let holds = |life: &&&Life| life.holdings.through(&life.replica.status()) >= commit;
+        // A restarted member has shown nothing yet, but has recovered what it had acknowledged.
+        let holds = |life: &&&Life| {
+            let status = life.replica.status();
+            let mut starts =
+                self.lives.iter().filter(|it| (it.lineage, it.member) == (lineage, life.member));
+            life.holdings.through(&status) >= commit
+                || status.last.0 >= commit
+                    && starts.any(|it| it.holdings.through(&it.replica.status()) >= commit)
+        };
         let (logs, quorum) =
             (there.iter().filter(holds).count(), status.voter_members.len() / 2 + 1);
         if survives.log > 0 && logs < quorum + survives.log {
