@@ -54,9 +54,6 @@ fn two_replaced_disks_keep_every_log_after_the_third_is_lost(plan: Plan) {
         shard[i].wipe();
         shard.start(i);
         assert_eq!(shard.await_status().failure_tolerance(), 1);
-        shard.say(&format!("the disk of {} is replaced", shard[i].name()));
-    }
-    for i in [first, second] {
         assert!(!shard[i].files(GAP_FILE).is_empty(), "it waited for a save instead");
     }
     lose_the_disk_of(&mut shard, leader);
@@ -74,7 +71,7 @@ pub fn lose_the_disk_of(shard: &mut Shard, i: usize) {
 fn a_gap_in_a_data_directory_is_reported_and_closed(plan: Plan) {
     let mut shard = plan.set("election_ms", "1000").start_compacted();
     outrun_the_snapshots(&mut shard);
-    let [_, _, follower] = shard.roles();
+    let [leader, _, follower] = shard.roles();
     shard[follower].wipe();
     shard.start(follower);
     shard.await_status();
@@ -82,7 +79,7 @@ fn a_gap_in_a_data_directory_is_reported_and_closed(plan: Plan) {
     // Without this file, the directory is as version 0.2.0 leaves it after a rebuild.
     fs::remove_file(shard[follower].files(GAP_FILE).first().expect("a gap file")).unwrap();
     close_gap(&mut shard, follower);
-    shard.converge();
+    lose_the_disk_of(&mut shard, leader);
 }
 
 fn a_follower_with_an_outdated_snapshot_recovers_as_fast_as_a_wiped_one(plan: Plan) {
