@@ -236,6 +236,11 @@ fn obey(world: &mut World, words: &[&str]) -> Result<Vec<String>, String> {
             let ms: u64 = ms.parse().map_err(|_| format!("{ms} is no number"))?;
             world.processes[process(who)? as usize].disk_delay_us = ms * 1_000;
         }
+        ["slow", "the", "clock", "of", who, times, "times"] => {
+            let times: u64 = times.parse().map_err(|_| format!("{times} is no number"))?;
+            let now = world.now();
+            world.lives_mut(life(world, who)?).clock.set_pace(now, 1_000_000 / times.max(1));
+        }
         ["stop", who] => {
             let target = life(world, who)?;
             world.pause(target, FOREVER_US);
