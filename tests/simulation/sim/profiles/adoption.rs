@@ -27,9 +27,11 @@ impl World {
 
         self.kill(followers[0], "away during the adoption");
         self.kill(followers[1], "crash");
-        self.processes[usize::from(witness)]
-            .disk
-            .damage_snapshot(Damage::Zeroed, &mut self.host_random);
+        // An intact snapshot on either replica would be a source, and the adoption would be refused.
+        for process in [witness, self.lives[adopter].process] {
+            let disk = &mut self.processes[usize::from(process)].disk;
+            disk.damage_snapshot(Damage::Zeroed, &mut self.host_random);
+        }
         self.start(witness)?;
         let life = &mut self.lives[adopter];
         life.execute(0, 40);
