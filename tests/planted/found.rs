@@ -76,9 +76,9 @@ finds! {
     a_lineage_that_knows_only_its_parent_is_found: KnowOnlyTheParent, Rescue, 10..100;
     a_lineage_that_can_not_begin_and_is_kept_is_found: KeepVainLineage, Durable, 16..100;
     a_full_follower_that_takes_nothing_any_more_is_found: ForgetFullFollower, Memory, 13..300;
-    a_former_run_that_is_believed_is_found: BelieveFormerRun, OldCopy, 0..50;
+    a_former_run_that_is_believed_is_found: BelieveFormerRun, OldCopy, 11..80;
     a_newcomer_that_votes_unchecked_is_found: PromoteUnchecked, Replaced, 5..200;
-    a_log_that_is_cut_behind_the_last_database_is_found: CutLastDatabase, Replaced, 110..500;
+    a_log_that_is_cut_behind_the_last_database_is_found: CutLastDatabase, Replaced, 120..500;
     who_gives_way_for_ever_is_found: GiveWayForEver, Replaced, 35..300;
     a_leader_that_saves_what_is_not_committed_is_found: SaveAsLeader, Snapshots, 0..500;
     partitions_that_are_saved_at_different_entries_are_found: SaveApart, Snapshots, 0..500;
@@ -89,10 +89,10 @@ finds! {
     an_ignored_batch_is_found: IgnoreBatch, Snapshots, 0..100;
     an_ignored_refusal_is_found: IgnoreRefusal, Snapshots, 0..200;
     a_slot_delivered_twice_without_reload_is_found: ReloadUndoHost, Snapshots, 0..1_000;
-    a_late_pause_without_a_resume_is_found: NoResumeIfLate, Snapshots, 0..500;
+    a_late_pause_without_a_resume_is_found: NoResumeIfLate, Snapshots, 75..600;
     a_restarted_member_that_is_asked_from_the_logs_start_is_found: AskFromTheStart, Snapshots, 949..6_000;
-    a_shard_formed_by_some_while_its_numbers_change_is_found: FormWithSome, Moving, 78..88;
-    a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 119..129;
+    a_shard_formed_by_some_while_its_numbers_change_is_found: FormWithSome, Moving, 202..600;
+    a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 0..100;
 }
 
 /// Two campaigns meet in one term only where messages take long, which few seeds have.

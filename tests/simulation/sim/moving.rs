@@ -176,6 +176,20 @@ impl World {
         }
     }
 
+    /// The leader removes a member that its files no longer name.
+    pub(super) fn check_removal(&self, leader: LifeId) -> Checked {
+        let (life, connected) = (&self.lives[leader], self.status(leader).connected);
+        let is_away =
+            |&process: &u16| process != life.process && !connected.contains(&ProcessId(process));
+        match (0..self.files.0[life.edition]).find(is_away) {
+            Some(away) => Violation::new(
+                "a member is removed only while all that remain are connected",
+                format!("p{away} is not"),
+            ),
+            None => Ok(()),
+        }
+    }
+
     /// After the faults: the operator goes on until all have the new files.
     pub(super) fn finish_moves(&mut self) -> Checked {
         let until_us = self.now() + MOVE_US_MAX;

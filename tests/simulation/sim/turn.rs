@@ -216,6 +216,9 @@ impl World {
             Output::Members(table) => return self.on_member_table(id, table),
             Output::Read(read, result) => return self.end_read(id, read, result),
             Output::Snapshot(task) => return self.on_snapshot_task(id, task),
+            Output::Notice(_, text) if text.starts_with("removing") && text.contains("no longer in the files") => {
+                return self.check_removal(id);
+            }
             Output::Leader { .. } | Output::Notice(..) => {}
             Output::Released { partition, bytes } => {
                 return life.account.released((partition.0 - FIRST_PARTITION) as usize, bytes);
