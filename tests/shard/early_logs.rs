@@ -76,7 +76,7 @@ fn execute_on_a_stale_database(is_wiped: bool) -> Error {
         let status = replicas[0].shard.status().unwrap();
         let has_reloaded = replicas[0].host.loads.load(Ordering::SeqCst) > 0;
         let is_clean = status.database == DatabaseState::Clean;
-        (has_reloaded && is_clean).then_some(()).ok_or((status, &outcome))
+        (has_reloaded && is_clean).then_some(()).ok_or(Box::new((status, &outcome)))
     });
     replicas.iter().for_each(|replica| assert_eq!(replica.read(0), ["old"]));
     shut_down_all(&replicas);
