@@ -231,6 +231,7 @@ impl Replica {
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
                 Action::DeliverFrom(start) => self.dispatcher.rewind(&start),
                 Action::SendEntries(to, after) => self.send_entries(to, after),
+                Action::SendGapEntries(to, entries) => self.send_gap_entries(to, entries),
                 Action::CloseOpenLogs => self.outbox.close_open_logs(),
                 Action::ProposeAdoption(id, holders) => self.propose_adoption(id, &holders),
                 Action::ProposeUnnamedAdoption(index)
@@ -325,6 +326,26 @@ impl Replica {
                 self.remind("entries", "", Severity::Warning, text);
             }
         }
+    }
+
+    /// The same for one block of the gap file.
+    fn send_gap_entries(&mut self, to: ProcessId, mut entries: Vec<Entry>) {
+        let Some(lineage) = self.lineage_id() else { return };
+        for _ in 0..snapshot::batches_per_request(self.peers.round_trip_ms()) {
+            if entries.is_empty() {
+                break;
+            }
+            let mut bytes = 0;
+            let fits = |entry: &&Entry| {
+                bytes += entry.data.len() as u64;
+                bytes <= self.config.limits.message_bytes
+            };
+            let count = entries.iter().take_while(fits).count().max(1);
+            self.out
+                .messages
+                .push((to, PeerMessage::Entries(lineage, entries.drain(..count).collect())));
+        }
+        self.out.messages.push((to, PeerMessage::Entries(lineage, Vec::new())));
     }
 
     // Adoption.

@@ -2,7 +2,7 @@
 //!
 //! The entries in between are fetched into the gap file while the host loads the snapshot, and are
 //! replayed from that file. A database is therefore complete only once its data directory could
-//! rebuild it.
+//! rebuild it. Peers can fetch the entries too, if this replica cannot save a newer snapshot.
 
 use raft::eraftpb::Entry;
 
@@ -12,7 +12,7 @@ use crate::types::snapshot::{GapSpan, GapTask, Job, StoreTask};
 
 use super::backoff::Backoff;
 use super::catalog::SCRUB_INTERVAL_MS;
-use super::context::{Actions, View};
+use super::context::{Action, Actions, View};
 use super::sources::Sources;
 use super::transfer::entry_fetcher::EntryFetcher;
 
@@ -47,6 +47,8 @@ pub struct Backfill {
     /// A scan, an append or a removal.
     change: Option<Job>,
     read: Option<Job>,
+    /// The reads for peers, at most one for each.
+    peer_reads: Vec<(Job, ProcessId)>,
     fetcher: Option<EntryFetcher>,
     /// Read from the file and not yet replayed.
     batch: Vec<Entry>,
@@ -125,6 +127,21 @@ impl Backfill {
         }
     }
 
+    /// Starts to read the entries after `after` for a peer. Returns false if the file lacks them.
+    pub fn serve(&mut self, peer: ProcessId, after: LogIndex, out: &mut Actions) -> bool {
+        let has_them = self.reach(after) > after;
+        if has_them && self.peer_reads.iter().all(|&(_, reader)| reader != peer) {
+            self.peer_reads.push((start(GapTask::Read(after), out), peer));
+        }
+        has_them
+    }
+
+    /// The peer for which `job` has read, if it was such a job.
+    fn take_peer_read(&mut self, job: Job) -> Option<ProcessId> {
+        let position = self.peer_reads.iter().position(|&(own, _)| own == job)?;
+        Some(self.peer_reads.swap_remove(position).1)
+    }
+
     /// The recovery has been abandoned, so the next one starts to ask afresh.
     pub fn stop_fetching(&mut self) {
         self.fetcher = None;
@@ -147,6 +164,7 @@ impl Backfill {
 
     pub fn owns(&self, job: Job) -> bool {
         [self.change, self.read].contains(&Some(job))
+            || self.peer_reads.iter().any(|&(own, _)| own == job)
     }
 
     pub fn stored(&mut self, job: Job, span: Option<GapSpan>, view: &View) {
@@ -160,8 +178,10 @@ impl Backfill {
         self.file = span.map_or(File::Empty, File::Holds);
     }
 
-    pub fn entries_read(&mut self, job: Job, entries: Vec<Entry>) {
-        if self.read.take_if(|own| *own == job).is_some() {
+    pub fn entries_read(&mut self, job: Job, entries: Vec<Entry>, out: &mut Actions) {
+        if let Some(peer) = self.take_peer_read(job) {
+            out.push(Action::SendGapEntries(peer, entries));
+        } else if self.read.take_if(|own| *own == job).is_some() {
             self.batch = entries;
             self.backoff.reset();
         }
@@ -170,6 +190,7 @@ impl Backfill {
     pub fn failed(&mut self, job: Job, reason: &str, view: &View, out: &mut Actions) {
         self.change.take_if(|own| *own == job);
         self.read.take_if(|own| *own == job);
+        self.take_peer_read(job);
         (self.file, self.needs_scan) = (File::Empty, true);
         let delay_ms = self.backoff.fail(view.now, 0);
         out.warn("gap", format!("cannot use the entries between the snapshot and the Raft log: {reason}; retrying in \

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use raft::eraftpb::Entry;
+
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
@@ -84,6 +86,8 @@ pub enum Action {
     DeliverFrom(Box<LogStart>),
     /// Send this peer the committed entries after the index.
     SendEntries(ProcessId, LogIndex),
+    /// Send this peer these entries from the gap file.
+    SendGapEntries(ProcessId, Vec<Entry>),
     /// As leader, finish the open fragmented logs before starting another.
     CloseOpenLogs,
     /// As leader, log this adoption if the processes that have stored its snapshot are a majority.

@@ -205,7 +205,7 @@ impl Snapshots {
             Progress(job, bytes) if self.saver.owns(job) => self.saver.set_progress(bytes, view),
             Progress(job, bytes) if self.loader.owns(job) => self.loader.set_progress(bytes),
             GapStored(job, span) => self.backfill.stored(job, span, view),
-            GapEntries(job, entries) => self.backfill.entries_read(job, entries),
+            GapEntries(job, entries) => self.backfill.entries_read(job, entries, out),
             Returned(job) => {
                 self.saver.returned(job, out);
                 self.loader.returned(job, view, out);
@@ -323,7 +323,11 @@ impl Snapshots {
             SnapshotMessage::Manifest(number, manifest) => {
                 self.receiver.manifest((from, number), manifest, view, out);
             }
-            SnapshotMessage::FetchEntries(after) => out.push(Action::SendEntries(from, after)),
+            SnapshotMessage::FetchEntries(after) => {
+                if after >= view.entries_after || !self.backfill.serve(from, after, out) {
+                    out.push(Action::SendEntries(from, after));
+                }
+            }
         }
     }
 

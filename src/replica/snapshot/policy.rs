@@ -76,13 +76,18 @@ impl Policy<'_> {
     pub fn advert(&self, view: &View) -> Advert {
         let needed_after = lowest([view.cursor, self.recovery_target(view)])
             .map(|index| self.backfill.reach(index));
+        let database = self.database_state(view);
+        // A clean database can be saved again. Otherwise the stored snapshot may be the last source.
+        let offers_gap = matches!(database, DatabaseState::Speculative | DatabaseState::Diverged)
+            && self.has_restart_point(view);
+        let gap_after = self.catalog.index().filter(|_| offers_gap);
         Advert {
-            database: self.database_state(view),
+            database,
             ability: self.ability(view),
             saving: self.saver.advert(),
             last_save_ms: self.saver.last_duration_ms(),
             snapshot: self.catalog.id(),
-            entries_after: view.entries_after,
+            entries_after: gap_after.into_iter().fold(view.entries_after, Ord::min),
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
             backlog_after: view.cursor,
