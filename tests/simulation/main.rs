@@ -115,6 +115,12 @@ fn an_adoption_leaves_the_old_state_or_the_adopted_one_whenever_the_adopter_fail
     assert!(adoptions >= 15, "{adoptions} candidates were stored");
 }
 
+#[test]
+fn the_seeds_that_failed_in_version_0_2_0_pass() {
+    all_hold(Profile::Default, 7_000_057..7_000_058);
+    all_hold(Profile::Rescue, 7_000_039..7_000_041);
+}
+
 fn transcripts() -> Vec<std::path::PathBuf> {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/transcripts");
     let mut paths: Vec<_> =
