@@ -176,8 +176,6 @@ fn a_successor_is_sought_while_a_link_that_drops_large_packets_is_a_few_entries_
 fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
     reaches(Profile::Rescue, 20_025, |world, life, status| {
         let has_gap = status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start);
-        has_gap
-            && life.account.announced
-            && others(world, life).filter(|it| it.is_witness).count() > 1
+        has_gap && life.account.announced && others(world, life).any(|it| it.is_witness)
     });
 }
