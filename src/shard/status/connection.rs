@@ -1,5 +1,7 @@
 //! Where clients come from: the status port, or the control socket, whose clients may give orders.
 
+mod https;
+
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
 
@@ -8,8 +10,9 @@ use mio::net::{TcpListener, TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 
 use super::control_socket::ControlSocket;
-use super::https::{Https, HttpsStream};
 use crate::sys::descriptors;
+pub use https::Https;
+use https::HttpsStream;
 
 pub(super) enum Listener {
     Port(TcpListener, Option<Https>),

@@ -16,8 +16,8 @@ use super::client::{Client, Protocol};
 use super::connection::{Connection, Listener};
 use super::control_socket::ControlSocket;
 use super::history::LOOK_EVERY;
-use super::https::Https;
 use super::request::Asked;
+use super::Https;
 use crate::sys::{affinity, descriptors};
 use crate::transport::listen;
 

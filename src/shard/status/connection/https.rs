@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use mio::net::TcpStream;
 
-use super::page::Page;
+use crate::shard::status::page::Page;
 use crate::tls::{self, Session, Tls};
 
 const PLAINTEXT_REFUSED: &str = "this port requires HTTPS (raft.tls.status)\n";
@@ -22,7 +22,7 @@ pub struct Https {
 }
 
 /// Reads and writes plaintext, and does the handshake on the way. It never blocks.
-pub(super) struct HttpsStream {
+pub(in crate::shard::status) struct HttpsStream {
     socket: TcpStream,
     session: Session,
     has_begun: bool,
