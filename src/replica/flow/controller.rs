@@ -136,6 +136,11 @@ impl FlowController {
         !self.is_blocked && self.append_bytes < self.entries_window(bounds)
     }
 
+    /// Some entries have been sent and are not acknowledged yet.
+    pub fn has_appends_in_flight(&self) -> bool {
+        !self.appends.is_empty()
+    }
+
     /// The receiver discards entries for now, so sending them again would be useless.
     pub fn is_paused(&self) -> bool {
         self.credit == Some(0)

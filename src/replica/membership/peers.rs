@@ -119,7 +119,9 @@ impl Peer {
             self.acknowledged = (matched, now);
         }
         let waits_for_disk = self.report.and_then(|report| report.health).is_some_and(|health| health.waits_for_disk);
-        (self.link.has_backlog || self.flow.is_paused() || waits_for_disk) && !stands_still
+        // The link's backlog may be other traffic, while the transport has dropped every append.
+        let is_queued = self.link.has_backlog && self.flow.has_appends_in_flight();
+        (is_queued || self.flow.is_paused() || waits_for_disk) && !stands_still
     }
 
     /// Whether to tell it again what it seems not to have heard. True counts as told.
