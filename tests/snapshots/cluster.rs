@@ -56,6 +56,8 @@ pub fn open_storage(config: &RuntimeConfig, disk: &SimulatedFiles) -> Storage {
 pub fn files(disk: &SimulatedFiles, prefix: &str) -> Vec<PathBuf> {
     let mut paths = disk.paths();
     paths.retain(|path| path.file_name().unwrap().to_string_lossy().starts_with(prefix));
+    // The gap file shares its prefix with the parts of a snapshot.
+    paths.retain(|path| !path.ends_with("state-entries"));
     paths
 }
 
@@ -213,7 +215,8 @@ impl Cluster {
     /// Runs the operator's snapshot command to its end.
     #[track_caller]
     pub fn snapshot(&self, process: u16) {
-        self.runtime(process).request_snapshot(false).unwrap().unwrap();
+        // The request is refused while the process knows no leader.
+        self.wait_until(|| self.runtime(process).request_snapshot(false).unwrap().is_ok());
         let request = || self.status(process).snapshot.request;
         self.wait_until(|| request() != RequestState::Running);
         assert!(matches!(request(), RequestState::Done(..)), "{:?}", request());
