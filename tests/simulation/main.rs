@@ -121,6 +121,11 @@ fn the_seeds_that_failed_in_version_0_2_0_pass() {
     all_hold(Profile::Rescue, 7_000_039..7_000_041);
 }
 
+#[test]
+fn a_database_is_not_clean_after_the_first_fragments_of_an_early_log_are_lost() {
+    all_hold(Profile::Rescue, 20_078..20_079);
+}
+
 fn transcripts() -> Vec<std::path::PathBuf> {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/transcripts");
     let mut paths: Vec<_> =

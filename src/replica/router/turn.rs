@@ -124,7 +124,10 @@ impl Replica {
     }
 
     pub(super) fn lose_queued(&mut self) {
+        let had_transactions = self.outbox.has_queued_transactions();
         self.settle(|outbox, decided| outbox.lose_queued(decided));
+        // A fragmented log is counted with its last fragment, which may still be in the intake.
+        self.note_loss(had_transactions && self.undecided_logs() == 0);
     }
 
     /// Passes the outcomes that `decide` takes from the outbox on to the host.
