@@ -77,7 +77,7 @@ scenarios! {
     a_witness_that_throws_a_database_away: StartOverDatabases, "94-", "a witness that leads throws no database away";
     a_lineage_that_can_not_begin_and_is_kept: KeepVainLineage, "82-", "in vain";
     a_lineage_that_begins_with_too_few: BeginWithFew, "84-", "a generation begins once";
-    a_hand_over_that_outlives_its_leadership: HandOverOutlivesLeadership, "79-", "gate agrees with announcements";
+    a_hand_over_that_outlives_its_leadership: HandOverOutlivesLeadership, "79-", "gate holds";
 }
 
 #[test]
