@@ -87,6 +87,8 @@ pub struct FlowController {
     credit: Option<usize>,
     /// The transport has dropped an append, and nothing has been heard since.
     is_blocked: bool,
+    /// Unlike `is_blocked`, this lasts until the next append.
+    is_last_dropped: bool,
     limit: Option<(FlowLimit, Time)>,
     /// The start of the status period, the total then, and the rate of the period before.
     period: (Time, u64),
@@ -136,9 +138,9 @@ impl FlowController {
         !self.is_blocked && self.append_bytes < self.entries_window(bounds)
     }
 
-    /// Some entries have been sent and are not acknowledged yet.
-    pub fn has_appends_in_flight(&self) -> bool {
-        !self.appends.is_empty()
+    /// The transport has dropped the last append, and no earlier one is on its way.
+    pub fn has_dropped_all(&self) -> bool {
+        self.is_last_dropped && self.appends.is_empty()
     }
 
     /// The receiver discards entries for now, so sending them again would be useless.
@@ -160,6 +162,7 @@ impl FlowController {
         bounds: WindowBounds,
         now: Time,
     ) {
+        self.is_last_dropped = false;
         self.forget_from(first);
         let departure = self.depart(bytes, bounds, now);
         self.appends.push_back((last, departure));
@@ -177,7 +180,7 @@ impl FlowController {
     /// The transport had no space for the append that began with `first`.
     pub fn dropped(&mut self, first: LogIndex) {
         self.forget_from(first);
-        self.is_blocked = true;
+        (self.is_blocked, self.is_last_dropped) = (true, true);
     }
 
     /// The peer has the log through `matched`.

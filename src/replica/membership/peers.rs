@@ -120,7 +120,7 @@ impl Peer {
         }
         let waits_for_disk = self.report.and_then(|report| report.health).is_some_and(|health| health.waits_for_disk);
         // The link's backlog may be other traffic, while the transport has dropped every append.
-        let is_queued = self.link.has_backlog && self.flow.has_appends_in_flight();
+        let is_queued = self.link.has_backlog && !self.flow.has_dropped_all();
         (is_queued || self.flow.is_paused() || waits_for_disk) && !stands_still
     }
 
