@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, ProcessId, Time};
 
-/// The transport replaces a link whose bulk connections stand still for three seconds, and that
+/// The transport replaces a link whose bulk connections have stalled for three seconds, and that
 /// deserves a chance first.
 const PATIENCE_MS: u64 = 6_000;
 const PATIENCE_TIMEOUTS: u64 = 8;

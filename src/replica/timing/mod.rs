@@ -3,7 +3,7 @@
 //! - `clock.rs`: the time. Read this first
 //! - `round_trips.rs`, `pace.rs`: the round trips to peers, and the pace of logs
 //! - `disk_monitor.rs`, `callback_monitor.rs`, `link_monitor.rs`: this replica's disk, callbacks
-//!   or entries stand still
+//!   or entries make no progress
 //! - `follower_progress.rs`: the same for a follower, as its leader sees it
 
 pub(super) mod callback_monitor;

@@ -15,7 +15,7 @@ const OUTAGE_US_MAX: u64 = 10_000_000;
 const STEADY_STEPS: u64 = 16;
 const COMPACTION_STEPS_MAX: u64 = 160;
 
-/// The transport replaces a link whose bulk connections have stood still for this long.
+/// The transport replaces a link whose bulk connections have stalled for this long.
 const REOPEN_STEPS: u64 = 12;
 
 const READS_PER_STEP: u64 = 10;
