@@ -179,3 +179,23 @@ fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
         has_gap && life.account.announced && others(world, life).any(|it| it.is_witness)
     });
 }
+
+#[test]
+fn a_recovery_keeps_failing_while_only_former_leaders_can_save() {
+    reaches(Profile::Sick, 30_262, |world, life, status| {
+        let is_clean = |it: &Life| {
+            !it.workers[0].blocked && it.replica.status().snapshot.database == DatabaseState::Clean
+        };
+        world.network.drops_large[usize::from(life.process)]
+            && status.snapshot.counters.failed_loads >= 2
+            && !world.current_lives().any(is_clean)
+    });
+}
+
+#[test]
+fn the_preferred_leader_has_stepped_down_for_its_link_and_is_rebuilt_on_an_idle_shard() {
+    reaches(Profile::Sick, 30_141, |world, life, status| {
+        let has_led = life.process == 0 && life.account.announcements > 0;
+        has_led && !world.load_on && status.snapshot.database == DatabaseState::Loading
+    });
+}

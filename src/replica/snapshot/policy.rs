@@ -153,6 +153,10 @@ impl Policy<'_> {
         }
         let ability = match self.database_state(view) {
             DatabaseState::Missing => return Unable,
+            // Nobody should wait for a recovery that keeps failing.
+            DatabaseState::Loading if self.loader.failures() >= PERSISTENT_FAILURES => {
+                return Unable
+            }
             DatabaseState::Loading => return Later,
             _ => self.database.save_ability(view.has_undecided_logs),
         };
