@@ -15,7 +15,7 @@ use crate::replica::phase::Phase;
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot::Snapshots;
 use crate::replica::submission_gate::RaftView;
-use crate::types::link::{Lane, LinkStatus};
+use crate::types::link::LinkStatus;
 
 impl Replica {
     // Time.
@@ -248,10 +248,6 @@ impl Replica {
             PeerMessage::AskFitness(theirs) => self.on_survey(from, theirs),
             PeerMessage::Fitness(theirs) => self.on_survey_answer(from, theirs),
             PeerMessage::State(..) | PeerMessage::Snapshot(..) | PeerMessage::Entries(..) => {
-                // A replica that is rebuilt receives its successor's logs this way.
-                if message.lane() == Lane::Snapshot {
-                    self.links.logs_received();
-                }
                 self.on_snapshot_message(from, message);
             }
             PeerMessage::Members(message) => self.on_member_message(from, *message),

@@ -16,7 +16,7 @@ use super::pause::Pause;
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
-use super::sources::{can_save, serves_snapshot, Sources};
+use super::sources::{can_save, serves_snapshot, Sources, EXPIRY_MS};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::{Receiver, Wanted};
 use super::transfer::sender::Sender;
@@ -25,6 +25,10 @@ use super::transfer::sender::Sender;
 const PERSISTENT_FAILURES: u32 = 2;
 /// The entries after a snapshot are kept this long after its last use, until peers have pinned them.
 const PIN_DELAY_MS: u64 = 1_000;
+
+/// A candidate is kept this long after its adopter has withdrawn it. The leader may propose the
+/// adoption until the adopter's last advert has expired, and the entry must then still arrive.
+const CANDIDATE_HOLD_MS: u64 = EXPIRY_MS + 2_000;
 
 /// Shared references to the components.
 #[derive(Clone, Copy)]
@@ -108,6 +112,11 @@ impl Policy<'_> {
         self.adoption.and_then(Adoption::candidate).or(self.sources.adopter().map(|(_, id)| id))
     }
 
+    /// An entry may still adopt the stored snapshot, so nothing may replace it.
+    fn holds_candidate(&self, view: &View) -> bool {
+        self.catalog.candidate().is_some() && self.catalog.ms_since_used(view) < CANDIDATE_HOLD_MS
+    }
+
     /// The mark of the snapshot that is about to be saved.
     pub fn provenance(&self, start: &LogStart) -> Provenance {
         match self.saver.basis() {
@@ -139,7 +148,10 @@ impl Policy<'_> {
 
     /// Neither the host nor the store is occupied, and delivery has caught up.
     pub fn is_free(&self, view: &View) -> bool {
-        self.saver.is_idle() && !self.receiver.is_receiving() && view.cursor.is_none()
+        self.saver.is_idle()
+            && !self.receiver.is_receiving()
+            && view.cursor.is_none()
+            && !self.holds_candidate(view)
     }
 
     pub fn ability(&self, view: &View) -> SaveAbility {
@@ -307,6 +319,17 @@ impl Policy<'_> {
         self.recovery.oldest_usable(self.oldest_allowed(), self.sources, view)
     }
 
+    /// A sick peer may offer a snapshot and never send it. A newer one is then needed, if there can be one.
+    fn oldest_obtainable(&self, view: &View) -> LogIndex {
+        let withheld = self.receiver.withheld().filter(|&index| {
+            let own = self.database.save_ability(view.has_undecided_logs);
+            let has_saver =
+                self.sources.any(can_save) || !view.has_gap && own >= SaveAbility::WithPause;
+            index < view.applied && has_saver || self.sources.snapshots().any(|id| id.index > index)
+        });
+        withheld.map_or(LogIndex(0), |index| LogIndex(index.0 + 1))
+    }
+
     fn oldest_allowed(&self) -> LogIndex {
         self.recovery.oldest_allowed(self.database, self.catalog.epoch())
     }
@@ -382,12 +405,14 @@ impl Policy<'_> {
         let index = urgent
             .or(view.compaction_need)
             .or(replacement)?
-            .max(self.catalog.epoch().first_index());
+            .max(self.catalog.epoch().first_index())
+            .max(self.oldest_obtainable(view));
         Some(Need { index, is_urgent: urgent.is_some() })
     }
 
     fn need(&self, view: &View) -> Option<Need> {
-        let is_offered = || self.sources.snapshots().any(|id| id.index >= self.oldest_usable(view));
+        let oldest = || self.oldest_usable(view).max(self.oldest_obtainable(view));
+        let is_offered = || self.sources.snapshots().any(|id| id.index >= oldest());
         let is_met =
             self.receiver.is_receiving() || self.lacks_usable_snapshot(view) && is_offered();
         self.shortage(view).filter(|_| !is_met && !view.is_stuck)
@@ -414,11 +439,12 @@ impl Policy<'_> {
                 !is_needed && self.catalog.candidate() != Some(id) && self.adoption.is_none();
             return is_wanted.then_some((adopter, Wanted::Stored(id)));
         }
-        let need = self.shortage(view)?;
+        let need = self.shortage(view).filter(|_| !self.holds_candidate(view))?;
         // A snapshot beyond the local log must not replace one that a restart could use.
         let useful = if self.lacks_usable_snapshot(view) {
             let is_kept = view.is_durable && self.has_restart_point(view);
-            self.oldest_usable(view)..=if is_kept { view.applied } else { LogIndex(u64::MAX) }
+            let oldest = self.oldest_usable(view).max(self.oldest_obtainable(view));
+            oldest..=if is_kept { view.applied } else { LogIndex(u64::MAX) }
         } else {
             need.index..=view.applied
         };

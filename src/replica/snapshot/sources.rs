@@ -15,7 +15,7 @@ const REPEAT_MS: u64 = 500;
 /// Figures that change continuously are advertised at this interval.
 const PROGRESS_MS: u64 = 50;
 /// A peer that is silent for this long is not counted on, even if its connection is up.
-const EXPIRY_MS: u64 = 5_000;
+pub const EXPIRY_MS: u64 = 5_000;
 /// A peer whose load hangs must not fill the disks of the others.
 const PIN_MS_MAX: u64 = 600_000;
 

@@ -21,6 +21,8 @@ use crate::replica::snapshot::scheduler::STALLED_SAVE_MS;
 const SILENCE_MS: u64 = 10_000;
 /// An interrupted draft waits this long for a source.
 const RESUME_MS: u64 = 60_000;
+/// After this many silent attempts in a row, a newer snapshot is preferred.
+const SILENCES_MAX: u32 = 2;
 
 /// What a source is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +73,8 @@ pub struct Receiver {
     last_progress: Time,
     /// Selects the source: each failure moves on to the next one.
     attempts: u32,
+    /// The snapshot of the last attempts that ended in silence, and their number.
+    silences: Option<(LogIndex, u32)>,
     backoff: Backoff,
     completed: u64,
     failed: u64,
@@ -103,6 +107,11 @@ impl Receiver {
             (None, Some(Transfer { wanted: Wanted::Stored(id), .. })) => Some(id.index),
             (None, _) => None,
         }
+    }
+
+    /// The index of a snapshot that its sources offer and do not send.
+    pub fn withheld(&self) -> Option<LogIndex> {
+        self.silences.filter(|&(_, count)| count >= SILENCES_MAX).map(|(index, _)| index)
     }
 
     /// The snapshot of which a part has already arrived.
@@ -241,7 +250,7 @@ impl Receiver {
     pub fn written(&mut self, part: PartitionId, bytes: u64, view: &View, out: &mut Actions) {
         let flow = self.download.as_mut().and_then(|download| download.flows.get_mut(&part));
         flow.into_iter().for_each(|flow| flow.written = bytes);
-        self.last_progress = view.now;
+        (self.last_progress, self.silences) = (view.now, None);
         if let Some(transfer) = &self.transfer {
             out.send_step(transfer.from, transfer.number, StateMessage::Taken(part, bytes));
         }
@@ -275,6 +284,8 @@ impl Receiver {
             None => return,
         };
         if idle_ms >= patience_ms {
+            let before = self.silences.map_or(0, |(_, count)| count);
+            self.silences = self.index().map(|index| (index, before.saturating_add(1)));
             self.interrupt(&format!("no progress for {idle_ms} ms"), view, out);
         }
     }
