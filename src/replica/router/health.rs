@@ -63,7 +63,11 @@ impl Replica {
         let (election_ms, now) = (self.election_timeout.ms(), self.now());
         let Some(seen) = self.followers().map(|followers| followers.replication()) else {
             let has_leader = self.node().is_some_and(|node| node.leader().is_some());
-            return self.links.tick_follower(has_leader, election_ms, now);
+            let has_log_end = self.links.is_suspected()
+                && self
+                    .node()
+                    .is_some_and(|node| self.peers.furthest_log_end(node) == node.log_end());
+            return self.links.tick_follower(has_leader, has_log_end, election_ms, now);
         };
         if let Some(text) = self.links.tick_leader(seen, (elapsed_ms, election_ms), now) {
             self.log(Severity::Warning, text);

@@ -37,6 +37,8 @@ pub struct LinkMonitor {
     step_downs: u32,
     /// While the link is suspected: when a leader was last known.
     suspected: Option<Time>,
+    /// When this replica last lacked entries that a peer has, or had no leader.
+    behind_at: Time,
 }
 
 impl LinkMonitor {
@@ -70,7 +72,7 @@ impl LinkMonitor {
         if self.stalled_ms < patience_ms << self.step_downs.min(DOUBLINGS_MAX) {
             return None;
         }
-        (self.step_downs, self.suspected) = (self.step_downs + 1, Some(now));
+        (self.step_downs, self.suspected, self.behind_at) = (self.step_downs + 1, Some(now), now);
         Some(format!(
             "stepping down: no entry has reached a majority for {} ms, although heartbeats arrive; \
              check the MTU of the paths from this machine, and firewalls that drop large packets",
@@ -78,12 +80,25 @@ impl LinkMonitor {
         ))
     }
 
-    pub fn tick_follower(&mut self, has_leader: bool, election_ms: u64, now: Time) {
+    /// `has_log_end`: no connected member has a longer log.
+    pub fn tick_follower(
+        &mut self,
+        has_leader: bool,
+        has_log_end: bool,
+        election_ms: u64,
+        now: Time,
+    ) {
         if has_leader {
             self.stalled_ms = 0;
             self.suspected = self.suspected.map(|_| now);
         }
-        self.suspected.take_if(|at| now.millis_since(*at) >= ABSTENTION_TIMEOUTS * election_ms);
+        if !(has_leader && has_log_end) {
+            self.behind_at = now;
+        }
+        // An idle shard sends no logs that could clear the suspicion.
+        let is_idle = now.millis_since(self.behind_at) >= PATIENCE_MS;
+        self.suspected
+            .take_if(|at| is_idle || now.millis_since(*at) >= ABSTENTION_TIMEOUTS * election_ms);
     }
 
     /// Logs have arrived from another leader.
@@ -121,13 +136,25 @@ mod tests {
     }
 
     #[test]
+    fn the_suspicion_ends_on_an_idle_shard() {
+        let mut monitor = LinkMonitor::default();
+        seconds(&mut monitor, true, 0).unwrap();
+        let mut is_suspected = |has_log_end, ms| {
+            monitor.tick_follower(true, has_log_end, 300, Time(0).plus_millis(ms));
+            monitor.is_suspected()
+        };
+        assert!(is_suspected(false, 60_000) && is_suspected(true, 65_999));
+        assert!(!is_suspected(true, 66_000));
+    }
+
+    #[test]
     fn the_suspicion_lasts_until_logs_arrive_or_no_other_replica_leads() {
         let mut monitor = LinkMonitor::default();
         seconds(&mut monitor, true, 0).unwrap();
-        monitor.tick_follower(true, 300, Time(0).plus_millis(60_000));
-        monitor.tick_follower(false, 300, Time(0).plus_millis(62_000));
+        monitor.tick_follower(true, false, 300, Time(0).plus_millis(60_000));
+        monitor.tick_follower(false, false, 300, Time(0).plus_millis(62_000));
         assert!(monitor.is_suspected());
-        monitor.tick_follower(false, 300, Time(0).plus_millis(63_000));
+        monitor.tick_follower(false, false, 300, Time(0).plus_millis(63_000));
         assert!(!monitor.is_suspected());
         seconds(&mut monitor, true, 0).unwrap();
         monitor.logs_received();
