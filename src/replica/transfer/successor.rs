@@ -28,6 +28,14 @@ impl Successor<'_> {
         self.follower.matched.unwrap_or_default()
     }
 
+    /// A log start brings a follower close to the end of the log even if no entry can reach it.
+    fn receives_entries(&self, view: &View) -> bool {
+        let start = self.report.start.0;
+        self.follower.is_paused_for
+            || start == 0
+            || self.matched().0 >= view.commit.0.min(start.saturating_add(CAUGHT_UP_ENTRIES))
+    }
+
     /// A follower that lost accepted logs ignores the request to campaign.
     fn may_be_asked(&self, view: &View, stages: &Stages) -> bool {
         !self.report.lost_accepted && !stages.must_wait(self.follower.member, view.now)
@@ -58,6 +66,7 @@ pub fn preferred(view: &View) -> Option<(Target, Report)> {
     let process = view.preferred.filter(|&process| process != view.me && view.is_announced)?;
     successors(view)
         .find(|it| it.follower.process == process && it.is_caught_up && !it.report.is_witness)
+        .filter(|it| it.receives_entries(view))
         .map(|it| (it.target(), it.report))
 }
 
