@@ -70,6 +70,7 @@ impl Followers<'_> {
         Some(Standpoint {
             member: member.id,
             has,
+            matched,
             is_awaited: peer.was_heard_as(member, self.view.now, self.view.config.timing.absent_ms),
             votes: self.view.config.voters.contains(&member.process),
             has_stopped: peer.progress.stopped_ms(self.view.now) >= self.view.election_ms,

@@ -25,6 +25,8 @@ pub struct Standpoint {
     pub member: MemberId,
     /// It needs nothing of the log through here.
     pub has: LogIndex,
+    /// Its own log reaches through here.
+    pub matched: LogIndex,
     /// It may still come for the rest: it was heard a while ago at most, and did not end since.
     pub is_awaited: bool,
     /// Its process is a voter. A learner's database can never take over, so it is never indispensable.
@@ -117,7 +119,10 @@ impl Retention {
         now: Time,
     ) -> Option<MemberId> {
         // Who is behind the cut needs a log start, whatever stays.
-        let awaited = others.iter().filter(|other| other.is_awaited && other.has >= gone);
+        // That is not so for one whose callbacks are merely behind the log start of a leader that was rebuilt.
+        let droppable = self.droppable;
+        let is_served = |other: &Standpoint| other.has >= gone || other.has >= droppable && other.matched >= gone;
+        let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
         let Some(slowest) = slowest else {
@@ -134,7 +139,7 @@ impl Retention {
         complete.sort_unstable_by(|a, b| b.cmp(a));
         let without_it =
             complete.get(rule.companions.max(1) - 1).copied().filter(|&has| has > slowest.has);
-        let voters_have = others.iter().filter(|other| other.votes && other.is_awaited && other.has >= gone).map(|other| other.has);
+        let voters_have = others.iter().filter(|other| other.votes && other.is_awaited && is_served(other)).map(|other| other.has);
         let without_learner = Some(voters_have.fold(own_delivered, Ord::min)).filter(|&has| !slowest.votes && has > slowest.has);
         let without_it = without_learner.or(without_it);
         let has_kept_going = |had: LogIndex| slowest.is_close_behind && slowest.has > had;
@@ -161,7 +166,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), is_awaited: true, votes: true, has_stopped: false, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, votes: true, has_stopped: false, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -175,6 +180,16 @@ mod tests {
     /// Nothing of the log is gone.
     const WHOLE: LogIndex = LogIndex(0);
     const RULE: Rule = Rule { companions: 1, patience_ms: 1_000 };
+
+    #[test]
+    fn a_rebuilt_leader_waits_for_callbacks_that_are_behind_its_log_start() {
+        let (mut r, start) = (Retention::default(), LogIndex(104));
+        r.heard_from_leader(LogIndex(100));
+        r.decide(LogIndex(130), &[Standpoint { matched: LogIndex(130), ..at(2, 100) }], start, false, RULE, ms(0));
+        assert_eq!((r.droppable(), holds(&r)), (LogIndex(100), Some((2, true))));
+        r.decide(LogIndex(130), &[at(2, 100)], start, false, RULE, ms(0));
+        assert_eq!(r.droppable(), LogIndex(130), "this one needs a log start");
+    }
 
     #[test]
     fn what_every_awaited_member_has_may_go_and_who_is_gone_is_not_awaited() {

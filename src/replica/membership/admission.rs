@@ -312,6 +312,20 @@ mod tests {
     }
 
     #[test]
+    fn a_restarted_member_is_not_absent_as_soon_as_its_connection_ends() {
+        let mut world = World::new(0);
+        let restarted = Member { process: ProcessId(1), run: RunId(99), id: member(1) };
+        world.connect(1, standing(Some((lineage(7, 2), member(1)))));
+        world.peers.down(ProcessId(1));
+        let is_heard = |world: &World| {
+            world.peers.get(ProcessId(1)).unwrap().was_heard_as(&restarted, world.view().now, 1_000)
+        };
+        assert!(is_heard(&world));
+        world.pass_ms(1_000);
+        assert!(!is_heard(&world));
+    }
+
+    #[test]
     fn the_level_is_raised_once_and_only_if_every_member_supports_it() {
         let mut world = World::new(0);
         let (node, mut admission) = (world.node(lineage(7, 2)), Admission::default());

@@ -25,6 +25,8 @@ pub struct Peer {
     pub run: Option<RunId>,
     /// The run that was connected last.
     pub last_run: Option<RunId>,
+    /// The member that this run was when its last connection ended.
+    pub last_member: Option<MemberId>,
     /// What it said of itself, on this connection.
     pub standing: Option<Standing>,
     /// When it last said so.
@@ -141,6 +143,7 @@ impl Peer {
     /// The same, even if its port has refused a connection since.
     pub fn was_heard_before_refusing(&self, member: &Member, now: Time, ms: u64) -> bool {
         let is_it = self.last_run == Some(member.run)
+            || self.last_member == Some(member.id)
             || self.standing.as_ref().and_then(|its| its.member.as_ref()).is_some_and(|(_, id)| *id == member.id);
         is_it && self.heard.is_some_and(|at| now.millis_since(at) < ms)
     }
@@ -186,6 +189,7 @@ impl Peers {
             *peer = Peer {
                 run: Some(run),
                 last_run: Some(run),
+                last_member: peer.last_member.filter(|_| peer.last_run == Some(run)),
                 levels: Some(levels),
                 heard: Some(now),
                 former_heard,
@@ -202,6 +206,7 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(&process) {
             *peer = Peer {
                 last_run: peer.last_run,
+                last_member: peer.standing.as_ref().map_or(peer.last_member, |its| its.member.as_ref().map(|(_, id)| *id)),
                 levels: peer.levels,
                 report: peer.report,
                 heard: peer.heard,
