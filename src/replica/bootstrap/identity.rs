@@ -29,7 +29,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{MemberId, ProcessId, RunId, Time};
+use crate::ids::{Files, MemberId, ProcessId, RunId, Time};
 use crate::replica::lineage::Lineage;
 use crate::replica::membership::peers::Peer;
 use crate::replica::membership::View;
@@ -128,7 +128,13 @@ pub(super) fn may_still_begin(node: &Node, view: &View) -> bool {
     let ours = others.filter(|&voter| {
         view.peers.get(voter).is_some_and(|peer| is_of(peer, voter, node.lineage()))
     });
-    node.is_blank() && 1 + ours.count() >= view.config.least_quorum()
+    // Only a process that still has the former files can begin with the smaller quorum.
+    let have_same_files = view.config.founders().into_iter().all(|voter| {
+        view.peers.get(voter).is_none_or(|peer| peer.run.is_some() && peer.files == Files::Same)
+    });
+    let quorum =
+        if have_same_files { view.config.founding_quorum() } else { view.config.least_quorum() };
+    node.is_blank() && 1 + ours.count() >= quorum
 }
 
 /// `process` is present, stays, and is empty or blank.
@@ -159,6 +165,7 @@ mod tests {
     use super::*;
     use crate::replica::membership::fixture::{lineage, member, standing, World};
     use crate::replica::message::Standing;
+    use crate::replica::FormerMembers;
 
     fn seated(world: &World) -> (Identity, Node) {
         let (mut identity, node) = (Identity::default(), world.node(lineage(7, 2)));
@@ -192,6 +199,19 @@ mod tests {
         assert!(!leaves_after(&mut world, 60_000), "process 2 may hold logs");
         world.connect(2, standing(None));
         assert!(!leaves_after(&mut world, BLANK_MS - 1) && leaves_after(&mut world, 1));
+    }
+
+    #[test]
+    fn a_lineage_cannot_begin_if_the_files_have_since_grown_by_a_voter() {
+        let mut world = World::new(0);
+        let voters = vec![ProcessId(0), ProcessId(1)];
+        world.config.former = Some(FormerMembers { voters, learners: Vec::new() });
+        let (_, node) = seated(&world);
+        world.connect(1, standing(Some((lineage(7, 2), member(1)))));
+        world.connect(2, standing(None));
+        assert!(!may_still_begin(&node, &world.view()));
+        world.peers.connected_mut(ProcessId(1)).unwrap().files = Files::Former;
+        assert!(may_still_begin(&node, &world.view()));
     }
 
     #[test]
