@@ -6,7 +6,7 @@
 use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::output::Status;
 use mako_raft::types::assessment::Shortfall;
-use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
+use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
 
 use crate::sim::life::Life;
 use crate::sim::plan::{Plan, Profile, Request};
@@ -197,5 +197,34 @@ fn the_preferred_leader_has_stepped_down_for_its_link_and_is_rebuilt_on_an_idle_
     reaches(Profile::Sick, 30_141, |world, life, status| {
         let has_led = life.process == 0 && life.account.announcements > 0;
         has_led && !world.load_on && status.snapshot.database == DatabaseState::Loading
+    });
+}
+
+#[test]
+fn the_only_stored_snapshot_is_on_a_hung_disk() {
+    reaches(Profile::Sick, 40_178, |world, life, status| {
+        world.processes[usize::from(life.process)].is_disk_hung
+            && world.now() > 20_000_000
+            && status.snapshot.stored.is_some()
+            && others(world, life).all(|it| it.snapshot.stored.is_none())
+    });
+}
+
+#[test]
+fn an_adoption_commits_after_its_adopter_has_withdrawn_it() {
+    reaches(Profile::Adoption, 40_616, |_, _, status| {
+        matches!(status.snapshot.request, RequestState::Failed(_))
+            && status.is_witness
+            && status.snapshot.stored.is_some()
+    });
+}
+
+#[test]
+fn an_undeclared_host_with_a_stale_early_log_is_the_last_that_could_save() {
+    reaches(Profile::Snapshots, 40_280, |world, life, status| {
+        life.has_stale_log
+            && !life.account.announced
+            && status.snapshot.advice.is_some()
+            && others(world, life).all(|it| it.snapshot.database != DatabaseState::Clean)
     });
 }

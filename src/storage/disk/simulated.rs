@@ -187,6 +187,11 @@ impl SimulatedFiles {
         self.disk.lock().faults.write = Some(nth);
     }
 
+    /// A write that was to fail, and has not been made, succeeds after all.
+    pub fn cancel_failing_write(&self) {
+        self.disk.lock().faults.write = None;
+    }
+
     /// The `nth` sync of a file from now on (1 is the next) fails with an I/O error. As on a real system,
     /// what it should have made durable is lost at the next crash, even if later syncs succeed.
     pub fn fail_sync(&self, nth: u64) {

@@ -361,6 +361,8 @@ impl Disk {
         if power_fails && !self.os {
             self.files.crash(random.next());
         } else {
+            // It was meant for the process that has ended, and would strike the next start instead.
+            self.files.cancel_failing_write();
             self.files.kill_process();
         }
     }

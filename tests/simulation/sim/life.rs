@@ -122,6 +122,8 @@ pub struct ApplyWorker {
 /// One partition's queue towards the replica.
 #[derive(Debug, Default)]
 pub struct Intake {
+    /// The first chunks, which were waiting when the gate closed.
+    closed_chunks: usize,
     /// Accepted and not yet submitted to the replica.
     pub chunks: VecDeque<Chunk>,
     /// Their bytes.
@@ -197,6 +199,8 @@ pub struct Life {
     pub first_partition: u32,
     /// At its start, the stored snapshot was ahead of the commit index on its disk.
     pub found_snapshot_ahead: bool,
+    /// Its undeclared host has had an early log committed, so its database is no snapshot source.
+    pub has_stale_log: bool,
     /// It promised or accepted something while the shard formed.
     pub took_part: bool,
     /// It accepted another process's lineage.
@@ -316,6 +320,7 @@ impl Life {
         out: &mut Outputs,
         trace: &mut Trace,
     ) -> Result<(), String> {
+        self.surrender_closed_chunks();
         self.replica.begin_turn(self.clock.read(now_us));
         let slept = std::mem::take(&mut self.slept);
         if slept > 0 {
@@ -428,6 +433,22 @@ impl Life {
         }
         if self.gate == Gate::Hold && self.intakes.iter().all(|intake| intake.chunks.is_empty()) {
             self.replica.intakes_drained();
+        }
+    }
+
+    /// A closed gate ends what is in the intakes, even if it opens again before the next turn. Returns whether there was any.
+    pub fn close_intakes(&mut self) -> bool {
+        self.intakes.iter_mut().for_each(|intake| intake.closed_chunks = intake.chunks.len());
+        self.intakes.iter().any(|intake| intake.closed_chunks > 0)
+    }
+
+    fn surrender_closed_chunks(&mut self) {
+        for intake in &mut self.intakes {
+            for chunk in intake.chunks.drain(..std::mem::take(&mut intake.closed_chunks)) {
+                intake.bytes -= chunk.queued_bytes;
+                intake.logs -= u64::from(chunk.logs);
+                self.replica.surrender(chunk);
+            }
         }
     }
 

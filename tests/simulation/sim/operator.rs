@@ -249,7 +249,8 @@ impl World {
             let restarts = self.faults.random().chance(700);
             self.restart = restarts.then_some(Restart { survivor: rescue.survivor, last: rescue.last });
             let stays_away = rescue.comes_back.is_some() && self.rescues < RESCUES_IN_A_ROW_MAX && self.faults.random().chance(500);
-            self.away = rescue.comes_back.filter(|_| stays_away);
+            // Once the faults have stopped, no later rescue would bring it back.
+            self.away = rescue.comes_back.filter(|_| stays_away && self.faults.on);
         }
         match rescue.comes_back {
             Some(_) if self.away.is_some() => {}

@@ -66,7 +66,10 @@ impl World {
         self.note_excuses(id, &out.events);
         for event in &out.events {
             match event {
-                Output::Snapshot(SnapshotTask::Loaded(slots)) => self.continue_after_load(id, slots)?,
+                Output::Snapshot(SnapshotTask::Loaded(slots)) => {
+                    self.lives[id].has_stale_log = false;
+                    self.continue_after_load(id, slots)?;
+                }
                 // The job must exist before an apply worker reaches its work item.
                 Output::Snapshot(SnapshotTask::Save(job, _)) => self.lives[id].jobs().start(*job, Operation::Save),
                 Output::Snapshot(SnapshotTask::Load(job, snapshot)) => self.lives[id].jobs().start(*job, Operation::Load(*snapshot)),
@@ -195,8 +198,12 @@ impl World {
         let life = &mut self.lives[id];
         match event {
             Output::Gate(gate) => {
+                let has_closed_chunks = matches!(life.gate, Gate::Closed { .. }) && life.close_intakes();
                 life.gate = gate;
                 life.account.queued_in_hope |= gate == Gate::Queue && !life.account.announced;
+                if has_closed_chunks {
+                    self.plan_turn(id);
+                }
             }
             Output::Leadership(leadership) => {
                 // An adoption makes the host step down while its replica still leads.
@@ -219,6 +226,7 @@ impl World {
             Output::Notice(_, text) if text.starts_with("removing") && text.contains("no longer in the files") => {
                 return self.check_removal(id);
             }
+            Output::Notice(_, text) if text.starts_with("committing logs that were submitted before") => life.has_stale_log = true,
             Output::Leader { .. } | Output::Notice(..) => {}
             Output::Released { partition, bytes } => {
                 return life.account.released((partition.0 - FIRST_PARTITION) as usize, bytes);

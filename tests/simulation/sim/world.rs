@@ -460,6 +460,7 @@ impl World {
             last_write: 0,
             first_partition: FIRST_PARTITION,
             found_snapshot_ahead: false,
+            has_stale_log: false,
             took_part: false,
             accepted_a_lineage: false,
             lineage: None,
