@@ -132,6 +132,7 @@ impl World {
             return Ok(());
         }
         let life = &self.lives[id];
+        // Losses beyond the tolerance may take committed logs with them.
         let Some(lineage) = life.lineage.filter(|_| self.plan.within_tolerance()) else {
             return Ok(());
         };
@@ -148,6 +149,7 @@ impl World {
 
     /// Looks at each turn of a member what became of its database, and at a leader's own words.
     pub(in crate::sim) fn check_holdings(&mut self, id: LifeId, status: &Status) -> Checked {
+        // These runs lose a majority on purpose, and nothing that is checked here is promised then.
         if !self.plan.within_tolerance() || self.plan.request.profile == Profile::Rescue {
             return Ok(());
         }
@@ -272,6 +274,7 @@ impl World {
         let grows = status.role == "leader" && status.droppable.0 > before;
         // Where messages overtake each other, an old report may count for the last one.
         let is_in_order = !self.plan.faults.has(Fault::Datagram);
+        // On disk the dropped entries can still be read. After a fault, the leader's view may lag.
         if !grows || self.plan.durable || !is_in_order || !self.is_calm() {
             return Ok(());
         }
@@ -386,6 +389,7 @@ impl World {
 
     /// Some database can still get every committed log: what it lacks is in the logs of members.
     pub(in crate::sim) fn check_a_database_can_be_whole(&self) -> Checked {
+        // A run that loses a majority on purpose may lose the logs that only it had.
         let is_strict =
             self.plan.within_tolerance() && self.plan.request.profile != Profile::Rescue;
         // With all voters on disk, `check_power_failure` demands more.

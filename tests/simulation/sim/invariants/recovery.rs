@@ -20,6 +20,7 @@ impl World {
         let Some(host) = &life.host else { return false };
         match state(life) {
             DatabaseState::Clean => true,
+            // Its database may differ from the log, so the design forbids it to be a source.
             DatabaseState::Speculative if life.has_stale_log => false,
             DatabaseState::Speculative if life.account.announced => {
                 self.plan.host.can_pause && !host.has_stepped_down_unpaused()

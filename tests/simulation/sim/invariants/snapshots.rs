@@ -104,6 +104,7 @@ impl World {
     /// Each equals a replay apart from what was excused, so that has to be the same.
     fn compare_clean_databases(&mut self, id: LifeId, status: &Status) -> Checked {
         let life = &self.lives[id];
+        // Below level 6 a last-resort snapshot cannot be marked, so whoever loads it seems clean.
         let is_compared = self.checks.must_agree() && !self.clean_databases.has_unmarked_snapshot;
         let (Some(host), Some(lineage), true) = (&life.host, life.lineage, is_compared) else {
             return Ok(());
