@@ -639,8 +639,8 @@ impl Snapshots {
         if !self.sender.is_idle()
             || self.loader.is_active()
             || self.policy().pending_adoption().is_some()
-// Only a leader shows whether the log holds the adoption of a candidate.
-|| self.catalog.candidate().is_some() && view.leader.is_none()
+            // Only a leader shows whether the log holds the adoption of a candidate.
+            || self.catalog.candidate().is_some() && view.leader.is_none()
         {
             self.catalog.mark_used(view);
         }
