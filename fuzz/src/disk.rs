@@ -240,6 +240,7 @@ fn reopens(files: &SimulatedFiles) -> bool {
         preferred: None,
         campaign_at_start: true,
         restore: None,
+        start: Default::default(),
         durable: true,
         older: Some(reader),
         spill: None,

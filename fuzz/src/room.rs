@@ -104,6 +104,7 @@ impl Stage {
             preferred: Some(peer(beginning.preferred)),
             campaign_at_start: beginning.campaign_at_start,
             restore: None,
+            start: Default::default(),
             durable: beginning.durable,
             older: None,
             spill: None,

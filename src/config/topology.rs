@@ -164,6 +164,9 @@ impl Topology {
     }
 
     fn designated(&self, partitions: &[PartitionId]) -> Option<ProcessId> {
+        if let Some(process) = self.table.as_ref().and_then(|table| table.substitute_designated()) {
+            return Some(process);
+        }
         let candidates: Vec<ProcessId> = partitions
             .iter()
             .filter_map(|partition| self.replicas(self.partition(*partition), Role::Voter).first().copied())

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::types::members::MemberTable;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
 use crate::types::durable::OlderEntries;
+use crate::types::introduction::{BootstrapMode, LineageRecord};
 use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
 
@@ -60,6 +61,8 @@ pub struct ReplicaConfig {
     pub spill: Option<Box<dyn Spill>>,
     /// The operator's act, given to this process at its start.
     pub restore: Option<RestoreOrder>,
+    /// How this process comes to its lineage.
+    pub start: StartConfig,
     /// Timing.
     pub timing: Timing,
     /// Bounds.
@@ -68,6 +71,23 @@ pub struct ReplicaConfig {
     pub seed: u64,
     /// The clock now.
     pub now: Time,
+}
+
+/// How a process comes to its lineage and its members.
+#[derive(Clone, Debug, Default)]
+pub struct StartConfig {
+    /// `raft.bootstrap`.
+    pub bootstrap: BootstrapMode,
+    /// The driver carries out inquiries. Without them, a voter that has no link counts as absent.
+    pub inquires: bool,
+    /// The wall clock at [`ReplicaConfig::now`]. Without it, a lineage that this process creates has no known age.
+    pub unix_ms: Option<u64>,
+    /// From the data directory.
+    pub record: Option<LineageRecord>,
+    /// The member table may hold a change by `raft.moved_from` that the leader has yet to commit.
+    pub proposes_table: bool,
+    /// `raft.preferred_leader` is `designated`.
+    pub prefers_designated: bool,
 }
 
 /// The members according to the shard's previous configuration files.
@@ -108,6 +128,7 @@ impl ReplicaConfig {
         if self.designated.is_some_and(|process| table.get(process).is_none()) {
             self.designated = self.voters.first().copied();
         }
+        self.designated = table.substitute_designated().or(self.designated);
     }
 
     /// The voting processes of the present and the former files.

@@ -30,7 +30,7 @@ mod transfer;
 
 pub(crate) use config::processes;
 pub use config::{
-    FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, Timing,
+    FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, StartConfig, Timing,
 };
 pub use router::Replica;
 pub use submission_gate::NeverLeads;

@@ -13,6 +13,7 @@ use super::payload::LogRun;
 use crate::types::assessment::Assessment;
 pub use crate::types::assessment::Survives;
 use crate::types::histogram::Durations;
+use crate::types::introduction::LineageRecord;
 use crate::types::link::LinkStatus;
 use crate::types::members::MemberTable;
 
@@ -36,6 +37,8 @@ pub struct Outputs {
     pub deliveries: Vec<WorkItem>,
     /// Act on each, in order.
     pub events: Vec<Event>,
+    /// Begin an inquiry at each, after the events. Report it with [`super::Replica::inquiry_ended`].
+    pub inquiries: Vec<ProcessId>,
 }
 
 /// One item for the apply worker of a partition.
@@ -217,8 +220,15 @@ pub enum Event {
     Snapshot(SnapshotTask),
     /// The members of the shard speak this level, from now on each that connects must.
     Level(Level),
-    /// A newer member table is in effect: connect to these processes and no others, and store it.
+    /// Another member table is in effect: connect to these processes and no others, or to none if
+    /// [`super::Replica::is_fenced`].
     Members(Arc<MemberTable>),
+    /// This table belongs to the replica's lineage: store it.
+    SaveMembers(Arc<MemberTable>),
+    /// Store this in the data directory.
+    SaveLineage(LineageRecord),
+    /// The link leads to a machine that has been replaced: send what is queued, and close it.
+    Disconnect(ProcessId),
     /// The read barrier with this number has ended.
     Read(u64, Result<(), ReadError>),
     /// A line for the operator.
@@ -239,7 +249,7 @@ pub enum WaitsFor {
     AllVoters,
     /// Unformed: an operator's order names a survivor that was not met.
     Survivor,
-    /// Unformed: the leader of a lineage that was met.
+    /// Unformed: the leader of an existing lineage, or `mako-raft init`.
     Admission,
     /// No leader, and no majority of the members in reach.
     Majority,
@@ -263,9 +273,9 @@ pub enum WaitsFor {
     Database,
     /// Its host loads the database of another.
     HostState,
-    /// A later generation wins.
+    /// Another lineage has precedence.
     Restart,
-    /// This process has been removed from the shard.
+    /// This process has been removed from the shard, or replaced.
     Shutdown,
 }
 
@@ -320,7 +330,8 @@ pub struct PeerView {
 /// A moment's view, for counters and the status line.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
-    /// "unformed", "learner", "follower", "candidate", "leader", "suspended", "witness", "superseded", "removed" or "stopped".
+    /// "unformed", "learner", "follower", "candidate", "leader", "suspended", "witness", "superseded", "removed", "replaced",
+    /// "halted" or "stopped".
     pub role: &'static str,
     /// Current term.
     pub term: Term,
@@ -383,6 +394,10 @@ pub struct Status {
     pub absent: Vec<MemberId>,
     /// How many of the connected processes belong to another lineage.
     pub foreign: usize,
+    /// Another lineage that this member can reach, and that has a leader or can elect one.
+    pub rival: Option<u64>,
+    /// If this process is outside the serving shard: what it waits for, and what the operator can do.
+    pub advice: Option<String>,
     /// Generation and id of the lineage.
     pub lineage: Option<(u32, u64)>,
 }

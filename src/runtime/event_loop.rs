@@ -20,7 +20,7 @@ use crate::replica::message::PeerMessage;
 use crate::replica::output::{Event, Gate, WorkItem, Outputs, Severity, Write};
 use crate::replica::wire;
 use crate::transport::frame::SMALL_BODY_MAX;
-use crate::transport::{NoticeLevel, SendOutcome, Transport, TransportEvent};
+use crate::transport::{InquiryEvent, NoticeLevel, SendOutcome, Transport, TransportEvent};
 
 use super::threads::busy_poll::BusyPoll;
 use super::connection_lines::ConnectionLines;
@@ -180,6 +180,7 @@ impl EventLoop {
         }
         let more_to_read = self.transport.poll_io(time, &mut self.arrivals);
         self.take_arrivals();
+        self.poll_inquiries();
         if self.shared.is_commanded() {
             let commands = self.shared.take_commands();
             // A command sees everything that its caller did before it.
@@ -368,6 +369,31 @@ impl EventLoop {
         self.arrivals = arrivals;
     }
 
+    fn poll_inquiries(&mut self) {
+        let own = &self.groups[self.own_index()];
+        for event in self.transport.poll_inquiries(&|| wire::encode_introduction(own.id, &own.replica.introduction())) {
+            match event {
+                InquiryEvent::Introduced(from, body) => match wire::decode_introduction(body) {
+                    Ok((id, introduction)) => {
+                        if let Some(group) = self.groups.iter_mut().find(|group| group.id == id) {
+                            group.replica.introduced(from, introduction);
+                        }
+                    }
+                    Err(error) => {
+                        if self.bad_frames.pass().is_some() {
+                            log::warn!("cannot read the introduction of {from}: {error}");
+                        }
+                        // The inquiry must not count as answered. It is repeated.
+                        return;
+                    }
+                },
+                InquiryEvent::Ended(peer, presence) => {
+                    self.groups.iter_mut().for_each(|group| group.replica.inquiry_ended(peer, presence));
+                }
+            }
+        }
+    }
+
     fn say_connection(&mut self, peer: ProcessId, news: String) {
         if let Some(line) = self.connection_lines.changed(peer, news) {
             log::info!("{line}");
@@ -395,8 +421,12 @@ impl EventLoop {
     }
 
     /// The group that this process votes in; where it is a learner of several, the first.
+    fn own_index(&self) -> usize {
+        self.groups.iter().position(|group| group.votes).unwrap_or(0)
+    }
+
     fn own_group(&mut self) -> &mut GroupRun {
-        let voting = self.groups.iter().position(|group| group.votes).unwrap_or(0);
+        let voting = self.own_index();
         &mut self.groups[voting]
     }
 
@@ -421,6 +451,14 @@ impl EventLoop {
             Command::ChangeMembers(request, question) => {
                 let Some(answer) = question.take() else { return };
                 let _ = answer.try_send(self.own_group().replica.change_members(request));
+            }
+            Command::Initialize(question) => {
+                let Some(answer) = question.take() else { return };
+                let _ = answer.try_send(self.own_group().replica.initialize());
+            }
+            Command::LiftHalt(question) => {
+                let Some(answer) = question.take() else { return };
+                let _ = answer.try_send(self.own_group().replica.lift_halt());
             }
             Command::Read { timeout_ms, end } => {
                 let group = self.own_group();
@@ -504,6 +542,7 @@ impl EventLoop {
         for event in outputs.events.drain(..) {
             self.act_on(index, event);
         }
+        outputs.inquiries.drain(..).for_each(|peer| self.transport.inquire(peer));
         // The host may submit as soon as it is told that it leads, so the gate of this pass is set first.
         self.announcements.drain(..).for_each(|change| self.shared.election.push(change));
         self.outputs = outputs;
@@ -596,7 +635,14 @@ impl EventLoop {
             Event::Members(table) => {
                 group.set_members(&table);
                 self.member_observer.iter().for_each(|observer| observer.members_changed(&table));
-                self.transport.set_peers(members::peers(&table, self.me));
+                self.transport.set_peers(if group.replica.is_fenced() { Vec::new() } else { members::peers(&table, self.me) });
+            }
+            Event::SaveMembers(table) => self.member_observer.iter().for_each(|observer| observer.save_members(&table)),
+            Event::SaveLineage(record) => self.member_observer.iter().for_each(|observer| observer.save_lineage(record)),
+            Event::Disconnect(peer) => {
+                // The queued member table tells it why. The end of the turn flushes again.
+                let _ = self.transport.flush();
+                self.transport.disconnect(peer, "another machine has replaced this one; stop it".to_owned());
             }
             Event::Read(id, result) => group.reads.remove(&id).into_iter().for_each(|end| end(result)),
             Event::Level(level) => self.transport.require_level(level),

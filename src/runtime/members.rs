@@ -5,12 +5,17 @@ use std::sync::Arc;
 
 use crate::ids::ProcessId;
 use crate::transport::PeerAddress;
+use crate::types::introduction::LineageRecord;
 use crate::types::members::{MemberRecord, MemberTable};
 
-/// Learns of each new version of the member table.
+/// Learns of each new version of the member table. Its methods run on the event loop, and must not block.
 pub trait MemberObserver: Send + Sync {
-    /// Runs on the event loop, so it must not block.
+    /// This table is in effect.
     fn members_changed(&self, table: &Arc<MemberTable>);
+    /// The next start should use this table.
+    fn save_members(&self, _table: &Arc<MemberTable>) {}
+    /// The next start should find this record.
+    fn save_lineage(&self, _record: LineageRecord) {}
 }
 
 /// What a process needs for membership changes.
@@ -28,7 +33,7 @@ impl fmt::Debug for MembersConfig {
     }
 }
 
-/// The peers of `me`. A process that has been removed has none.
+/// The peers of `me`.
 pub(super) fn peers(table: &MemberTable, me: ProcessId) -> Vec<PeerAddress> {
     let peer = |member: &MemberRecord| PeerAddress {
         id: member.id,
@@ -37,5 +42,5 @@ pub(super) fn peers(table: &MemberTable, me: ProcessId) -> Vec<PeerAddress> {
         name: member.name.clone(),
     };
     let others = table.members.iter().filter(|member| member.id != me);
-    others.filter(|_| table.get(me).is_some()).map(peer).collect()
+    others.map(peer).collect()
 }

@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::sys::signals::HostMask;
 use raft::eraftpb::Entry;
@@ -15,7 +15,7 @@ use crate::types::backup::Holdings;
 use crate::ids::{GroupId, Levels, LogIndex, PartitionId, ProcessId, RunId, Slot, Time};
 use crate::replica::output::{PeerView, Status};
 use crate::replica::payload::Origin;
-use crate::replica::{self, FormerMembers, Limits, NeverLeads, NotResumed, Recovered, Replica, ReplicaConfig, RestoreOrder, Timing};
+use crate::replica::{self, FormerMembers, Limits, NeverLeads, NotResumed, Recovered, Replica, ReplicaConfig, RestoreOrder, StartConfig, Timing};
 use crate::storage::disk::{
     self, DiskError, DiskLog, DiskOptions, Durability, FileSystem, MovedFrom, Prepare, RealFiles, RoomLeft,
 };
@@ -125,6 +125,8 @@ pub struct RuntimeConfig {
     pub campaign_at_start: bool,
     /// See [`crate::replica::RestoreOrder`].
     pub restore: Option<RestoreOrder>,
+    /// The runtime adds the inquiries and the wall clock.
+    pub start: StartConfig,
     /// Ticks and timeouts.
     pub timing: Timing,
     /// Bounds of each replica.
@@ -564,6 +566,22 @@ impl Runtime {
         self.ask(|question| Command::ChangeMembers(request, question))
     }
 
+    /// See [`Replica::initialize`].
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub fn initialize(&self) -> Result<Verdict, NoAnswer> {
+        self.ask(Command::Initialize)
+    }
+
+    /// See [`Replica::lift_halt`].
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub fn lift_halt(&self) -> Result<Result<(), String>, NoAnswer> {
+        self.ask(Command::LiftHalt)
+    }
+
     /// What a backup can read here; `None` until this process is a member of a shard.
     ///
     /// # Errors
@@ -926,6 +944,11 @@ fn replica_config(
         preferred: layout.preferred,
         campaign_at_start: config.campaign_at_start,
         restore: config.restore.clone(),
+        start: StartConfig {
+            inquires: true,
+            unix_ms: UNIX_EPOCH.elapsed().ok().map(|time| time.as_millis() as u64),
+            ..config.start.clone()
+        },
         durable: config.disk.is_some(),
         older,
         spill,

@@ -300,6 +300,10 @@ pub(super) enum Command {
     Entries { lineage: u64, after: LogIndex, question: Question<Result<Vec<Entry>, String>> },
     /// See [`crate::replica::Replica::change_members`].
     ChangeMembers(MemberRequest, Question<Verdict>),
+    /// See [`crate::replica::Replica::initialize`].
+    Initialize(Question<Verdict>),
+    /// See [`crate::replica::Replica::lift_halt`].
+    LiftHalt(Question<Result<(), String>>),
     /// See [`crate::replica::Replica::start_read`].
     Read { timeout_ms: u64, end: ReadEnd },
     /// A status per group.

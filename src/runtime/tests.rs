@@ -45,6 +45,7 @@ fn config(data: &Path) -> RuntimeConfig {
         groups: vec![group],
         campaign_at_start: true,
         restore: None,
+        start: Default::default(),
         timing: Timing::default(),
         limits: Limits::default(),
         queue_bytes: 1 << 20,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::config::members::read_lineage;
 use crate::config::Configuration;
 use crate::runtime::{
     Bound, Callbacks, ElectionCodes, MembersConfig, Runtime, RuntimeConfig, Storage, Threads,
@@ -32,12 +33,15 @@ impl Prepared {
             certificates::load(&configuration).map_err(|it| Error::Invalid(it.to_string()))?;
         certificates::plaintext_warning(&configuration).iter().for_each(|it| log::warn!("{it}"));
         let members = MembersConfig { table: live.table(), observer: live.clone() };
-        let config = RuntimeConfig {
+        let mut config = RuntimeConfig {
             tls,
             members: live.has_one_group().then_some(members),
             ..runtime_config::runtime_config(&configuration, run_id::new_run())
         };
         let storage = Some(Storage::open(&config)?);
+        if let Some((directory, _)) = &config.disk {
+            config.start.record = read_lineage(directory).map_err(Error::Invalid)?;
+        }
         describe(&configuration, &config);
         Ok(Self { live, config, storage })
     }

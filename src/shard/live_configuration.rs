@@ -1,17 +1,20 @@
-//! Keeps the configuration of a running process in line with the member table, and stores the table.
+//! Keeps the configuration of a running process in line with the member table, and stores the table
+//! and the record of the lineage.
 
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::JoinHandle;
 
-use crate::config::members::{self, MemberTable};
+use crate::config::members::{self, Address, MemberTable};
 use crate::config::Configuration;
 use crate::runtime::MemberObserver;
+use crate::types::introduction::LineageRecord;
 use crate::types::names::{Names, Scope};
 
 /// The configuration with the present members.
 pub(crate) struct LiveConfiguration {
     current: RwLock<(Arc<Configuration>, Arc<MemberTable>)>,
+    /// The table with which this process was started.
+    first: Arc<MemberTable>,
     /// The thread of the last save, which first waits for the one before it.
     saver: Mutex<Option<JoinHandle<()>>>,
     names: Names,
@@ -24,8 +27,8 @@ impl LiveConfiguration {
         let processes = topology.processes.iter().chain(&topology.taken_out);
         names.extend(processes.map(|process| (process.id, process.name.clone())));
         let (table, has_one_group) = (topology.member_table(), topology.groups().len() == 1);
-        let current = RwLock::new((Arc::new(configuration), table));
-        Self { current, saver: Mutex::default(), names, has_one_group }
+        let current = RwLock::new((Arc::new(configuration), table.clone()));
+        Self { current, first: table, saver: Mutex::default(), names, has_one_group }
     }
 
     /// The scope in which messages use the names of this shard's processes.
@@ -55,14 +58,16 @@ impl LiveConfiguration {
     }
 
     /// The event loop must not wait for a disk, and changes are too rare for a permanent thread.
-    fn save_in_background(&self, path: &Path, table: &Arc<MemberTable>) {
+    fn in_background(&self, save: impl Fn() + Clone + Send + 'static) {
         let mut saver = self.saver.lock().unwrap_or_else(PoisonError::into_inner);
-        let (previous, own_path, own_table) = (saver.take(), path.to_owned(), table.clone());
+        let (previous, own_save) = (saver.take(), save.clone());
         let spawned = std::thread::Builder::new().name("mako-raft-table".into()).spawn(move || {
-            previous.into_iter().for_each(|previous| drop(previous.join()));
-            save(&own_path, &own_table);
+            if let Some(previous) = previous {
+                drop(previous.join());
+            }
+            own_save();
         });
-        *saver = spawned.inspect_err(|_| save(path, table)).ok();
+        *saver = spawned.inspect_err(|_| save()).ok();
     }
 }
 
@@ -77,7 +82,7 @@ impl MemberObserver for LiveConfiguration {
 
         let mut configuration = self.get();
         let before = configuration.topology.process(configuration.topology.me).clone();
-        if let Some(me) = table.get(before.id) {
+        if let Some(me) = table.get(before.id).filter(|me| me.name == before.name) {
             if (&me.address.host, me.address.port) != (&before.host, before.listen_port) {
                 log::warn!(
                     "this process now belongs at {}; stop it and start it there",
@@ -86,24 +91,49 @@ impl MemberObserver for LiveConfiguration {
             }
             configuration = Arc::new(configuration.with_members(table.clone(), me.id));
         }
-        match &configuration.members_file {
-            Some(path) => self.save_in_background(path, table),
-            None => log::error!(
-                "cannot store the member table: set raft.state_dir. Until then, restart this \
-                 process only with the output of mako-raft member list --yaml"
-            ),
-        }
         *self.current.write().unwrap_or_else(PoisonError::into_inner) =
             (configuration, table.clone());
     }
-}
 
-fn save(path: &Path, table: &MemberTable) {
-    if let Err(error) = members::save(path, table) {
-        log::error!(
-            "cannot store the member table in {}: {error}. Restart this process only with the \
-             output of mako-raft member list --yaml",
-            path.display()
-        );
+    fn save_members(&self, table: &Arc<MemberTable>) {
+        let configuration = self.get();
+        let Some(path) = configuration.members_file.clone() else {
+            return log::error!(
+                "cannot store the member table: set raft.state_dir. Until then, restart this \
+                 process only with the output of mako-raft member list --yaml"
+            );
+        };
+        // With this table, the old machine would claim the new address after a restart.
+        let host = |table: &MemberTable| {
+            Some(Address::comparable_host(&table.get(configuration.topology.me)?.address.host))
+        };
+        if host(table).is_some() && host(table) != host(&self.first) {
+            return;
+        }
+        let (table, is_other_lineage) = (table.clone(), self.first.supersedes(table));
+        self.in_background(move || {
+            let cleared =
+                if is_other_lineage { members::remove_others(&path, &table) } else { Ok(()) };
+            if let Err(error) = members::save(&path, &table).and(cleared) {
+                log::error!(
+                    "cannot store the member table in {}: {error}. Restart this process only with \
+                     the output of mako-raft member list --yaml",
+                    path.display()
+                );
+            }
+        });
+    }
+
+    fn save_lineage(&self, record: LineageRecord) {
+        let Some(beside) = self.get().members_file.clone() else { return };
+        let path = beside.with_file_name(LineageRecord::FILE_NAME);
+        self.in_background(move || {
+            if let Err(error) = members::replace_file(&path, &record.to_string()) {
+                log::warn!(
+                    "cannot store the age and state of the lineage in {}: {error}",
+                    path.display()
+                );
+            }
+        });
     }
 }

@@ -8,7 +8,7 @@ use crate::config::settings::{Durability, PreferredLeader, Settings};
 use crate::config::topology::{GroupLayout, Process};
 use crate::config::{Configuration, Topology};
 use crate::ids::{Level, Levels, PartitionId, ProcessId, RunId};
-use crate::replica::{self, FormerMembers, Limits, Timing};
+use crate::replica::{self, FormerMembers, Limits, StartConfig, Timing};
 use crate::runtime::{ElectionCodes, GroupConfig, RuntimeConfig, SnapshotConfig};
 use crate::storage::disk::{self, MovedFrom};
 use crate::transport::{FormerFiles, PeerAddress};
@@ -69,6 +69,12 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
             survivor: order.survivor,
             lineages: order.lineages.clone(),
         }),
+        start: StartConfig {
+            bootstrap: settings.bootstrap,
+            proposes_table: settings.moved_from.is_some(),
+            prefers_designated: settings.preferred_leader == PreferredLeader::Designated,
+            ..StartConfig::default()
+        },
         busy_poll: Duration::from_micros(settings.busy_poll_us),
         election_codes: ElectionCodes { first: codes.first, gained: codes.gained, lost: codes.lost },
         compression: settings.compression,

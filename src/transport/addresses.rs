@@ -36,6 +36,11 @@ impl Addresses {
         wanted
     }
 
+    /// A look-up has ended, with or without a result.
+    pub fn was_looked_up(&self) -> bool {
+        self.answered.is_some()
+    }
+
     /// A look-up was asked for and has not been answered.
     pub fn is_looking_up(&self) -> bool {
         self.looking_up
@@ -78,6 +83,9 @@ impl Transport {
     /// since it may have moved before: its port is asked when the connection ends.
     fn needs_addresses(&self, who: usize) -> bool {
         let peer = &self.peers[who];
+        if self.inquiries.needs_addresses(peer.address.id) {
+            return true;
+        }
         if peer.dialling.is_some() {
             return self.needs_a_link(who);
         }

@@ -113,7 +113,7 @@ impl Transport {
         certificate.check_name(&self.subject(index))
     }
 
-    fn subject(&self, index: usize) -> Subject {
+    pub(super) fn subject(&self, index: usize) -> Subject {
         let peer = &self.peers[index];
         let former_host = peer.former.iter().map(|(host, _)| host);
         let others = self.peers.iter().filter(|other| other.address.id != peer.address.id);

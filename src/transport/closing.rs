@@ -30,6 +30,7 @@ impl Transport {
     pub fn close(&mut self) {
         self.listeners.clear();
         self.accepting = false;
+        self.inquiries = Default::default();
         let deadline = Instant::now() + Duration::from_millis(self.limits.close_ms);
         let mut leaving = Vec::new();
         for socket in self.sockets.drain(..) {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use mio::event::Event;
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
@@ -18,7 +19,8 @@ use super::connection::{Progress, POOL_BYTES};
 use super::dialling::{Dialling, Ended};
 use super::encryption::Encryption;
 use super::half_open::HalfOpen;
-use super::handshake::Identity;
+use super::handshake::{Greeting, Identity};
+use super::inquiry::{Context, Inquiries, InquiryEvent};
 use super::joining::Join;
 use super::link::compressor::Compressor;
 use super::link::{Link, LinkConfig, SLOTS};
@@ -53,6 +55,7 @@ pub struct Transport {
     pub(super) peers: Vec<Peer>,
     /// See [`Transport::token_of`].
     pub(super) sockets: Vec<Option<Socket>>,
+    pub(super) inquiries: Inquiries,
     pub(super) resolver: Resolver,
     pub(super) notices: Notices,
     pub(super) pending: Vec<TransportEvent>,
@@ -209,6 +212,7 @@ impl Transport {
             accepting_failed: false,
             peers,
             sockets: Vec::new(),
+            inquiries: Inquiries::default(),
             resolver: Resolver::new(),
             notices: Notices::default(),
             pending: lines
@@ -265,6 +269,9 @@ impl Transport {
 
     /// Notes what is ready. Does no I/O. Events of sockets that are closed by now do no harm.
     pub fn handle(&mut self, event: &Event) {
+        if event.token() == self.inquiry_token() {
+            return self.inquiries.wake();
+        }
         let Some(number) = event.token().0.checked_sub(self.first_token) else { return };
         let Some(number) = number.checked_sub(1) else {
             self.accepting = true;
@@ -310,6 +317,54 @@ impl Transport {
         self.probe();
         events.append(&mut self.pending);
         more
+    }
+
+    /// Asks whatever listens at the address of `peer` for its introduction, from the next tick on.
+    pub fn inquire(&mut self, peer: ProcessId) {
+        if self.peer_index(peer).is_some() {
+            self.inquiries.begin(peer);
+        }
+    }
+
+    /// Continues the inquiries in both directions. Call it after [`Transport::poll_io`].
+    pub fn poll_inquiries(&mut self, introduction: &dyn Fn() -> Bytes) -> Vec<InquiryEvent> {
+        let (inquiries, context) = self.with_inquiries();
+        inquiries.poll(&context, introduction)
+    }
+
+    pub(super) fn dial_inquiries(&mut self) {
+        for index in 0..self.peers.len() {
+            let Peer { address: PeerAddress { id, .. }, ref addresses, .. } = self.peers[index];
+            if self.inquiries.needs_addresses(id) && addresses.was_looked_up() {
+                let (addresses, subject) = (addresses.known().to_vec(), self.subject(index));
+                let (inquiries, context) = self.with_inquiries();
+                inquiries.dial(id, &addresses, &subject, &context);
+            }
+        }
+        self.inquiries.wake();
+    }
+
+    pub(super) fn answer_inquiry(&mut self, place: usize, hello: &Greeting) {
+        if let Some(Socket::HalfOpen(half)) = self.sockets[place].take() {
+            let (inquiries, context) = self.with_inquiries();
+            inquiries.answer(half, hello, &context);
+        }
+    }
+
+    fn inquiry_token(&self) -> Token {
+        Token(self.first_token + Self::TOKENS - 1)
+    }
+
+    fn with_inquiries(&mut self) -> (&mut Inquiries, Context<'_>) {
+        let context = Context {
+            identity: self.identity,
+            encryption: self.encryption.as_deref(),
+            registry: &self.registry,
+            token: self.inquiry_token(),
+            now: self.now,
+            handshake_ms: self.limits.handshake_ms,
+        };
+        (&mut self.inquiries, context)
     }
 
     /// Queues a frame; [`Transport::flush`] sends it.

@@ -18,6 +18,9 @@ pub(super) const TLS_REQUIRED: &str = "it does not use TLS, which is required he
 /// levels takes that for another protocol, stays out, and says both numbers.
 pub const PROTOCOL_VERSION: u16 = 6;
 
+/// The receiver in the hello of an inquiry. No process has this id.
+pub(super) const ANYONE: ProcessId = ProcessId(u16::MAX);
+
 const MAGIC: [u8; 8] = *b"\x93mkraft\n";
 
 /// Why a connection was refused. The number travels.

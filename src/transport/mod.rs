@@ -3,7 +3,8 @@
 //! Knows processes, runs and frames, and nothing of Raft beyond "bytes for process X". Once
 //! bound it never blocks, and reads no clock, until it is closed: the event-loop thread that owns it hands in the time. Open `endpoint.rs`
 //! first: it is the facade; `handshake.rs` says who may connect to whom, `frame.rs` what the bytes look
-//! like, `outbox.rs` in which order they leave, `link/` how one peer gets several connections, `encryption/` how TLS is done.
+//! like, `outbox.rs` in which order they leave, `link/` how one peer gets several connections, `encryption/` how TLS is done,
+//! `inquiry/` how processes without a link learn of each other.
 //!
 //! One turn of the owner's loop:
 //!
@@ -26,6 +27,7 @@ pub mod frame;
 mod half_open;
 #[doc(hidden)]
 pub mod handshake;
+mod inquiry;
 mod joining;
 #[doc(hidden)]
 pub mod link;
@@ -45,6 +47,7 @@ mod tests;
 pub(crate) use listening::{listen, own_addresses};
 pub use encryption::Encryption;
 pub use endpoint::Transport;
+pub use inquiry::InquiryEvent;
 pub use link::compressor::Workers as CompressionWorkers;
 pub use settings::{FormerFiles, Offload, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits};
 

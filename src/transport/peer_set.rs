@@ -45,6 +45,7 @@ impl Transport {
     fn stop_dialling(&mut self, index: usize) {
         self.end_probing(index);
         let peer = &mut self.peers[index];
+        self.inquiries.cancel(peer.address.id);
         if let Some(place) = peer.half_open.take() {
             self.sockets[place] = None;
         }

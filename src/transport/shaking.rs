@@ -10,7 +10,7 @@ use super::connection::Connection;
 use super::dialling::{Dialling, Ended};
 use super::half_open::{HalfOpen, Step};
 use super::handshake::{
-    compare_files, explain_levels, explain_refused, explain_refusing, judge, Greeting, Refusal, Refused, Role,
+    compare_files, explain_levels, explain_refused, explain_refusing, judge, Greeting, Refusal, Refused, Role, ANYONE,
 };
 use super::link::Link;
 use super::notices::Kind;
@@ -184,6 +184,10 @@ impl Transport {
         let index = self.peer_index(hello.sender);
         let half = self.half_open(place);
         let dialled = half.dialled;
+        if dialled.is_none() && hello.receiver == ANYONE && compare_files(&hello, identity).is_some() {
+            self.answer_inquiry(place, &hello);
+            return false;
+        }
         if let Err(refused) = judge(&hello, identity, dialled, index.is_some()) {
             self.refuse(place, refused, Some(hello));
             return false;

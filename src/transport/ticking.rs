@@ -32,6 +32,7 @@ impl Transport {
         self.close_untrusted_links();
         self.look_peers_up();
         self.dial_due();
+        self.dial_inquiries();
     }
 
     /// This process did not run for a while: deadlines start again.

@@ -59,6 +59,8 @@ impl Level {
     pub const READS: Level = Level::MEMBERS;
     /// A member's health in its reports. It concerns single links, so the shard need not be at this level.
     pub const HEALTH: Level = Level(6);
+    /// The details in a standing. They concern single links too.
+    pub const DETAILS: Level = Level::HEALTH;
     /// Adoption by checksum, database epochs in log starts, and the mark of a snapshot that is not clean.
     pub const EPOCHS: Level = Level::HEALTH;
 }

@@ -6,6 +6,7 @@ use super::ids::{LogIndex, MemberId, Term};
 
 use super::assessment::Health;
 use super::control::Preference;
+use super::introduction::Details;
 use super::lineage::Lineage;
 use super::link::Lane;
 use super::members::MemberMessage;
@@ -48,6 +49,26 @@ pub struct Standing {
     pub is_witness: bool,
     /// Of a member: term and index of its last entry.
     pub log_end: (Term, LogIndex),
+    /// To processes of level 6 and later, and in every introduction.
+    pub details: Option<Details>,
+}
+
+impl Standing {
+    /// The id of the sender's lineage, and its member id there.
+    pub fn seat(&self) -> Option<(u64, MemberId)> {
+        self.member.as_ref().map(|(lineage, id)| (lineage.id, *id))
+    }
+
+    /// The digest of the address at which the sender was started, if it has reported one.
+    pub fn address(&self) -> Option<u64> {
+        self.details?.address
+    }
+
+    /// Only time has passed since `earlier`.
+    pub fn repeats(&self, earlier: &Self) -> bool {
+        let facts = |it: &Self| (it.blank, it.leaving, it.is_witness, it.log_end, it.details.map(Details::timeless));
+        self.member == earlier.member && facts(self) == facts(earlier)
+    }
 }
 
 /// A member's report to the leader, or the leader's to its members, with each heartbeat (`replica/replication/reports.rs`). A shard sleeps

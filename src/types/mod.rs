@@ -3,6 +3,7 @@
 //! - [`ids`]: a type per idea. Open this first
 //! - [`payload`], [`control`]: the bytes of an entry
 //! - [`lineage`], [`log_start`]: with what a shard, and a member's log, begins
+//! - [`introduction`]: what a process reveals about its lineage
 //! - [`members`]: the member table and its changes
 //! - [`message`], [`host_state`], [`wire`]: what processes say to each other, and its bytes
 //! - [`durable`]: what the log on disk is given, and gives back
@@ -23,6 +24,7 @@ pub mod durable;
 pub mod histogram;
 pub mod host_state;
 pub mod ids;
+pub mod introduction;
 pub mod lineage;
 pub mod link;
 pub mod log_start;

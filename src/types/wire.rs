@@ -12,10 +12,11 @@ use super::ids::{GroupId, LogIndex, PartitionId, ProcessId, RunId, Term};
 
 use super::assessment::Health;
 use super::control::Preference;
+use super::introduction::{Details, Introduction};
 use super::lineage::{Lineage, Member, ANCESTORS_MAX};
 use super::link::Lane;
 use super::log_start::LogStart;
-use super::members::MemberMessage;
+use super::members::{MemberMessage, MemberTable};
 use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
 use super::read::ReadMessage;
 use super::reader::{Malformed, Reader};
@@ -306,6 +307,9 @@ impl Encoder {
                     w.tail.put_u64_le(standing.log_end.0 .0);
                     w.tail.put_u64_le(standing.log_end.1 .0);
                 }
+                if let Some(details) = &standing.details {
+                    details.encode(w.tail);
+                }
             }
             PeerMessage::Prepare(ballot) => {
                 w.tail.put_u8(PREPARE);
@@ -586,6 +590,25 @@ fn message_type(raw: u8) -> Result<MessageType, WireError> {
     .ok_or(WireError("a raft message type that members do not send"))
 }
 
+/// The standing and the table, each after its length. A later release may append more.
+pub fn encode_introduction(group: GroupId, introduction: &Introduction) -> Bytes {
+    let standing = encode(group, &PeerMessage::Standing(introduction.standing.clone())).joined();
+    let table = introduction.table.as_ref().map(|table| table.encode()).unwrap_or_default();
+    let length = |part: &[u8]| (part.len() as u32).to_le_bytes();
+    [&length(&standing)[..], &standing, &length(&table), &table].concat().into()
+}
+
+/// The reverse of [`encode_introduction`].
+pub fn decode_introduction(body: Bytes) -> Result<(GroupId, Introduction), WireError> {
+    let mut r = Reader::new(body);
+    let mut part = || r.u32().and_then(|length| r.bytes(length as usize));
+    let (group, PeerMessage::Standing(standing)) = decode(part()?)? else {
+        return Err(WireError("an introduction without a standing"));
+    };
+    let table = Some(part()?).filter(|bytes| !bytes.is_empty()).map(MemberTable::decode).transpose()?;
+    Ok((group, Introduction { standing, table: table.map(Into::into) }))
+}
+
 /// Decodes one frame's body; entries share its buffer.
 pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
     let mut r = Reader::new(body);
@@ -604,7 +627,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             };
             let log_end = if member.is_some() { (Term(r.u64()?), LogIndex(r.u64()?)) } else { Default::default() };
             let (blank, is_witness) = (kind == BLANK_MEMBER, kind == WITNESS);
-            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end })
+            let details = if r.rest().is_empty() { None } else { Some(Details::decode(&mut r)?) };
+            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details })
         }
         PREPARE => PeerMessage::Prepare(r.ballot()?),
         PROMISE => {
@@ -704,7 +728,7 @@ mod tests {
         let origin = Origin { process: ProcessId(1), run: RunId(5) };
         vec![
             PeerMessage::Standing(Standing::default()),
-            PeerMessage::Standing(Standing { member: Some((lineage(), MemberId::new(9).unwrap())), blank: false, leaving: true, log_end: (Term(3), LogIndex(12)), ..Standing::default() }),
+            PeerMessage::Standing(Standing { member: Some((lineage(), MemberId::new(9).unwrap())), blank: false, leaving: true, details: None, log_end: (Term(3), LogIndex(12)), ..Standing::default() }),
             PeerMessage::Standing(Standing { member: Some((lineage(), MemberId::new(9).unwrap())), blank: true, ..Standing::default() }),
             PeerMessage::Standing(Standing { member: Some((lineage(), MemberId::new(9).unwrap())), is_witness: true, ..Standing::default() }),
             PeerMessage::Prepare(ballot),

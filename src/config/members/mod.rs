@@ -3,7 +3,7 @@
 //! - `resolve.rs`: whether the files or a table describe the shard. Read this first
 //! - `topology.rs`: a table as a topology, and the reverse
 //! - `render.rs`: a table as YAML
-//! - `saved.rs`: the file in which a process keeps its table
+//! - `saved.rs`: the files in which a process keeps its table and the record of its lineage
 
 mod render;
 mod resolve;
@@ -16,6 +16,7 @@ pub(super) use render::quote;
 pub use render::{render, rewrite, Rewritten};
 pub(super) use resolve::{drop_removed_preference, embedded, resolve};
 pub use saved::save;
+pub(crate) use saved::{read_lineage, remove_others, replace_file};
 
 pub use crate::types::members::{
     Address, MemberChange, MemberRecord, MemberRequest, MemberTable, ShardId, SiteRecord, Version,

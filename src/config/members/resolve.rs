@@ -1,15 +1,16 @@
 //! Decides which members a starting process assumes.
 //!
 //! The files are the authority until the first membership change. After that, the newest table wins,
-//! whether it is in the files' `membership` section or was saved by an earlier run.
+//! whether it is in the files' `membership` section or was saved by an earlier run. A data directory
+//! keeps the table of its own lineage, whatever another one has written into the files.
 
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use super::saved::Location;
+use super::saved::{read_lineage, Location};
 use crate::config::error::quoted;
 use crate::config::sections::Sections;
-use crate::config::settings::MovedFrom;
+use crate::config::settings::{BootstrapMode, MovedFrom};
 use crate::config::topology::Topology;
 use crate::config::yaml::Value;
 use crate::config::{ConfigError, Configuration, Place};
@@ -66,9 +67,28 @@ pub fn resolve(
             || embedded.is_none() && layouts.iter().any(|&layout| table.has_had(layout))
             || is_taken_over(&files, table)
     };
-    let saved = saved.into_iter().filter(|(_, table)| belongs(table));
-    let candidates = embedded.clone().map(|table| (None, table)).into_iter();
-    let candidates = candidates.chain(saved.map(|(path, table)| (Some(path), table)));
+    // The lineage that has removed this process may be gone, and the files cannot start another.
+    let may_ask_again = is_process
+        && files.settings.data_dir.is_none()
+        && files.settings.bootstrap == BootstrapMode::Manual;
+    let name = files.topology.name_of(files.topology.me);
+    let applies = |table: &MemberTable| match table.is_seed() {
+        // It was saved only to override the table in the files.
+        true => embedded.is_some(),
+        false => !may_ask_again || table.named(name).is_some(),
+    };
+    let saved: Vec<_> = saved.into_iter().filter(|(_, it)| belongs(it) && applies(it)).collect();
+    let lineage = match (&location, saved.first()) {
+        (Some(Location::DataDir(directory)), Some((_, table))) => {
+            let record = read_lineage(directory).ok().flatten();
+            record.map(|record| record.lineage as u32).or(table.owner())
+        }
+        _ => None,
+    };
+    let is_ours =
+        |table: &MemberTable| table.owner().zip(lineage).is_none_or(|(its, ours)| its == ours);
+    let candidates = embedded.clone().filter(is_ours).map(|table| (None, table)).into_iter();
+    let candidates = candidates.chain(saved.into_iter().map(|(path, table)| (Some(path), table)));
     let newest =
         candidates.reduce(|best, next| if next.1.supersedes(&best.1) { next } else { best });
     let Some((source, mut table)) = newest else {

@@ -1,6 +1,6 @@
-//! The file in which a process keeps the member table between starts.
+//! The files in which a process keeps the member table and the record of its lineage.
 //!
-//! Without it, replicas that restart with stale files could bootstrap a second shard.
+//! Without the table, replicas that restart with stale files could bootstrap a second shard.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File};
@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use super::{embedded, render};
 use crate::config::sections::Sections;
 use crate::config::{ConfigError, Settings};
+use crate::types::introduction::LineageRecord;
 use crate::types::members::MemberTable;
 
 const SUFFIX: &str = ".members.yml";
@@ -93,13 +94,50 @@ fn read(path: &Path) -> Result<MemberTable, ConfigError> {
 pub fn save(path: &Path, table: &MemberTable) -> io::Result<()> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     DirBuilder::new().mode(0o700).recursive(true).create(directory)?;
+    replace_file(path, &render(table))
+}
+
+/// Removes the tables beside `path` that an earlier lineage of the shard has left in a state
+/// directory, and that would outrank `table` at the next start.
+pub fn remove_others(path: &Path, table: &MemberTable) -> io::Result<()> {
+    let directory = Location::StateDir(path.parent().ok_or(io::ErrorKind::InvalidInput)?.into());
+    for (other_path, other) in directory.tables(table.shard.fingerprint).unwrap_or_default() {
+        let is_ours = other.owner().is_some() && other.owner() == table.owner();
+        if other.shard == table.shard && other.supersedes(table) && !is_ours {
+            // Another process on this machine may be doing the same.
+            match fs::remove_file(other_path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The record in a data directory. Earlier releases have written none.
+pub fn read_lineage(data_dir: &Path) -> Result<Option<LineageRecord>, String> {
+    let path = data_dir.join(LineageRecord::FILE_NAME);
+    let record = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        text => text.map_err(|error| error.to_string()).and_then(|text| text.parse()),
+    };
+    record.map(Some).map_err(|cause| {
+        format!(
+            "cannot read {}: {cause}; delete this file, and the other members restore it",
+            path.display()
+        )
+    })
+}
+
+pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
+    let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     let temporary = path.with_extension("new");
     let _ = fs::remove_file(&temporary);
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
     // A host that starts as root and drops its privileges must still be able to read it.
     let owner = fs::metadata(directory)?;
     let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), None);
-    file.write_all(render(table).as_bytes())?;
+    file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;
     File::open(directory)?.sync_all()

@@ -32,6 +32,7 @@ pub(super) enum Kind {
     OnStepDown,
     Directory { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     Durability,
+    Bootstrap,
     Compression,
     File { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     TlsMode,
@@ -89,6 +90,13 @@ pub const KEYS: &[Key] = &[
         about: "How this process compresses the entries and snapshots that it sends. Replicas may use different values. A peer \
                 that does not support compression receives uncompressed data.",
         kind: Kind::Compression,
+    },
+    Key {
+        name: "bootstrap",
+        default: "auto",
+        about: "What creates the shard. With `auto`, a majority of empty voters does, unless it finds evidence that the shard \
+                exists. With `manual`, only `mako-raft init` does, which is recommended for production.",
+        kind: Kind::Bootstrap,
     },
     Key {
         name: "form_wait_ms",
@@ -359,6 +367,7 @@ impl Key {
             Kind::ElectionCodes => "a map of first, gained and lost to a number other than 2, 3, 4, or null".to_owned(),
             Kind::OnStepDown => "unknown, undo, reload or saves_as_leader".to_owned(),
             Kind::Directory { .. } => "the path of a directory".to_owned(),
+            Kind::Bootstrap => "auto or manual".to_owned(),
             Kind::Durability => "fsync or os".to_owned(),
             Kind::Compression => "off, lz4 or zstd".to_owned(),
             Kind::File { .. } => "the path of a file, in which {process} stands for the process name".to_owned(),

@@ -24,6 +24,7 @@ use super::{Arguments, ConfigError, Place};
 #[allow(deprecated)]
 pub use crate::compat::config::Grouping;
 use crate::ids::{Level, ProcessId, SiteId};
+pub use crate::types::introduction::BootstrapMode;
 pub use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
 pub use crate::types::tls::{StatusTls, TlsFiles, TlsMode};
@@ -56,6 +57,8 @@ pub struct Settings {
     pub fast_failover: bool,
     /// How entries and snapshots are compressed for peers.
     pub compression: Compression,
+    /// What creates the shard.
+    pub bootstrap: BootstrapMode,
     /// How long others leave the designated process the first move.
     pub form_wait_ms: u64,
     /// A member not heard for so long is said to be missing, and the log in memory is not kept for it.
@@ -236,6 +239,7 @@ impl Default for Settings {
             state_dir: None,
             spill_bytes: 0,
             data_dir: None,
+            bootstrap: BootstrapMode::Auto,
             durability: Durability::Fsync,
             listen: Vec::new(),
             status_listen: None,

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use super::keys::{Key, Kind};
-use super::{ControlPlace, Durability, ElectionCodes, MovedFrom, Places, PreferredLeader, RestoreOrder, Settings};
+use super::{BootstrapMode, ControlPlace, Durability, ElectionCodes, MovedFrom, Places, PreferredLeader, RestoreOrder, Settings};
 use crate::config::error::quoted;
 use crate::config::host::{self, ALL_INTERFACES};
 use crate::config::nearest::nearest;
@@ -82,6 +82,13 @@ pub(super) fn set(
                     return Err(Refusal { expected: NO_TILDE.to_owned(), ..refused() });
                 }
                 Value::Scalar(path) if !path.is_empty() && !path.contains('\0') => Some(PathBuf::from(path)),
+                _ => return Err(refused()),
+            }
+        }
+        Kind::Bootstrap => {
+            settings.bootstrap = match word(node).as_deref() {
+                Some("auto") => BootstrapMode::Auto,
+                Some("manual") => BootstrapMode::Manual,
                 _ => return Err(refused()),
             }
         }

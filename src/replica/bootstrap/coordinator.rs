@@ -2,6 +2,7 @@
 //!
 //! A process that knows of an existing lineage does neither, until every voter has said that it
 //! has none. Otherwise a minority that restarts behind a partition could bootstrap a second shard.
+//! It also waits for the operator if `raft.bootstrap` says so, or if a lineage may exist unseen.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,9 @@ use rand::Rng;
 use crate::ids::{ProcessId, Time};
 use crate::replica::membership::View;
 use crate::replica::message::{PeerMessage, Standing};
+use crate::types::introduction::{BootstrapMode, Mandate, Presence};
 
+use super::evidence;
 use super::forming::{Forming, Progress, Unformed};
 
 /// With a majority connected, the designated process waits this long for the rest. At a normal
@@ -22,6 +25,15 @@ const ROUND_MS: u64 = 150;
 const ROUND_TRIPS: u64 = 3;
 /// After this many times `form_wait_ms`, the others no longer wait for a connected designated process.
 const PATIENCE_WAITS: u64 = 3;
+/// `mako-raft init` lapses if it is not repeated within this time.
+const INIT_MS: u64 = 2_000;
+/// After `mako-raft init`, the others wait this long for a connected designated process.
+const INIT_PATIENCE_MS: u64 = 1_500;
+
+/// When a `mako-raft init` that is given now lapses.
+pub fn init_end(now: Time) -> Time {
+    now.plus_millis(INIT_MS)
+}
 
 /// The connected voters that have no lineage, including this process if it may take part.
 pub fn unformed(view: &View) -> Unformed {
@@ -33,7 +45,11 @@ pub fn unformed(view: &View) -> Unformed {
     let mut unformed: Unformed =
         peers.filter_map(|(process, peer)| Some((process, peer.run?))).collect();
     // Machines that were replaced must not form a shard of their own when they come back.
-    if view.may_vote() && !view.is_leaving && !view.registry.has_moved(view.config.me) {
+    if view.may_vote()
+        && !view.is_leaving
+        && view.exclusion.is_none()
+        && !view.registry.has_moved(view.config.me)
+    {
         unformed.insert(view.config.me, view.config.run);
     }
     unformed
@@ -46,6 +62,12 @@ pub enum Obstacle {
     Admission,
     /// `raft.restore` names this survivor.
     Survivor(ProcessId),
+    /// `raft.bootstrap` is `manual`.
+    Init,
+    /// A member table proves that the shard has existed.
+    Table,
+    /// This voter may be running, and has not reported its lineage.
+    Unanswered(ProcessId),
     /// A majority is not enough this time.
     AllVoters,
     /// Too few voters are connected, or they have not agreed yet.
@@ -67,6 +89,10 @@ pub struct Bootstrap {
     needs_all: bool,
     /// When the designated process was last connected.
     designated_seen: Option<Time>,
+    /// When the operator gave `mako-raft init` to this process, and when that lapses.
+    init: Option<(Time, Time)>,
+    /// When the same command to another process lapses.
+    peers_init_end: Option<Time>,
     last_write: u64,
 }
 
@@ -86,6 +112,8 @@ impl Bootstrap {
             round_ms: 0,
             needs_all: config.forms_with_all(),
             designated_seen: None,
+            init: None,
+            peers_init_end: None,
             last_write,
         }
     }
@@ -107,14 +135,41 @@ impl Bootstrap {
     }
 
     pub fn obstacle(&self, view: &View) -> Obstacle {
-        match self.survivor {
-            _ if !self.members_met.is_empty() && self.knows_of_a_lineage(&unformed(view)) => {
-                Obstacle::Admission
+        let quorum = if self.needs_all { Obstacle::AllVoters } else { Obstacle::Majority };
+        match self.objection(&unformed(view), view) {
+            // Until its inquiry has ended, the voter is merely missing.
+            Some(Obstacle::Unanswered(voter))
+                if view.contacts.presence(voter).is_none() && !self.has_majority(view) =>
+            {
+                quorum
             }
-            Some(survivor) => Obstacle::Survivor(survivor),
-            None if self.needs_all => Obstacle::AllVoters,
-            None => Obstacle::Majority,
+            objection => objection.unwrap_or(quorum),
         }
+    }
+
+    /// The operator asks for a new shard. Returns false for a repetition.
+    pub fn init(&mut self, now: Time) -> bool {
+        let since = self.init.filter(|_| self.has_init(now)).map(|(since, _)| since);
+        self.init = Some((since.unwrap_or(now), init_end(now)));
+        since.is_none()
+    }
+
+    pub fn has_init(&self, now: Time) -> bool {
+        self.init.is_some_and(|(_, end)| now < end)
+    }
+
+    /// The mandate of the lineage that this process has decided. A command that has lapsed during
+    /// the round still counts.
+    pub fn decided_mandate(&self) -> Mandate {
+        if self.is_commanded(self.round_began) {
+            Mandate::Commanded
+        } else {
+            Mandate::Automatic
+        }
+    }
+
+    fn is_commanded(&self, now: Time) -> bool {
+        self.has_init(now) || self.peers_init_end.is_some_and(|end| now < end)
     }
 
     /// The connection to `peer` has come up or gone down.
@@ -128,7 +183,10 @@ impl Bootstrap {
         self.members_met.retain(|&process| view.peers.get(process).is_some());
     }
 
-    pub fn on_standing(&mut self, from: ProcessId, standing: &Standing) {
+    pub fn on_standing(&mut self, from: ProcessId, standing: &Standing, now: Time) {
+        if standing.details.is_some_and(|details| details.has_init) {
+            self.peers_init_end = Some(init_end(now));
+        }
         if standing.leaving {
             self.members_met.remove(&from);
         } else if standing.member.is_some() {
@@ -163,7 +221,7 @@ impl Bootstrap {
         let unformed = unformed(view);
         // A proposer that has met nobody must not get its majority while a member may be alive.
         let is_request = matches!(message, PeerMessage::Prepare(_) | PeerMessage::Accept(..));
-        let refuses = is_request && self.knows_of_a_lineage(&unformed);
+        let refuses = is_request && self.objection(&unformed, view).is_some();
         let lacks_voters = view.config.forms_with_all() && !self.paxos.all_unformed(&unformed);
         if refuses || lacks_voters || !unformed.contains_key(&view.config.me) {
             return Progress::default();
@@ -186,6 +244,25 @@ impl Bootstrap {
         progress
     }
 
+    /// Why this process neither proposes nor helps a bootstrap.
+    fn objection(&self, unformed: &Unformed, view: &View) -> Option<Obstacle> {
+        if evidence::reachable_voter(view).is_some() {
+            return Some(Obstacle::Admission);
+        }
+        if self.knows_of_a_lineage(unformed) {
+            let survivor = self.survivor.filter(|_| self.members_met.is_empty());
+            return Some(survivor.map_or(Obstacle::Admission, Obstacle::Survivor));
+        }
+        let begins_empty = !view.config.durable && self.paxos.all_unformed(unformed);
+        let overridden: &[Presence] = match view.config.start.bootstrap {
+            _ if self.is_commanded(view.now) => &[Presence::Silent],
+            BootstrapMode::Manual => return Some(Obstacle::Init),
+            _ if view.registry.has_seen_table() && !begins_empty => return Some(Obstacle::Table),
+            BootstrapMode::Auto => &[],
+        };
+        evidence::unanswered_voter(view, overridden).map(Obstacle::Unanswered)
+    }
+
     /// A lineage that may hold logs has been met or named, and not every voter has denied having one.
     fn knows_of_a_lineage(&self, unformed: &Unformed) -> bool {
         let is_named = self.survivor.is_some();
@@ -193,10 +270,22 @@ impl Bootstrap {
     }
 
     fn may_propose(&self, unformed: &Unformed, view: &View) -> bool {
-        let Some(since) = self.majority_since.filter(|_| !self.knows_of_a_lineage(unformed)) else {
+        let Some(since) = self.majority_since.filter(|_| self.objection(unformed, view).is_none())
+        else {
             return false;
         };
         let (config, wait_ms) = (view.config, view.config.timing.form_wait_ms);
+        // The designated process hears of the command, and should be the first leader if it runs.
+        if let Some((given, _)) = self.init.filter(|_| self.has_init(view.now)) {
+            let has_designated = config.designated.is_some_and(|it| unformed.contains_key(&it));
+            let wait_ms = if has_designated { INIT_PATIENCE_MS } else { GATHER_MS };
+            if view.ms_since(given.max(since)) >= wait_ms {
+                return true;
+            }
+        }
+        if self.is_commanded(view.now) && config.designated != Some(config.me) {
+            return false;
+        }
         if !config.campaign_at_start {
             // Later than all others, but not never: every process may have been told to stand back.
             return view.ms_since(config.now) >= (PATIENCE_WAITS + 1) * wait_ms;
@@ -247,11 +336,69 @@ mod tests {
         }
     }
 
+    /// Process 0 has been connected to the empty process 1 for long enough to propose.
+    fn two_of_three(prepare: impl FnOnce(&mut World)) -> (World, Bootstrap) {
+        let mut world = World::new(0);
+        prepare(&mut world);
+        let mut bootstrap = Bootstrap::new(&world.view(), 0);
+        world.connect(1, standing(None));
+        proposes(&mut bootstrap, &world);
+        world.pass_ms(GATHER_MS);
+        (world, bootstrap)
+    }
+
+    #[test]
+    fn the_third_voter_must_be_found_absent_and_init_overrides_only_its_silence() {
+        for (presence, expected) in [
+            (None, [false, false]),
+            (Some(Presence::EarlierRelease), [false, false]),
+            (Some(Presence::Silent), [false, true]),
+            (Some(Presence::Absent), [true, true]),
+        ] {
+            let outcome = [false, true].map(|has_init| {
+                let (mut world, mut bootstrap) = two_of_three(|it| it.config.start.inquires = true);
+                world.contacts.tick(&[ProcessId(2)], true, Time(0));
+                if let Some(presence) = presence {
+                    world.contacts.inquiry_ended(ProcessId(2), presence, Time(0));
+                }
+                if has_init {
+                    bootstrap.init(Time(0));
+                }
+                proposes(&mut bootstrap, &world)
+            });
+            assert_eq!(outcome, expected, "{presence:?}");
+        }
+    }
+
+    #[test]
+    fn a_manual_bootstrap_needs_a_command_that_has_not_lapsed() {
+        let (mut world, mut bootstrap) =
+            two_of_three(|it| it.config.start.bootstrap = BootstrapMode::Manual);
+        bootstrap.init(Time(0));
+        world.pass_ms(INIT_MS);
+        let prepare = PeerMessage::Prepare(Ballot { round: 1, process: 1 });
+        assert!(bootstrap.on_message(ProcessId(1), prepare, &world.view()).messages.is_empty());
+        assert!(!proposes(&mut bootstrap, &world));
+        assert!(bootstrap.init(world.view().now) && proposes(&mut bootstrap, &world));
+    }
+
+    #[test]
+    fn with_a_member_table_only_a_complete_shard_in_memory_starts_again() {
+        for durable in [false, true] {
+            let table = crate::types::members::tests::seed(3).next_version().into();
+            let (mut world, mut bootstrap) = two_of_three(|it| _ = it.registry.learn(&table));
+            world.config.durable = durable;
+            assert_eq!(bootstrap.obstacle(&world.view()), Obstacle::Table);
+            world.connect(2, standing(None));
+            assert_eq!(proposes(&mut bootstrap, &world), !durable);
+        }
+    }
+
     #[test]
     fn a_process_that_has_met_a_member_stays_out_until_all_voters_are_empty() {
         let mut world = World::new(0);
         let mut bootstrap = Bootstrap::new(&world.view(), 0);
-        bootstrap.on_standing(ProcessId(2), &standing(Some((lineage(9, 3), member(2)))));
+        bootstrap.on_standing(ProcessId(2), &standing(Some((lineage(9, 3), member(2)))), Time(0));
         world.connect(1, standing(None));
         proposes(&mut bootstrap, &world);
         world.pass_ms(60_000);

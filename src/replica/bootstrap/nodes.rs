@@ -8,6 +8,8 @@ use crate::replica::log_start::LogStart;
 use crate::replica::node::{members, validation, Node};
 use crate::replica::output::{KeptState, Write};
 use crate::storage::memory::MemoryLog;
+use crate::types::introduction::LineageRecord;
+use crate::types::members::MemberTable;
 
 /// A resumed node, and what the other components need from the data directory.
 pub struct Resumed {
@@ -59,6 +61,25 @@ pub fn resume(recovered: Recovered, config: &mut ReplicaConfig) -> Result<Resume
     start.iter().for_each(|start| node.begin_at(start));
     let (host_has, checkpoints) = (recovered.host_has, recovered.checkpoints);
     Ok(Resumed { node, start, snapshot, host_has, checkpoints })
+}
+
+/// Refuses to resume with the member table of another lineage, which could remove every member.
+pub fn check_table(
+    table: &MemberTable,
+    lineage: &Lineage,
+    record: &LineageRecord,
+) -> Result<(), String> {
+    let history = lineage.ancestors.iter().chain([&lineage.id]).map(|&id| id as u32);
+    let mut owners = history.chain(record.table_owner);
+    if table.owner().is_none_or(|owner| owners.any(|ours| ours == owner)) {
+        return Ok(());
+    }
+    Err(format!(
+        "the data directory belongs to lineage {:016x}, but another lineage has written the \
+         membership section of the files; start this process with the files that it had before, or \
+         with an empty data directory to join that lineage",
+        lineage.id
+    ))
 }
 
 /// The only member of the next generation, which treats the whole log of `old` as committed. Also

@@ -1,8 +1,48 @@
 //! What the operator is told about lineages.
 
+use super::coordinator::{unformed, Bootstrap, Obstacle};
 use crate::ids::ProcessId;
 use crate::replica::lineage::{Kinship, Lineage};
+use crate::replica::membership::View;
 use crate::replica::output::Severity;
+
+pub const HALTED: &str = "halted: this lineage was bootstrapped by accident while an older shard \
+    was running, and accepts no more logs. Its data is kept. To join the older shard, restart this \
+    process with that shard's current file and an empty data directory. To keep this lineage \
+    instead, stop the older shard and run mako-raft resume";
+
+/// `mako-raft init` has reached a member.
+pub fn exists(lineage: u64) -> String {
+    format!("the shard exists already, with lineage {lineage:016x}")
+}
+
+/// Why an empty process refuses `mako-raft init`.
+pub fn init_refusal(bootstrap: &Bootstrap, view: &View) -> Option<String> {
+    Some(match bootstrap.obstacle(view) {
+        Obstacle::Admission => format!(
+            "the shard exists already: this process has met {}. If that shard is gone for good, \
+             start all voters without data and repeat the command",
+            bootstrap.members_met().next().map_or("a member".to_owned(), |it| it.to_string())
+        ),
+        Obstacle::Survivor(survivor) => {
+            format!("raft.restore names {survivor} as the survivor; remove the setting first")
+        }
+        _ if !unformed(view).contains_key(&view.config.me) => {
+            "this process is a learner, has been moved or is shutting down; choose a voter".into()
+        }
+        _ => return None,
+    })
+}
+
+/// What `mako-raft init` waits for.
+pub fn init_wait(bootstrap: &Bootstrap, view: &View) -> String {
+    match bootstrap.obstacle(view) {
+        Obstacle::Unanswered(voter) => format!("an answer from {voter}"),
+        Obstacle::AllVoters => "all voters to start".to_owned(),
+        _ if bootstrap.has_majority(view) => "the voters to agree".to_owned(),
+        _ => "a majority of the voters to start".to_owned(),
+    }
+}
 
 /// A lineage has been decided in a shard with this many voters.
 pub fn formed(lineage: &Lineage, voters: usize) -> Vec<(Severity, String)> {

@@ -16,8 +16,9 @@ pub struct QuorumWatch {
 impl QuorumWatch {
     pub fn tick(&mut self, node: &Node, identity: &Identity, view: &View) {
         // Without the current configuration it cannot tell what a majority is.
-        let knows_voters =
-            || node.knows_the_members() && !view.is_superseded && !sees_later_member(node, view);
+        let knows_voters = || {
+            node.knows_the_members() && view.exclusion.is_none() && !sees_later_member(node, view)
+        };
         let is_lost =
             node.leader().is_none() && knows_voters() && !sees_majority(node, identity, view);
         self.lost_at = is_lost.then(|| self.lost_at.unwrap_or(view.now));

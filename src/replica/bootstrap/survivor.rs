@@ -10,7 +10,7 @@
 use crate::ids::ProcessId;
 use crate::replica::config::STANDING_MS;
 use crate::replica::membership::peers::Peer;
-use crate::replica::membership::View;
+use crate::replica::membership::{Acquaintance, Exclusion, View};
 use crate::replica::node::Node;
 
 use super::identity::{may_still_begin, Identity};
@@ -77,7 +77,13 @@ impl<'a> Survivor<'a> {
                 "this replica is shutting down; restart it, or choose another survivor".into()
             );
         }
-        if view.is_superseded {
+        if view.exclusion == Some(Exclusion::Replaced) {
+            return Err("another machine has replaced this one; choose another survivor".into());
+        }
+        if view.exclusion == Some(Exclusion::Halted) {
+            return Err("this lineage is halted; to keep it, run mako-raft resume first".into());
+        }
+        if view.exclusion == Some(Exclusion::Superseded) {
             return Err(
                 "another survivor has already forced a new cluster, which supersedes this \
                  one"
@@ -86,6 +92,10 @@ impl<'a> Survivor<'a> {
         }
         if node.is_leader() || node.leader().is_some() {
             return Err("the shard has a leader, so no new cluster is needed".into());
+        }
+        let is_ours = |it: &Acquaintance| it.lineage().is_some_and(|it| it.id == node.lineage().id);
+        if let Some(leader) = view.introduced().filter(is_ours).find(Acquaintance::leads) {
+            return Err(format!("{} leads the shard, so no new cluster is needed", leader.process));
         }
         if !view.has_database {
             return Err(

@@ -22,6 +22,8 @@ pub struct Leading {
     term: Term,
     first_index: LogIndex,
     elected_at: Time,
+    /// The ticks of this term, in millionths of the election timeout that applied to each.
+    ticked: u64,
     /// The window that a majority needs, in bytes.
     window: usize,
     /// The body of the last control entry that the snapshot components have had proposed.
@@ -44,6 +46,7 @@ impl Leading {
             term,
             first_index,
             elected_at,
+            ticked: 0,
             window: 0,
             proposed: Vec::new(),
             backlogged: BTreeMap::new(),
@@ -69,6 +72,16 @@ impl Leading {
 
     pub fn led_ms(&self, now: Time) -> u64 {
         now.millis_since(self.elected_at)
+    }
+
+    pub fn count_ticks(&mut self, elapsed_ms: u64, election_ms: u64) {
+        self.ticked += 1_000_000 * elapsed_ms / election_ms.max(1);
+    }
+
+    /// How often raft-rs has found that a majority responds. It counts ticks and not time, so a
+    /// leader that was frozen has confirmed nothing.
+    pub fn quorum_checks(&self) -> u64 {
+        self.ticked / 1_000_000
     }
 
     /// `logs_wait`: the host is waiting for a commit.

@@ -9,6 +9,7 @@ use crate::replica::message::Standing;
 use crate::replica::node::{members, Applying, Node};
 use crate::storage::memory::MemoryLog;
 
+use super::contacts::Contacts;
 use super::peers::Peers;
 use super::registry::Registry;
 use super::View;
@@ -19,7 +20,8 @@ const LEVELS: Levels = Levels { min: Level(0), max: Level::LOG_STARTS };
 pub struct World {
     pub config: ReplicaConfig,
     pub peers: Peers,
-    registry: Registry,
+    pub contacts: Contacts,
+    pub registry: Registry,
     now: Time,
 }
 
@@ -42,6 +44,7 @@ pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
         leaving: false,
         is_witness: false,
         log_end: Default::default(),
+        details: None,
     }
 }
 
@@ -77,24 +80,32 @@ impl World {
             older: None,
             spill: None,
             restore: None,
+            start: Default::default(),
             timing: Timing::default(),
             limits: Limits::default(),
             seed: 0,
             now: Time(0),
         };
-        Self { config, peers, registry: Registry::default(), now: Time(0) }
+        Self {
+            config,
+            peers,
+            contacts: Contacts::default(),
+            registry: Registry::default(),
+            now: Time(0),
+        }
     }
 
     pub fn view(&self) -> View<'_> {
         View {
             config: &self.config,
             peers: &self.peers,
+            contacts: &self.contacts,
             registry: &self.registry,
             now: self.now,
             election_ms: self.config.timing.election_ms,
             round_trip_ms: 0,
             is_leaving: false,
-            is_superseded: false,
+            exclusion: None,
             has_database: true,
         }
     }

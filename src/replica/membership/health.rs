@@ -15,6 +15,8 @@ pub struct Own {
     /// The first entry of its term.
     pub first_index: LogIndex,
     pub led_ms: u64,
+    /// The log is in memory, and only a follower can save a clean snapshot.
+    pub needs_follower: bool,
 }
 
 pub fn leader_view(leader: &Leader, own: Own, assessment: &Assessment) -> LeaderView {
@@ -30,6 +32,9 @@ pub fn leader_view(leader: &Leader, own: Own, assessment: &Assessment) -> Leader
             && node.may_change_members()
             && conf.voters_outgoing.is_empty(),
         knows_health: own.led_ms >= view.election_ms,
+        lineage: node.lineage().id,
+        is_successor: node.lineage().generation > 1,
+        needs_follower: own.needs_follower,
         inherited: LogIndex(node.lineage().inherited),
         has_mixed_files: view.registry.table().is_none()
             && (view.peers.connected().any(|(_, peer)| peer.files != Files::Same)
@@ -52,7 +57,10 @@ fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -
     let voter = node.members().of_process(&conf.voters, process, None).next();
     let member = voter.or(node.members().of_process(&conf.learners, process, None).next());
     let assessed = assessment.voters.iter().find(|voter| voter.process == process);
+    let seat = if view.config.voters.contains(&process) { voter } else { member };
     let own = MemberHealth {
+        seat,
+        address: view.registry.first().and_then(|table| table.address_digest(process)),
         process,
         is_configured: member.is_some(),
         votes: voter.is_some(),
@@ -69,6 +77,7 @@ fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -
             && peer.member_in(node.lineage().id) == member
             && peer.heard.is_some_and(|heard| view.ms_since(heard) < view.election_ms)
             && !peer.is_leaving(),
+        address: peer.standing.as_ref().and_then(|standing| standing.address()),
         keeps_up: matched.is_some_and(|matched| leader.has_the_end(matched)),
         is_witness: peer.report.is_some_and(|it| it.is_witness),
         // A process that this one has never met is refused later if it lacks the level.

@@ -1,6 +1,7 @@
 //! The other processes as this one sees them: connected runs, where they stand, what they reported.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use raft::eraftpb::MessageType;
 
@@ -13,6 +14,7 @@ use crate::replica::node::Node;
 use crate::replica::timing::follower_progress::FollowerProgress;
 use crate::replica::timing::round_trips::RoundTrips;
 use crate::types::link::LinkStatus;
+use crate::types::members::MemberTable;
 use crate::types::snapshot::SnapshotMessage;
 
 /// Who acknowledges nothing for so long may have lost what it was sent.
@@ -29,7 +31,9 @@ pub struct Peer {
     pub last_member: Option<MemberId>,
     /// What it said of itself, on this connection.
     pub standing: Option<Standing>,
-    /// When it last said so.
+    /// The last member table that it sent on this connection, and its lineage at that time.
+    pub table: Option<(Option<u64>, Arc<MemberTable>)>,
+    /// When its standing last came.
     pub standing_heard: Time,
     /// Its last report, on this connection or, while there is none, on the last one.
     pub report: Option<Report>,
@@ -69,6 +73,11 @@ impl Peer {
         (its.id == lineage).then_some(*id)
     }
 
+    /// The table that it has sent as a member of `lineage`, or with `None` as an empty process.
+    pub fn table_in(&self, lineage: Option<u64>) -> Option<&Arc<MemberTable>> {
+        self.table.as_ref().filter(|(its, _)| *its == lineage).map(|(_, table)| table)
+    }
+
     /// The incarnation that was connected last understands `level`.
     pub fn knows(&self, level: Level) -> bool {
         self.levels.is_some_and(|levels| levels.know(level))
@@ -102,7 +111,7 @@ impl Peer {
     /// What it says by the clock, and has said before on this connection.
     pub fn is_repeated(&self, message: &PeerMessage) -> bool {
         match message {
-            PeerMessage::Standing(standing) => self.standing.as_ref() == Some(standing),
+            PeerMessage::Standing(standing) => self.standing.as_ref().is_some_and(|earlier| standing.repeats(earlier)),
             PeerMessage::Report(report) => self.report == Some(*report),
             PeerMessage::Snapshot(_, message) => matches!(**message, SnapshotMessage::Advert(_)),
             PeerMessage::Raft(_, message) => {

@@ -1,15 +1,31 @@
 //! The member table as replicated state: which version is current, and which one the leader
 //! proposes next.
 //!
-//! The highest version wins, whether it comes from the log, a peer or a file. A replica that missed
+//! Within a lineage the highest version wins, whether it comes from the log, a peer or a file. A replica that missed
 //! changes therefore finds the present members as long as it reaches one of them. The leader keeps nothing about a change in progress. It derives the next
 //! step from the table and the Raft configuration, so any leader can complete what another began.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::safety::{self, MemberHealth};
-use crate::ids::{LogIndex, ProcessId, Term};
-use crate::types::members::{MemberChange, MemberTable, Verdict};
+use crate::ids::{LogIndex, MemberId, ProcessId, Term};
+use crate::types::members::{MemberChange, MemberTable, Placement, Verdict};
+
+/// A follower keeps the leader's answers to this many concurrent requests.
+const ANSWERS_MAX: usize = 256;
+
+/// Why a running process takes no part in the shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exclusion {
+    Removed,
+    /// Another machine has joined under its name.
+    Replaced,
+    /// A later generation of its lineage has taken over.
+    Superseded,
+    /// Its lineage was bootstrapped by accident.
+    Halted,
+}
 
 /// What a leader knows about its shard.
 pub struct LeaderView {
@@ -20,6 +36,11 @@ pub struct LeaderView {
     pub is_settled: bool,
     /// It has led for long enough to have heard from every live member.
     pub knows_health: bool,
+    pub lineage: u64,
+    /// The lineage was restored or forced.
+    pub is_successor: bool,
+    /// The log is in memory, and only a follower can save a clean snapshot.
+    pub needs_follower: bool,
     /// The last entry that the lineage has inherited.
     pub inherited: LogIndex,
     /// A change by `raft.moved_from` is in progress.
@@ -46,14 +67,46 @@ pub struct Registry {
     logged: Option<(Arc<MemberTable>, LogIndex)>,
     /// The entry of the last table that this replica proposed.
     proposed: Option<(Term, LogIndex)>,
-    /// The leader's last answer to a request that this replica passed on.
-    answer: Option<(u64, Verdict)>,
+    /// The leader's last answer to each request that this replica passed on, the oldest first.
+    answers: VecDeque<(u64, Verdict)>,
 }
 
 impl Registry {
     /// The newest table, unless the files are still the authority.
     pub fn table(&self) -> Option<&Arc<MemberTable>> {
         self.current.as_ref().filter(|table| !table.is_seed())
+    }
+
+    /// The table in effect, even if it is a seed.
+    pub fn current(&self) -> Option<&Arc<MemberTable>> {
+        self.current.as_ref()
+    }
+
+    /// The table with which this process was started.
+    pub fn first(&self) -> Option<&Arc<MemberTable>> {
+        self.first.as_ref()
+    }
+
+    /// The members have been changed at some time, so the shard has existed.
+    pub fn has_seen_table(&self) -> bool {
+        self.first.iter().chain(&self.current).any(|table| !table.is_seed())
+    }
+
+    /// Whether `table` excludes this process, which is `me` and has this seat.
+    pub fn exclusion_by(
+        &self,
+        table: &MemberTable,
+        me: ProcessId,
+        seat: Option<(u64, MemberId)>,
+    ) -> Option<Exclusion> {
+        let own = self.first.as_ref().and_then(|first| first.get(me));
+        // Two lineages may have given one id to different processes.
+        if table.get(me).is_none_or(|listed| own.is_some_and(|own| own.name != listed.name)) {
+            return Some(Exclusion::Removed);
+        }
+        table
+            .has_replaced(me, own.map(|own| own.address.digest()), seat)
+            .then_some(Exclusion::Replaced)
     }
 
     /// The table that belongs in a log start.
@@ -84,7 +137,8 @@ impl Registry {
     /// The leader may have something to do. This is cheap enough for every tick.
     pub fn has_work(&self, inherited: LogIndex) -> bool {
         self.table().is_some_and(|table| {
-            table.members.iter().any(|member| member.is_leaving) || !self.is_logged(inherited)
+            table.members.iter().any(|it| it.is_leaving || table.unfinished_move(it.id))
+                || !self.is_logged(inherited)
         })
     }
 
@@ -98,7 +152,12 @@ impl Registry {
         is_newer && !table.is_seed()
     }
 
-    /// The same for a table in the entry or the log start at `index`.
+    /// Takes a table whatever its version is. Only a process without a lineage may do that.
+    pub fn replace(&mut self, table: Arc<MemberTable>) {
+        self.current = Some(table);
+    }
+
+    /// As [`Registry::learn`], for a table in the entry or the log start at `index`.
     pub fn learn_from_log(&mut self, table: &Arc<MemberTable>, index: LogIndex) -> bool {
         self.logged = Some((table.clone(), index));
         // Of two tables with one version, the committed one is right.
@@ -111,13 +170,17 @@ impl Registry {
     }
 
     pub fn leader_answered(&mut self, request: u64, verdict: Verdict) {
-        self.answer = Some((request, verdict));
+        self.answers.retain(|(id, _)| *id != request);
+        if self.answers.len() == ANSWERS_MAX {
+            self.answers.pop_front();
+        }
+        self.answers.push_back((request, verdict));
     }
 
     /// A follower's verdict. It reports success only once its own table shows the change.
     pub fn relayed_verdict(&self, request: u64, change: &MemberChange) -> Verdict {
         let is_known = self.current.as_ref().is_some_and(|table| change.is_done(table));
-        match self.answer.as_ref().filter(|(id, _)| *id == request) {
+        match self.answers.iter().find(|(id, _)| *id == request) {
             Some((_, Verdict::Done)) if !is_known => pending("this replica to learn of the change"),
             Some((_, verdict)) => verdict.clone(),
             None => pending("the leader's answer"),
@@ -149,7 +212,9 @@ impl Registry {
             Verdict::Refused(reason.to_owned())
         } else {
             match change.apply(table) {
-                Ok(next) => return propose_if_safe(change, next, &view.members),
+                Ok(next) => {
+                    return propose_if_safe(change, annotated(change, table, next, view), view)
+                }
                 Err(reason) => Verdict::Refused(reason),
             }
         })
@@ -159,10 +224,15 @@ impl Registry {
     pub fn due_table(&self, view: &LeaderView) -> Option<MemberTable> {
         let table = self.table().filter(|_| self.is_idle(view))?;
         if !self.is_logged(view.inherited) {
-            return view.members.iter().all(|it| it.supports_table).then(|| table.next_epoch());
+            return view
+                .members
+                .iter()
+                .all(|it| it.supports_table)
+                .then(|| taken_over(table, view));
         }
         let has_left = |it: &&MemberHealth| self.is_leaving(it.process) && !it.is_configured;
-        view.members.iter().find(has_left).map(|member| table.without(member.process))
+        let departure = view.members.iter().find(has_left).map(|it| table.without(it.process));
+        departure.or_else(|| with_completed_move(table, view))
     }
 
     /// A leaving process that can now be taken out of the Raft configuration. The leader first
@@ -188,9 +258,66 @@ impl Registry {
     }
 }
 
+/// `next` with its owner, and with the addition or move that `change` begins.
+fn annotated(
+    change: &MemberChange,
+    table: &MemberTable,
+    mut next: MemberTable,
+    view: &LeaderView,
+) -> MemberTable {
+    if let Some(id) = next.named(change.name()).map(|member| member.id) {
+        let has_joined = view.members.iter().any(|it| it.process == id && it.seat.is_some());
+        let placement = match (change, table.placement(id)) {
+            (MemberChange::Remove(_), placement) => placement,
+            (MemberChange::Add(..), _) => Some(Placement::Added),
+            (_, Some(Placement::Added)) if !has_joined => Some(Placement::Added),
+            // A move back is a cancellation, which needs no process to start.
+            (_, Some(Placement::Moving)) if table.has_had(next.layout()) => None,
+            _ => Some(Placement::Moving),
+        };
+        next.set_placement(id, placement);
+    }
+    next.owned_by(view.lineage)
+}
+
+/// The table as a new lineage commits it.
+fn taken_over(table: &MemberTable, view: &LeaderView) -> MemberTable {
+    let mut next = table.next_epoch();
+    // The former lineage has added these, so they are now like any other voter that is missing.
+    for member in table.members.iter().filter(|it| table.placement(it.id) == Some(Placement::Added))
+    {
+        next.set_placement(member.id, None);
+    }
+    next.owned_by(view.lineage)
+}
+
+/// The next version, if a process has joined from its new address.
+fn with_completed_move(table: &MemberTable, view: &LeaderView) -> Option<MemberTable> {
+    let moved = view
+        .members
+        .iter()
+        .find(|it| table.unfinished_move(it.process) && it.has_arrived(table))?;
+    let mut next = table.next_version();
+    match moved.address.and(moved.seat) {
+        Some(seat) => next.set_arrived(moved.process, view.lineage, seat),
+        // With an earlier release this may still be the old machine, so nothing can be fenced.
+        None => next.set_placement(moved.process, None),
+    }
+    Some(next)
+}
+
 /// A change that is unsafe only while members catch up waits for them.
-fn propose_if_safe(change: &MemberChange, next: MemberTable, members: &[MemberHealth]) -> Decision {
-    let Err(reason) = safety::check(change, &next, members) else { return Decision::Propose(next) };
+fn propose_if_safe(change: &MemberChange, next: MemberTable, view: &LeaderView) -> Decision {
+    let members = &view.members;
+    if let Err(reason) = safety::check_one_at_a_time(change, &next, members, view.is_successor) {
+        return Decision::Answer(Verdict::Refused(reason));
+    }
+    let Err(reason) = safety::check(change, &next, members) else {
+        return match safety::check_follower_remains(change, &next, members) {
+            Err(reason) if view.needs_follower => Decision::Answer(Verdict::Refused(reason)),
+            _ => Decision::Propose(next),
+        };
+    };
     let later: Vec<_> = members.iter().map(|it| it.after_catching_up()).collect();
     Decision::Answer(match safety::check(change, &next, &later) {
         Ok(()) => Verdict::Pending(format!("the other members: {reason}")),

@@ -22,7 +22,7 @@ pub fn route(
     let link = leader.and_then(|leader| view.peers.get(leader)).filter(|peer| peer.run.is_some());
     let verdict = match (leader, link) {
         _ if view.is_removed() && is_done => Verdict::Done,
-        _ if view.is_removed() || view.is_superseded => Verdict::Refused(
+        _ if view.exclusion.is_some() => Verdict::Refused(
             "this replica no longer belongs to the shard; run the command on another member"
                 .to_owned(),
         ),

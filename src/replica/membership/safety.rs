@@ -1,8 +1,9 @@
-//! Refuses membership changes that would cost the shard its quorum or its last usable database.
+//! Refuses membership changes that would cost the shard its quorum or its last usable database,
+//! or that would leave two voters joining or moving at once.
 
-use crate::ids::ProcessId;
+use crate::ids::{MemberId, ProcessId};
 use crate::types::assessment::Shortfall;
-use crate::types::members::{MemberChange, MemberRecord, MemberTable};
+use crate::types::members::{MemberChange, MemberRecord, MemberTable, Placement};
 use crate::types::snapshot::DatabaseState;
 
 /// One member of the table, as the leader sees it.
@@ -13,6 +14,10 @@ pub struct MemberHealth {
     pub is_configured: bool,
     /// It is a voter there.
     pub votes: bool,
+    /// Its Raft id, once it has the role that the table gives it.
+    pub seat: Option<MemberId>,
+    /// The digest of the address at which it was started. An earlier release reports none.
+    pub address: Option<u64>,
     /// That voter or learner has been heard within an election timeout.
     pub is_reachable: bool,
     /// It has the end of the log.
@@ -40,6 +45,12 @@ impl MemberHealth {
         use Shortfall::{Behind, Database, Replaying};
         let lasts = |it: &_| !matches!(it, Behind | Replaying | Database(DatabaseState::Loading));
         Self { shortfall: self.shortfall.filter(lasts), ..self }
+    }
+
+    /// It has joined from the address in `table`, as far as its release can tell.
+    pub fn has_arrived(&self, table: &MemberTable) -> bool {
+        let is_there = self.address.is_none() || self.address == table.address_digest(self.process);
+        self.is_reachable && self.seat.is_some() && is_there
     }
 
     fn service(&self) -> Service {
@@ -74,7 +85,6 @@ pub fn check(
     let is_healthy =
         |it: &MemberHealth| it.service() >= Service::Answers && Some(it.service()) >= lost;
     match change {
-        MemberChange::Add(..) if target.is_voter() => check_addition(next, health),
         MemberChange::Add(..) => Ok(()),
         MemberChange::Update(..) => check_absence(next, target, health, true, is_healthy),
         MemberChange::Remove(_) => check_absence(next, target, health, false, is_healthy),
@@ -93,18 +103,60 @@ pub fn check_removal(
     table.get(process).map_or(Ok(()), |it| check_absence(table, it, health, false, is_healthy))
 }
 
-/// Voters that have never joined count towards the majority that bootstraps a shard. With two of
-/// them, a partition could bootstrap a second shard while the first one still has its quorum.
-fn check_addition(next: &MemberTable, health: &[MemberHealth]) -> Result<(), String> {
-    let is_waiting =
-        |it: &MemberHealth| !it.votes && next.get(it.process).is_some_and(MemberRecord::is_voter);
-    find(next, health, is_waiting).map_or(Ok(()), |member| {
-        Err(format!(
-            "{} does not vote yet, and voters are added one at a time; start it and let it catch \
-             up, or remove it",
-            member.name
-        ))
-    })
+/// Voters that are joining or moving start empty, and count towards the majority that bootstraps a
+/// shard. With two of them, a partition could bootstrap a second shard while the first one still
+/// has its quorum. `is_successor`: the lineage was restored or forced, and began without the others.
+pub fn check_one_at_a_time(
+    change: &MemberChange,
+    next: &MemberTable,
+    health: &[MemberHealth],
+    is_successor: bool,
+) -> Result<(), String> {
+    if !next.named(change.name()).is_some_and(|target| target.is_voter() && !target.is_leaving) {
+        return Ok(());
+    }
+    let is_addition = matches!(change, MemberChange::Add(..));
+    for other in next.staying().filter(|it| it.is_voter() && it.name != change.name()) {
+        let Some(its) = health.iter().find(|it| it.process == other.id) else { continue };
+        let (name, was_added) = (&other.name, next.placement(other.id) == Some(Placement::Added));
+        if is_successor && !its.votes && !was_added {
+            continue;
+        }
+        if next.unfinished_move(other.id) && !its.has_arrived(next) {
+            return Err(format!(
+                "{name} has not joined from {} yet, and voters are added or moved one at a time; \
+                 start it there, or cancel that move with mako-raft member update {name} and its \
+                 former address",
+                other.address
+            ));
+        }
+        if !its.votes && (was_added || is_addition) {
+            return Err(format!(
+                "{name} does not vote yet, and voters are added or moved one at a time; start it \
+                 and let it catch up, or cancel its addition with mako-raft member remove {name}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// For a shard in which only a follower can save a clean snapshot.
+pub fn check_follower_remains(
+    change: &MemberChange,
+    next: &MemberTable,
+    health: &[MemberHealth],
+) -> Result<(), String> {
+    let is_source = |it: &&MemberHealth| it.is_reachable && !it.is_witness;
+    let sources = || health.iter().filter(is_source).filter_map(|it| next.get(it.process));
+    let takes_one = sources().any(|it| it.is_leaving && it.name == change.name());
+    if takes_one && sources().filter(|it| !it.is_leaving).count() < 2 {
+        return Err(format!(
+            "without {}, the shard would have no snapshot source, because its log is in memory and \
+             its host cannot save while it leads; add a learner first",
+            change.name()
+        ));
+    }
+    Ok(())
 }
 
 /// Checks that the shard works without `target`. `still_counts`: it remains part of the quorum.

@@ -1,11 +1,18 @@
 //! What the membership and bootstrap components read, and never change.
 
+use std::sync::Arc;
+
 use crate::ids::{Level, Levels, LogIndex, MemberId, ProcessId, Time};
 use crate::replica::config::ReplicaConfig;
+use crate::replica::lineage::Lineage;
+use crate::replica::message::Standing;
 use crate::replica::node::Node;
+use crate::types::introduction::Details;
+use crate::types::members::MemberTable;
 
+use super::contacts::Contacts;
 use super::peers::Peers;
-use super::registry::Registry;
+use super::registry::{Exclusion, Registry};
 
 /// A member that is at most this many entries behind the leader keeps up, whatever the rate.
 const NEAR_ENTRIES: u64 = 64;
@@ -15,6 +22,7 @@ const NEAR_ENTRIES: u64 = 64;
 pub struct View<'a> {
     pub config: &'a ReplicaConfig,
     pub peers: &'a Peers,
+    pub contacts: &'a Contacts,
     pub registry: &'a Registry,
     pub now: Time,
     pub election_ms: u64,
@@ -22,13 +30,60 @@ pub struct View<'a> {
     pub round_trip_ms: u64,
     /// This process is shutting down.
     pub is_leaving: bool,
-    /// A later generation of its lineage has taken over.
-    pub is_superseded: bool,
+    pub exclusion: Option<Exclusion>,
     /// The host's database is complete.
     pub has_database: bool,
 }
 
-impl View<'_> {
+/// A process that has reported its standing, on a link or in an inquiry.
+#[derive(Clone, Copy)]
+pub struct Acquaintance<'a> {
+    pub process: ProcessId,
+    pub standing: &'a Standing,
+    pub table: Option<&'a Arc<MemberTable>>,
+}
+
+impl<'a> Acquaintance<'a> {
+    /// Its lineage, if that has begun and the process is not shutting down.
+    pub fn lineage(&self) -> Option<&'a Lineage> {
+        let (lineage, _) = self.standing.member.as_ref()?;
+        (!self.standing.blank && !self.standing.leaving).then_some(lineage)
+    }
+
+    /// An earlier release claims nothing.
+    pub fn details(&self) -> Details {
+        self.standing.details.unwrap_or_default()
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.lineage().is_some() && self.details().is_live
+    }
+
+    pub fn leads(&self) -> bool {
+        self.is_live() && self.details().quorum_checks.is_some()
+    }
+}
+
+impl<'a> View<'a> {
+    pub fn acquaintances(&self) -> impl Iterator<Item = Acquaintance<'a>> {
+        let linked = self.peers.connected().filter_map(|(process, peer)| {
+            let standing = peer.standing.as_ref()?;
+            let table = peer.table_in(standing.seat().map(|(lineage, _)| lineage));
+            Some(Acquaintance { process, standing, table })
+        });
+        linked.chain(self.introduced())
+    }
+
+    /// The acquaintances that are known from inquiries.
+    pub fn introduced(&self) -> impl Iterator<Item = Acquaintance<'a>> {
+        let introductions = self.contacts.introductions();
+        introductions.map(|(process, it)| Acquaintance {
+            process,
+            standing: &it.standing,
+            table: it.table.as_ref(),
+        })
+    }
+
     pub fn ms_since(&self, then: Time) -> u64 {
         self.now.millis_since(then)
     }
@@ -40,7 +95,7 @@ impl View<'_> {
 
     /// This process has been removed from the member table.
     pub fn is_removed(&self) -> bool {
-        self.registry.is_removed(self.config.me)
+        self.exclusion == Some(Exclusion::Removed)
     }
 
     /// This process is configured as a voter.

@@ -101,7 +101,7 @@ pub fn obstacle(node: Option<&Node>, database: DatabaseState, view: &View) -> Op
     let has_old_leader = leader.is_some_and(|it| it.run.is_some() && !it.knows(Level::READS));
     match database {
         _ if view.is_leaving => Some(ReadError::ShuttingDown),
-        _ if view.is_superseded || view.is_removed() => Some(ReadError::Excluded),
+        _ if view.exclusion.is_some() => Some(ReadError::Excluded),
         _ if has_old_leader => Some(ReadError::OldLeader),
         DatabaseState::Clean | DatabaseState::Speculative if view.has_database => None,
         DatabaseState::Clean | DatabaseState::Speculative => {

@@ -120,6 +120,9 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
             (advert.candidate, advert.is_snapshot_speculative) = (None, false);
         }
     }
+    if let PeerMessage::Standing(standing) = message {
+        standing.details.take_if(|_| !levels.is_some_and(|it| it.know(Level::DETAILS)));
+    }
     // A reload makes a witness even at level 0.
     if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {
         return;

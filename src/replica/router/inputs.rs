@@ -44,6 +44,7 @@ impl Replica {
     pub fn pass_ticks(&mut self, now: Time, ticks: u32) {
         self.clock.tick(now);
         self.tick_links();
+        self.tick_inquiries();
         match &mut self.phase {
             Phase::Bootstrapping(_) => self.tick_bootstrap(),
             Phase::Member(node) => {
@@ -100,6 +101,7 @@ impl Replica {
         let logs_wait = self.outbox.undecided_logs() > 0 || !self.gate.is_announced();
         let (view, parts) = self.with_view();
         if let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) {
+            leading.count_ticks(elapsed_ms, view.election_ms);
             leading.tick(node, logs_wait, &view);
         }
         if let (Some(node), Some(leading)) = (self.phase.node(), &self.leading) {
@@ -125,6 +127,7 @@ impl Replica {
         self.explain_moves();
         self.check_leader();
         self.check_quorum();
+        self.check_rivals();
         self.check_round_trips();
     }
 
@@ -260,7 +263,7 @@ impl Replica {
 
     fn on_raft(&mut self, from: ProcessId, lineage: u64, message: Message) {
         let sender = self.peers.get(from).and_then(|peer| peer.member_in(lineage));
-        if self.incarnation.is_superseded
+        if self.is_excluded()
             || self.lineage_id() != Some(lineage)
             || sender.map(MemberId::get) != Some(message.from)
         {
@@ -341,7 +344,7 @@ impl Replica {
         self.gate.observe(RaftView::Following { leader: Some(by) }, self.now());
     }
 
-    fn refuse_message(&mut self, from: ProcessId, why: &str) {
+    pub(super) fn refuse_message(&mut self, from: ProcessId, why: &str) {
         self.peers.refused_messages += 1;
         self.remind(
             "refused",

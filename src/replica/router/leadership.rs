@@ -36,7 +36,7 @@ impl Replica {
             _ if view.is_removed() || self.registry.is_leaving(self.config.me) => NeverLeads::Out,
             _ if !view.may_vote() => NeverLeads::Learner,
             _ if view.is_leaving => NeverLeads::Leaving,
-            _ if view.is_superseded => NeverLeads::Out,
+            _ if self.is_excluded() => NeverLeads::Out,
             _ if !view.has_database => NeverLeads::Witness,
             _ => return Ok(()),
         })
@@ -199,7 +199,7 @@ impl Replica {
                 has_backlog: self.dispatcher.backlog().is_active(),
                 has_snapshots: database.has_snapshots(),
             },
-            takes_part: self.takes_part(),
+            takes_part: self.takes_part() && self.hold.is_none(),
             has_faulty_link: self.links.is_suspected(),
             sees_majority: self.sees_a_majority(),
             is_designated: config.designated == Some(config.me) && config.campaign_at_start,

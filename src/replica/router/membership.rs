@@ -1,274 +1,23 @@
-//! Routes events to `bootstrap/` and `membership/`, and moves the replica into and out of lineages.
+//! Routes events to `membership/`: the member table, and the leader's changes of the members.
 
 use std::sync::Arc;
 
-use rand::Rng as _;
-
 use super::Replica;
-use crate::ids::{Level, LogIndex, MemberId, ProcessId};
-use crate::replica::bootstrap::{self, nodes, notices, Bootstrap, Progress, Survivor};
-use crate::replica::config::{NotResumed, Recovered};
+use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::leader::Lag;
-use crate::replica::lineage::{Kinship, Lineage};
 use crate::replica::membership::admission::{self, Admission};
 use crate::replica::membership::registry::{pending, Decision, LeaderView};
-use crate::replica::membership::{health, moving, relay, Leader};
+use crate::replica::membership::{health, moving, relay, table_choice, Exclusion, Leader};
 use crate::replica::message::{PeerMessage, Standing};
-use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::payload::encode_control;
 use crate::replica::phase::Phase;
 use crate::types::members::{MemberMessage, MemberRequest, MemberTable, Verdict};
 
-/// How often `raft.restore` is passed on to the survivor.
-const RESTORE_REPEAT_MS: u64 = 1_000;
 const WELCOME_REPEAT_MS: u64 = 200;
 
 impl Replica {
-    // Joining and leaving a lineage.
-
-    /// Continues as the member that the data directory describes.
-    pub(super) fn resume(&mut self, recovered: Recovered) -> Result<(), NotResumed> {
-        let nodes::Resumed { node, start, snapshot, host_has, checkpoints } =
-            nodes::resume(recovered, &mut self.config)?;
-        snapshot.iter().for_each(|it| self.snapshots.found_on_disk(it, node.lineage()));
-        host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
-        self.compactor.set_host_claim(host_has);
-        if let Some(start) = &start {
-            if self.compactor.has_host_files() {
-                self.snapshots.resumed_from_host_files(start);
-            }
-            self.restart_from(start);
-        }
-        self.compactor.set_checkpoints(checkpoints);
-        self.become_member(node);
-        Ok(())
-    }
-
-    /// Becomes a new member, with an empty log.
-    fn join(&mut self, lineage: Lineage, id: MemberId) {
-        self.incarnation.is_superseded = false;
-        let last_write = self.phase.bootstrap().map_or(0, Bootstrap::last_write);
-        let node = nodes::join(lineage, id, last_write, &mut self.config);
-        self.store_and_become_member(node);
-    }
-
-    fn store_and_become_member(&mut self, node: Result<Node, String>) {
-        match node {
-            Ok(mut node) => {
-                self.out.writes.extend(node.membership_write());
-                self.become_member(node);
-            }
-            Err(reason) => self.stop(reason),
-        }
-    }
-
-    fn become_member(&mut self, node: Node) {
-        self.out.events.push(Event::Joined { lineage: node.lineage().id, member: node.id() });
-        self.phase = Phase::Member(Box::new(node));
-        self.draw_timeout();
-        self.announce_identity();
-        self.observe_role();
-    }
-
-    /// Announces a new membership as soon as it is on disk.
-    pub(super) fn announce_identity(&mut self) {
-        if self.phase.node().is_some_and(|node| self.identity.take(node)) {
-            self.announce_standing();
-        }
-    }
-
-    /// Starts over without a lineage. The old seat stays on disk until another replaces it.
-    fn leave_lineage(&mut self) {
-        let Some(node) = self.phase.take_node() else { return };
-        self.identity.leave(&node);
-        let bootstrap = Bootstrap::new(&self.view(), node.last_write());
-        self.phase = Phase::Bootstrapping(Box::new(bootstrap));
-        self.config.older = node.into_log().into_older();
-        self.incarnation.is_superseded = false;
-        self.quorum.reset();
-        self.waits.lineage_changed();
-        self.election.restart(&self.config.timing, self.now());
-    }
-
-    // The bootstrap.
-
-    /// Called on each tick without a lineage.
-    pub(super) fn tick_bootstrap(&mut self) {
-        let (view, parts) = self.with_view();
-        let Some(bootstrap) = parts.phase.bootstrap_mut() else { return };
-        let progress = bootstrap.tick(&view, parts.rng);
-        self.follow_bootstrap(progress);
-        if let Some((survivor, lineage)) = bootstrap::pending_command(&self.view()) {
-            self.send_at_most_every(RESTORE_REPEAT_MS, survivor, PeerMessage::Restore(lineage));
-        }
-    }
-
-    /// A Paxos message. A member answers with its standing.
-    pub(super) fn on_bootstrap_message(&mut self, from: ProcessId, message: PeerMessage) {
-        let (view, parts) = self.with_view();
-        let Some(bootstrap) = parts.phase.bootstrap_mut() else {
-            return self.send(from, PeerMessage::Standing(self.standing()));
-        };
-        let progress = bootstrap.on_message(from, message, &view);
-        self.follow_bootstrap(progress);
-    }
-
-    fn follow_bootstrap(&mut self, progress: Progress) {
-        self.out.messages.extend(progress.messages);
-        let Some(lineage) = progress.decided else { return };
-        for member in &lineage.members {
-            if self.peers.get(member.process).and_then(|peer| peer.run) == Some(member.run) {
-                self.send(member.process, PeerMessage::Welcome(lineage.clone(), member.id));
-            }
-        }
-        if let Some(id) = lineage.member_of(self.config.me, self.config.run) {
-            for (severity, text) in notices::formed(&lineage, self.config.voters.len()) {
-                self.log(severity, text);
-            }
-            self.election.bootstrapped();
-            self.join(lineage, id);
-        }
-    }
-
-    /// A peer reports its lineage. One that names this incarnation makes it a member.
-    pub(super) fn on_standing(&mut self, from: ProcessId, standing: Standing) {
-        let Some(peer) = self.peers.connected_mut(from) else { return };
-        let is_first = peer.standing.replace(standing.clone()).is_none();
-        peer.standing_heard = self.clock.last_tick();
-        if let Some(node) = self.phase.node().filter(|_| is_first) {
-            self.election.member_connected(node.term(), self.clock.last_tick());
-        }
-        self.phase.bootstrap_mut().into_iter().for_each(|it| it.on_standing(from, &standing));
-        let Some((theirs, _)) = standing.member else { return };
-        let Some(ours) = self.node().map(Node::lineage) else {
-            let named = theirs.member_of(self.config.me, self.config.run);
-            if let Some(id) = named.filter(|&id| self.accepts_seat(from, &theirs, id)) {
-                self.join(theirs, id);
-            }
-            return;
-        };
-        if ours.id == theirs.id {
-            return;
-        }
-        let is_later = ours.kinship_of(&theirs) == Kinship::Descendant;
-        let (ours, theirs) = ((ours, self.is_blank()), (&theirs, standing.blank));
-        let (severity, text) = notices::foreign(from, ours, theirs, self.config.durable);
-        self.remind("foreign lineage", "", severity, text);
-        if is_later && !std::mem::replace(&mut self.incarnation.is_superseded, true) {
-            self.phase.node_mut().filter(|node| node.is_leader()).map(Node::step_down);
-            self.observe_role();
-        }
-    }
-
-    /// A leader, or the proposer of the lineage, offers this incarnation a seat.
-    pub(super) fn on_welcome(&mut self, from: ProcessId, lineage: Lineage, id: MemberId) {
-        if !self.accepts_seat(from, &lineage, id) {
-            return;
-        }
-        let text = format!("{from} admits this process as {id} of lineage {:016x}", lineage.id);
-        self.log(Severity::Info, text);
-        if self.lineage_id() != Some(lineage.id) {
-            self.leave_lineage();
-            return self.join(lineage, id);
-        }
-        // It continues with the same log, as another member of the same lineage.
-        let (applied, config) = (self.dispatcher.head().applied().0, &self.config);
-        let Some(node) = self.phase.take_node() else { return };
-        let node = node.reseated(id, applied, &config.timing, &config.limits);
-        self.store_and_become_member(node);
-    }
-
-    fn accepts_seat(&self, from: ProcessId, lineage: &Lineage, id: MemberId) -> bool {
-        !matches!(self.phase, Phase::Stopped)
-            && self.identity.accepts(from, (lineage, id), self.node(), &self.view())
-    }
-
-    // The loss of the quorum.
-
-    /// Called on each tick of a member.
-    pub(super) fn check_quorum(&mut self) {
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        parts.quorum.tick(node, parts.identity, &view);
-        if parts.quorum.is_lost() && bootstrap::is_own_command(node, &view) {
-            self.obey_restore("its own setting raft.restore");
-        }
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        if parts.identity.tick(node, &view) {
-            let text = notices::abandoned(node.lineage().id);
-            self.log(Severity::Warning, text);
-            self.leave_lineage();
-            self.announce_standing();
-        }
-    }
-
-    /// `from` was started with a `raft.restore` that names this process.
-    pub(super) fn on_restore(&mut self, from: ProcessId, lineage: u64) {
-        if self.lineage_id() == Some(lineage) {
-            self.obey_restore(&format!("the setting raft.restore of {from}"));
-        }
-    }
-
-    fn obey_restore(&mut self, source: &str) {
-        if self.survivor().is_ok_and(|survivor| survivor.should_wait()) {
-            return;
-        }
-        match self.restore_alone() {
-            Ok(()) => {
-                self.log(Severity::Warning, format!("forced a new cluster because of {source}"));
-            }
-            Err(why) => {
-                let text = format!("cannot force a new cluster despite {source}: {why}");
-                self.remind("restore refused", "", Severity::Warning, text);
-            }
-        }
-    }
-
-    fn survivor(&self) -> Result<Survivor<'_>, String> {
-        let no_log = "this replica belongs to no lineage, so it has no log to continue from";
-        Ok(Survivor::new(self.node().ok_or(no_log)?, &self.identity, &self.quorum, self.view()))
-    }
-
-    /// Whether [`Replica::restore_alone`] would succeed.
-    ///
-    /// # Errors
-    /// Why it would not.
-    pub fn could_restore_alone(&self) -> Result<(), String> {
-        let survivor = self.survivor()?;
-        survivor.check()?;
-        let node = survivor.node;
-        if node.has_ready(self.applying()) || self.config.durable && !node.is_persisted() {
-            return Err("the replica is still processing its log; ask again".into());
-        }
-        Ok(())
-    }
-
-    /// Forces a new cluster: starts the next generation from this member's log, as its only member.
-    ///
-    /// # Errors
-    /// The reason why this replica may not.
-    pub fn restore_alone(&mut self) -> Result<(), String> {
-        self.could_restore_alone()?;
-        let (lineage_id, applied) = (self.rng.gen(), self.dispatcher.head().applied());
-        let old = self.phase.take_node().ok_or("this replica is not a member")?;
-        // The old node is gone, so there is nothing to go back to.
-        let (node, write) = nodes::force_new_cluster(*old, lineage_id, applied, &self.config)
-            .inspect_err(|reason| self.stop(format!("force-new-cluster: {reason}")))?;
-        self.out.writes.extend(write);
-        self.log(Severity::Warning, notices::forced(node.lineage()));
-        self.election.bootstrapped();
-        self.incarnation.has_forced_new_cluster = true;
-        self.quorum.reset();
-        self.waits.lineage_changed();
-        let inherited = node.last_index();
-        self.become_member(node);
-        self.with_snapshots(|snapshots, view| snapshots.forced_new_cluster(inherited, view));
-        Ok(())
-    }
-
     // The member table.
 
     /// Starts a membership change, or reports its progress. Call it again while it is pending.
@@ -289,11 +38,13 @@ impl Replica {
     pub(super) fn on_member_message(&mut self, from: ProcessId, message: MemberMessage) {
         match message {
             MemberMessage::Table(theirs, table) => {
-                // A member gets any other table from its log.
-                let ours = self.lineage_id();
-                let is_same_lineage = theirs.is_none() || theirs == ours;
-                if ours.is_none() || is_same_lineage && self.registry.is_ancestor_of(&table) {
-                    self.learn_member_table(&table);
+                if let Some(peer) = self.peers.connected_mut(from) {
+                    peer.table = Some((theirs, table.clone()));
+                }
+                self.take_peers_table(theirs, &table);
+                self.choose_member_table();
+                if theirs.is_none() && self.node().is_some() && self.registry.table().is_none() {
+                    self.send_member_table(from);
                 }
             }
             MemberMessage::Request(request) if self.leads() => {
@@ -319,40 +70,132 @@ impl Replica {
         }
     }
 
-    /// Tells `peer` the current table, if there is one.
-    pub(super) fn send_member_table(&mut self, peer: ProcessId) {
-        let is_understood = self.peers.get(peer).is_some_and(|peer| peer.knows(Level::MEMBERS));
-        if let Some(table) = self.registry.table().filter(|_| is_understood) {
-            let message = MemberMessage::Table(self.lineage_id(), table.clone());
-            self.send(peer, PeerMessage::Members(Box::new(message)));
+    /// A member takes a peer's table only if it continues its own. Any other comes with the log.
+    pub(super) fn take_peers_table(&mut self, theirs: Option<u64>, table: &Arc<MemberTable>) {
+        let Some(ours) = self.lineage_id() else { return };
+        let is_ours = match theirs {
+            Some(theirs) => theirs == ours && self.registry.is_ancestor_of(table),
+            // This is how `raft.moved_from` changes a table through a process that starts empty.
+            None => {
+                table.owner().is_none_or(|owner| owner == ours as u32)
+                    && self.registry.table().is_some_and(|current| table.directly_follows(current))
+            }
+        };
+        if is_ours {
+            self.learn_member_table(table);
         }
+    }
+
+    /// A process without a lineage uses the table that is most likely to get it admitted.
+    pub(super) fn choose_member_table(&mut self) {
+        if self.phase.bootstrap().is_some() {
+            self.replace_member_table(table_choice::better_table(&self.view()));
+        }
+    }
+
+    /// Takes the table of the lineage to which `leader` admits this process.
+    pub(super) fn follow_table_of(&mut self, leader: ProcessId, lineage: u64) {
+        let sent = self.peers.get(leader).and_then(|peer| peer.table_in(Some(lineage)));
+        self.replace_member_table(table_choice::table_of_member(sent, &self.view()).cloned());
+    }
+
+    fn replace_member_table(&mut self, table: Option<Arc<MemberTable>>) {
+        if let Some(table) = table.filter(|table| self.registry.current() != Some(table)) {
+            self.registry.replace(table);
+            self.adopt_members();
+        }
+    }
+
+    /// This process has just become a member, so its table now belongs to its lineage.
+    pub(super) fn claim_member_table(&mut self) {
+        if self.fence() == self.incarnation.fence {
+            self.publish_member_table();
+        } else {
+            self.adopt_members();
+        }
+    }
+
+    /// A member tells its peers the table, and stores it.
+    fn publish_member_table(&mut self) {
+        if self.node().is_none() {
+            return;
+        }
+        for peer in self.peers.connected_processes() {
+            self.send_member_table(peer);
+        }
+        self.store_lineage_record();
+        let table = self.registry.current().filter(|_| self.registry.has_seen_table());
+        self.out.events.extend(table.cloned().map(Event::SaveMembers));
+    }
+
+    /// A member sends the table of its lineage. An empty process sends only the one with which it
+    /// was started, so that empty processes agree on the voters.
+    pub(super) fn send_member_table(&mut self, to: ProcessId) {
+        let Some(peer) = self.peers.get(to).filter(|peer| peer.knows(Level::MEMBERS)) else {
+            return;
+        };
+        let is_recent = peer.knows(Level::DETAILS);
+        let table = if self.node().is_some() {
+            // A peer that has another table cannot derive the seed from its files.
+            self.registry.current().filter(|it| !it.is_seed() || is_recent && peer.table.is_some())
+        } else {
+            // A member of an earlier release would adopt it, whatever lineage it is from.
+            let is_safe = is_recent || peer.is_unformed() || self.config.start.proposes_table;
+            self.registry.first().filter(|it| !it.is_seed() && is_safe)
+        };
+        if let Some(table) = table {
+            let message = MemberMessage::Table(self.lineage_id(), table.clone());
+            self.send(to, PeerMessage::Members(Box::new(message)));
+        }
+    }
+
+    fn fence(&self) -> Option<Exclusion> {
+        let seat = self.node().map(|node| (node.lineage().id, node.id()));
+        self.registry.exclusion_by(self.registry.table()?, self.config.me, seat)
+    }
+
+    /// This member knows that another machine has taken the place of the one with this standing.
+    pub(super) fn is_replaced_peer(&self, peer: ProcessId, standing: &Standing) -> bool {
+        let table = self.registry.table().filter(|_| self.node().is_some());
+        table.is_some_and(|table| table.has_replaced(peer, standing.address(), standing.seat()))
     }
 
     /// Puts the current table into effect.
     fn adopt_members(&mut self) {
-        let Some(table) = self.registry.table().cloned() else { return };
+        let Some(table) = self.registry.current().cloned() else { return };
         // A process that has just been removed is told too, before its link closes.
         let connected = self.peers.connected_processes();
-        connected.iter().for_each(|&peer| self.send_member_table(peer));
+        self.publish_member_table();
 
         self.config.set_members(&table);
-        let (me, is_removed) = (self.config.me, self.is_removed());
+        self.incarnation.fence = self.fence();
+        let (me, is_fenced) = (self.config.me, self.is_fenced());
         let peers: Vec<ProcessId> =
-            table.members.iter().map(|it| it.id).filter(|&id| id != me && !is_removed).collect();
+            table.members.iter().map(|it| it.id).filter(|&id| id != me && !is_fenced).collect();
         connected.into_iter().filter(|id| !peers.contains(id)).for_each(|id| self.peer_down(id));
         self.peers.set_processes(&peers);
         self.transfer_requests.set_voters(self.config.voters.clone());
+        self.prefer_designated();
+        self.contacts.members_changed();
         self.snapshots.set_alone(peers.is_empty());
 
         let (view, parts) = self.with_view();
         match parts.phase {
             Phase::Bootstrapping(bootstrap) => bootstrap.members_changed(&view),
-            Phase::Member(node) if is_removed && node.is_leader() => node.step_down(),
+            Phase::Member(node) if is_fenced && node.is_leader() => node.step_down(),
             Phase::Member(_) | Phase::Stopped => {}
         }
         self.out.events.push(Event::Members(table));
         self.clock.mark_active();
         self.observe_role();
+    }
+
+    /// The designated process has a new id if it was removed and added again.
+    pub(super) fn prefer_designated(&mut self) {
+        let table = self.registry.table().filter(|_| self.config.start.prefers_designated);
+        if let Some(process) = table.and_then(|table| table.substitute_designated()) {
+            self.transfer_requests.set_default(process);
+        }
     }
 
     fn judge_request(&mut self, request: &MemberRequest) -> Verdict {
@@ -393,7 +236,11 @@ impl Replica {
 
     fn leader_view(&self) -> Option<LeaderView> {
         let ((leader, _), leading) = (self.as_leader()?, self.leading.as_ref()?);
+        let database = self.snapshots.database();
         let own = health::Own {
+            needs_follower: !self.config.durable
+                && database.has_snapshots()
+                && !database.can_save_as_leader(),
             applied: self.dispatcher.head().applied(),
             first_index: leading.first_index(),
             led_ms: leading.led_ms(self.now()),
@@ -501,7 +348,7 @@ impl Replica {
         }
     }
 
-    fn send_at_most_every(&mut self, ms: u64, to: ProcessId, message: PeerMessage) {
+    pub(super) fn send_at_most_every(&mut self, ms: u64, to: ProcessId, message: PeerMessage) {
         let now = self.now();
         if self.peers.connected_mut(to).is_some_and(|peer| peer.may_be_reminded(now, ms)) {
             self.send(to, message);

@@ -5,12 +5,16 @@
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
 //! - `leadership.rs`: elections, leadership transfer and changes of role
 //! - `health.rs`: this replica's own disk, callbacks and links
-//! - `membership.rs`: how this process becomes a member, and how the members change
+//! - `lineage.rs`: how this process joins and leaves a lineage
+//! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
+//! - `membership.rs`: the member table, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
 
+mod discovery;
 mod health;
 mod inputs;
 mod leadership;
+mod lineage;
 mod membership;
 mod snapshots;
 mod turn;
@@ -20,7 +24,7 @@ use rand::SeedableRng as _;
 
 use crate::ids::{ProcessId, Time};
 
-use super::bootstrap::{self, Bootstrap, Identity, QuorumWatch};
+use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::election::{Election, ElectionTimeout};
 use super::leader::{Followers, Leading};
@@ -28,9 +32,10 @@ use super::logs::dispatcher::Dispatcher;
 use super::logs::history::History;
 use super::logs::outbox::Outbox;
 use super::logs::retention::Retention;
+use super::membership::contacts::Contacts;
 use super::membership::peers::Peers;
 use super::membership::registry::Registry;
-use super::membership::View;
+use super::membership::{Exclusion, View};
 use super::message::{PeerMessage, Standing};
 use super::node::Node;
 use super::output::{Event, Outputs, PeerView, Severity, Status, WaitsFor};
@@ -53,7 +58,11 @@ struct Incarnation {
     is_shutting_down: bool,
     /// It has met a later generation of its lineage, and has stopped serving.
     is_superseded: bool,
+    /// Why the member table has no place for it. Every message and submission asks, so it is cached.
+    fence: Option<Exclusion>,
     has_forced_new_cluster: bool,
+    /// Until then, another `mako-raft init` is a repetition of the last one.
+    init_until: Option<Time>,
 }
 
 /// The components that may be changed while a [`View`] is borrowed.
@@ -61,6 +70,8 @@ struct Parts<'a> {
     phase: &'a mut Phase,
     identity: &'a mut Identity,
     quorum: &'a mut QuorumWatch,
+    seniority: &'a mut Seniority,
+    hold: &'a mut Option<Hold>,
     reporter: &'a mut Reporter,
     rng: &'a mut SmallRng,
     leading: Option<&'a mut Leading>,
@@ -76,9 +87,12 @@ pub struct Replica {
     phase: Phase,
 
     peers: Peers,
+    contacts: Contacts,
     registry: Registry,
     identity: Identity,
     quorum: QuorumWatch,
+    seniority: Seniority,
+    hold: Option<Hold>,
     reporter: Reporter,
 
     election: Election,
@@ -121,9 +135,12 @@ impl Replica {
             incarnation: Incarnation::default(),
             phase: Phase::Stopped,
             peers: Peers::new(all.into_iter().filter(|&process| process != config.me)),
+            contacts: Contacts::default(),
             registry: Registry::default(),
             identity: Identity::default(),
             quorum: QuorumWatch::default(),
+            seniority: Seniority::default(),
+            hold: None,
             reporter: Reporter::new(now),
             election: Election::new(&config.timing, now),
             election_timeout: ElectionTimeout::new(&config.timing),
@@ -176,40 +193,50 @@ impl Replica {
         self.node().is_some_and(|node| bootstrap::sees_majority(node, &self.identity, &self.view()))
     }
 
+    /// This process has been removed or replaced, and must keep no links.
+    pub fn is_fenced(&self) -> bool {
+        self.incarnation.fence.is_some()
+    }
+
     // Views.
 
     fn view(&self) -> View<'_> {
         View {
             config: &self.config,
             peers: &self.peers,
+            contacts: &self.contacts,
             registry: &self.registry,
             now: self.now(),
             election_ms: self.election_timeout.ms(),
             round_trip_ms: self.peers.round_trip_ms(),
             is_leaving: self.incarnation.is_shutting_down,
-            is_superseded: self.incarnation.is_superseded,
+            exclusion: self.exclusion(),
             has_database: self.has_database(),
         }
     }
 
     fn with_view(&mut self) -> (View<'_>, Parts<'_>) {
-        let View {
-            now, election_ms, round_trip_ms, is_leaving, is_superseded, has_database, ..
-        } = self.view();
+        let View { now, election_ms, round_trip_ms, is_leaving, exclusion, has_database, .. } =
+            self.view();
         let Self { config, peers, registry, phase, identity, quorum, reporter, rng, .. } = self;
         let (leading, dispatcher) = (self.leading.as_mut(), &self.dispatcher);
         let view = View {
             config,
             peers,
+            contacts: &self.contacts,
             registry,
             now,
             election_ms,
             round_trip_ms,
             is_leaving,
-            is_superseded,
+            exclusion,
             has_database,
         };
-        (view, Parts { phase, identity, quorum, reporter, rng, leading, dispatcher })
+        let (seniority, hold) = (&mut self.seniority, &mut self.hold);
+        (
+            view,
+            Parts { phase, identity, quorum, seniority, hold, reporter, rng, leading, dispatcher },
+        )
     }
 
     /// `None` unless this replica leads.
@@ -241,6 +268,7 @@ impl Replica {
             snapshots: self.snapshots.policy(),
             snapshot_view: self.snapshot_view(),
             is_blank: self.is_blank(),
+            is_on_hold: self.hold.is_some(),
             is_loading: self.is_loading(),
             is_transferring: self.transfer.is_active(),
             has_lost_quorum: self.quorum.is_lost(),
@@ -274,13 +302,15 @@ impl Replica {
         self.peers.leader_of(self.node()?)
     }
 
-    fn is_removed(&self) -> bool {
-        self.registry.is_removed(self.config.me)
+    fn exclusion(&self) -> Option<Exclusion> {
+        let superseded = self.incarnation.is_superseded.then_some(Exclusion::Superseded);
+        let halted = self.seniority.is_halted().then_some(Exclusion::Halted);
+        self.incarnation.fence.or(superseded).or(halted)
     }
 
     /// The shard continues without this replica.
     fn is_excluded(&self) -> bool {
-        self.incarnation.is_superseded || self.is_removed()
+        self.exclusion().is_some()
     }
 
     /// The process is neither shutting down nor excluded from the shard.
@@ -311,6 +341,7 @@ impl Replica {
             leaving: self.incarnation.is_shutting_down,
             is_witness: self.node().is_some() && !self.has_database(),
             log_end: self.node().map_or_else(Default::default, Node::log_end),
+            details: Some(self.details()),
         }
     }
 

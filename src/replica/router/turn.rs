@@ -72,7 +72,7 @@ impl Replica {
     }
 
     fn flush(&mut self, out: &mut Outputs) {
-        let Outputs { messages, writes, deliveries, events } = &mut self.out;
+        let Outputs { messages, writes, deliveries, events, inquiries } = &mut self.out;
         if !writes.is_empty() || !deliveries.is_empty() || !events.is_empty() {
             self.clock.mark_active();
         }
@@ -89,6 +89,7 @@ impl Replica {
         out.writes.append(writes);
         out.deliveries.append(deliveries);
         out.events.append(events);
+        out.inquiries.append(inquiries);
     }
 
     // Proposing.
@@ -248,6 +249,7 @@ impl Replica {
         self.history.keep_after(None);
         self.compactor.restart(start, self.node().map_or(0, Node::last_write));
         self.transfer_requests.restart(start);
+        self.prefer_designated();
         start.table.iter().for_each(|table| self.apply_member_table(table, start.index));
         self.settle(|outbox, decided| {
             outbox.lose_through(start.index, decided);

@@ -1,7 +1,8 @@
 //! The log message for each kind of wait, and how long the wait must last before it is logged.
 
 use crate::ids::ProcessId;
-use crate::replica::bootstrap::{self, Bootstrap, Obstacle};
+use crate::replica::bootstrap::{self, notices, Bootstrap, Hold, Obstacle};
+use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::WaitsFor;
 use crate::replica::timing::round_trips;
@@ -26,6 +27,7 @@ pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
     match what {
         WaitsFor::Nothing | WaitsFor::HandOver | WaitsFor::Disk | WaitsFor::HostState => None,
         WaitsFor::Shutdown => Some(0),
+        WaitsFor::Restart if view.is_on_hold => Some(0),
         WaitsFor::MajorityToForm
             if view.phase.bootstrap().is_some_and(|it| it.has_majority(&view.shard)) =>
         {
@@ -57,13 +59,40 @@ pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
 
 /// What is waited for, and what the operator can do.
 pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
+    if let Some(exclusion) = view.shard.exclusion {
+        return explain_exclusion(view, exclusion).to_owned();
+    }
     match (view.phase.bootstrap(), view.phase.node()) {
-        _ if what == WaitsFor::Shutdown => {
-            "this process has been removed from the shard; stop it".to_owned()
-        }
         (Some(bootstrap), _) => explain_bootstrap(view, bootstrap),
         (_, Some(node)) => explain_member(view, what, node, lasted_ms),
         (None, None) => String::new(),
+    }
+}
+
+fn explain_exclusion(view: &View, exclusion: Exclusion) -> &'static str {
+    let registry = view.shard.registry;
+    let own = registry.first().and_then(|table| table.get(view.shard.config.me));
+    let is_added_again = own.and_then(|own| registry.current()?.named(&own.name)).is_some();
+    match exclusion {
+        Exclusion::Removed if is_added_again => {
+            "this process has been removed from the shard, and its name was added again under a \
+             new id; restart it with an empty data directory and the output of mako-raft member \
+             list --yaml"
+        }
+        Exclusion::Removed if view.phase.node().is_none() => {
+            "this process has been removed from the shard; stop it, or add it with mako-raft \
+             member add and restart it with the file that the command writes"
+        }
+        Exclusion::Removed => "this process has been removed from the shard; stop it",
+        Exclusion::Replaced => {
+            "this machine has been replaced: the process has joined the shard from another \
+             address; stop it here, and delete its data directory"
+        }
+        Exclusion::Superseded => {
+            "stopped serving: a later generation of the shard has superseded this process; \
+             restart it without its data directory to join that generation"
+        }
+        Exclusion::Halted => notices::HALTED,
     }
 }
 
@@ -131,6 +160,20 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
                  survivor; start it, or remove the setting and restart"
             )
         }
+        Obstacle::Init => format!(
+            "waiting to be admitted: raft.bootstrap is manual, and no member of the shard has been \
+             found ({here} and empty); start a member, or create a new shard with mako-raft init"
+        ),
+        Obstacle::Table => format!(
+            "waiting to be admitted: the member table shows that the shard has existed, but no \
+             member has been found ({here} and empty); start {}, or create a new, empty shard \
+             with mako-raft init",
+            if missing.is_empty() { "a voter with its data" } else { &missing }
+        ),
+        Obstacle::Unanswered(voter) => format!(
+            "waiting to bootstrap: {here}; {voter} has not reported whether it holds the shard, \
+             and may be frozen; resume or stop it, or create a new shard with mako-raft init"
+        ),
         Obstacle::AllVoters if view.shard.config.forms_with_all() => format!(
             "waiting to bootstrap: {here}; while raft.moved_from adds or removes processes, \
              the voters of both files are needed; start {missing}, or remove the setting to \
@@ -186,11 +229,13 @@ fn explain_blank(view: &View, node: &Node) -> String {
 fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> String {
     let bound = view.shard.config.limits.log_memory_bytes;
     match what {
-        WaitsFor::Restart => {
-            "stopped serving: a later generation of the shard has superseded this process; \
-             restart it without its data directory to join that generation"
-                .to_owned()
-        }
+        WaitsFor::Restart => format!(
+            "this process was restored, and does not lead because {} belongs to a live shard or \
+             to another restore. To use this backup, stop the processes of that shard and start \
+             them without data. To join that shard instead, restart this process with an empty \
+             data directory",
+            list(Hold::cause(node, &view.shard).into_iter())
+        ),
         WaitsFor::Majority if node.is_blank() => explain_blank(view, node),
         WaitsFor::Majority if !stopped_voters(view, node).is_empty() => {
             explain_shutdown(view, stopped_voters(view, node))

@@ -14,4 +14,5 @@ mod waits;
 
 pub(super) use report::{peers, report};
 pub(super) use view::View;
+pub(super) use waits::advice;
 pub(super) use waits::{waits_for, WaitLog};

@@ -3,7 +3,9 @@
 use raft::StateRole;
 
 use crate::ids::{LogIndex, MemberId, ProcessId};
+use crate::replica::bootstrap::evidence;
 use crate::replica::membership::peers::Peer;
+use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::{PeerView, Status};
 use crate::replica::phase::Phase;
@@ -11,7 +13,7 @@ use crate::replica::{membership, snapshot};
 
 use super::stalls;
 use super::view::View;
-use super::waits::waits_for;
+use super::waits::{advice, waits_for};
 
 pub fn report(view: &View) -> Status {
     let (shard, followers) = (&view.shard, view.followers.as_ref());
@@ -24,6 +26,7 @@ pub fn report(view: &View) -> Status {
         delivered: view.dispatcher.streams().delivered_index(),
         lost_accepted: view.snapshots.database.has_lost_logs(),
         waits_for: waits_for(view),
+        advice: advice(view),
         leaving: shard.is_leaving,
         restored: view.has_forced_new_cluster,
         absent: followers.map(|it| it.leading.absent.members()).unwrap_or_default(),
@@ -49,11 +52,13 @@ fn role(view: &View) -> &'static str {
     let node = match view.phase {
         _ if view.shard.is_removed() => return "removed",
         Phase::Stopped => return "stopped",
+        _ if view.shard.exclusion == Some(Exclusion::Replaced) => return "replaced",
         Phase::Bootstrapping(_) => return "unformed",
         Phase::Member(node) => node,
     };
     match node.role() {
-        _ if view.shard.is_superseded => "superseded",
+        _ if view.shard.exclusion == Some(Exclusion::Superseded) => "superseded",
+        _ if view.shard.exclusion == Some(Exclusion::Halted) => "halted",
         StateRole::Leader => "leader",
         _ if view.gate.is_suspended() => "suspended",
         StateRole::Candidate | StateRole::PreCandidate => "candidate",
@@ -67,7 +72,7 @@ fn add_raft_state(status: &mut Status, node: &Node, view: &View) {
     let (shard, conf, lineage) = (&view.shard, node.log().conf_state(), node.lineage());
     let leader = if node.is_leader() { Some(shard.config.me) } else { shard.peers.leader_of(node) };
     status.term = node.term();
-    status.leader = leader.filter(|_| !shard.is_removed());
+    status.leader = leader.filter(|_| shard.exclusion.is_none_or(|it| it == Exclusion::Superseded));
     status.commit = node.commit_index();
     status.last = node.last_index();
     status.droppable = view.retention.droppable();
@@ -82,6 +87,9 @@ fn add_raft_state(status: &mut Status, node: &Node, view: &View) {
     status.changing_members =
         !conf.voters_outgoing.is_empty() || (node.is_leader() && !node.may_change_members());
     status.foreign = shard.peers.connected().filter(|(_, it)| it.is_foreign_to(lineage.id)).count();
+    if shard.exclusion.is_none() && !view.is_on_hold && !node.is_blank() {
+        status.rival = evidence::live_rival(lineage, shard).map(|(_, lineage)| lineage);
+    }
     status.lineage = Some((lineage.generation, lineage.id));
 }
 

@@ -21,6 +21,8 @@ pub struct View<'a> {
     pub snapshot_view: snapshot::View,
     /// It is a member of a lineage, and has no term, vote or entry.
     pub is_blank: bool,
+    /// It has been restored, and may not lead yet.
+    pub is_on_hold: bool,
     pub is_loading: bool,
     pub is_transferring: bool,
     pub is_recoverable: Option<bool>,

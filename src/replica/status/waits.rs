@@ -1,7 +1,8 @@
 //! What keeps a replica from serving. It is logged once it has lasted, and again when it ends.
 
 use crate::ids::Time;
-use crate::replica::bootstrap::Obstacle;
+use crate::replica::bootstrap::{Hold, Obstacle};
+use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::{Severity, WaitsFor};
 use crate::replica::phase::Phase;
@@ -13,16 +14,32 @@ use super::view::View;
 pub fn waits_for(view: &View) -> WaitsFor {
     match view.phase {
         Phase::Stopped => WaitsFor::Nothing,
-        _ if view.shard.is_removed() => WaitsFor::Shutdown,
-        _ if view.shard.is_superseded => WaitsFor::Restart,
+        _ if matches!(view.shard.exclusion, Some(Exclusion::Removed | Exclusion::Replaced)) => {
+            WaitsFor::Shutdown
+        }
+        _ if view.shard.exclusion.is_some() => WaitsFor::Restart,
+        Phase::Member(node) if view.is_on_hold && Hold::cause(node, &view.shard).is_some() => {
+            WaitsFor::Restart
+        }
         Phase::Bootstrapping(bootstrap) => match bootstrap.obstacle(&view.shard) {
-            Obstacle::Admission => WaitsFor::Admission,
+            Obstacle::Admission | Obstacle::Init | Obstacle::Table => WaitsFor::Admission,
             Obstacle::Survivor(_) => WaitsFor::Survivor,
-            Obstacle::AllVoters => WaitsFor::AllVoters,
+            Obstacle::Unanswered(voter) if view.shard.contacts.presence(voter).is_none() => {
+                WaitsFor::MajorityToForm
+            }
+            Obstacle::AllVoters | Obstacle::Unanswered(_) => WaitsFor::AllVoters,
             Obstacle::Majority => WaitsFor::MajorityToForm,
         },
         Phase::Member(node) => member_waits_for(node, view),
     }
+}
+
+/// If this process is outside the serving shard: what it waits for, and what the operator can do.
+pub fn advice(view: &View) -> Option<String> {
+    let what = waits_for(view);
+    let is_outside =
+        view.phase.bootstrap().is_some() || matches!(what, WaitsFor::Restart | WaitsFor::Shutdown);
+    is_outside.then(|| explain(view, what, 0))
 }
 
 fn member_waits_for(node: &Node, view: &View) -> WaitsFor {

@@ -42,6 +42,14 @@ impl TransferRequests {
         self.voters = voters;
     }
 
+    /// The configured preference now means `process`. A committed request still takes precedence,
+    /// unless it names a process that is gone.
+    pub fn set_default(&mut self, process: ProcessId) {
+        if self.seen.is_empty() || self.preferred.is_some_and(|it| !self.voters.contains(&it)) {
+            self.preferred = Some(process);
+        }
+    }
+
     pub fn preferred(&self) -> Option<ProcessId> {
         self.preferred
     }

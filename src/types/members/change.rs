@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::table::{MemberRecord, MemberTable, SiteRecord};
 use crate::ids::{ProcessId, SiteId};
+use crate::types::checksum::xxh3;
 
 /// Where a process listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +23,11 @@ impl Address {
             host if host == "localhost" || host == "::1" => "127.0.0.1".to_owned(),
             host => host,
         }
+    }
+
+    /// A hash by which a process tells its peers where it was started.
+    pub fn digest(&self) -> u64 {
+        xxh3(self.to_string().as_bytes())
     }
 
     fn collides_with(&self, other: &Self) -> bool {

@@ -1,5 +1,6 @@
 //! The replicated member table, the operator's changes to it, and the messages about both.
 
+mod annotations;
 mod change;
 mod encoding;
 mod message;
@@ -7,6 +8,7 @@ mod table;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use annotations::Placement;
 pub use change::{Address, MemberChange};
 pub use message::{MemberMessage, MemberRequest, Verdict};
 pub use table::{is_learner, MemberRecord, MemberTable, ShardId, SiteRecord, Version};

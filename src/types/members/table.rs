@@ -86,7 +86,8 @@ pub struct MemberTable {
     pub next_site: u16,
     /// In ascending order of id.
     pub members: Vec<MemberRecord>,
-    /// The [`MemberTable::layout`] of earlier versions, by which stale files are recognised.
+    /// The [`MemberTable::layout`] of earlier versions, by which stale files are recognised. The
+    /// list also holds the annotations that [`MemberTable::owner`] and similar methods read.
     pub earlier_layouts: Vec<u64>,
 }
 
@@ -140,6 +141,20 @@ impl MemberTable {
         !self.is_seed() && (self.version, self.encode()) > (other.version, other.encode())
     }
 
+    /// Whether one change leads from `earlier` to this table.
+    pub fn directly_follows(&self, earlier: &Self) -> bool {
+        self.version == earlier.next_version().version
+            && self.owner() == earlier.owner()
+            && self.has_had(earlier.layout())
+    }
+
+    /// The process on which Mako submits, if the first one of the original files has been removed.
+    /// Mako knows it by its name, whatever id it has been added under.
+    pub fn substitute_designated(&self) -> Option<ProcessId> {
+        let named = self.members.iter().find(|member| member.name.starts_with("localhost"));
+        named.filter(|_| self.get(ProcessId(0)).is_none()).map(|member| member.id)
+    }
+
     /// A copy with the next version number, to be modified by the caller.
     pub fn next_version(&self) -> Self {
         let mut next = self.clone();
@@ -147,7 +162,8 @@ impl MemberTable {
         if !next.earlier_layouts.contains(&self.layout()) {
             next.earlier_layouts.push(self.layout());
         }
-        if next.earlier_layouts.len() > Self::EARLIER_LAYOUTS_MAX {
+        next.renew_annotations();
+        while next.earlier_layouts.len() > Self::EARLIER_LAYOUTS_MAX {
             // The original files are the most likely ones to be still around.
             next.earlier_layouts.remove(1);
         }
@@ -156,8 +172,10 @@ impl MemberTable {
 
     /// The same members in the next epoch.
     pub fn next_epoch(&self) -> Self {
-        let epoch = self.version.epoch.saturating_add(1);
-        Self { version: Version { epoch, ..self.version }, ..self.clone() }
+        let mut next = self.clone();
+        next.clear_owner();
+        next.version.epoch = self.version.epoch.saturating_add(1);
+        next
     }
 
     /// The next version, which completes the removal of `process`.

@@ -301,14 +301,19 @@ impl World {
         }
         state.crashed(process, now);
         state.machines[usize::from(process)].saving = Some((table, now));
+        self.close_links(id, |state, other| !state.knows(process, other));
+        Ok(())
+    }
+
+    /// Closes the links from the life `id` to the processes that are `dropped`.
+    pub(super) fn close_links(&mut self, id: LifeId, dropped: impl Fn(&Membership, u16) -> bool) {
         let (state, lives) = (self.membership.as_ref().expect("it is there"), &self.lives);
-        let is_dropped = |other: &LifeId| !state.knows(process, lives[*other].process);
+        let is_dropped = |other: &LifeId| dropped(state, lives[*other].process);
         for conn in
             self.network.open_conns(|it| it.ends.contains(&id) && it.ends.iter().any(is_dropped))
         {
             self.network.close(conn, &mut self.schedule);
         }
-        Ok(())
     }
 
     /// After the faults, every change completes, and the Raft voters are those of the table.

@@ -221,6 +221,9 @@ impl World {
                 self.part_from_who_lacks_it(id);
             }
             Output::Members(table) => return self.on_member_table(id, table),
+            // The machines of this world store every table that they adopt, and have no wall clock.
+            Output::SaveMembers(_) | Output::SaveLineage(_) => {}
+            Output::Disconnect(peer) => self.close_links(id, |_, process| process == peer.0),
             Output::Read(read, result) => return self.end_read(id, read, result),
             Output::Snapshot(task) => return self.on_snapshot_task(id, task),
             Output::Notice(_, text) if text.starts_with("removing") && text.contains("no longer in the files") => {
@@ -307,6 +310,7 @@ impl World {
         let needs_level_3 = matches!(message, PeerMessage::Snapshot(..) | PeerMessage::Entries(..))
             || matches!(message, PeerMessage::Report(report) if report.credit.is_some());
         let needs_level_6 = match message {
+            PeerMessage::Standing(standing) => standing.details.is_some(),
             PeerMessage::Report(report) => report.health.is_some(),
             PeerMessage::Snapshot(_, message) => matches!(**message, SnapshotMessage::Advert(it) if it.candidate.is_some() || it.is_snapshot_speculative),
             _ => false,
@@ -425,6 +429,9 @@ impl World {
 fn line(event: &Output) -> String {
     match event {
         Output::Read(read, result) => format!("ends read {read}: {result:?}"),
+        Output::SaveMembers(table) => format!("stores table {}", table.version),
+        Output::SaveLineage(record) => format!("stores {record:?}"),
+        Output::Disconnect(peer) => format!("disconnects the replaced p{}", peer.0),
         Output::Members(table) => {
             let members = table.members.iter().map(|it| format!("p{}:{}{}", it.id.0, it.address.port, if it.is_leaving { " leaving" } else { "" }));
             format!("adopts table {}: {}", table.version, members.collect::<Vec<_>>().join(", "))

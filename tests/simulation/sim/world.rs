@@ -417,6 +417,7 @@ impl World {
             preferred: plan.preferred,
             campaign_at_start: !self.processes[process as usize].stands_back,
             restore: self.processes[process as usize].restore.clone(),
+            start: Default::default(),
             durable: plan.has_disk(process),
             older: None,
             spill: spills.then(|| Box::new(MemorySpill::new(plan.host.spill_bytes, self.host_random.fork(0))) as _),

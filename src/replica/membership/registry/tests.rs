@@ -8,6 +8,8 @@ fn healthy(process: u16) -> MemberHealth {
         process: ProcessId(process),
         is_configured: true,
         votes: true,
+        seat: MemberId::new(u64::from(process) + 1),
+        address: seed(5).address_digest(ProcessId(process)),
         is_reachable: true,
         keeps_up: true,
         is_witness: false,
@@ -26,6 +28,9 @@ fn shard(processes: u16) -> (Registry, LeaderView) {
         applied: LogIndex(10),
         is_settled: true,
         knows_health: true,
+        lineage: 7,
+        is_successor: false,
+        needs_follower: false,
         inherited: LogIndex(0),
         has_mixed_files: false,
         members: (0..processes).map(healthy).collect(),
@@ -216,4 +221,60 @@ fn a_table_from_stale_files_yields_to_the_committed_one() {
         assert_eq!(registry.table(), Some(committed));
         assert!(!registry.is_ancestor_of(derived));
     }
+}
+
+#[test]
+fn a_move_blocks_other_voters_until_the_process_has_joined_from_its_new_address() {
+    let (mut registry, mut view) = shard(5);
+    let second = MemberChange::Update("p1".into(), at(8));
+    commit(&mut registry, &update("p2"), &view);
+    for change in [&second, &add("p5", 7)] {
+        assert_refused(&registry, change, &view, "p2 has not joined from");
+    }
+    let old = view.members[2].address.replace(at(9).digest());
+    let table = Arc::new(registry.due_table(&view).unwrap());
+    assert!(table.has_replaced(ProcessId(2), old, None));
+    registry.learn_from_log(&table, view.applied);
+    view.members[2].is_reachable = false;
+    commit(&mut registry, &second, &view);
+}
+
+#[test]
+fn the_move_of_a_dead_voter_can_be_cancelled() {
+    let (mut registry, mut view) = shard(5);
+    view.members[2].is_reachable = false;
+    commit(&mut registry, &update("p2"), &view);
+    let back = MemberChange::Update("p2".into(), seed(5).members[2].address.clone());
+    commit(&mut registry, &back, &view);
+    commit(&mut registry, &update("p1"), &view);
+}
+
+#[test]
+fn all_voters_that_a_forced_lineage_lacks_can_be_moved_at_once() {
+    let (mut registry, mut view) = shard(3);
+    view.is_successor = true;
+    for member in &mut view.members[1..] {
+        *member = MemberHealth { votes: false, seat: None, is_reachable: false, ..*member };
+    }
+    commit(&mut registry, &update("p2"), &view);
+    commit(&mut registry, &MemberChange::Update("p1".into(), at(8)), &view);
+}
+
+#[test]
+fn the_last_follower_stays_if_only_a_follower_can_save() {
+    let (mut registry, mut view) = shard(2);
+    view.needs_follower = true;
+    for name in ["p0", "p1"] {
+        assert_refused(&registry, &remove(name), &view, "no snapshot source");
+    }
+    view.needs_follower = false;
+    commit(&mut registry, &remove("p1"), &view);
+}
+
+#[test]
+fn a_follower_keeps_the_answers_to_concurrent_requests() {
+    let (mut registry, _) = shard(3);
+    let answer = |id: u64| Verdict::Refused(id.to_string());
+    (1..=3).for_each(|id| registry.leader_answered(id, answer(id)));
+    assert!((1..=3).all(|id| registry.relayed_verdict(id, &update("p2")) == answer(id)));
 }

@@ -1,0 +1,51 @@
+//! Signs that the shard exists, or may exist, among the processes that this one can reach.
+
+use crate::ids::ProcessId;
+use crate::replica::lineage::Lineage;
+use crate::replica::membership::{Acquaintance, View};
+use crate::types::introduction::Presence;
+
+/// A voter of a lineage that has begun. It counts even if the files of this process lack it.
+pub fn reachable_voter(view: &View) -> Option<ProcessId> {
+    // A process that was down during its removal or replacement still considers itself a voter.
+    let is_outdated = |it: &Acquaintance| {
+        view.registry.table().is_some_and(|table| {
+            table.get(it.process).is_none() && it.process.0 < table.next_process
+                || table.has_replaced(it.process, it.standing.address(), it.standing.seat())
+        })
+    };
+    let counts = |it: &Acquaintance| {
+        it.lineage().is_some() && it.details().is_active_voter && (it.is_live() || !is_outdated(it))
+    };
+    view.acquaintances().find(counts).map(|it| it.process)
+}
+
+/// A voter that has neither reported its lineage nor been found absent. The result of an inquiry
+/// also settles the question if it is among `accepted`.
+pub fn unanswered_voter(view: &View, accepted: &[Presence]) -> Option<ProcessId> {
+    let is_settled = |presence: Presence| {
+        matches!(presence, Presence::Absent | Presence::Introduced) || accepted.contains(&presence)
+    };
+    view.config.founders().into_iter().filter(|_| view.config.start.inquires).find(|&voter| {
+        view.peers.get(voter).is_some_and(|peer| peer.standing.is_none())
+            && !view.contacts.presence(voter).is_some_and(is_settled)
+    })
+}
+
+/// A process of another lineage that has a leader or can elect one, and the id of that lineage.
+/// An ancestor does not count, because it gives way when the two meet.
+pub fn live_rival(ours: &Lineage, view: &View) -> Option<(ProcessId, u64)> {
+    // An earlier release reports no details, but a majority of its voters shows as much.
+    let has_majority = |lineage: u64| {
+        let voters = &view.config.voters;
+        let members = voters.iter().filter(|&&voter| view.member_of(voter, lineage).is_some());
+        members.count() > voters.len() / 2
+    };
+    view.acquaintances().find_map(|it| {
+        let theirs = it.lineage()?.id;
+        let is_rival = theirs != ours.id
+            && !ours.ancestors.contains(&theirs)
+            && (it.is_live() || it.standing.details.is_none() && has_majority(theirs));
+        is_rival.then_some((it.process, theirs))
+    })
+}

@@ -1,0 +1,40 @@
+//! Which member table a process without a lineage uses.
+//!
+//! It needs a table only to find a leader that will admit it. Versions of different lineages cannot
+//! be compared, so the table of such a leader wins even if its version is lower.
+
+use std::sync::Arc;
+
+use super::view::{Acquaintance, View};
+use crate::types::members::MemberTable;
+
+/// A table to use instead of the current one.
+pub fn better_table(view: &View) -> Option<Arc<MemberTable>> {
+    let (current, me) = (view.registry.current()?, view.config.me);
+    let leaders = view.acquaintances().filter(Acquaintance::leads);
+    let inviting = leaders
+        .filter_map(|leader| table_of_member(leader.table, view))
+        .filter(|table| view.registry.exclusion_by(table, me, None).is_none());
+    // A table from before the addition of this process does not show that it was removed.
+    let newer = view.acquaintances().filter_map(|it| it.table).filter(|table| {
+        table.version >= current.version && table.supersedes(current) && me.0 < table.next_process
+    });
+    let best =
+        inviting.max_by_key(|it| it.version).or_else(|| newer.max_by_key(|it| it.version))?;
+    (best != current).then(|| best.clone())
+}
+
+/// The table to use for the lineage of a member that has sent `sent`.
+pub fn table_of_member<'a>(
+    sent: Option<&'a Arc<MemberTable>>,
+    view: &View<'a>,
+) -> Option<&'a Arc<MemberTable>> {
+    let own = view.registry.first()?;
+    let is_own_change =
+        |theirs: &MemberTable| view.config.start.proposes_table && own.directly_follows(theirs);
+    match sent.filter(|theirs| !theirs.is_seed()) {
+        Some(theirs) if is_own_change(theirs) => Some(own),
+        None if own.is_seed() => Some(own),
+        _ => sent,
+    }
+}

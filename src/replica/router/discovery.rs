@@ -1,0 +1,222 @@
+//! Routes what other processes reveal about their lineages, and the commands that create a lineage
+//! or let a halted one continue.
+
+use super::Replica;
+use crate::ids::ProcessId;
+use crate::replica::bootstrap::{self, evidence, notices, Seniority};
+use crate::replica::lineage::Kinship;
+use crate::replica::membership::registry::pending;
+use crate::replica::message::Standing;
+use crate::replica::node::{validation, Node};
+use crate::replica::output::{Event, Severity};
+use crate::replica::status;
+use crate::types::introduction::{Creation, Details, Introduction, Mandate, Presence};
+use crate::types::members::Verdict;
+
+impl Replica {
+    // Inquiries.
+
+    /// What this process sends in an inquiry, whichever side has dialled.
+    pub fn introduction(&self) -> Introduction {
+        let standing = self.standing();
+        let table = self.registry.current().filter(|_| standing.member.is_some()).cloned();
+        Introduction { standing, table }
+    }
+
+    /// What the other side of an inquiry has sent. `from` need not be a peer.
+    pub fn introduced(&mut self, from: ProcessId, introduction: Introduction) {
+        let Introduction { standing, table } = introduction.clone();
+        if let Some(Err(why)) = standing.member.as_ref().map(|(its, _)| validation::lineage(its)) {
+            return self.refuse_message(from, why);
+        }
+        self.contacts.record(from, introduction, self.now());
+        if let Some((table, (lineage, _))) = table.zip(standing.seat()) {
+            if self.peers.get(from).is_some() {
+                self.take_peers_table(Some(lineage), &table);
+            }
+        }
+        self.compare_lineages(from, &standing);
+    }
+
+    /// The result of an inquiry that [`crate::replica::output::Outputs::inquiries`] asked for.
+    pub fn inquiry_ended(&mut self, peer: ProcessId, presence: Presence) {
+        if presence == Presence::Absent {
+            let address = self.registry.current().and_then(|table| table.address_digest(peer));
+            self.contacts.forget(peer, address);
+        }
+        self.contacts.inquiry_ended(peer, presence, self.now());
+    }
+
+    pub(super) fn tick_inquiries(&mut self) {
+        let (view, bootstrap) = (self.view(), self.phase.bootstrap());
+        // A link below level 6 cannot announce the operator's command.
+        let has_init = bootstrap.is_some_and(|it| it.has_init(view.now));
+        let is_urgent = self.hold.is_some() || bootstrap.is_some_and(|it| it.has_majority(&view));
+        let asks = self.config.start.inquires && !view.is_leaving;
+        let wanted = self.peers.all().filter(|(_, it)| asks && (has_init || it.standing.is_none()));
+        let wanted: Vec<ProcessId> = wanted.map(|(process, _)| process).collect();
+        self.out.inquiries.extend(self.contacts.tick(&wanted, is_urgent, self.clock.last_tick()));
+    }
+
+    pub(super) fn details(&self) -> Details {
+        let is_active = self.node().is_some() && !self.is_excluded();
+        let has_leader = self.node().and_then(Node::leader).is_some();
+        Details {
+            address: self.registry.first().and_then(|table| table.address_digest(self.config.me)),
+            has_init: self.phase.bootstrap().is_some_and(|it| it.has_init(self.now())),
+            is_active_voter: is_active && self.view().may_vote(),
+            is_live: is_active && self.hold.is_none() && (has_leader || self.sees_a_majority()),
+            is_on_hold: is_active && self.hold.is_some(),
+            quorum_checks: self.leading.as_ref().map(|leading| leading.quorum_checks()),
+            // Until the new seat is on disk, the standing still names the former lineage.
+            creation: self.seniority.creation(self.now()).filter(|_| {
+                self.identity.taken().map(|(lineage, _)| lineage.id) == self.lineage_id()
+            }),
+        }
+    }
+
+    /// Acts on the standing of another process, from a link or from an inquiry.
+    pub(super) fn compare_lineages(&mut self, from: ProcessId, standing: &Standing) {
+        let (now, details) = (self.now(), standing.details.unwrap_or_default());
+        if let Some(bootstrap) = self.phase.bootstrap_mut() {
+            bootstrap.on_standing(from, standing, now);
+            return self.choose_member_table();
+        }
+        let (Some(ours), Some((theirs, _))) = (self.node().map(Node::lineage), &standing.member)
+        else {
+            return;
+        };
+        // A removed or replaced process has no say, even if it was forced to continue alone.
+        let is_peer = self.peers.get(from).is_some() && !self.is_replaced_peer(from, standing);
+        if ours.id == theirs.id {
+            if let Some(creation) = details.creation.filter(|_| is_peer) {
+                // The last tick may be long ago, which would make the lineage seem older.
+                let moment = now.max(self.clock.moment());
+                self.with_seniority(|seniority| seniority.merge(creation, moment));
+            }
+            return;
+        }
+        let is_later = ours.kinship_of(theirs) == Kinship::Descendant;
+        if is_later && !is_peer {
+            return;
+        }
+        // A restored process that waits has not split the shard, and explains that itself.
+        if is_later || self.hold.is_none() && !details.is_on_hold {
+            let (ours, theirs) = ((ours, self.is_blank()), (theirs, standing.blank));
+            let (severity, text) = notices::foreign(from, ours, theirs, self.config.durable);
+            self.remind("foreign lineage", "", severity, text);
+        }
+        if is_later && !std::mem::replace(&mut self.incarnation.is_superseded, true) {
+            self.phase.node_mut().filter(|node| node.is_leader()).map(Node::step_down);
+            self.observe_role();
+        }
+    }
+
+    // The age and the mandate of the lineage.
+
+    /// This process has just created its lineage.
+    pub(super) fn record_creation(&mut self, mandate: Mandate) {
+        let now = self.now().max(self.clock.moment());
+        if let Some(started_ms) = self.config.start.unix_ms {
+            let unix_ms = started_ms.saturating_add(now.millis_since(self.config.now));
+            self.seniority.merge(Creation { mandate, unix_ms, age_ms: 0 }, now);
+        }
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn check_rivals(&mut self) {
+        let was_halted = self.seniority.is_halted();
+        let (view, parts) = self.with_view();
+        let Some(node) = parts.phase.node() else { return };
+        if !node.is_blank() {
+            parts.seniority.tick(node.lineage(), &view);
+        }
+        if parts.hold.take_if(|hold| hold.tick(node, &view)).is_some() {
+            // A lineage that was forced just before a crash has no record yet either.
+            self.record_creation(Mandate::Commanded);
+            self.election.bootstrapped();
+            self.announce_standing();
+        }
+        self.follow_mandate(was_halted);
+    }
+
+    fn with_seniority(&mut self, change: impl FnOnce(&mut Seniority)) {
+        let was_halted = self.seniority.is_halted();
+        change(&mut self.seniority);
+        self.follow_mandate(was_halted);
+    }
+
+    fn follow_mandate(&mut self, was_halted: bool) {
+        self.store_lineage_record();
+        match (was_halted, self.seniority.is_halted()) {
+            (false, true) => self.log(Severity::Error, notices::HALTED),
+            (true, false) => self.log(Severity::Warning, "the operator has resumed this lineage"),
+            _ => return,
+        }
+        self.step_down();
+        self.announce_standing();
+    }
+
+    pub(super) fn store_lineage_record(&mut self) {
+        // The record of the former lineage must stay until the new seat is on disk.
+        let seated = self.identity.taken().map(|(lineage, _)| lineage.id);
+        let lineage = self.lineage_id().filter(|&id| self.config.durable && seated == Some(id));
+        let Some(lineage) = lineage else { return };
+        let owner = self.registry.table().and_then(|table| table.owner());
+        let record = self.seniority.due_record(lineage, owner, self.now());
+        self.out.events.extend(record.map(Event::SaveLineage));
+    }
+
+    // Commands.
+
+    /// Creates the shard. Call it again while it is pending, because the command lapses otherwise.
+    pub fn initialize(&mut self) -> Verdict {
+        self.clock.mark_active();
+        let (view, now) = (self.view(), self.now());
+        let advice = || status::advice(&self.status_view()).unwrap_or_default();
+        match (self.phase.bootstrap(), self.node()) {
+            _ if self.is_excluded() => return Verdict::Refused(advice()),
+            (_, Some(node)) => {
+                let has_leader = node.leader().is_some();
+                let is_founder =
+                    node.lineage().member_of(self.config.me, self.config.run).is_some();
+                let is_ours =
+                    is_founder && self.incarnation.init_until.is_some_and(|end| now < end);
+                if !is_ours {
+                    return Verdict::Refused(notices::exists(node.lineage().id));
+                }
+                self.incarnation.init_until = (!has_leader).then(|| bootstrap::init_end(now));
+                return if has_leader { Verdict::Done } else { pending("the first election") };
+            }
+            (Some(bootstrap), _) => {
+                if let Some(reason) = notices::init_refusal(bootstrap, &view) {
+                    return Verdict::Refused(reason);
+                }
+            }
+            (None, None) => return Verdict::Refused("this replica has stopped".to_owned()),
+        }
+        self.incarnation.init_until = Some(bootstrap::init_end(now));
+        if self.phase.bootstrap_mut().is_some_and(|bootstrap| bootstrap.init(now)) {
+            self.announce_standing();
+        }
+        let obstacle = self.phase.bootstrap().map(|it| notices::init_wait(it, &self.view()));
+        Verdict::Pending(obstacle.unwrap_or_default())
+    }
+
+    /// Lets a halted lineage serve again. It is never halted a second time.
+    ///
+    /// # Errors
+    /// The lineage is not halted, or the other one is still alive.
+    pub fn lift_halt(&mut self) -> Result<(), String> {
+        let node = self.node().filter(|_| self.seniority.is_halted());
+        let node = node.ok_or("the lineage of this replica is not halted")?;
+        if let Some((process, lineage)) = evidence::live_rival(node.lineage(), &self.view()) {
+            return Err(format!(
+                "lineage {lineage:016x} is still alive on {process}; stop all of its processes, \
+                 and repeat the command after a few seconds"
+            ));
+        }
+        self.with_seniority(|seniority| seniority.raise(Mandate::Commanded));
+        Ok(())
+    }
+}
