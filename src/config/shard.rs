@@ -37,8 +37,22 @@ pub(super) fn topology(sections: &Sections, me: Option<&str>) -> Result<(Topolog
     let fingerprint = fingerprint(&processes, &sites, &partitions);
     let names_fingerprint = fingerprint_of_names(&processes, &sites, &partitions);
     let topology = Topology { processes, sites, partitions, me, fingerprint, names_fingerprint, taken_out: Vec::new(), table: None };
-    let odd = warnings(sections, &topology);
+    let mut odd = warnings(sections, &topology);
+    odd.extend(merged_partitions_warning(&sections.rows));
     Ok((topology, odd))
+}
+
+/// One shard may spread its partitions over several files, but the files of two shards look just the same.
+fn merged_partitions_warning(rows: &[Row]) -> Option<String> {
+    let files = rows.chunk_by(|row, next| row.file == next.file);
+    let counts: Vec<String> = files.map(|rows| format!("{} in {}", rows.len(), rows[0].file)).collect();
+    (counts.len() > 1).then(|| {
+        format!(
+            "site.server: the partitions of several files ({}) are merged into one shard; if these files describe \
+             different shards, pass the files of only one shard",
+            counts.join(", ")
+        )
+    })
 }
 
 /// One line for each process whose name is its host although others have one, which is what a mistyped name looks like, and for

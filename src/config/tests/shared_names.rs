@@ -79,3 +79,20 @@ fn hosts_may_be_changed_by_a_later_file_that_has_no_sites() {
     let files = Files::with(SHARED).and("b.yml", b"host: {p1: 10.0.9.1}\n");
     assert_eq!(files.load(&["-P", "p1"]).unwrap().topology.site(SiteId(3)).host, "10.0.9.1");
 }
+
+#[test]
+fn partitions_from_several_files_cause_a_warning() {
+    let warnings = |second: &str| {
+        Files::with(SHARED).and("b.yml", second.as_bytes()).load(&[]).unwrap().warnings
+    };
+    let other_ports = SHARED.replace(":7", ":8");
+    let other_sites =
+        other_ports.replace("first", "a").replace("second", "b").replace("third", "c");
+    let other_processes =
+        other_sites.replace("localhost", "q0").replace("p1", "q1").replace("p2", "q2");
+    for second in [other_ports, other_sites, other_processes] {
+        let text = warnings(&second).concat();
+        assert!(text.contains("(2 in a.yml, 2 in b.yml) are merged into one shard"), "{text}");
+    }
+    assert!(warnings("host: {p1: 10.0.9.1}\n").is_empty());
+}
