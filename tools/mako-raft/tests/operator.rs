@@ -1,5 +1,6 @@
 //! A shard as its operator sees it with `mako-raft`, from the first look to the last survivor.
 
+mod backups;
 #[allow(dead_code, reason = "each test program uses a part of it")]
 mod replicas;
 
