@@ -7,7 +7,7 @@ use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
 use mako_raft::replica::payload::Payload;
 use mako_raft::storage::disk::survey::Survey;
-use mako_raft::storage::disk::DiskError;
+use mako_raft::storage::disk::{DiskError, RESTORE_DIRECTORY};
 use mako_raft::storage::snapshot::SnapshotSurvey;
 use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
@@ -38,6 +38,12 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             })
         }
         Log::Verify { directory } if !directory.is_dir() => Ok(crate::backup::verify(directory)?),
+        Log::Verify { directory } if is_unfinished_restore(directory) => Err(format!(
+            "{}: a restore is running or was interrupted, so the log is incomplete. Wait for it, \
+             or remove the directory {RESTORE_DIRECTORY} and restore again.",
+            directory.display()
+        )
+        .into()),
         Log::Verify { directory } => each_log(directory, Survey::of, &|log, survey, text| {
             *text += &described(&survey);
             *text += &snapshot_line(survey.snapshot.as_ref());
@@ -54,6 +60,12 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             Ok(problem)
         }),
     }
+}
+
+/// The part of a log that a restore has written so far looks intact. Only its place gives it away.
+fn is_unfinished_restore(directory: &Path) -> bool {
+    directory.join(RESTORE_DIRECTORY).exists()
+        || directory.canonicalize().is_ok_and(|path| path.ends_with(RESTORE_DIRECTORY))
 }
 
 /// Describes one log, given its directory. It may return a problem other than damage.

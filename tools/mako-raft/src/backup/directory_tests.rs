@@ -172,3 +172,16 @@ fn an_adoption_in_the_log_or_before_it_supersedes_the_snapshot() {
     directory.store_in_gap_file(12);
     directory.assert_refused("there is no usable snapshot");
 }
+
+#[test]
+fn an_unfinished_restore_fails_verification_although_its_log_is_intact() {
+    let stored = snapshot(LOG_START, Provenance::Clean);
+    let directory = Directory::new(&stored, Epoch::default(), entry(14));
+    directory.verify().unwrap();
+    let staging = directory.place.path().join(disk::RESTORE_DIRECTORY);
+    std::fs::rename(directory.group(), &staging).unwrap();
+    for directory in [directory.place.path().to_owned(), staging] {
+        let error = crate::log_files::run(&Log::Verify { directory }).unwrap_err();
+        assert!(error.text().contains("a restore is running or was interrupted"), "{error:?}");
+    }
+}
