@@ -58,6 +58,10 @@ impl Target {
         &self.name
     }
 
+    pub fn role(&self) -> Option<&str> {
+        self.status["replica"]["role"].as_str()
+    }
+
     pub fn has_leader(&self) -> bool {
         !self.status["replica"]["leader"].is_null()
     }

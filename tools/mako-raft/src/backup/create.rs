@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::Duration;
 
+use mako_raft::helper::status::human_age;
 use mako_raft::ids::LogIndex;
 use mako_raft::types::backup::Holdings;
 use mako_raft::types::snapshot::{Epoch, Manifest};
@@ -15,7 +16,7 @@ use super::directory::DirectorySource;
 use super::format::{Summary, Writer};
 use super::memory::MemorySource;
 use super::streams::{is_standard, Output};
-use super::Source;
+use super::{membership, Source};
 use crate::arguments::{Backup, Shard};
 use crate::replicas::Replicas;
 use crate::restart_point::control;
@@ -40,10 +41,18 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
 
 fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, String), Unfinished> {
     let mut source = DirectorySource::open(data_dir, None)?;
-    let note = match source.undecided_entries() {
+    let mut note = match source.undecided_entries() {
         0 => String::new(),
         count => format!("Left out {count} later entries that are not known to be committed.\n"),
     };
+    // The summary gives the age of the backup, and its contents may be much older.
+    if let Some(seconds @ 1..) = source.idle_time().map(|time| time.as_secs()) {
+        note += &format!(
+            "The Raft log was last modified {} before this backup, so other replicas may have \
+             committed more.\n",
+            human_age(seconds)
+        );
+    }
     let required = source.holdings().commit;
     Ok((copy(&mut source, required, output)?, note))
 }
@@ -51,7 +60,7 @@ fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, Stri
 /// The backup includes every log that the replica had delivered when the command began.
 fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, String), Unfinished> {
     let replicas = Replicas::of(&Shard { files: arguments.files.clone() })?;
-    let target = Target::find(&replicas, arguments.process.as_deref())?;
+    let target = membership::find_member(&replicas, arguments.process.as_deref())?;
     let name = target.name();
     let (holdings, data_dir) = (holdings(&target)?, target.fetch("/backup/directory")?);
     let summary = if data_dir.is_empty() {

@@ -13,7 +13,7 @@ use mako_raft::types::backup::Holdings;
 use raft::eraftpb::Entry;
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
-use super::Source;
+use super::{membership, Source};
 use crate::restart_point::{is_compacted_without_snapshot, History};
 
 /// A running replica writes its commit index within milliseconds, unless its disk hangs.
@@ -24,6 +24,7 @@ pub struct DirectorySource {
     history: History,
     holdings: Holdings,
     parts: BTreeMap<PartitionId, PartReader>,
+    idle_time: Option<Duration>,
 }
 
 impl DirectorySource {
@@ -43,6 +44,8 @@ impl DirectorySource {
         let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
         let directory = disk::group_directory(data_dir, group);
         let survey = survey(&directory, required)?;
+        membership::check_directory(data_dir, survey.process)?;
+        let idle_time = idle_time(&directory, &survey);
         let (lineage, _) = survey.membership.clone().ok_or("its replica never joined a shard")?;
         let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;
         let history = History::new(survey)?;
@@ -60,13 +63,23 @@ impl DirectorySource {
             commit: history.commit(),
             snapshot,
         };
-        Ok(Self { history, holdings, parts: parts.unwrap_or_default() })
+        Ok(Self { history, holdings, parts: parts.unwrap_or_default(), idle_time })
+    }
+
+    /// How long the Raft log had not been modified when it was opened.
+    pub fn idle_time(&self) -> Option<Duration> {
+        self.idle_time
     }
 
     /// The entries at the end of the log that this replica did not know to be committed.
     pub fn undecided_entries(&self) -> u64 {
         self.history.survey().last_index - self.holdings.commit.0
     }
+}
+
+fn idle_time(directory: &Path, survey: &Survey) -> Option<Duration> {
+    let segment = directory.join(format!("segment-{:010}.log", survey.segments.last()?.number));
+    segment.metadata().ok()?.modified().ok()?.elapsed().ok()
 }
 
 /// A record that is being written looks like damage at the end of the log. That is harmless if the

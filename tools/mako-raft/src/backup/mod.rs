@@ -3,12 +3,14 @@
 //! - `format.rs`: the file. Read this first
 //! - `create.rs`: from a source to a backup
 //! - `directory.rs`, `memory.rs`: the two sources
+//! - `membership.rs`: refuses a source that no longer belongs to its shard
 //! - `restore.rs`: from a backup to the data directory of a new shard's first replica
 //! - `streams.rs`: files, standard input and output, and the progress line
 
 mod create;
 mod directory;
 mod format;
+mod membership;
 mod memory;
 mod restore;
 mod streams;

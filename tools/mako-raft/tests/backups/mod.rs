@@ -1,8 +1,9 @@
 //! `backup`, `restore` and `log verify` on interruptions, slow readers and former members.
 
 use std::fs;
+use std::time::{Duration, Instant, SystemTime};
 
-use crate::replicas::{self, first_segment, said, Shard, PROCESSES};
+use crate::replicas::{self, first_segment, said, Replica, Shard, PROCESSES, SOON};
 
 fn path(shard: &Shard, name: &str) -> String {
     shard.data(name).display().to_string()
@@ -27,4 +28,56 @@ fn a_restore_uses_the_segment_size_of_the_replica() {
     expect(&shard, 0, &["log", "verify", &path(&shard, "restored")], "closed in good order");
     let segment_bytes = |name| fs::metadata(first_segment(&shard.data(name))).unwrap().len();
     assert_eq!(segment_bytes("restored"), segment_bytes("p1"));
+}
+
+#[track_caller]
+fn wait_until(mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + SOON;
+    while !holds() {
+        assert!(Instant::now() < deadline, "the condition did not become true");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Returns when `removed` has saved the member table that completes its removal.
+fn shard_without(removed: &str) -> (Shard, [Replica; 3]) {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    shard.set("log_disk_bytes: 8 MiB");
+    let running = PROCESSES.map(|process| shard.start(process));
+    shard.once(0, &["status", "--wait", "30"], &[]);
+    shard.until(0, &["member", "remove", removed], &[]);
+    let files = [path(&shard, removed) + "/members.yml"];
+    wait_until(|| {
+        let saved = mako_raft::config::load_shard(&files, &|_| None);
+        saved.is_ok_and(|saved| saved.topology.member_table().named(removed).is_none())
+    });
+    (shard, running)
+}
+
+#[test]
+fn a_removed_replica_is_not_backed_up_whether_it_runs_or_not() {
+    let (shard, running) = shard_without("localhost");
+    let backup = path(&shard, "backup");
+    shard.once(1, &["backup", "-P", "localhost", "-o", &backup], &["localhost was removed"]);
+    shard.once(0, &["backup", "-o", &path(&shard, "of-any-member")], &["Wrote a backup"]);
+    drop(running);
+    expect(&shard, 1, &["backup", "-r", &path(&shard, "localhost"), "-o", &backup], "was removed");
+    expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", &backup], "Wrote a backup");
+
+    fs::write(shard.data("p1").join("members.yml"), "damaged").unwrap();
+    expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", "-"], "warning: cannot tell");
+}
+
+#[test]
+fn a_backup_of_a_stopped_replica_gives_the_age_of_its_log() {
+    replicas::be_one_if_told();
+    let shard = Shard::new();
+    shard.set("log_disk_bytes: 8 MiB");
+    let running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["backup", "-P", "p1", "-o", "-"], &[]);
+    drop(running);
+    let segment = fs::File::open(first_segment(&shard.data("p1"))).unwrap();
+    segment.set_modified(SystemTime::now() - Duration::from_secs(5 * 3600)).unwrap();
+    expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", "-"], "last modified 5 h");
 }

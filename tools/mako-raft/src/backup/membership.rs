@@ -1,0 +1,68 @@
+//! A former member's log is intact but lacks all later commits, so it must not be backed up.
+
+use std::path::Path;
+
+use mako_raft::config::{self, members::MemberTable};
+use mako_raft::ids::ProcessId;
+
+use crate::replicas::Replicas;
+use crate::snapshot::Target;
+use crate::Unfinished;
+
+const CONSEQUENCE: &str = "so it lacks the logs committed since then; back up a current member";
+
+/// The named replica, or else any current member on this machine.
+pub fn find_member(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfinished> {
+    let target = Target::find(replicas, name)?;
+    let Some(reason) = exclusion(target.role()) else { return Ok(target) };
+    let candidates = if name.is_none() { replicas.processes() } else { &[] };
+    candidates
+        .iter()
+        .filter_map(|process| Target::find(replicas, Some(&process.name)).ok())
+        .find(|other| exclusion(other.role()).is_none())
+        .ok_or_else(|| format!("{} {reason}, {CONSEQUENCE}", target.name()).into())
+}
+
+fn exclusion(role: Option<&str>) -> Option<&'static str> {
+    match role? {
+        "removed" => Some("was removed from the shard"),
+        "replaced" => Some("was replaced by another machine"),
+        "superseded" => Some("was superseded by a later generation of the shard"),
+        _ => None,
+    }
+}
+
+/// Fails if the member table in `data_dir` shows that the directory's `owner` was removed.
+pub fn check_directory(data_dir: &Path, owner: ProcessId) -> Result<(), String> {
+    let file = data_dir.join(MemberTable::FILE_NAME);
+    if !file.exists() {
+        return Ok(());
+    }
+    match config::load_shard(&[file.display().to_string()], &|_| None) {
+        Ok(saved) if saved.topology.member_table().get(owner).is_none() => Err(format!(
+            "according to {}, this replica was removed from the shard, {CONSEQUENCE}",
+            file.display()
+        )),
+        Ok(_) => Ok(()),
+        // A damaged table must not prevent the rescue of an intact log.
+        Err(error) => {
+            crate::complain(&format!("warning: cannot tell if this replica was removed: {error}"));
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_roles_of_former_members_are_refused() {
+        for role in ["removed", "replaced", "superseded"] {
+            assert!(exclusion(Some(role)).unwrap().contains(role));
+        }
+        for role in ["leader", "follower", "learner", "witness", "candidate", "suspended"] {
+            assert_eq!(exclusion(Some(role)), None);
+        }
+    }
+}
