@@ -89,6 +89,15 @@ pub enum DiskError {
         /// In this process's configuration.
         expected: String,
     },
+    /// The directory belongs to a member that was removed from the shard.
+    RemovedMember {
+        /// The file that says so.
+        path: PathBuf,
+        /// The process id on disk.
+        found: u64,
+        /// The name of this process.
+        name: String,
+    },
     /// The directory was written by a version that had the shard's partitions in other groups.
     Layout {
         /// The file that says so.
@@ -232,6 +241,13 @@ impl fmt::Display for DiskError {
                 f,
                 "durable log: {} has {what} {found}, this process is configured with {expected}; \
                  is raft.data_dir the directory of another process or shard?",
+                path.display()
+            ),
+            Self::RemovedMember { path, found, name } => write!(
+                f,
+                "durable log: {} belongs to a member that was removed from the shard (process id {found}). A name that is \
+                 added again is a new member and cannot use its old log; move the data directory away and start {name} \
+                 with an empty one, and the other replicas will rebuild it",
                 path.display()
             ),
             Self::Layout { path, found, expected } => write!(

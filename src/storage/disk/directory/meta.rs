@@ -108,6 +108,13 @@ impl Meta {
             let (path, names_are_known) = (directory.join(NAME), self.shard.is_some());
             return Err(DiskError::Moved { path, names_are_known, found, expected });
         }
+        // Ids are assigned in ascending order and never reused, so a lower one without a name was removed.
+        let has_name = |id: ProcessId| id.name() != id.0.to_string();
+        let is_removed = |id| id < options.process && has_name(options.process) && !has_name(id);
+        if u16::try_from(self.process).map(ProcessId).is_ok_and(is_removed) {
+            let (path, name) = (directory.join(NAME), options.process.name());
+            return Err(DiskError::RemovedMember { path, found: self.process, name });
+        }
         // A number that this shard has no process for stays one.
         let found = u16::try_from(self.process).map_or(format!("process {}", self.process), |id| ProcessId(id).to_string());
         differs(directory, "the log of", found, options.process.to_string())

@@ -1,9 +1,10 @@
 //! `backup`, `restore` and `log verify` on interruptions, slow readers and former members.
 
 use std::fs;
+use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::replicas::{self, first_segment, said, Replica, Shard, PROCESSES, SOON};
+use crate::replicas::{self, first_segment, process, said, Replica, Shard, PROCESSES, SOON};
 
 fn path(shard: &Shard, name: &str) -> String {
     shard.data(name).display().to_string()
@@ -80,4 +81,25 @@ fn a_backup_of_a_stopped_replica_gives_the_age_of_its_log() {
     let segment = fs::File::open(first_segment(&shard.data("p1"))).unwrap();
     segment.set_modified(SystemTime::now() - Duration::from_secs(5 * 3600)).unwrap();
     expect(&shard, 0, &["backup", "-r", &path(&shard, "p1"), "-o", "-"], "last modified 5 h");
+}
+
+#[test]
+fn a_name_that_is_added_again_is_told_to_start_without_its_old_directory() {
+    let (shard, [_first, _second, removed]) = shard_without("p2");
+    drop(removed);
+    let file = shard.file();
+    let original = mako_raft::config::members::written_in(std::slice::from_ref(&file)).unwrap();
+    let address = original.named("p2").unwrap().address.to_string();
+    shard.until(0, &["member", "add", "p2", &address, "-o", &file], &[]);
+
+    let mut command = process::replica(&["-f", &file, "-P", "p2", "-r", &path(&shard, "p2")]);
+    command.env("XDG_RUNTIME_DIR", shard.place.path());
+    let mut refused = Replica::spawn(command.stdout(Stdio::null()).stderr(Stdio::piped()));
+    wait_until(|| refused.try_wait().unwrap().is_some());
+    let error = std::io::read_to_string(refused.stderr.take().unwrap()).unwrap();
+    assert!(error.contains("was removed") && error.contains("start p2 with an empty"), "{error}");
+
+    fs::remove_dir_all(shard.data("p2")).unwrap();
+    let _third = shard.start("p2");
+    shard.until(0, &["status"], &["p2         follower"]);
 }
