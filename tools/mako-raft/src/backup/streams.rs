@@ -1,14 +1,14 @@
 //! Where a backup is read from and written to, with a progress line on a terminal.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use mako_raft::helper::status::human_size;
-use rustix::fs::{renameat_with, RenameFlags, CWD};
+
+use super::temporary::Destination;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// One large sync at the end would hold up the syncs of a replica on the same file system.
@@ -87,8 +87,8 @@ impl Read for Input {
 /// A file gets its name only when it is complete, and never replaces another.
 pub struct Output {
     file: File,
-    /// The temporary path and the final one. `None` for standard output.
-    paths: Option<(PathBuf, PathBuf)>,
+    /// `None` for standard output.
+    destination: Option<Destination>,
     progress: Progress,
     synced_bytes: u64,
 }
@@ -96,7 +96,7 @@ pub struct Output {
 impl Output {
     pub fn create(path: &Path) -> Result<Self, String> {
         let failed = |error| format!("cannot create {}: {error}", path.display());
-        let (file, paths) = if is_standard(path) {
+        let (file, destination) = if is_standard(path) {
             if io::stdout().is_terminal() {
                 return Err("standard output is a terminal; redirect it, or use -o FILE".to_owned());
             }
@@ -104,17 +104,15 @@ impl Output {
         } else if path.symlink_metadata().is_ok() {
             return Err(format!("{} exists, and a backup replaces nothing", path.display()));
         } else {
-            let mut temporary = path.as_os_str().to_owned();
-            temporary.push(format!(".{}.partial", std::process::id()));
-            let file = File::options().write(true).create_new(true).mode(0o600).open(&temporary);
-            (file.map_err(failed)?, Some((temporary.into(), path.to_owned())))
+            let (file, destination) = Destination::create(path).map_err(failed)?;
+            (file, Some(destination))
         };
-        Ok(Self { file, paths, progress: Progress::new("backing up", None), synced_bytes: 0 })
+        Ok(Self { file, destination, progress: Progress::new("backing up", None), synced_bytes: 0 })
     }
 
     /// Standard output cannot take back what was written.
     pub fn can_restart(&self) -> bool {
-        self.paths.is_some()
+        self.destination.is_some()
     }
 
     /// Empties the file.
@@ -124,14 +122,10 @@ impl Output {
     }
 
     pub fn commit(self) -> io::Result<()> {
-        let Some((temporary, path)) = &self.paths else { return Ok(()) };
+        let Some(destination) = &self.destination else { return Ok(()) };
         self.file.sync_all()?;
-        match renameat_with(CWD, temporary, CWD, path, RenameFlags::NOREPLACE) {
-            // NFS does not know the flag.
-            Err(rustix::io::Errno::INVAL) => fs::hard_link(temporary, path)?,
-            renamed => renamed?,
-        }
-        sync_parent(path)
+        destination.link(&self.file)?;
+        sync_parent(destination.path())
     }
 }
 
@@ -139,7 +133,7 @@ impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.file.write(bytes)?;
         self.progress.add(count);
-        if self.paths.is_some() && self.progress.bytes >= self.synced_bytes + SYNC_BYTES {
+        if self.destination.is_some() && self.progress.bytes >= self.synced_bytes + SYNC_BYTES {
             self.file.sync_data()?;
             self.synced_bytes = self.progress.bytes;
         }
@@ -148,15 +142,6 @@ impl Write for Output {
 
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
-    }
-}
-
-impl Drop for Output {
-    fn drop(&mut self) {
-        if let Some((temporary, _)) = &self.paths {
-            // It is gone already if it was renamed.
-            let _ = fs::remove_file(temporary);
-        }
     }
 }
 
