@@ -6,15 +6,17 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::Duration;
 
+use mako_raft::config::Settings;
 use mako_raft::helper::status::human_age;
 use mako_raft::ids::LogIndex;
+use mako_raft::storage::snapshot::spill_directory;
 use mako_raft::types::backup::Holdings;
 use mako_raft::types::snapshot::{Epoch, Manifest};
 use raft::eraftpb::Entry;
 
 use super::directory::DirectorySource;
 use super::format::{Summary, Writer};
-use super::memory::MemorySource;
+use super::memory::{Fetch, MemorySource};
 use super::streams::{is_standard, Output};
 use super::{membership, Source};
 use crate::arguments::{Backup, Shard};
@@ -87,7 +89,7 @@ fn holdings(target: &Target) -> Result<Holdings, String> {
 }
 
 /// A save disturbs a host, so a new snapshot is taken only if the entries after the stored one are
-/// gone, or if they may go during a copy that cannot be repeated.
+/// gone, or if they cannot be set aside for a copy that cannot be repeated.
 fn from_memory(
     replicas: Replicas,
     target: &Target,
@@ -100,21 +102,41 @@ fn from_memory(
         |output: &mut Output| copy(&mut MemorySource::open(&fetch)?, before.commit, output);
     let base = before.snapshot_index();
     let is_complete = base >= before.entries_after.min(before.commit);
-    let is_lasting = before.entries_after == LogIndex(0) || base >= before.commit;
-    if is_complete && (is_lasting || output.can_restart()) {
+    let mut notes = String::new();
+    if is_complete && output.can_restart() {
         let result = attempt(output);
         let now = result.is_err().then(|| holdings(target).ok()).flatten();
         let was_compacted = now.is_some_and(|now| now.entries_after > base);
-        if !was_compacted || !output.can_restart() {
+        if !was_compacted {
             return result;
         }
         output.restart().map_err(|error| format!("cannot write the backup: {error}"))?;
+    } else if is_complete {
+        match prefetched(&fetch, before.commit, &replicas.configuration.settings) {
+            Ok(mut source) => return copy(&mut source, before.commit, output),
+            Err(cause) => notes += &format!("\nThe entries were not fetched in advance: {cause}"),
+        }
     }
-    let taken = target.take_snapshot(replicas, timeout);
-    attempt(output).map_err(|cause| match taken {
-        Ok(()) => cause,
-        Err(refusal) => format!("{cause}\nA new snapshot was not taken: {}", refusal.text()),
-    })
+    if let Err(refusal) = target.take_snapshot(replicas, timeout) {
+        notes += &format!("\nA new snapshot was not taken: {}", refusal.text());
+    }
+    attempt(output).map_err(|cause| cause + &notes)
+}
+
+/// A source that has everything through `required`, however slowly it is read.
+fn prefetched<'a>(
+    fetch: Fetch<'a>,
+    required: LogIndex,
+    settings: &Settings,
+) -> Result<MemorySource<'a>, String> {
+    let mut source = MemorySource::open(fetch)?;
+    if source.holdings().snapshot_index() < required {
+        if settings.spill_bytes == 0 {
+            return Err("raft.spill_bytes is 0; back up to a file instead".to_owned());
+        }
+        source.prefetch(required, &spill_directory(settings.spill_dir.as_deref())?)?;
+    }
+    Ok(source)
 }
 
 /// Copies at least the entries through `required`, and later ones as long as the source has them.

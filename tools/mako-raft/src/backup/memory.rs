@@ -1,11 +1,17 @@
 //! A running replica without a data directory as the source of a backup.
 
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
 use bytes::{Buf, Bytes};
 use mako_raft::ids::{LogIndex, PartitionId};
 use mako_raft::types::backup::{decode_entries, Holdings};
 use raft::eraftpb::Entry;
 
-use super::Source;
+use super::{temporary, Source};
 
 /// Sends the request with this path to the replica, and returns the body of its answer.
 pub type Fetch<'a> = &'a dyn Fn(&str) -> Result<Bytes, String>;
@@ -15,13 +21,41 @@ pub struct MemorySource<'a> {
     fetch: Fetch<'a>,
     session: u64,
     holdings: Holdings,
+    spool: Option<Spool>,
 }
 
 impl<'a> MemorySource<'a> {
     pub fn open(fetch: Fetch<'a>) -> Result<Self, String> {
         let mut answer = fetch("/backup/begin")?;
         let session = answer.try_get_u64_le().map_err(|_| "the replica's answer is too short")?;
-        Ok(Self { fetch, session, holdings: Holdings::decode(answer)? })
+        Ok(Self { fetch, session, holdings: Holdings::decode(answer)?, spool: None })
+    }
+
+    /// Copies the entries from the snapshot through `required` to a temporary file in `directory`,
+    /// where compaction cannot take them away from a slow reader.
+    pub fn prefetch(&mut self, required: LogIndex, directory: &Path) -> Result<(), String> {
+        let unwritable = |error| format!("cannot write to {}: {error}", directory.display());
+        let mut spool = Spool::create(directory).map_err(unwritable)?;
+        let mut after = self.holdings.snapshot_index();
+        while after < required {
+            let batch = self.fetch_batch(after)?;
+            spool.append(after, &batch).map_err(unwritable)?;
+            after.0 += decode_batch(batch)?.len() as u64;
+        }
+        self.spool = Some(spool);
+        Ok(())
+    }
+
+    fn fetch_batch(&self, after: LogIndex) -> Result<Bytes, String> {
+        self.ask(&format!("entries/{}", after.0))
+    }
+
+    /// An idle session expires and closes its snapshot. Any request renews it, even this one for a
+    /// part that does not exist.
+    fn keep_alive(&self) {
+        if self.holdings.snapshot.is_some() {
+            let _ = self.ask(&format!("part/{}", u32::MAX));
+        }
     }
 
     fn ask(&self, request: &str) -> Result<Bytes, String> {
@@ -35,8 +69,11 @@ impl Source for MemorySource<'_> {
     }
 
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
-        let entries = decode_entries(self.ask(&format!("entries/{}", after.0))?)?;
-        Some(entries).filter(|it| !it.is_empty()).ok_or_else(|| "the replica sent no entry".into())
+        let Some(batch) = self.spool.as_ref().and_then(|spool| spool.read(after)) else {
+            return decode_batch(self.fetch_batch(after)?);
+        };
+        self.keep_alive();
+        decode_batch(batch.map_err(|error| format!("cannot read a temporary file: {error}"))?)
     }
 
     fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
@@ -48,5 +85,37 @@ impl Drop for MemorySource<'_> {
     fn drop(&mut self) {
         // If this fails, the session expires.
         let _ = self.ask("end");
+    }
+}
+
+fn decode_batch(batch: Bytes) -> Result<Vec<Entry>, String> {
+    let entries = decode_entries(batch)?;
+    Some(entries).filter(|it| !it.is_empty()).ok_or_else(|| "the replica sent no entry".into())
+}
+
+/// Encoded batches of entries in a temporary file.
+struct Spool {
+    file: File,
+    length: u64,
+    /// The offset and the length of the batch that follows an entry.
+    batches: BTreeMap<LogIndex, (u64, usize)>,
+}
+
+impl Spool {
+    fn create(directory: &Path) -> io::Result<Self> {
+        Ok(Self { file: temporary::scratch_file(directory)?, length: 0, batches: BTreeMap::new() })
+    }
+
+    fn append(&mut self, after: LogIndex, batch: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(batch, self.length)?;
+        self.batches.insert(after, (self.length, batch.len()));
+        self.length += batch.len() as u64;
+        Ok(())
+    }
+
+    fn read(&self, after: LogIndex) -> Option<io::Result<Bytes>> {
+        let &(offset, length) = self.batches.get(&after)?;
+        let mut batch = vec![0; length];
+        Some(self.file.read_exact_at(&mut batch, offset).map(|()| batch.into()))
     }
 }

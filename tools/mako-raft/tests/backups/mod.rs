@@ -1,5 +1,7 @@
 //! `backup`, `restore` and `log verify` on interruptions, slow readers and former members.
 
+mod slow_pipe;
+
 use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
