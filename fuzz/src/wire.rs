@@ -4,7 +4,7 @@ use arbitrary::{Arbitrary as _, Unstructured};
 use bytes::Bytes;
 use mako_raft::ids::{GroupId, ProcessId};
 use mako_raft::replica::message::{PeerMessage, StateMessage};
-use mako_raft::replica::wire::{decode, encode};
+use mako_raft::replica::wire::{decode, decode_introduction, encode, encode_introduction};
 
 use super::said::{Said, Scene};
 
@@ -12,6 +12,9 @@ use super::said::{Said, Scene};
 pub fn run(bytes: &[u8]) {
     let Some((&mode, rest)) = bytes.split_first() else { return };
     if mode & 1 == 0 {
+        if let Ok((group, introduction)) = decode_introduction(Bytes::copy_from_slice(rest)) {
+            assert!(rest.starts_with(&encode_introduction(group, &introduction)));
+        }
         let Ok((group, message)) = decode(Bytes::copy_from_slice(rest)) else { return };
         // A text is shown, not compared: what is not UTF-8 in it is replaced.
         let is_refusal = matches!(message, PeerMessage::State(_, StateMessage::Refused(_) | StateMessage::Over(Some(_))));

@@ -225,6 +225,7 @@ impl Transport {
             self.lose(old, format!("replaced by a new connection from incarnation {run}"));
         }
         self.end_probing(index);
+        self.inquiries.cancel(process);
         let Some(Socket::HalfOpen(half)) = self.sockets[place].take() else {
             unreachable!("promoted from half-open")
         };

@@ -173,3 +173,23 @@ fn an_address_needs_a_host_and_a_port() {
         assert!(parse_address(text).is_err(), "{text}");
     }
 }
+
+#[test]
+fn a_data_directory_keeps_its_table_if_another_lineage_has_written_the_files() {
+    let (ours, theirs) = (seed().next_version().owned_by(1), changed().owned_by(2));
+    for (written, expected) in
+        [(theirs, ours.clone()), (changed().owned_by(1), changed().owned_by(1))]
+    {
+        let files = Files::with(&render(&written));
+        let data = files.path("data");
+        save(&Path::new(&data).join(MemberTable::FILE_NAME), &ours).unwrap();
+        assert_eq!(table_of(&files.load(&["-r", &data]).unwrap()), expected);
+    }
+}
+
+#[test]
+fn localhost_is_designated_again_under_a_new_id() {
+    let table = change(&seed().without(ProcessId(0)), MemberChange::Add, "localhost", "10.0.0.3:1");
+    let topology = Files::with(&render(&table)).load(&["-P", "p1"]).unwrap().topology;
+    assert_eq!(topology.groups()[0].designated, table.named("localhost").map(|it| it.id));
+}

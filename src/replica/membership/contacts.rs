@@ -64,6 +64,13 @@ impl Contacts {
         self.targets.get(&process)?.result.map(|(presence, _)| presence)
     }
 
+    /// The link ends an unfinished inquiry, and shows that an earlier result is out of date.
+    pub fn link_up(&mut self, process: ProcessId) {
+        if let Some(target) = self.targets.get_mut(&process) {
+            (target.pending_since, target.result) = (None, None);
+        }
+    }
+
     /// The addresses may have changed, so the results so far are void.
     pub fn members_changed(&mut self) {
         self.targets.clear();

@@ -155,6 +155,7 @@ impl Replica {
             self.on_link_restored();
         }
         self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
+        self.contacts.link_up(peer);
         self.peers.up(peer, run, levels, self.clock.last_tick());
         if last_run.is_some_and(|last| last != run) {
             // It may have lost acknowledged entries, if it runs from an old copy of its directory.

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use mio::Interest;
+use rustix::net::sockopt;
 
 use super::context::Context;
 use super::exchange::Exchange;
@@ -13,6 +15,10 @@ use crate::transport::half_open::{dial, HalfOpen, Step};
 use crate::transport::handshake::{compare_files, Greeting, ANYONE};
 use crate::types::introduction::Presence;
 use crate::types::tls::Subject;
+
+/// An unanswered call stays open, so TCP has to notice if the other machine goes away.
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
+const UNACKNOWLEDGED_MS: u32 = 5_000;
 
 /// How a call ended.
 pub enum Outcome {
@@ -44,6 +50,11 @@ impl Call {
         context: &Context,
     ) -> io::Result<Self> {
         let mut stream = dial(address)?;
+        sockopt::set_socket_keepalive(&stream, true)?;
+        sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
+        sockopt::set_tcp_keepintvl(&stream, KEEP_ALIVE)?;
+        // Some sandboxes lack this option, and must not make every peer seem absent.
+        let _ = sockopt::set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS);
         let interest = Interest::READABLE | Interest::WRITABLE;
         context.registry.register(&mut stream, context.token, interest)?;
         let half = Box::new(HalfOpen::dialled(stream, peer, address, context.deadline(), 0));
@@ -67,12 +78,12 @@ impl Call {
     pub fn step(&mut self, context: &Context, ours: &dyn Fn() -> Bytes) -> Option<Outcome> {
         // All calls share one token, so any of them may be the one that is ready.
         (self.half.readable, self.half.writable) = (true, true);
-        self.advance(context, ours).unwrap_or(Some(ABSENT)).or_else(|| self.time_out(context.now))
+        let outcome = self.advance(context, ours).unwrap_or(Some(ABSENT));
+        outcome.or((self.half.is_connecting() && self.is_overdue(context.now)).then_some(ABSENT))
     }
 
-    fn time_out(&self, now: Time) -> Option<Outcome> {
-        let presence = if self.half.is_connecting() { Presence::Absent } else { Presence::Silent };
-        (now >= self.half.deadline).then_some(Outcome::NotIntroduced(presence))
+    pub fn is_overdue(&self, now: Time) -> bool {
+        now >= self.half.deadline
     }
 
     fn advance(

@@ -2,11 +2,12 @@
 //!
 //! Unlike a link, an inquiry may be dialled by either side, and is answered even if the asker is
 //! unknown. Its handshake names no receiver, so earlier releases refuse it and keep their links.
-//! `call.rs` is one connection, and `exchange.rs` its messages.
+//! `outgoing.rs` asks one peer, `call.rs` is one connection, and `exchange.rs` its messages.
 
 mod call;
 mod context;
 mod exchange;
+mod outgoing;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -16,29 +17,14 @@ use bytes::Bytes;
 use super::half_open::HalfOpen;
 use super::handshake::Greeting;
 use crate::ids::ProcessId;
-use crate::types::introduction::Presence;
 use crate::types::tls::Subject;
 use call::{Call, Outcome};
 pub(super) use context::Context;
+pub use outgoing::InquiryEvent;
+use outgoing::Outgoing;
 
 /// With more unfinished inquiries of other processes, the oldest is dropped.
 const INCOMING_MAX: usize = 32;
-
-/// The result of an inquiry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum InquiryEvent {
-    /// This process has sent its introduction, as the asker or as the one that was asked.
-    Introduced(ProcessId, Bytes),
-    /// The inquiry at this peer is over. An introduction comes before this event.
-    Ended(ProcessId, Presence),
-}
-
-/// An inquiry at all addresses of one peer.
-struct Outgoing {
-    /// `None` until the peer's name has been looked up.
-    calls: Option<Vec<(SocketAddr, Call)>>,
-    presence: Presence,
-}
 
 #[derive(Default)]
 pub(super) struct Inquiries {
@@ -48,13 +34,12 @@ pub(super) struct Inquiries {
 }
 
 impl Inquiries {
-    /// Replaces an unfinished inquiry at the same peer.
     pub fn begin(&mut self, peer: ProcessId) {
-        self.outgoing.insert(peer, Outgoing { calls: None, presence: Presence::Absent });
+        self.outgoing.entry(peer).or_insert_with(|| Outgoing::new(peer)).begin();
     }
 
     pub fn needs_addresses(&self, peer: ProcessId) -> bool {
-        self.outgoing.get(&peer).is_some_and(|inquiry| inquiry.calls.is_none())
+        self.outgoing.get(&peer).is_some_and(Outgoing::needs_addresses)
     }
 
     pub fn dial(
@@ -64,15 +49,12 @@ impl Inquiries {
         subject: &Subject,
         context: &Context,
     ) {
-        let call = |&to: &SocketAddr| {
-            Some((to, Call::dial(peer, to, Some(subject.clone()), context).ok()?))
-        };
         if let Some(inquiry) = self.outgoing.get_mut(&peer) {
-            inquiry.calls = Some(addresses.iter().filter_map(call).collect());
+            inquiry.dial(addresses, subject, context);
         }
     }
 
-    /// The peer has been removed or moved.
+    /// The peer has been removed or moved, or has a link now.
     pub fn cancel(&mut self, peer: ProcessId) {
         self.outgoing.remove(&peer);
     }
@@ -100,30 +82,11 @@ impl Inquiries {
                 events.push(InquiryEvent::Introduced(from, body));
                 false
             }
-            outcome => outcome.is_none(),
+            outcome => outcome.is_none() && !call.is_overdue(context.now),
         });
-        self.outgoing.retain(|&peer, Outgoing { calls, presence }| {
-            let Some(calls) = calls else { return true };
-            calls.retain_mut(|(address, call)| {
-                match call.step(context, ours) {
-                    None => return true,
-                    Some(Outcome::NeedsPlaintext) => {
-                        return Call::dial(peer, *address, None, context)
-                            .map(|it| *call = it)
-                            .is_ok();
-                    }
-                    Some(Outcome::NotIntroduced(found)) => *presence = found.max(*presence),
-                    Some(Outcome::Introduced(from, body)) => {
-                        events.push(InquiryEvent::Introduced(from, body));
-                        *presence = Presence::Introduced;
-                    }
-                }
-                false
-            });
-            let is_over = calls.is_empty() || *presence == Presence::Introduced;
-            events.extend(is_over.then_some(InquiryEvent::Ended(peer, *presence)));
-            !is_over
-        });
+        for inquiry in self.outgoing.values_mut() {
+            inquiry.poll(context, ours, &mut events);
+        }
         events
     }
 }

@@ -368,3 +368,28 @@ fn a_ca_that_is_removed_during_a_handshake_admits_no_link() {
     until("the refusal", &mut [&mut one], |nodes| nodes[0].said(&["not issued by a CA"]));
     assert_eq!(one.ups(0), 0);
 }
+
+#[test]
+fn an_inquiry_needs_accepted_certificates_unless_tls_is_optional() {
+    use crate::types::introduction::Presence::{Absent, Introduced};
+    let (ca, other) = (Authority::new("ca"), Authority::new("other"));
+    let (good, both) = (|name| Some(Keys::required(&ca, name)), ca.pem() + &other.pem());
+    let cases = [
+        (good("p0"), good("p1"), Introduced),
+        (good("p0"), good("p7"), Absent),
+        (Some(Keys::new(&both, &other, "p0", true)), good("p1"), Absent),
+        (None, good("p1"), Absent),
+        (good("p0"), None, Absent),
+        (Some(Keys::new(&ca.pem(), &ca, "p0", false)), None, Introduced),
+    ];
+    for (case, (asker, answerer, expected)) in cases.iter().enumerate() {
+        let shard = Shard::new(2);
+        let start = |keys: &Option<Keys>, config| match keys {
+            Some(keys) => keys.start(config),
+            None => Node::start(config),
+        };
+        let mut one = start(answerer, TransportConfig { peers: Vec::new(), ..shard.config(1) });
+        let mut zero = start(asker, shard.config(0));
+        assert_eq!(inquiries::ask(&mut [&mut zero, &mut one]), *expected, "case {case}");
+    }
+}

@@ -8,6 +8,7 @@ mod connecting;
 mod encryption;
 mod gone;
 mod hostile;
+mod inquiries;
 mod levels;
 mod lost;
 mod moving;

@@ -1,0 +1,95 @@
+//! Inquiries: who answers them, and what counts as absent or silent.
+
+use std::io::Write as _;
+use std::net::TcpListener;
+
+use super::*;
+use crate::transport::handshake::{judge, Greeting, ANYONE};
+use crate::types::introduction::Presence;
+
+/// Larger than one read, and than one TLS record.
+fn introduction(of: ProcessId) -> Bytes {
+    vec![of.0 as u8; 70_000].into()
+}
+
+/// Runs until an inquiry of the first node ends, and checks the introductions on the way.
+fn result(nodes: &mut [&mut Node]) -> Presence {
+    let (mut presence, mut introduced) = (None, 0);
+    until("the inquiry ends", nodes, |nodes| {
+        for node in nodes {
+            let me = node.transport.identity.me;
+            for event in node.transport.poll_inquiries(&|| introduction(me)) {
+                match event {
+                    InquiryEvent::Ended(_, found) => presence = Some(found),
+                    InquiryEvent::Introduced(from, body) => {
+                        assert!(from != me && body == introduction(from));
+                        introduced += 1;
+                    }
+                }
+            }
+        }
+        presence.is_some_and(|it| introduced == if it == Presence::Introduced { 2 } else { 0 })
+    });
+    presence.unwrap()
+}
+
+/// The first node inquires at process 1.
+pub(super) fn ask(nodes: &mut [&mut Node]) -> Presence {
+    nodes[0].transport.inquire(ProcessId(1));
+    result(nodes)
+}
+
+#[test]
+fn a_process_of_the_same_shard_answers_even_if_it_does_not_list_the_asker() {
+    for (fingerprint, expected) in [(FINGERPRINT, Presence::Introduced), (7, Presence::Absent)] {
+        let shard = Shard::new(2);
+        let mut one =
+            Node::start(TransportConfig { peers: Vec::new(), fingerprint, ..shard.config(1) });
+        assert_eq!(ask(&mut [&mut shard.node(0), &mut one]), expected);
+        assert_eq!(one.ups(0), 0);
+    }
+}
+
+#[test]
+fn an_inquiry_leaves_the_link_alone() {
+    let (mut zero, mut one) = pair(&Shard::new(2));
+    assert_eq!(ask(&mut [&mut zero, &mut one]), Presence::Introduced);
+    exchange(&mut zero, &mut one, (0, 1), "still there");
+    assert_eq!(zero.downs(1) + one.downs(0), 0);
+}
+
+#[test]
+fn a_closed_port_and_another_protocol_are_absent_and_an_earlier_release_is_not() {
+    let shard = Shard::new(2);
+    let (mut zero, theirs) = (shard.node(0), shard.node(1).transport.identity);
+    assert_eq!(ask(&mut [&mut zero]), Presence::Absent);
+    let refused = judge(&Greeting::hello(zero.transport.identity, ANYONE), theirs, None, true);
+    let refusal = Greeting::refusal(theirs, ProcessId(0), refused.unwrap_err()).encode();
+    let listener = TcpListener::bind(shard.address(1)).unwrap();
+    for (answer, expected) in
+        [(&b"SSH-2.0\r\n"[..], Presence::Absent), (&refusal, Presence::EarlierRelease)]
+    {
+        zero.transport.inquire(ProcessId(1));
+        zero.turn(Duration::ZERO);
+        let mut socket = listener.accept().unwrap().0;
+        socket.write_all(answer).unwrap();
+        assert_eq!(result(&mut [&mut zero]), expected);
+    }
+}
+
+#[test]
+fn an_open_connection_is_silent_until_it_is_closed_as_a_slow_proxy_does() {
+    let shard = Shard::new(2);
+    let (listener, mut config) = (TcpListener::bind(shard.address(1)).unwrap(), shard.config(0));
+    config.limits.handshake_ms = 50;
+    let mut zero = Node::start(config);
+    assert_eq!([(); 3].map(|()| ask(&mut [&mut zero])), [Presence::Silent; 3]);
+    listener.set_nonblocking(true).unwrap();
+    zero.start -= DEADLINE;
+    zero.turn(Duration::ZERO);
+    assert_eq!(listener.incoming().map_while(Result::ok).count(), 1);
+    assert_eq!(result(&mut [&mut zero]), Presence::Absent);
+    assert_eq!(ask(&mut [&mut zero]), Presence::Absent, "the same delay again");
+    zero.start -= 2 * DEADLINE;
+    assert_eq!(ask(&mut [&mut zero]), Presence::Silent, "a longer one");
+}
