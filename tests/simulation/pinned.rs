@@ -44,7 +44,7 @@ fn is_diverged(status: &Status) -> bool {
 
 #[test]
 fn a_leaving_member_is_elected_and_its_host_is_not_told_yet() {
-    reaches(Profile::Members, 89, |_, life, status| {
+    reaches(Profile::Members, 113, |_, life, status| {
         let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
         !life.account.announced
             && voters.any(|it| it.process.0 == life.process && !it.is_configured)

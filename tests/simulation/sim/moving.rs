@@ -104,16 +104,21 @@ impl World {
     /// Restarts `process` with the new files, if the shard can do without it for so long.
     fn gives_new_files(&mut self, process: u16) -> bool {
         let stay = self.voters_by_files().min(self.files.0[self.files.0.len() - 2]);
+        // It returns with the new files, so it cannot bootstrap with processes that have the old ones.
+        let edition = std::mem::replace(
+            &mut self.processes[process as usize].edition,
+            self.files.0.len() - 1,
+        );
         let votes = |voter: u16| {
             self.processes[voter as usize].current.is_some_and(|life| self.has_seat(life))
         };
         let life = self.processes[process as usize].current;
         let is_free = life.is_some_and(|life| !self.lives[life].leaves() && self.may_crash(life));
         if !is_free || !(0..stay).all(votes) {
+            self.processes[process as usize].edition = edition;
             return false;
         }
-        let place = &mut self.processes[process as usize];
-        (place.edition, place.is_old) = (self.files.0.len() - 1, false);
+        self.processes[process as usize].is_old = false;
         life.into_iter().for_each(|life| self.kill(life, "to be started with the new files"));
         let delay = self.faults.random().scale(1_000, 1_000_000);
         self.schedule.after(delay, Event::Start(process));
