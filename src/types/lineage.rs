@@ -1,5 +1,7 @@
 //! Who started the log: a lineage and its members.
 
+pub mod introduction;
+
 use super::ids::{LogIndex, MemberId, ProcessId, RunId};
 
 

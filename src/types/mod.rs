@@ -24,7 +24,6 @@ pub mod durable;
 pub mod histogram;
 pub mod host_state;
 pub mod ids;
-pub mod introduction;
 pub mod lineage;
 pub mod link;
 pub mod log_start;
@@ -40,3 +39,5 @@ pub mod tls;
 // Hidden: only the runtime, the simulator and the tools encode messages.
 #[doc(hidden)]
 pub mod wire;
+
+pub use lineage::introduction;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use bytes::{BufMut as _, BytesMut};
 
-use super::members::MemberTable;
-use super::message::Standing;
-use super::reader::{Malformed, Reader};
+use crate::types::members::MemberTable;
+use crate::types::message::Standing;
+use crate::types::reader::{Malformed, Reader};
 
 /// `raft.bootstrap`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub struct Creation {
 /// The part of a standing that earlier releases lack.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Details {
-    /// The [digest](super::members::Address::digest) of the address at which it was started.
+    /// The [digest](crate::types::members::Address::digest) of the address at which it was started.
     pub address: Option<u64>,
     /// The operator has asked this empty process to create the shard.
     pub has_init: bool,
@@ -98,7 +98,7 @@ impl Details {
         Self { creation, quorum_checks: self.quorum_checks.map(|_| 0), ..self }
     }
 
-    pub(super) fn encode(&self, out: &mut BytesMut) {
+    pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         let flags = [self.has_init, self.is_active_voter, self.is_live, self.is_on_hold];
         out.put_slice(&flags.map(u8::from));
         for number in [self.address, self.quorum_checks] {
@@ -115,7 +115,7 @@ impl Details {
         }
     }
 
-    pub(super) fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
+    pub(in crate::types) fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
         let number = |rest: &mut Reader| rest.flag()?.then(|| rest.u64()).transpose();
         let creation = |rest: &mut Reader| -> Result<Creation, Malformed> {
             let known = Mandate::WORDS.get(usize::from(rest.u8()?)).ok_or("an unknown mandate")?;
