@@ -36,6 +36,8 @@ pub mod transport;
 pub mod types;
 
 pub use shard::{Applied, Error, Execution, Host, Log, Pending, Shard};
+#[doc(hidden)]
+pub use sys::termination;
 #[doc(inline)]
 pub use types::ids;
 

@@ -63,13 +63,6 @@ const ABANDON_PATIENCE: Duration = Duration::from_millis(500);
 /// shutdown says what still runs.
 const QUIET_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Length of a segment of the durable log. 64 MiB is long enough that starting one is rare, and short enough to prepare ahead.
-/// The log is cut by whole segments, so a short log gets shorter ones.
-fn segment_bytes(log_disk_bytes: u64) -> u64 {
-    const MIB: u64 = 1 << 20;
-    (log_disk_bytes / 8 / MIB).clamp(1, 64) * MIB
-}
-
 /// One group of this process.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
@@ -262,7 +255,7 @@ impl Storage {
     /// # Errors
     /// The first log that can't be opened.
     pub fn open(config: &RuntimeConfig) -> Result<Storage, StartError> {
-        Self::open_on(config, segment_bytes(config.limits.log_disk_bytes), &(Arc::new(RealFiles) as Arc<dyn FileSystem>))
+        Self::open_on(config, disk::segment_bytes(config.limits.log_disk_bytes), &(Arc::new(RealFiles) as Arc<dyn FileSystem>))
     }
 
     /// The same on other files than the system's, with segments of another length in bytes.

@@ -10,6 +10,7 @@
 //! - `python.rs`: running before a Python interpreter shuts down
 //! - `signals.rs`: the host's signal handlers, which run on the host's threads
 //! - `tcp.rs`: the kernel's view of a connection
+//! - `termination.rs`: cleaning up when a signal ends the command
 
 #![allow(unsafe_code)]
 
@@ -25,3 +26,4 @@ pub mod python;
 pub mod seccomp;
 pub mod signals;
 pub mod tcp;
+pub mod termination;

@@ -76,7 +76,7 @@ pub(super) fn set_fallback(table: Table) {
     TABLES.write().unwrap_or_else(PoisonError::into_inner).insert(Scope::NONE, table);
 }
 
-pub(super) fn lookup(process: ProcessId) -> Option<String> {
+pub(crate) fn lookup(process: ProcessId) -> Option<String> {
     let tables = TABLES.read().unwrap_or_else(PoisonError::into_inner);
     tables.get(&Scope::current())?.get(&process).cloned()
 }

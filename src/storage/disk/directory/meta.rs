@@ -109,7 +109,7 @@ impl Meta {
             return Err(DiskError::Moved { path, names_are_known, found, expected });
         }
         // Ids are assigned in ascending order and never reused, so a lower one without a name was removed.
-        let has_name = |id: ProcessId| id.name() != id.0.to_string();
+        let has_name = |id: ProcessId| crate::types::names::lookup(id).is_some();
         let is_removed = |id| id < options.process && has_name(options.process) && !has_name(id);
         if u16::try_from(self.process).map(ProcessId).is_ok_and(is_removed) {
             let (path, name) = (directory.join(NAME), options.process.name());

@@ -6,7 +6,6 @@
 //! - `membership.rs`: refuses a source that no longer belongs to its shard
 //! - `restore.rs`: from a backup to the data directory of a new shard's first replica
 //! - `streams.rs`: files, standard input and output, and the progress line
-//! - `temporary.rs`, `signals.rs`: files that disappear if the command is interrupted
 
 mod create;
 mod directory;
@@ -14,7 +13,6 @@ mod format;
 mod membership;
 mod memory;
 mod restore;
-mod signals;
 mod streams;
 mod temporary;
 

@@ -40,7 +40,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let group = topology.groups().into_iter().find(|group| group.voters.contains(&process.id));
     let group = group.ok_or_else(|| format!("{} votes for no partition", process.name))?;
     let options = DiskOptions {
-        segment_bytes: segment_bytes(settings.log_disk_bytes),
+        segment_bytes: disk::segment_bytes(settings.log_disk_bytes),
         prepare: Prepare::OnDemand,
         memory_tail_bytes: 0,
         addressed_fingerprint: topology.fingerprint,
@@ -124,12 +124,6 @@ fn check_empty(data_dir: &Path) -> Result<(), String> {
             data_dir.display()
         ))
     })
-}
-
-/// The size that the replica chooses, so that a restore needs no more free space than the replica.
-fn segment_bytes(log_disk_bytes: u64) -> u64 {
-    const MIB: u64 = 1 << 20;
-    (log_disk_bytes / 8 / MIB).clamp(1, 64) * MIB
 }
 
 /// The first release did not record the partitions, so its backups are checked entry by entry.

@@ -13,8 +13,6 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{linkat, renameat_with, AtFlags, Mode, OFlags, RenameFlags, CWD};
 
-use super::signals;
-
 const SUFFIX: &str = ".partial";
 const RANDOM_DIGITS: usize = 16;
 
@@ -43,7 +41,7 @@ impl Destination {
     fn create_partial(path: PathBuf) -> io::Result<(File, Self)> {
         remove_abandoned(&path);
         let partial = partial_path(&path);
-        signals::remove_on_termination(&partial);
+        mako_raft::termination::remove_on_termination(&partial);
         let file = create_private(&partial)?;
         // The lock marks the file as in use. Without lock support, nothing counts as abandoned.
         let _ = file.try_lock();

@@ -1,4 +1,5 @@
-//! Removes a file when a signal ends the command, because destructors do not run then.
+//! Removes a file when a signal ends the `mako-raft` command, because destructors do not run then.
+//! The library never calls this, since it must leave the signal handlers of its host alone.
 
 use std::ffi::{c_int, CString};
 use std::os::unix::ffi::OsStrExt;
