@@ -906,6 +906,21 @@ mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard, ch
 // Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
 void mako_raft_text_free(char *text);
 
+// Creates a new, empty shard, and waits until it has a leader. With raft.bootstrap: manual, call it
+// once, on one voter, while a majority of the voters is running. Do not call it at every start: if
+// the existing shard cannot be reached, it creates a second.
+//
+// Errors: MAKO_RAFT_ORDER if the shard exists, and inside a callback; MAKO_RAFT_UNFINISHED after the
+// timeout.
+mako_raft_status mako_raft_shard_init(const struct mako_raft_shard *shard,
+                                      int64_t timeout_ms);
+
+// Lets this replica continue after it was halted, because its shard was bootstrapped by accident and
+// has met an older one. Stop the older shard permanently first.
+//
+// Errors: MAKO_RAFT_ORDER if it is not halted or still reaches the older shard, and inside a callback.
+mako_raft_status mako_raft_shard_resume(const struct mako_raft_shard *shard);
+
 // Makes `process` the preferred leader, and waits until it leads. Any member may ask.
 //
 // Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;

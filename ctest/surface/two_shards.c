@@ -75,10 +75,12 @@ static void start(struct replica *replica, int shard, int number, const char *di
     members[at] = (mako_raft_pair){names[at], addresses[at]};
   }
   snprintf(data_dir, sizeof data_dir, "%s/%d%s", directory, shard, names[number]);
-  const mako_raft_pair settings[] = {
-      {"data_dir", data_dir}, {"election_ms", "5000"}, {"log_disk_bytes", "1MiB"}};
+  const mako_raft_pair settings[] = {{"data_dir", data_dir},
+                                     {"election_ms", "5000"},
+                                     {"log_disk_bytes", "1MiB"},
+                                     {"bootstrap", shard == 0 ? "manual" : "auto"}};
   const mako_raft_host host = host_of(replica);
-  CHECK(mako_raft_shard_start_with(names[number], 1, members, REPLICAS, settings, 3, &host,
+  CHECK(mako_raft_shard_start_with(names[number], 1, members, REPLICAS, settings, 4, &host,
                                    &replica->shard) == MAKO_RAFT_OK);
 }
 
@@ -151,6 +153,8 @@ static void restart_from_a_snapshot(struct replica *shard, const char *directory
 
 static void administration(struct replica *shard) {
   char *text = NULL;
+  CHECK(mako_raft_shard_init(shard[1].shard, TIMEOUT_MS) == MAKO_RAFT_ORDER);
+  CHECK(mako_raft_shard_resume(shard[1].shard) == MAKO_RAFT_ORDER);
   CHECK(mako_raft_shard_submit(shard[1].shard, 0, "", 0, NULL) == MAKO_RAFT_NOT_LEADER);
   CHECK(strstr(mako_raft_last_error(), "a does") != NULL);
   CHECK(mako_raft_shard_status(shard[1].shard, &text) == MAKO_RAFT_OK &&
@@ -172,6 +176,7 @@ int main(int argc, char **argv) {
   wrong_hosts_are_refused();
   for (int shard = 0; shard < 2; ++shard) {
     for (int at = 0; at < REPLICAS; ++at) start(&shards[shard][at], shard, at, argv[1]);
+    if (shard == 0) CHECK(mako_raft_shard_init(shards[0][0].shard, TIMEOUT_MS) == MAKO_RAFT_OK);
     CHECK(mako_raft_shard_transfer_leadership(shards[shard][0].shard, "a", TIMEOUT_MS) ==
           MAKO_RAFT_OK);
   }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::members::{self, quote, MemberTable};
 use super::sections::Sections;
+use super::settings::BootstrapMode;
 use super::{Arguments, ConfigError, Configuration, Place};
 
 /// What error messages show in place of a file name.
@@ -53,6 +54,15 @@ impl Builder {
     /// Keeps the Raft log and the snapshot in this directory, which no other replica may use.
     pub fn data_dir(self, directory: impl AsRef<Path>) -> Self {
         self.path("data_dir", directory.as_ref())
+    }
+
+    /// With [`BootstrapMode::Manual`], only `Shard::init` creates the shard, so replicas that have
+    /// lost their data never create a second one. This is recommended for production.
+    pub fn bootstrap(self, mode: BootstrapMode) -> Self {
+        match mode {
+            BootstrapMode::Auto => self.set("bootstrap", "auto"),
+            BootstrapMode::Manual => self.set("bootstrap", "manual"),
+        }
     }
 
     /// Sets a fixed election timeout. By default it follows the measured round trip.

@@ -36,6 +36,12 @@ impl Instance {
         })
     }
 
+    /// Lets a halted lineage continue.
+    pub fn resume(&self) -> Result<(), Error> {
+        let answer = self.runtime.lift_halt();
+        answer.map_err(|why| unanswered("resume", &self.runtime, why))?.map_err(Error::Refused)
+    }
+
     /// Starts a snapshot, whose result appears in the status. With `adopt`, this replica's database
     /// replaces all others.
     pub fn request_snapshot(&self, adopt: bool) -> Result<(), Error> {

@@ -132,6 +132,30 @@ impl Shard {
         Ok(())
     }
 
+    /// Creates a new, empty shard, and waits until it has a leader. With `raft.bootstrap: manual`,
+    /// call it once, on one voter, while a majority of the voters is running.
+    ///
+    /// Do not call it at every start: if the existing shard cannot be reached, it creates a second.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the shard exists, and [`Error::Unfinished`] after `timeout`.
+    pub fn init(&self, timeout: Duration) -> Result<(), Error> {
+        let runtime = &self.instance.runtime;
+        let step =
+            || progress(runtime.initialize().map_err(|why| unanswered("init", runtime, why))?);
+        self.poll("the bootstrap", timeout, || Ok(()), step)
+    }
+
+    /// Lets this replica continue after it was halted, because its shard was bootstrapped by
+    /// accident and has met an older one. Stop the older shard permanently first.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if this replica is not halted, or if it still reaches the older shard.
+    pub fn resume(&self) -> Result<(), Error> {
+        refuse_in_callback("resume")?;
+        self.instance.resume()
+    }
+
     /// Queues a log on the leader. Logs of one partition are applied in the order in which they were
     /// accepted. If the queue is full, this blocks for at most `raft.submit_wait_ms`.
     ///
@@ -262,11 +286,7 @@ impl Shard {
         self.poll(&request.change.to_string(), timeout, check, || {
             let runtime = &self.instance.runtime;
             let verdict = runtime.change_members(request.clone());
-            match verdict.map_err(|why| unanswered("change_members", runtime, why))? {
-                Verdict::Done => Ok(Ok(())),
-                Verdict::Pending(what) => Ok(Err(what)),
-                Verdict::Refused(reason) => Err(Error::Refused(reason)),
-            }
+            progress(verdict.map_err(|why| unanswered("change_members", runtime, why))?)
         })?;
         // The event loop publishes the table before it answers another question.
         self.replica_status()?;
@@ -369,6 +389,15 @@ impl Drop for Shard {
         if self.shutdown().is_err() {
             self.abandon();
         }
+    }
+}
+
+/// A verdict as a step of [`Shard::poll`].
+fn progress(verdict: Verdict) -> Result<Result<(), String>, Error> {
+    match verdict {
+        Verdict::Done => Ok(Ok(())),
+        Verdict::Pending(what) => Ok(Err(what)),
+        Verdict::Refused(reason) => Err(Error::Refused(reason)),
     }
 }
 

@@ -65,6 +65,31 @@ pub unsafe extern "C" fn mako_raft_text_free(text: *mut c_char) {
     }
 }
 
+/// Creates a new, empty shard, and waits until it has a leader. With raft.bootstrap: manual, call it
+/// once, on one voter, while a majority of the voters is running. Do not call it at every start: if
+/// the existing shard cannot be reached, it creates a second.
+///
+/// Errors: MAKO_RAFT_ORDER if the shard exists, and inside a callback; MAKO_RAFT_UNFINISHED after the
+/// timeout.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_init(
+    shard: *const mako_raft_shard,
+    timeout_ms: i64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle.
+    checked(|| unsafe { required(shard, "shard") }?.shard.init(timeout(timeout_ms)))
+}
+
+/// Lets this replica continue after it was halted, because its shard was bootstrapped by accident and
+/// has met an older one. Stop the older shard permanently first.
+///
+/// Errors: MAKO_RAFT_ORDER if it is not halted or still reaches the older shard, and inside a callback.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_resume(shard: *const mako_raft_shard) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle.
+    checked(|| unsafe { required(shard, "shard") }?.shard.resume())
+}
+
 /// Makes `process` the preferred leader, and waits until it leads. Any member may ask.
 ///
 /// Errors: MAKO_RAFT_INVALID if it is not a voter; MAKO_RAFT_UNFINISHED after the timeout;

@@ -41,6 +41,9 @@ impl Health {
     pub fn of(moment: &Moment<'_>) -> Self {
         let mut problems = Vec::new();
         if let Ok(status) = &moment.replica {
+            let name = moment.name(moment.topology.me);
+            let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
+            problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
             problems.extend(split(status));
             let peers = moment.peers.iter().map(|peer| peer.process);
             let processes = std::iter::once(moment.topology.me).chain(peers);
@@ -59,6 +62,11 @@ impl Health {
 }
 
 fn split(status: &Status) -> Option<String> {
+    if let Some(rival) = status.rival {
+        return Some(format!(
+            "This replica reaches another lineage, {rival:016x}, so the shard is split."
+        ));
+    }
     (status.foreign > 0).then(|| {
         "A connected process belongs to another lineage, so the shard may be split. \
          The log of this replica names the process."

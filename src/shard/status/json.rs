@@ -3,6 +3,7 @@
 use serde_json::{json, Value};
 
 use super::text::database_word;
+use crate::config::settings::BootstrapMode;
 use crate::ids::ProcessId;
 use crate::replica::output::PeerView;
 use crate::runtime::Port;
@@ -46,6 +47,10 @@ pub(super) fn document(moment: &Moment<'_>, table: &MemberTable) -> Value {
             "version": table.version.to_string(),
             "table": table.to_text(),
         })),
+        "bootstrap": match moment.configuration.settings.bootstrap {
+            BootstrapMode::Auto => "auto",
+            BootstrapMode::Manual => "manual",
+        },
     })
 }
 
@@ -80,6 +85,8 @@ fn replica(moment: &Moment<'_>) -> Option<Value> {
         "survives": status.survives.map(|survives| json!({ "log": survives.log, "databases": survives.databases })),
         "recoverable": status.is_recoverable,
         "shutting_down": status.leaving,
+        "advice": status.advice,
+        "rival": status.rival.map(|id| format!("{id:016x}")),
     }))
 }
 

@@ -31,7 +31,12 @@ pub(super) fn answer(rest: &str, instance: &Instance) -> Page {
         Ok(request) => request,
         Err(reason) => return Page::text(400, format!("{reason}\n")),
     };
-    let (status, text) = match instance.runtime.change_members(request) {
+    verdict_page(instance.runtime.change_members(request), instance)
+}
+
+/// The response to a request that the client repeats until it is decided.
+pub(super) fn verdict_page(verdict: Result<Verdict, NoAnswer>, instance: &Instance) -> Page {
+    let (status, text) = match verdict {
         Ok(Verdict::Done) => {
             instance.live.wait_until_saved();
             (200, "done".to_owned())

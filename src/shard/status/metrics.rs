@@ -213,6 +213,12 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
     one("connected_peers", "Connected processes.", status.connected.len() as u64);
     one("foreign_peers", "Connected processes of another lineage.", status.foreign as u64);
     one(
+        "rival_lineage",
+        "1 if another live lineage can be reached.",
+        status.rival.is_some().into(),
+    );
+    one("halted", "1 if this replica's lineage has been halted.", (status.role == "halted").into());
+    one(
         "refused_messages_total",
         "Messages that no peer of this library sends.",
         status.refused_messages,

@@ -79,6 +79,9 @@ impl<'a> Moment<'a> {
             late => late.to_string(),
         })?;
         match status.waits_for {
+            _ if matches!(status.role, "halted" | "replaced") => {
+                Err(format!("{}: {}", status.role, status.advice.as_deref().unwrap_or_default()))
+            }
             WaitsFor::Restart | WaitsFor::Shutdown => Err(waits(status)),
             _ => Ok(status),
         }

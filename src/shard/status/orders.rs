@@ -2,6 +2,7 @@
 
 use crate::shard::{Error, Instance};
 
+use super::member_commands::verdict_page;
 use super::page::Page;
 
 /// Makes the process of the site whose id follows the preferred leader; `none`: nobody.
@@ -12,6 +13,10 @@ const FORCE: &str = "/force-new-cluster";
 const SNAPSHOT: &str = "/snapshot";
 /// Starts the adoption of this replica's database. The result appears in the status.
 const ADOPT: &str = "/snapshot/adopt";
+/// Creates the shard. The client repeats it for as long as the answer is 202.
+const INIT: &str = "/init";
+/// Lets a halted lineage continue.
+const RESUME: &str = "/resume";
 /// The id of no site.
 const NOBODY: i32 = -1;
 
@@ -23,10 +28,12 @@ pub(super) fn obey(path: &str, instance: &Instance) -> Page {
             Ok(site) => instance.prefer_site(site.into()),
             Err(_) => return Page::text(404, "no such site\n"),
         },
+        None if path == INIT => return verdict_page(instance.runtime.initialize(), instance),
+        None if path == RESUME => instance.resume(),
         None if path == FORCE => instance.force_new_cluster(),
         None if path == SNAPSHOT || path == ADOPT => instance.request_snapshot(path == ADOPT),
         None => {
-            let known = format!("{PREFER}SITE, {FORCE}, {SNAPSHOT} and {ADOPT}");
+            let known = format!("{PREFER}SITE, {INIT}, {RESUME}, {FORCE}, {SNAPSHOT} and {ADOPT}");
             return Page::text(404, format!("no such order; known are {known}\n"));
         }
     };

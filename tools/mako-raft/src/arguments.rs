@@ -22,6 +22,10 @@ pub struct Arguments {
 pub enum Command {
     /// Shows all replicas of a shard, those that can't be reached too
     Status(Status),
+    /// Creates a new, empty shard from running processes; needed once with raft.bootstrap: manual
+    Init(Init),
+    /// Lets a halted shard continue, after the older shard that it met is gone
+    Resume(Resume),
     /// Makes another process the leader, and keeps it so: it is preferred from then on
     Transfer(Transfer),
     /// Lists, adds, moves and removes the processes of a running shard
@@ -88,6 +92,35 @@ pub struct Status {
     /// How long to wait for the replicas, in seconds; one that takes longer is shown as not reached
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = positive_seconds)]
     pub timeout: Duration,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft init -f shard.yml\n\n\
+    Start a majority of the voters, and run it once on the machine of any of them, as the user that the replica runs as. \
+    It is refused if a process that can be reached already belongs to a shard. Do not put it into a start script: if the \
+    existing shard cannot be reached, it creates a second one.\n\n\
+    Exit status: 0 the new shard has a leader; 1 it failed or was refused; 3 it is still waiting at the timeout.")]
+pub struct Init {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// The voter to ask; by default, the first that runs on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
+    /// How long to wait for the first leader, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft resume -f shard.yml -P p1\n\n\
+    A shard that was bootstrapped by accident halts when it meets the older one. To keep the halted shard instead, stop \
+    the older one permanently. Then run this on any halted replica's machine, as the user that the replica runs as.")]
+pub struct Resume {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// The halted replica; by default, the first on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
 }
 
 #[derive(Args)]
@@ -179,12 +212,13 @@ pub struct Backup {
 #[command(
     after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost monday.backup\n\n\
     Run it for one process only, as the user that the replica will run as. Start that replica, and when it leads, start \
-    the others without data. The new shard may have any addresses and size, but needs the same partitions."
+    the others without data. With raft.bootstrap: manual, any order of starts works. \
+    The new shard may have any addresses and size, but needs the same partitions."
 )]
 pub struct Restore {
     #[command(flatten)]
     pub shard: Shard,
-    /// The voting process that starts first
+    /// The voting process that receives the data
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: String,
     /// Its data directory, which must be empty or missing; by default, raft.data_dir

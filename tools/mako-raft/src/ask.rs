@@ -86,7 +86,7 @@ pub fn order(socket: &Socket, command: &str) -> Result<(), String> {
     }
 }
 
-/// Sends or repeats a membership request.
+/// Sends or repeats a request for a membership change or a bootstrap.
 pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
     let peer = Peer::at(socket, ANSWER);
     let Answer { status, body } = peer.answer(over(socket, &peer.request("POST", path), ANSWER))?;

@@ -1,8 +1,10 @@
 //! `mako-raft force-new-cluster`: one survivor goes on alone.
 
+use mako_raft::config::settings::BootstrapMode;
+
 use crate::arguments::ForceNewCluster;
 use crate::replicas::Replicas;
-use crate::{ask, Unfinished};
+use crate::{ask, bootstrap, Unfinished};
 
 pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&wish.shard)?;
@@ -22,14 +24,17 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
         let missing: Vec<&str> = missing.map(|process| process.name.as_str()).collect();
         return Err(Unfinished::NotYet(format!(
             "Nothing is changed yet. {name} would begin a new generation of the shard from its log, alone. Its database is {}. \
-             Not connected to it: {}. They must be dead for sure, or there will be two shards; logs that only they had are lost. \
-             If that is so, say it with --yes.",
+             Not connected to it: {}. Logs that only they had will be lost, and if they still run with their data, \
+             there will be two shards. Confirm that they are permanently stopped, then repeat with --yes.",
             status["database"].as_str().unwrap_or("unknown"),
             if missing.is_empty() { "nobody".to_owned() } else { missing.join(", ") }
         )));
     }
     ask::order(&socket, "/force-new-cluster")?;
+    let is_manual = status["bootstrap"] == "manual";
+    let mode = if is_manual { BootstrapMode::Manual } else { BootstrapMode::Auto };
     Ok(format!(
-        "{name} goes on alone. Start the others now, with their data directories moved away: it admits them.\n"
+        "{name} goes on alone. Start the others with their data directories moved away.\n{}",
+        bootstrap::start_order(mode, name)
     ))
 }

@@ -1,10 +1,11 @@
 //! `mako-raft`: how an operator looks at a shard and its files, and gives it orders.
 //!
-//! `arguments.rs` has the command line. Each command has a module of its name.
+//! `arguments.rs` has the command line. Most commands have a module of their name.
 
 mod arguments;
 mod ask;
 mod backup;
+mod bootstrap;
 mod certificate_check;
 #[cfg(feature = "tls")]
 mod certs;
@@ -65,6 +66,8 @@ fn main() -> ExitCode {
     env_logger::Builder::from_env(level).format_target(false).format_timestamp(None).init();
     let done = match Arguments::parse().command {
         Command::Status(wish) => status::run(&wish),
+        Command::Init(arguments) => bootstrap::init(&arguments),
+        Command::Resume(arguments) => bootstrap::resume(&arguments),
         Command::Transfer(wish) => transfer::run(&wish),
         Command::Member(command) => member::run(command),
         Command::Snapshot(arguments) => snapshot::run(&arguments),

@@ -11,7 +11,7 @@ use mako_raft::types::members::{MemberRequest, Verdict};
 use serde_json::Value;
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
-use crate::replicas::{reported_table, Replicas, STATUS_TIMEOUT};
+use crate::replicas::{authority, is_in_live_shard, Replicas, STATUS_TIMEOUT};
 use crate::status::printable;
 use crate::{ask, complain, table, Unfinished};
 
@@ -29,12 +29,12 @@ pub fn run(command: Member) -> Result<String, Unfinished> {
 fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
     let status = match replicas.any_control_socket() {
-        Ok((_, status)) => status,
-        Err(_) => {
+        Ok((_, status)) if is_in_live_shard(&status) => status,
+        local => {
             let answers = replicas.statuses(STATUS_TIMEOUT).into_iter().flat_map(|(_, it)| it);
-            let rank = |it: &Value| (reported_table(it).map(|it| it.version), knows_leader(it));
+            let answers = answers.chain(local.map(|(_, status)| status));
             let unreached = "No replica was reached; see mako-raft status.";
-            answers.max_by_key(rank).ok_or_else(|| unreached.to_owned())?
+            answers.max_by_key(authority).ok_or_else(|| unreached.to_owned())?
         }
     };
     let table = current_table(&replicas, &status);
@@ -46,12 +46,8 @@ fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     }
     replicas.note_if_stale(&table);
     let heads = ["PROCESS", "ID", "ADDRESS", "MEMBERSHIP", "LINK"].map(str::to_owned);
-    let rows = table.members.iter().map(|member| row(member, &status));
+    let rows = table.members.iter().map(|member| row(member, &table, &status));
     Ok(table::format(&[heads].into_iter().chain(rows).collect::<Vec<_>>(), 1))
-}
-
-fn knows_leader(status: &Value) -> bool {
-    status["replica"]["leader"].is_string()
 }
 
 fn current_table(replicas: &Replicas, status: &Value) -> MemberTable {
@@ -63,7 +59,7 @@ fn is_listed(status: &Value, list: &str, name: &str) -> bool {
 }
 
 /// `member` as the replica with this status sees it.
-fn row(member: &MemberRecord, status: &Value) -> [String; 5] {
+fn row(member: &MemberRecord, table: &MemberTable, status: &Value) -> [String; 5] {
     let name = member.name.as_str();
     let membership = match () {
         _ if member.is_leaving => "leaving",
@@ -74,6 +70,8 @@ fn row(member: &MemberRecord, status: &Value) -> [String; 5] {
         _ if status["replica"]["lineage"].is_null() => "unknown",
         _ => "not joined",
     };
+    let moving = if table.unfinished_move(member.id) { ", moving" } else { "" };
+    let membership = &format!("{membership}{moving}");
     let link = match () {
         _ if status["process"] == name => "answered",
         _ if is_listed(status, "connected", name) => "connected",

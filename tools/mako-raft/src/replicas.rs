@@ -4,7 +4,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use mako_raft::config::members::MemberTable;
+use mako_raft::config::members::{MemberTable, Version};
 use mako_raft::config::topology::{Process, Role};
 use mako_raft::config::{self, Configuration};
 use mako_raft::helper::certificates;
@@ -45,20 +45,37 @@ impl Replicas {
         Self { configuration: Arc::new(configuration), https: Arc::default() }
     }
 
-    /// The same shard with the members that a replica reports, if those are newer.
+    pub fn table(&self) -> Arc<MemberTable> {
+        self.configuration.topology.member_table()
+    }
+
+    /// The same shard with the members that a replica reports, if those are newer. The members of a
+    /// live shard also replace those of another lineage, whose version says nothing about them.
     pub fn updated_by(&self, status: &Value) -> Self {
-        match self.newer_table(status) {
-            Some(table) => {
-                let first = table.members[0].id;
-                Self::new(self.configuration.with_members(Arc::new(table), first))
-            }
-            None => self.clone(),
+        let own = self.table();
+        let lineage = status["replica"]["lineage"]["id"].as_str();
+        let lineage = lineage.and_then(|id| u64::from_str_radix(id, 16).ok());
+        let is_foreign = is_in_live_shard(status)
+            && own.owner().zip(lineage).is_some_and(|(owner, lineage)| owner != lineage as u32);
+        match reported_table(status) {
+            Some(table) if is_foreign || table.supersedes(&own) => self.with(Arc::new(table)),
+            None if is_foreign => self.as_written(),
+            _ => self.clone(),
         }
     }
 
-    pub fn newer_table(&self, status: &Value) -> Option<MemberTable> {
-        let own = self.configuration.topology.member_table();
-        reported_table(status).filter(|table| table.supersedes(&own))
+    /// The shard without any member table, if the files are its original ones.
+    pub fn as_written(&self) -> Self {
+        let own = self.table();
+        match config::members::written_in(&self.configuration.arguments.files) {
+            Ok(written) if !own.is_seed() && written.shard == own.shard => self.with(written),
+            _ => self.clone(),
+        }
+    }
+
+    fn with(&self, table: Arc<MemberTable>) -> Self {
+        let first = table.members[0].id;
+        Self::new(self.configuration.with_members(table, first))
     }
 
     /// Tells the operator if the files do not have the members of `table`.
@@ -137,18 +154,23 @@ impl Replicas {
     /// The same for any replica on this machine. The first in the files that knows a leader is
     /// preferred, but a frozen one does not hold up the search.
     pub fn any_control_socket(&self) -> Result<(Socket, Value), Unfinished> {
-        let knows_leader = |status: &Value| status["replica"]["leader"].is_string();
-        let first = self.first_socket(|_| true, STATUS_TIMEOUT)?;
-        if knows_leader(&first.1) {
+        let first = self.first_socket((|_| true, ""), STATUS_TIMEOUT)?;
+        if is_in_live_shard(&first.1) {
             return Ok(first);
         }
-        let replicas = self.updated_by(&first.1);
-        Ok(replicas.first_socket(knows_leader, 2 * HEAD_START).unwrap_or(first))
+        // That replica's table may be of another lineage, and lack the live shard's members.
+        let mut candidates = vec![self.updated_by(&first.1), self.clone(), self.as_written()];
+        candidates.dedup_by_key(|replicas| replicas.table().layout());
+        let live = candidates.iter().find_map(|replicas| {
+            replicas.first_socket((is_in_live_shard, "it knows no leader"), 2 * HEAD_START).ok()
+        });
+        Ok(live.unwrap_or(first))
     }
 
-    fn first_socket(
+    /// The first suitable replica on this machine. `objection` says what is wrong with the others.
+    pub fn first_socket(
         &self,
-        is_suitable: fn(&Value) -> bool,
+        (is_suitable, objection): (fn(&Value) -> bool, &'static str),
         timeout: Duration,
     ) -> Result<(Socket, Value), Unfinished> {
         let attempt = |process: &Process| -> Attempt<_> {
@@ -157,7 +179,7 @@ impl Replicas {
             let unreached = |failure: Failure| Failure::Unreached(failure.into());
             Box::new(move || {
                 let found = this.find_socket(&process, timeout).map_err(unreached)?;
-                let unsuitable = || Failure::Unreached("it knows no leader".to_owned());
+                let unsuitable = || Failure::Unreached(objection.to_owned());
                 is_suitable(&found.1).then_some(found).ok_or_else(unsuitable)
             })
         };
@@ -243,6 +265,21 @@ impl Replicas {
 /// The member table in a replica's status. There is none before the first membership change.
 pub fn reported_table(status: &Value) -> Option<MemberTable> {
     MemberTable::from_text(status["membership"]["table"].as_str()?).ok()
+}
+
+/// The replica with this status belongs to a shard that has a leader.
+pub fn is_in_live_shard(status: &Value) -> bool {
+    is_member(status) && status["replica"]["leader"].is_string()
+}
+
+fn is_member(status: &Value) -> bool {
+    let role = status["replica"]["role"].as_str().unwrap_or("unformed");
+    !["unformed", "removed", "replaced", "superseded", "halted"].contains(&role)
+}
+
+/// Ranks a replica's report of the members. The highest is the most reliable.
+pub fn authority(status: &Value) -> (bool, Option<Version>, bool) {
+    (is_in_live_shard(status), reported_table(status).map(|it| it.version), is_member(status))
 }
 
 fn not_here(subject: &str, reason: &str) -> Unfinished {

@@ -175,7 +175,7 @@ fn a_converted_replica_has_all_logs_and_the_others_get_them_from_it() {
     assert!(converted.status.success(), "{converted:?}");
     let said = text(&converted);
     let kept = shard.path("localhost.before-conversion").canonicalize().unwrap();
-    for part in [" 1 12 16655 ", kept.to_str().unwrap(), "start p1, p2"] {
+    for part in [" 1 12 16655 ", kept.to_str().unwrap(), "Start p1, p2"] {
         assert!(said.contains(part), "{said}");
     }
     // A start looks through what is reserved behind the logs, for which a debug build takes

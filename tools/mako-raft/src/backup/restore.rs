@@ -11,6 +11,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::{self, topology::Role, Configuration};
 use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::lineage::{Lineage, Member};
@@ -65,8 +66,9 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let others = topology.processes.iter().filter(|other| other.id != process.id);
     if others.clone().any(|other| other.role == Role::Voter) {
         text += &format!(
-            "When it leads, start {} without data. If they start earlier, they form an empty shard.\n",
-            others.map(|other| other.name.as_str()).collect::<Vec<_>>().join(", ")
+            "Start {} without data.\n{}",
+            others.map(|other| other.name.as_str()).collect::<Vec<_>>().join(", "),
+            crate::bootstrap::start_order(settings.bootstrap, name)
         );
     }
     Ok(text)
@@ -88,25 +90,43 @@ fn load(arguments: &Restore) -> Result<Replicas, Unfinished> {
                     delete their membership section, and use an empty data directory";
         return Err(Unfinished::Arguments(text.to_owned()));
     }
-    check_no_saved_table(files, &configuration)?;
+    check_saved_table(files, &configuration, &arguments.process)?;
     Ok(Replicas::new(configuration))
 }
 
-/// The processes that keep their log in memory would follow a table that the old shard has saved on
-/// this machine, and could form an empty shard without the restored replica.
-fn check_no_saved_table(files: &[String], restored: &Configuration) -> Result<(), Unfinished> {
+/// A process that keeps its log in memory starts with the table that the old shard has saved on its
+/// machine. It can join the restored replica `first` only if that table gives it the same identity.
+fn check_saved_table(
+    files: &[String],
+    restored: &Configuration,
+    first: &str,
+) -> Result<(), Unfinished> {
     let Ok(others) = config::load_shard(files, &|name| std::env::var_os(name)) else {
         return Ok(());
     };
-    let differs = others.topology.member_table() != restored.topology.member_table();
-    let is_stale = differs && others.settings.data_dir.is_none();
-    match others.members_file.as_deref().and_then(Path::parent).filter(|_| is_stale) {
+    let (saved, new) = (others.topology.member_table(), restored.topology.member_table());
+    let conflict = new.staying().filter(|member| member.name != first).find_map(|member| {
+        let name = &member.name;
+        match saved.named(name) {
+            None if others.settings.bootstrap == BootstrapMode::Manual => None,
+            None => Some(format!("keep {name} from starting without raft.bootstrap: manual")),
+            Some(_) if saved.shard != new.shard => Some(format!("give {name} another shard id")),
+            Some(old) if old.id != member.id => Some(format!("give {name} another process id")),
+            Some(old) if old.address != member.address => {
+                Some(format!("start {name} at {}", old.address))
+            }
+            Some(_) => None,
+        }
+    });
+    let directory = others.members_file.as_deref().and_then(Path::parent);
+    match conflict.zip(directory).filter(|_| others.settings.data_dir.is_none()) {
         None => Ok(()),
-        Some(directory) => Err(Unfinished::Arguments(format!(
-            "the old shard has saved a member table for these files, which the other processes \
-             would follow; delete {}/{:016x}-*.members.yml, on every machine. Nothing was changed",
+        Some((conflict, directory)) => Err(Unfinished::Arguments(format!(
+            "the old shard has saved a member table for these files, which would {conflict}; use \
+             the old shard's latest file, or delete {}/{:016x}-*.members.yml, on every machine. \
+             Nothing was changed",
             directory.display(),
-            others.topology.member_table().shard.fingerprint
+            saved.shard.fingerprint
         ))),
     }
 }

@@ -148,9 +148,9 @@ fn described(replica: &Replica, place: &Place, summary: &Summary) -> String {
     let others = replica.others();
     if !others.is_empty() {
         text += &format!(
-            "When it leads, start {}, each with an empty data directory: move the former\n\
-             ones away. If they start before, they form a shard of their own.\n",
-            others.join(", ")
+            "Start {}, each with an empty data directory: move the former ones away.\n{}",
+            others.join(", "),
+            crate::bootstrap::start_order(replica.bootstrap, name)
         );
     }
     text

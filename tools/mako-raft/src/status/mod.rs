@@ -1,5 +1,7 @@
-//! `mako-raft status`: one table of all replicas. `voters.rs` decides which voters count.
+//! `mako-raft status`: one table of all replicas. `discovery.rs` finds them, and `voters.rs` decides
+//! which voters count.
 
+mod discovery;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -13,6 +15,7 @@ use serde_json::{json, Value};
 use crate::arguments::Status;
 use crate::replicas::Replicas;
 use crate::Unfinished;
+use discovery::{discover, Survey};
 use voters::Voters;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -28,16 +31,17 @@ type Answers<'a> = [(&'a str, Result<Value, String>)];
 
 pub fn run(arguments: &Status) -> Result<String, Unfinished> {
     let mut replicas = Replicas::of(&arguments.shard)?;
+    let files = replicas.as_written();
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let time_left = || deadline.map(|it| it.saturating_duration_since(Instant::now()));
     loop {
-        let timeout = time_left().map_or(Duration::MAX, |left| left.max(TIMEOUT_MIN));
-        let answers = ask(&replicas, timeout.min(arguments.timeout), arguments.can_stop.is_some());
-        let mut reached = answers.iter().flat_map(|(_, answer)| answer);
-        if let Some(newer) = reached.find(|answer| replicas.newer_table(answer).is_some()) {
-            replicas = replicas.updated_by(newer);
-            continue;
-        }
+        let survey;
+        (replicas, survey) = discover(&replicas, &files, |replicas| {
+            let timeout = time_left().map_or(Duration::MAX, |left| left.max(TIMEOUT_MIN));
+            ask(replicas, timeout.min(arguments.timeout), arguments.can_stop.is_some())
+        });
+        let (names, answers): (Vec<_>, Vec<_>) = survey.into_iter().unzip();
+        let answers: Vec<_> = names.iter().map(String::as_str).zip(answers).collect();
         let text = if arguments.json { document(&answers) } else { described(&answers) };
         if arguments.watch {
             // Home, and clear what was there.
@@ -72,11 +76,7 @@ pub fn run(arguments: &Status) -> Result<String, Unfinished> {
 
 /// Asks all replicas. The answers grow old while a silent replica is awaited, so with
 /// `must_be_fresh` those that have answered are then asked again.
-fn ask(
-    replicas: &Replicas,
-    timeout: Duration,
-    must_be_fresh: bool,
-) -> Vec<(&str, Result<Value, String>)> {
+fn ask(replicas: &Replicas, timeout: Duration, must_be_fresh: bool) -> Survey {
     let start = Instant::now();
     let mut answers = replicas.statuses(timeout);
     if must_be_fresh && start.elapsed() > ANSWER_AGE_MAX {
@@ -86,7 +86,7 @@ fn ask(
             }
         });
     }
-    answers.into_iter().map(|(process, answer)| (process.name.as_str(), answer)).collect()
+    answers.into_iter().map(|(process, answer)| (process.name.clone(), answer)).collect()
 }
 
 /// Fails if the shard is split or accepts no logs.
@@ -163,7 +163,19 @@ fn split(answers: &Answers<'_>) -> Option<String> {
     let group = |((generation, id), names): (&(u64, String), &Vec<String>)| {
         format!("lineage {id} (generation {generation}: {})", names.join(", "))
     };
-    (lineages.len() > 1).then(|| lineages.iter().map(group).collect::<Vec<_>>().join(" and "))
+    let mut groups: Vec<String> = lineages.iter().map(group).collect();
+    // A replica may reach a lineage whose processes are not among those that were asked.
+    let mut rivals: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for (name, answer) in reached(answers).filter(|(_, it)| it["replica"]["role"] != "superseded") {
+        let rival = answer["replica"]["rival"].as_str().map(printable);
+        if let Some(id) = rival.filter(|id| !lineages.keys().any(|(_, known)| known == id)) {
+            rivals.entry(id).or_default().push(name);
+        }
+    }
+    groups.extend(
+        rivals.iter().map(|(id, names)| format!("lineage {id} (reached by {})", names.join(", "))),
+    );
+    (groups.len() > 1).then(|| groups.join(" and "))
 }
 
 /// The replicas that answered, with their printable names.
@@ -216,7 +228,8 @@ fn notes(answers: &Answers<'_>) -> String {
             let (process, reason) = (word(&stall["process"]), word(&stall["reason"]));
             text += &format!("Commits have stalled: {process} {reason}.\n");
         }
-        let notes = snapshot_notes(answer).into_iter().chain(tls_notes(answer));
+        let advice = answer["replica"]["advice"].as_str().map(printable);
+        let notes = advice.into_iter().chain(snapshot_notes(answer)).chain(tls_notes(answer));
         text.extend(notes.map(|note| format!("{name}: {note}\n")));
     }
     text

@@ -58,6 +58,25 @@ fn two_active_lineages_are_a_split() {
 }
 
 #[test]
+fn a_rival_that_the_files_do_not_list_is_a_split() {
+    let mut leader = earlier_version("leader");
+    leader["replica"]["lineage"] = json!({ "id": "a", "generation": 1 });
+    leader["replica"]["rival"] = "b".into();
+    let answers = [("p1", Ok(leader))];
+    assert!(matches!(health(&answers), Err(Unfinished::Split(_))));
+    assert!(described(&answers).contains("and lineage b (reached by p1)"));
+}
+
+#[test]
+fn a_halted_replica_is_never_healthy_and_its_advice_is_shown() {
+    let mut halted = earlier_version("halted");
+    halted["replica"]["advice"] = "run mako-raft resume".into();
+    let answers = [("p1", Ok(earlier_version("leader"))), ("p2", Ok(halted))];
+    assert!(health(&answers).is_err());
+    assert!(described(&answers).contains("p2: run mako-raft resume"));
+}
+
+#[test]
 fn a_stall_names_the_replica_that_causes_it() {
     let mut leader = in_state("leader", "clean");
     leader["stalls"] = json!([{ "process": "p2", "reason": "is not connected" }]);

@@ -127,6 +127,9 @@ fn objection(name: &str, answer: &Result<Value, String>, leader: &Value) -> Opti
         replica["term"] == leader["replica"]["term"] && replica["leader"] == leader["process"];
     let shortfall = match answer["database_state"].as_str() {
         _ if matches!(role, Some("unformed" | "learner")) => Shortfall::NotVoting,
+        _ if matches!(role, Some("halted" | "replaced" | "removed")) => {
+            return Some(format!("{name} has been {}.", word(&replica["role"])));
+        }
         _ if !follows => {
             return Some(format!(
                 "{name} does not follow the leader. Wait; if this persists, check the network."

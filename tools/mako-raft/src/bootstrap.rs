@@ -1,0 +1,83 @@
+//! `mako-raft init`, which creates a shard, and `mako-raft resume`, which lets a halted one continue.
+
+use std::time::{Duration, Instant};
+
+use mako_raft::config::settings::BootstrapMode;
+use mako_raft::types::members::{is_learner, Verdict};
+use serde_json::Value;
+
+use crate::arguments::{Init, Resume};
+use crate::replicas::{Replicas, STATUS_TIMEOUT};
+use crate::status::printable;
+use crate::{ask, Unfinished};
+
+/// The replica forgets a request that is not repeated.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub fn init(arguments: &Init) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let is_voter = |status: &Value| !status["process"].as_str().is_some_and(is_learner);
+    let (socket, status) = match &arguments.process {
+        Some(name) => replicas.control_socket(replicas.voter(name)?)?,
+        None => replicas.first_socket((is_voter, "a learner does not vote"), STATUS_TIMEOUT)?,
+    };
+    check_version(&status)?;
+    let deadline = Instant::now() + arguments.timeout;
+    loop {
+        let interrupted = |why| format!("The outcome is unknown: {why}. See mako-raft status.");
+        match ask::verdict(&socket, "/init").map_err(interrupted)? {
+            Verdict::Done => return Ok("Created the shard.\n".to_owned()),
+            Verdict::Refused(reason) => {
+                return Err(format!("No shard was created: {reason}.").into())
+            }
+            Verdict::Pending(what) if Instant::now() >= deadline => {
+                return Err(Unfinished::NotYet(format!(
+                    "After {} s, the bootstrap still waits for {what}. Check with mako-raft \
+                     status, and repeat the command if there is no shard.",
+                    arguments.timeout.as_secs()
+                )));
+            }
+            Verdict::Pending(_) => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let is_halted = |status: &Value| status["replica"]["role"] == "halted";
+    let (socket, status) = match &arguments.process {
+        Some(name) => replicas.control_socket(replicas.process(name)?)?,
+        // If none is halted, any replica will say so.
+        None => replicas
+            .first_socket((is_halted, "it is not halted"), STATUS_TIMEOUT)
+            .or_else(|_| replicas.any_control_socket())?,
+    };
+    check_version(&status)?;
+    let name = printable(socket.replica.process());
+    ask::order(&socket, "/resume")
+        .map_err(|reason| format!("Cannot resume {name}: {}.", printable(&reason)))?;
+    Ok(format!("Resumed the shard of {name}. Check it with mako-raft status.\n"))
+}
+
+fn check_version(status: &Value) -> Result<(), String> {
+    if status.get("bootstrap").is_some() {
+        return Ok(());
+    }
+    let name = printable(status["process"].as_str().unwrap_or_default());
+    Err(format!("{name} runs a version without this command. Upgrade it first."))
+}
+
+/// Says when the empty processes may be started, if only `first` has the shard's data.
+pub fn start_order(mode: BootstrapMode, first: &str) -> String {
+    match mode {
+        BootstrapMode::Manual => {
+            "With raft.bootstrap: manual, any order of starts works. Do not run mako-raft init.\n"
+                .to_owned()
+        }
+        BootstrapMode::Auto => format!(
+            "Start them only while {first} leads and they can reach it, or they may bootstrap an \
+             empty shard.\nTo make any order of starts safe, set raft.bootstrap: manual \
+             (recommended).\n"
+        ),
+    }
+}

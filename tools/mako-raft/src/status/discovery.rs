@@ -1,0 +1,56 @@
+//! Finds the present members of a shard, starting from files that may be stale.
+
+use serde_json::Value;
+
+use crate::replicas::{authority, is_in_live_shard, Replicas};
+
+/// The name of each process, with its status or the reason why it was not reached.
+pub type Survey = Vec<(String, Result<Value, String>)>;
+
+/// Follows the member tables that the replicas report, and returns the members with their answers.
+///
+/// The table of an empty process or of a leftover replica may lead to the shard, but it may also
+/// lead away from it. If no leader is found, the members in `files` are therefore asked as well.
+pub fn discover(
+    known: &Replicas,
+    files: &Replicas,
+    ask: impl Fn(&Replicas) -> Survey,
+) -> (Replicas, Survey) {
+    let mut visited = Vec::new();
+    let mut follow = |start: &Replicas| {
+        let (mut next, mut last) = (Some(start.clone()), None);
+        while let Some(replicas) = next.filter(|it| !visited.contains(&it.table())) {
+            visited.push(replicas.table());
+            let survey = ask(&replicas);
+            next = successor(&replicas, &survey);
+            last = Some((replicas, survey));
+        }
+        last
+    };
+    let is_live = |(_, survey): &(Replicas, Survey)| reached(survey).any(is_in_live_shard);
+    let found = follow(known).expect("no table has been visited yet");
+    if is_live(&found) {
+        return found;
+    }
+    follow(files).filter(is_live).unwrap_or(found)
+}
+
+/// The members according to the best answer, unless they omit a replica that shows a split.
+fn successor(replicas: &Replicas, survey: &Survey) -> Option<Replicas> {
+    let best = reached(survey).max_by_key(|answer| authority(answer))?;
+    let next = replicas.updated_by(best);
+    let shows_split = |answer: &&Value| {
+        let replica = &answer["replica"];
+        replica["role"] == "halted"
+            || is_in_live_shard(answer) && replica["lineage"] != best["replica"]["lineage"]
+    };
+    let address = |replicas: &Replicas, answer: &Value| {
+        Some(replicas.table().named(answer["process"].as_str()?)?.address.clone())
+    };
+    let is_kept = |answer| address(&next, answer) == address(replicas, answer);
+    reached(survey).filter(shows_split).all(is_kept).then_some(next)
+}
+
+fn reached(survey: &Survey) -> impl Iterator<Item = &Value> {
+    survey.iter().flat_map(|(_, answer)| answer)
+}
