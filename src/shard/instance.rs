@@ -5,8 +5,10 @@ use std::sync::Arc;
 use crate::config::members::read_lineage;
 use crate::config::Configuration;
 use crate::runtime::{
-    Bound, Callbacks, ElectionCodes, MembersConfig, Runtime, RuntimeConfig, Storage, Threads,
+    Bound, Callbacks, ElectionCodes, MembersConfig, Runtime, RuntimeConfig, StartError, Storage,
+    Threads,
 };
+use crate::storage::disk;
 
 use super::live_configuration::LiveConfiguration;
 use super::{certificates, run_id, runtime_config, Error};
@@ -38,6 +40,10 @@ impl Prepared {
             members: live.has_one_group().then_some(members),
             ..runtime_config::runtime_config(&configuration, run_id::new_run())
         };
+        if let Some(((directory, _), group)) = config.disk.as_ref().zip(config.groups.first()) {
+            let log = disk::group_directory(directory, group.id);
+            disk::reassign_unused(&log, &live.table(), config.me).map_err(StartError::Disk)?;
+        }
         let storage = Some(Storage::open(&config)?);
         if let Some((directory, _)) = &config.disk {
             config.start.record = read_lineage(directory).map_err(Error::Invalid)?;

@@ -93,6 +93,13 @@ impl MemberObserver for LiveConfiguration {
         }
         *self.current.write().unwrap_or_else(PoisonError::into_inner) =
             (configuration, table.clone());
+
+        // An empty process stores no table otherwise. This one gives it its new id at the next start.
+        let started_at = self.first.get(before.id).map(|me| &me.address);
+        let successor = table.named(&before.name).filter(|it| it.id > before.id);
+        if successor.is_some_and(|it| Some(&it.address) == started_at) {
+            self.save_members(table);
+        }
     }
 
     fn save_members(&self, table: &Arc<MemberTable>) {

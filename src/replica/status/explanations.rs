@@ -72,8 +72,15 @@ pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
 fn explain_exclusion(view: &View, exclusion: Exclusion) -> &'static str {
     let registry = view.shard.registry;
     let own = registry.first().and_then(|table| table.get(view.shard.config.me));
-    let is_added_again = own.and_then(|own| registry.current()?.named(&own.name)).is_some();
+    let successor = own.and_then(|own| registry.current()?.named(&own.name));
+    let is_added_again = successor.is_some();
+    let is_added_here =
+        own.zip(successor).is_some_and(|(own, new)| new.id > own.id && new.address == own.address);
     match exclusion {
+        Exclusion::Removed if is_added_here && view.phase.node().is_none() => {
+            "this process was removed from the shard and added again, so its files give it an old \
+             id; restart it, and it will join under the new one"
+        }
         Exclusion::Removed if is_added_again => {
             "this process has been removed from the shard, and its name was added again under a \
              new id; restart it with an empty data directory and the output of mako-raft member \

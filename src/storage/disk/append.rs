@@ -571,7 +571,7 @@ fn open_meta(directory: &Directory) -> Result<(PathBuf, Arc<dyn LogFile>), DiskE
     Ok((directory.path_of(meta::NAME), directory.file(meta::NAME, OpenMode::Existing)?))
 }
 
-fn take_lock(files: &dyn FileSystem, directory: &Path) -> Result<Box<dyn LockGuard>, DiskError> {
+pub(super) fn take_lock(files: &dyn FileSystem, directory: &Path) -> Result<Box<dyn LockGuard>, DiskError> {
     let path = directory.join("LOCK");
     files.lock(&path).map_err(|error| match error {
         LockError::Held { pid } => DiskError::Locked { directory: directory.to_path_buf(), pid },
