@@ -126,9 +126,11 @@ impl Shard {
 
     pub(crate) fn run(&self, Starter(threads): Starter) -> Result<(), Error> {
         let _scope = self.instance.live.names().enter();
+        // Once the threads run, a peer's member table may give this process another port.
+        let configuration = self.instance.live.get();
         // A failed start has already ended its threads.
         self.instance.runtime.start(threads).inspect_err(|_| *self.ended.lock() = Some(Ok(())))?;
-        *self.endpoint.lock() = status::open(self.instance.clone());
+        *self.endpoint.lock() = status::open(self.instance.clone(), &configuration);
         Ok(())
     }
 

@@ -55,9 +55,11 @@ const PAGES: &str = "/         for people\n\
                      /text     what `nc` gets\n";
 
 /// Opens the endpoint of a running library where its configuration asks for one; a warning where that fails.
-pub(super) fn open(instance: Arc<Instance>) -> Option<StatusEndpoint> {
-    let configuration = &instance.live.get();
-    let addresses = addresses(&instance).unwrap_or_else(|error| {
+pub(super) fn open(
+    instance: Arc<Instance>,
+    configuration: &Configuration,
+) -> Option<StatusEndpoint> {
+    let addresses = addresses(&instance, configuration).unwrap_or_else(|error| {
         log::warn!("no status endpoint: raft.status_listen: {error}");
         Vec::new()
     });
@@ -142,8 +144,10 @@ fn open_control(configuration: &Configuration) -> Option<ControlSocket> {
 }
 
 /// Where to listen; nowhere where no port is known.
-fn addresses(instance: &Instance) -> Result<Vec<SocketAddr>, String> {
-    let configuration = instance.live.get();
+fn addresses(
+    instance: &Instance,
+    configuration: &Configuration,
+) -> Result<Vec<SocketAddr>, String> {
     let (settings, usual_port) = (&configuration.settings, configuration.status_port());
     let Some(places) = &settings.status_listen else {
         // Whoever reaches the one port reaches the other.
