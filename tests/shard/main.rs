@@ -4,6 +4,7 @@
 mod harness;
 
 mod administration;
+mod bootstrap;
 mod early_logs;
 mod example;
 mod fixture;

@@ -170,6 +170,12 @@ impl Replica {
         status.and_then(|status| status.pointer(pointer).cloned()).unwrap_or_default()
     }
 
+    /// Null if it belongs to no shard. Asks again if the event loop was too busy to answer.
+    #[track_caller]
+    pub fn lineage(&self) -> Value {
+        (0..20).find_map(|_| self.status("/replica").get("lineage").cloned()).expect("a status")
+    }
+
     /// The body of a page on the status port.
     pub fn page(&self, path: &str) -> Option<String> {
         let stream = match &self.host {

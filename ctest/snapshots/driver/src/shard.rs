@@ -17,6 +17,8 @@ use crate::status::Status;
 pub const MIB: u64 = 1 << 20;
 
 const FIRST_PORT: u16 = 19_000;
+/// Longer than the processes of a [`Plan::light`] shard take to bootstrap and elect a leader.
+const OBSERVATION: Duration = Duration::from_millis(1_500);
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Storage {
@@ -34,6 +36,7 @@ pub struct Plan {
     partitions: u16,
     storage: Storage,
     has_host_names: bool,
+    has_learner: bool,
     first_port: u16,
     settings: BTreeMap<&'static str, &'static str>,
     knobs: String,
@@ -61,6 +64,7 @@ impl Plan {
             partitions: 3,
             storage: Storage::Disk,
             has_host_names: false,
+            has_learner: false,
             first_port: FIRST_PORT,
             settings,
             knobs: String::new(),
@@ -75,6 +79,21 @@ impl Plan {
 
     pub fn replicas(self, replicas: u16) -> Self {
         Self { replicas, ..self }
+    }
+
+    /// Makes the last replica a learner.
+    pub fn with_learner(self) -> Self {
+        Self { has_learner: true, ..self }
+    }
+
+    /// Little load, and a bootstrap as early as the library allows.
+    pub fn light(self) -> Self {
+        self.rate(20).knobs("log_bytes=100").set("form_wait_ms", "0")
+    }
+
+    /// Only `mako-raft init` creates the shard. [`Self::start`] runs it.
+    pub fn manual(self) -> Self {
+        self.set("bootstrap", "manual")
     }
 
     pub fn partitions(self, partitions: u16) -> Self {
@@ -145,6 +164,9 @@ impl Plan {
             std::os::unix::fs::symlink("certs", shard.path("tls")).unwrap();
         }
         shard.all().for_each(|i| shard.start(i));
+        if shard.plan.settings.get("bootstrap") == Some(&"manual") {
+            shard.tool(0, "init -f shard.yml", 0);
+        }
         shard.await_voters();
         shard.start_load();
         shard
@@ -179,7 +201,11 @@ impl Shard {
         // Each driver has its own loopback address, so concurrent tests can use the same ports.
         let loopback = Ipv4Addr::from(0x7f40_0000 | pid);
         let network = Network::from_environment();
-        let name = |i| if i == 0 { "localhost".to_owned() } else { format!("p{i}") };
+        let name = |i| match i {
+            0 => "localhost".to_owned(),
+            _ if plan.has_learner && i + 1 == plan.replicas => "learner".to_owned(),
+            _ => format!("p{i}"),
+        };
         let port = |i| plan.first_port + 100 * i;
         let (mut rows, mut processes, mut hosts) = (String::new(), String::new(), String::new());
         for partition in 0..plan.partitions {
@@ -304,6 +330,11 @@ impl Shard {
         self[0].on_new_machine(name, self.plan.first_port + 900 + self.new_machines)
     }
 
+    /// An address of this test at which nothing listens.
+    pub fn unused_address(&mut self) -> String {
+        self.new_machine("unused").address()
+    }
+
     /// Gives the stopped replica `i` an empty machine, and returns its address.
     pub fn relocate(&mut self, i: usize) -> String {
         let name = self[i].name().to_owned();
@@ -351,6 +382,7 @@ impl Shard {
     /// `mako-raft` as on the machine of replica `i`.
     pub fn tool_command(&self, i: usize, arguments: &str) -> Command {
         let mut command = self.command(&self.plan.tool, i);
+        command.envs(self.plan.settings.get("bootstrap").map(|it| ("MAKO_RAFT_BOOTSTRAP", it)));
         command.args(arguments.split(' '));
         command
     }
@@ -463,6 +495,37 @@ impl Shard {
     #[track_caller]
     pub fn await_log(&self, i: usize, text: &str) {
         self.wait(&format!("{} to log {text:?}", self[i].name()), || self[i].log().contains(text));
+    }
+
+    #[track_caller]
+    pub fn await_role(&self, i: usize, role: &str) {
+        let what = format!("{} to have the role {role}", self[i].name());
+        self.wait(&what, || self[i].status("/replica/role") == role);
+    }
+
+    #[track_caller]
+    pub fn await_advice(&self, i: usize, text: &str) {
+        self.wait(&format!("advice from {} with {text:?}", self[i].name()), || {
+            self[i].status("/replica/advice").as_str().is_some_and(|it| it.contains(text))
+        });
+    }
+
+    /// Checks for a while that something does not happen. A busy machine cannot make this fail.
+    #[track_caller]
+    pub fn assert_stays(&self, what: &str, mut holds: impl FnMut() -> bool) {
+        let began = Instant::now();
+        let has_held = self.wait_for(what, || match holds() {
+            true => (began.elapsed() >= OBSERVATION).then_some(true),
+            false => Some(false),
+        });
+        assert!(has_held, "no longer true: {what}");
+    }
+
+    /// Checks that these replicas neither bootstrap a shard nor join one.
+    #[track_caller]
+    pub fn assert_stay_empty(&self, replicas: &[usize]) {
+        let is_empty = |&i: &usize| self[i].lineage().is_null() && self[i].get("logs") == 0;
+        self.assert_stays("the empty processes wait", || replicas.iter().all(is_empty));
     }
 
     /// Waits until every replica votes, so that the shard tolerates failures again.

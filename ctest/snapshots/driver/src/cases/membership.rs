@@ -16,7 +16,7 @@ cases! {
 
 /// Runs `mako-raft member` on the machine of replica `i`.
 #[track_caller]
-fn member(shard: &Shard, i: usize, words: &str, expected: i32) -> String {
+pub fn member(shard: &Shard, i: usize, words: &str, expected: i32) -> String {
     shard.say(&format!("member {words}"));
     shard.tool(i, &format!("member {words} -f shard.yml"), expected)
 }
@@ -32,27 +32,27 @@ fn await_health(shard: &Shard) -> String {
     String::from_utf8(shard.wait_for("a healthy status", status).stdout).unwrap()
 }
 
-fn join(shard: &mut Shard, i: usize) {
+pub fn join(shard: &mut Shard, i: usize) {
     shard.start(i);
     shard.await_voters();
     shard.await_state(i, "clean");
 }
 
 /// Starts the stopped replica `i` on an empty machine with another address.
-fn replace(shard: &mut Shard, i: usize) {
+pub fn replace(shard: &mut Shard, i: usize) {
     let (via, address) = ((i + 1) % shard.all().len(), shard.relocate(i));
     member(shard, via, &format!("update {} {address} -o shard.yml", shard[i].name()), 0);
     join(shard, i);
 }
 
-fn add(shard: &mut Shard, name: &str) {
+pub fn add(shard: &mut Shard, name: &str) {
     let (i, address) = shard.add_replica(name);
     member(shard, 1, &format!("add {name} {address} -o shard.yml"), 0);
     shard.tool(0, "certs -f shard.yml", 0);
     join(shard, i);
 }
 
-fn remove(shard: &mut Shard, i: usize, via: usize) {
+pub fn remove(shard: &mut Shard, i: usize, via: usize) {
     member(shard, via, &format!("remove {} -o shard.yml", shard[i].name()), 0);
     shard.wait("the removed process to know it", || shard[i].status("/replica/role") == "removed");
     assert_nothing_lost(shard);
@@ -142,10 +142,6 @@ fn replicas_with_stale_files_do_not_bootstrap_a_second_shard(plan: Plan) {
     shard.await_voters();
     assert_eq!(shard[0].status("/replica/lineage"), lineage);
     shard.converge();
-
-    // The saved table would take the other processes away from a restored one, too.
-    let refusal = shard.tool(0, "restore -f shard.yml -P localhost -r new backup", 2);
-    assert!(refusal.contains("-*.members.yml, on every machine"), "{refusal}");
 }
 
 fn replaced_machines_that_come_back_do_not_bootstrap_a_second_shard(plan: Plan) {

@@ -14,14 +14,17 @@ macro_rules! cases {
 }
 
 mod backup;
+mod bootstrap;
 mod compaction;
 mod damage;
 mod early_logs;
 mod leadership;
+mod member_identity;
 pub mod membership;
 mod network;
 mod operator;
 pub mod rebuilds;
+mod recovery_order;
 mod slow_members;
 mod stalls;
 mod tls;
@@ -31,9 +34,12 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         .into_iter()
         .flatten()
         .chain(backup::CASES)
+        .chain(bootstrap::CASES)
         .chain(early_logs::CASES)
+        .chain(member_identity::CASES)
         .chain(membership::CASES)
         .chain(rebuilds::CASES)
+        .chain(recovery_order::CASES)
         .chain(slow_members::CASES)
         .chain(tls::CASES)
         .chain(network::all())

@@ -83,6 +83,19 @@ impl Firewall {
 
     /// Blocks all traffic between host `i` and the others for a while.
     pub fn isolate(&self, i: usize, verdict: Verdict, duration: Duration) {
+        self.cut_off(i, verdict);
+        std::thread::sleep(duration);
+        self.network.host(i).run("nft", "flush table ip test");
+    }
+
+    /// Lets host `i` accept connections from the others, but not open any.
+    pub fn drop_connection_attempts(&self, i: usize) {
+        let rule = "add rule ip test output oifname wan tcp flags & (syn|ack) == syn drop";
+        self.network.host(i).run("nft", rule);
+    }
+
+    /// Blocks all traffic between host `i` and the others until [`Self::clear`].
+    pub fn cut_off(&self, i: usize, verdict: Verdict) {
         let statement = verdict.statement();
         let script = [
             // The firewall's own resets must get out.
@@ -91,7 +104,5 @@ impl Firewall {
             &format!("add rule ip test input iifname wan {statement}"),
         ];
         self.network.host(i).run("nft", &script.join("; "));
-        std::thread::sleep(duration);
-        self.network.host(i).run("nft", "flush table ip test");
     }
 }

@@ -9,10 +9,11 @@ use crate::shard::Shard;
 
 mod faults;
 mod large_packets;
+mod lineages;
 mod long_links;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [faults::CASES, large_packets::CASES, long_links::CASES].into_iter().flatten()
+    [faults::CASES, large_packets::CASES, lineages::CASES, long_links::CASES].into_iter().flatten()
 }
 
 fn network() -> Network {

@@ -1,0 +1,116 @@
+//! The founder of a shard loses its data, and starts with a configuration that names only itself.
+
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::{io, thread};
+
+use mako_raft::config::members::parse_address;
+use mako_raft::config::settings::BootstrapMode;
+use mako_raft::config::Builder;
+use mako_raft::shard::MemberChange;
+use mako_raft::{Error, Execution, Shard};
+
+use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, Replica, NAMES};
+use crate::harness::SOON;
+
+const HIDDEN: usize = 100;
+
+/// The configuration of the shard when it had one member.
+fn founder(layout: &Layout) -> Builder {
+    builder(layout, "a").member("a", &layout.address(0))
+}
+
+fn start(builder: &Builder) -> Replica {
+    Replica::start(builder, Execution::AfterCommit)
+}
+
+fn builder(layout: &Layout, name: &str) -> Builder {
+    Builder::new(name)
+        .data_dir(layout.directory.path().join(name))
+        .set("log_disk_bytes", "1MiB")
+        .set("preferred_leader", "none")
+}
+
+/// Grows the shard to three, wipes the founder, and returns the others.
+fn grow_and_wipe(layout: &Layout, a: Replica) -> [Replica; 2] {
+    eventually(|| a.write(0, "real"));
+    let others = [1, 2].map(|at| {
+        let address = parse_address(&layout.address(at)).unwrap();
+        let change = MemberChange::Add(NAMES[at].into(), address);
+        eventually(|| a.shard.change_members(change.clone(), SOON));
+        let replica = start(&builder(layout, NAMES[at]).members(&a.shard.members()));
+        wait_for_voters(&replica.shard, &NAMES[..=at]);
+        replica
+    });
+    wait_for_voters(&others[0].shard, &NAMES);
+    drop(a);
+    std::fs::remove_dir_all(layout.directory.path().join("a")).unwrap();
+    others
+}
+
+/// Until this is called, no peer can reach a founder that listens at the address `HIDDEN`.
+fn expose_founder(layout: &Layout) {
+    let (listener, hidden) =
+        (TcpListener::bind(layout.address(0)).unwrap(), layout.address(HIDDEN));
+    let copy = |from: &TcpStream, to: &TcpStream| {
+        let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+        thread::spawn(move || (io::copy(&mut from, &mut to), to.shutdown(Shutdown::Write)));
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            if let Ok(server) = TcpStream::connect(&hidden) {
+                copy(&client, &server);
+                copy(&server, &client);
+            }
+        }
+    });
+}
+
+fn wait_for_role(shard: &Shard, role: &str) {
+    eventually(|| {
+        let status = shard.status().unwrap();
+        (status.role == role).then_some(()).ok_or(status)
+    });
+}
+
+#[test]
+fn a_wiped_founder_halts_when_the_real_leader_reaches_it() {
+    let layout = Layout::new();
+    let [b, c] = grow_and_wipe(&layout, start(&founder(&layout)));
+    let hidden = founder(&layout).set("listen", &layout.address(HIDDEN));
+    let a = start(&hidden);
+    eventually(|| a.write(0, "accidental"));
+
+    expose_founder(&layout);
+    wait_for_role(&a.shard, "halted");
+    assert!(a.write(0, "refused").is_err());
+    assert!(matches!(a.shard.read_barrier(SOON / 100).wait(), Err(Error::Unavailable(_))));
+    assert_eq!(b.read(0), ["real"]);
+
+    shut_down([&b.shard, &c.shard]);
+    drop(a);
+    let a = start(&hidden);
+    wait_for_role(&a.shard, "halted");
+    eventually(|| a.shard.resume());
+    eventually(|| a.write(0, "resumed"));
+    assert_eq!(a.read(0), ["accidental", "resumed"]);
+    assert!(matches!(a.shard.resume(), Err(Error::Refused(_))));
+}
+
+#[test]
+fn a_wiped_founder_with_manual_bootstrap_waits_and_joins() {
+    let layout = Layout::new();
+    let manual = founder(&layout).bootstrap(BootstrapMode::Manual);
+    let a = start(&manual);
+    a.shard.init(SOON).unwrap();
+    let [b, c] = grow_and_wipe(&layout, a);
+    let a = start(&manual.set("listen", &layout.address(HIDDEN)));
+    assert_eq!(a.shard.status().unwrap().role, "unformed");
+    eventually(|| {
+        a.shard.status_json().contains("mako-raft init").then_some(()).ok_or("no advice")
+    });
+
+    expose_founder(&layout);
+    assert_eq!(a.read(0), ["real"]);
+    assert!(matches!(a.shard.init(SOON), Err(Error::Refused(_))));
+    shut_down([&a.shard, &b.shard, &c.shard]);
+}
