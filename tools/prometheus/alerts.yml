@@ -47,7 +47,7 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} is split: {{ $value }} lineages have a leader"
       - alert: MakoRaftForeignPeer
-        expr: mako_raft_foreign_peers > 0 or mako_raft_rival_lineage > 0
+        expr: mako_raft_foreign_peers > 0 or mako_raft_rival_lineage > 0 or mako_raft_halted > 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -79,9 +79,9 @@ impl<'a> Moment<'a> {
             late => late.to_string(),
         })?;
         match status.waits_for {
-            _ if matches!(status.role, "halted" | "replaced") => {
-                Err(format!("{}: {}", status.role, status.advice.as_deref().unwrap_or_default()))
-            }
+            // A restart would not help a halted or restored process, and in memory would lose its data.
+            WaitsFor::Restart if status.role != "superseded" => Ok(status),
+            _ if status.role == "replaced" => Err(status.advice.clone().unwrap_or_default()),
             WaitsFor::Restart | WaitsFor::Shutdown => Err(waits(status)),
             _ => Ok(status),
         }
@@ -92,6 +92,9 @@ impl<'a> Moment<'a> {
         let status = self.lives()?;
         let leads = self.is_leader();
         match status.leader {
+            _ if status.waits_for == WaitsFor::Restart => {
+                Err(status.advice.clone().unwrap_or_default())
+            }
             None => Err(format!("no leader; {}", waits(status))),
             // Only the leader knows what holds its submitters up.
             Some(_) if leads && status.waits_for != WaitsFor::Nothing => Err(waits(status)),

@@ -6,6 +6,7 @@
 //! - `membership.rs`: refuses a source that no longer belongs to its shard
 //! - `restore.rs`: from a backup to the data directory of a new shard's first replica
 //! - `streams.rs`: files, standard input and output, and the progress line
+//! - `temporary.rs`: files that disappear if the command is interrupted
 
 mod create;
 mod directory;

@@ -50,6 +50,7 @@ fn an_accidental_shard_halts_until_it_is_resumed(plan: Plan) {
     firewall.clear();
     (1..3).for_each(|i| shard.await_role(i, "halted"));
     assert!(shard[1].page("/health").unwrap().contains("halted"));
+    assert_eq!(shard[1].status("/live"), true, "a liveness probe must not restart it");
     assert!(shard[1].page("/metrics").unwrap().contains("mako_raft_halted 1"));
     assert!(shard.tool(0, "status -f shard.yml", 5).contains("mako-raft resume"));
     assert!(shard.tool(1, "resume -f shard.yml", 1).contains("still alive"));
