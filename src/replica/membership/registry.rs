@@ -266,16 +266,18 @@ fn annotated(
     view: &LeaderView,
 ) -> MemberTable {
     if let Some(id) = next.named(change.name()).map(|member| member.id) {
-        let has_joined = view.members.iter().any(|it| it.process == id && it.seat.is_some());
-        let placement = match (change, table.placement(id)) {
-            (MemberChange::Remove(_), placement) => placement,
-            (MemberChange::Add(..), _) => Some(Placement::Added),
-            (_, Some(Placement::Added)) if !has_joined => Some(Placement::Added),
-            // A move back is a cancellation, which needs no process to start.
-            (_, Some(Placement::Moving)) if table.has_had(next.layout()) => None,
-            _ => Some(Placement::Moving),
-        };
-        next.set_placement(id, placement);
+        let seated = view.members.iter().find(|it| it.process == id && it.seat.is_some());
+        let is_joining = table.placement(id) == Some(Placement::Added) && seated.is_none();
+        match change {
+            MemberChange::Remove(_) => {}
+            MemberChange::Update(..) if !is_joining => {
+                let running_at = seated.filter(|it| it.is_reachable).and_then(|it| it.address);
+                let [running_at, listed_at] =
+                    [running_at, table.address_digest(id)].map(|it| it.map(|digest| digest as u32));
+                next.set_moving(id, running_at.or(table.move_source(id)).or(listed_at));
+            }
+            _ => next.set_placement(id, Some(Placement::Added)),
+        }
     }
     next.owned_by(view.lineage)
 }

@@ -24,6 +24,10 @@ fn placement_key(member: &MemberRecord) -> String {
     format!("placement {} {}", member.id.0, member.address)
 }
 
+fn source_key(member: &MemberRecord) -> String {
+    format!("source {} {}", member.id.0, member.address)
+}
+
 fn fence_key(lineage: u64, process: ProcessId) -> String {
     format!("fence {} {}", lineage as u32, process.0)
 }
@@ -58,6 +62,21 @@ impl MemberTable {
         }
     }
 
+    /// During a move: the lower half of the digest of the address that `process` is leaving.
+    pub(crate) fn move_source(&self, process: ProcessId) -> Option<u32> {
+        self.annotation(&source_key(self.get(process).filter(|_| self.unfinished_move(process))?))
+    }
+
+    /// Begins the move of `process` from `source`. A move back to the source is a cancellation,
+    /// which needs no process to start.
+    pub(crate) fn set_moving(&mut self, process: ProcessId, source: Option<u32>) {
+        let Some(member) = self.get(process) else { return };
+        let is_back = source == Some(member.address.digest() as u32);
+        self.annotate(&source_key(member), source.filter(|_| !is_back));
+        let placement = if is_back { Placement::Arrived } else { Placement::Moving };
+        self.set_placement(process, Some(placement));
+    }
+
     /// Completes the move of `process`, which has joined `lineage` as `member`.
     pub(crate) fn set_arrived(&mut self, process: ProcessId, lineage: u64, member: MemberId) {
         self.set_placement(process, Some(Placement::Arrived));
@@ -76,7 +95,12 @@ impl MemberTable {
             self.annotation(&fence_key(lineage, process)).is_some_and(|it| member.get() < it.into())
         });
         let is_elsewhere = address.is_some() && address != self.address_digest(process);
-        has_earlier_seat || is_elsewhere && self.placement(process) == Some(Placement::Arrived)
+        // During a move, only the machine that is being left may stand in for the new one.
+        let is_refused = || match self.move_source(process) {
+            Some(source) => address.map(|digest| digest as u32) != Some(source),
+            None => self.placement(process) == Some(Placement::Arrived),
+        };
+        has_earlier_seat || is_elsewhere && is_refused()
     }
 
     /// The [digest](super::Address::digest) of the address of `process`.
@@ -107,7 +131,9 @@ impl MemberTable {
     pub(super) fn renew_annotations(&mut self) {
         let fences =
             self.members.iter().filter_map(|it| Some(fence_key(self.owner()?.into(), it.id)));
-        let keys: Vec<String> = self.members.iter().map(placement_key).chain(fences).collect();
+        let sources = self.members.iter().filter(|it| self.unfinished_move(it.id)).map(source_key);
+        let keys: Vec<String> =
+            self.members.iter().map(placement_key).chain(sources).chain(fences).collect();
         for key in keys.into_iter().chain([self.owner_key()]) {
             self.annotate(&key, self.annotation(&key));
         }

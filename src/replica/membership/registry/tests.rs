@@ -240,6 +240,20 @@ fn a_move_blocks_other_voters_until_the_process_has_joined_from_its_new_address(
 }
 
 #[test]
+fn a_replaced_machine_stays_refused_during_a_further_move_and_after_its_cancellation() {
+    let (mut registry, mut view) = shard(3);
+    commit(&mut registry, &update("p2"), &view);
+    let first = view.members[2].address.replace(at(9).digest());
+    registry.learn_from_log(&Arc::new(registry.due_table(&view).unwrap()), view.applied);
+    let machines = [first, Some(at(9).digest()), Some(at(8).digest())];
+    for (port, refused) in [(8, [true, false, false]), (9, [true, false, true])] {
+        commit(&mut registry, &MemberChange::Update("p2".into(), at(port)), &view);
+        let table = registry.table().unwrap();
+        assert_eq!(machines.map(|it| table.has_replaced(ProcessId(2), it, None)), refused);
+    }
+}
+
+#[test]
 fn the_move_of_a_dead_voter_can_be_cancelled() {
     let (mut registry, mut view) = shard(5);
     view.members[2].is_reachable = false;
