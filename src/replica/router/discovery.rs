@@ -32,7 +32,7 @@ impl Replica {
         self.contacts.record(from, introduction, self.now());
         if let Some((table, (lineage, _))) = table.zip(standing.seat()) {
             if self.peers.get(from).is_some() {
-                self.take_peers_table(Some(lineage), &table);
+                self.take_peers_table(from, Some(lineage), &table);
             }
         }
         self.compare_lineages(from, &standing);

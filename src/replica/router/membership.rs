@@ -41,7 +41,7 @@ impl Replica {
                 if let Some(peer) = self.peers.connected_mut(from) {
                     peer.table = Some((theirs, table.clone()));
                 }
-                self.take_peers_table(theirs, &table);
+                self.take_peers_table(from, theirs, &table);
                 self.choose_member_table();
                 if theirs.is_none() && self.node().is_some() && self.registry.table().is_none() {
                     self.send_member_table(from);
@@ -71,10 +71,25 @@ impl Replica {
     }
 
     /// A member takes a peer's table only if it continues its own. Any other comes with the log.
-    pub(super) fn take_peers_table(&mut self, theirs: Option<u64>, table: &Arc<MemberTable>) {
-        let Some(ours) = self.lineage_id() else { return };
+    pub(super) fn take_peers_table(
+        &mut self,
+        from: ProcessId,
+        theirs: Option<u64>,
+        table: &Arc<MemberTable>,
+    ) {
+        let Some(lineage) = self.node().map(|node| node.lineage()) else { return };
+        let ours = lineage.id;
+        // A member of an earlier release keeps the table that it had before its admission. Only a
+        // founder may bring in the table of an unrelated lineage.
+        let run = self.peers.get(from).and_then(|peer| peer.run);
+        let is_founder = run.is_some_and(|run| lineage.member_of(from, run).is_some());
+        let is_related = table.owner().is_none_or(|owner| {
+            lineage.ancestors.iter().chain([&ours]).any(|&id| id as u32 == owner)
+        });
         let is_ours = match theirs {
-            Some(theirs) => theirs == ours && self.registry.is_ancestor_of(table),
+            Some(theirs) => {
+                theirs == ours && (is_related || is_founder) && self.registry.is_ancestor_of(table)
+            }
             // This is how `raft.moved_from` changes a table through a process that starts empty.
             None => {
                 table.owner().is_none_or(|owner| owner == ours as u32)
