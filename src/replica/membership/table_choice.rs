@@ -15,8 +15,14 @@ pub fn better_table(view: &View) -> Option<Arc<MemberTable>> {
     let inviting = leaders
         .filter_map(|leader| table_of_member(leader.table, view))
         .filter(|table| view.registry.exclusion_by(table, me, None).is_none());
+    // The table of a leftover learner would block a new shard, or become the table of that shard.
+    let is_leftover = |it: &Acquaintance| {
+        it.standing.member.is_some()
+            && it.standing.details.is_some_and(|its| !its.is_active_voter && !its.is_live)
+    };
+    let tables = view.acquaintances().filter(|it| !is_leftover(it)).filter_map(|it| it.table);
     // A table from before the addition of this process does not show that it was removed.
-    let newer = view.acquaintances().filter_map(|it| it.table).filter(|table| {
+    let newer = tables.filter(|table| {
         table.version >= current.version && table.supersedes(current) && me.0 < table.next_process
     });
     let best =
