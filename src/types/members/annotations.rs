@@ -12,7 +12,7 @@ use crate::types::checksum::xxh3;
 /// How a member came to its present address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// It was added there. The addition is complete once it votes.
+    /// It was added there, and is refused elsewhere. The addition is complete once it votes.
     Added = 0,
     /// It was moved there, and has not joined from there yet.
     Moving = 1,
@@ -98,7 +98,7 @@ impl MemberTable {
         // During a move, only the machine that is being left may stand in for the new one.
         let is_refused = || match self.move_source(process) {
             Some(source) => address.map(|digest| digest as u32) != Some(source),
-            None => self.placement(process) == Some(Placement::Arrived),
+            None => matches!(self.placement(process), Some(Placement::Added | Placement::Arrived)),
         };
         has_earlier_seat || is_elsewhere && is_refused()
     }

@@ -254,6 +254,17 @@ fn a_replaced_machine_stays_refused_during_a_further_move_and_after_its_cancella
 }
 
 #[test]
+fn a_member_that_is_moved_before_it_has_joined_is_refused_at_its_first_address() {
+    let (mut registry, view) = shard(3);
+    commit(&mut registry, &add("p3", 7), &view);
+    commit(&mut registry, &update("p3"), &view);
+    let table = registry.table().unwrap();
+    let refused =
+        [7, 9].map(|port| table.has_replaced(ProcessId(3), Some(at(port).digest()), None));
+    assert_eq!(refused, [true, false]);
+}
+
+#[test]
 fn the_move_of_a_dead_voter_can_be_cancelled() {
     let (mut registry, mut view) = shard(5);
     view.members[2].is_reachable = false;
