@@ -47,6 +47,11 @@ impl Replica {
 
     /// Becomes a new member, with an empty log.
     fn join(&mut self, lineage: Lineage, id: MemberId) {
+        // The record must be stored with the seat: without it, a restart accepts any lineage's table.
+        let members = self.peers.connected().filter(|(_, it)| it.member_in(lineage.id).is_some());
+        for creation in members.filter_map(|(_, it)| it.standing.as_ref()?.details?.creation) {
+            self.seniority.merge(creation, self.now().max(self.clock.moment()));
+        }
         self.incarnation.is_superseded = false;
         let last_write = self.phase.bootstrap().map_or(0, Bootstrap::last_write);
         let node = nodes::join(lineage, id, last_write, &mut self.config);
