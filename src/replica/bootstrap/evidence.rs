@@ -20,6 +20,17 @@ pub fn reachable_voter(view: &View) -> Option<ProcessId> {
     view.acquaintances().find(counts).map(|it| it.process)
 }
 
+/// No link shows what runs at the address of `peer`. A process of that name may have dialled in from
+/// another machine.
+pub fn is_unknown(peer: ProcessId, view: &View) -> bool {
+    let is_elsewhere = |address: u64| {
+        view.registry.current().is_some_and(|it| it.address_digest(peer) != Some(address))
+    };
+    view.peers.get(peer).is_some_and(|it| {
+        it.standing.as_ref().is_none_or(|its| its.address().is_some_and(is_elsewhere))
+    })
+}
+
 /// A voter that has neither reported its lineage nor been found absent. The result of an inquiry
 /// also settles the question if it is among `accepted`.
 pub fn unanswered_voter(view: &View, accepted: &[Presence]) -> Option<ProcessId> {
@@ -27,8 +38,7 @@ pub fn unanswered_voter(view: &View, accepted: &[Presence]) -> Option<ProcessId>
         matches!(presence, Presence::Absent | Presence::Introduced) || accepted.contains(&presence)
     };
     view.config.founders().into_iter().filter(|_| view.config.start.inquires).find(|&voter| {
-        view.peers.get(voter).is_some_and(|peer| peer.standing.is_none())
-            && !view.contacts.presence(voter).is_some_and(is_settled)
+        is_unknown(voter, view) && !view.contacts.presence(voter).is_some_and(is_settled)
     })
 }
 

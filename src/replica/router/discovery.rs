@@ -52,8 +52,14 @@ impl Replica {
         // A link below level 6 cannot announce the operator's command.
         let has_init = bootstrap.is_some_and(|it| it.has_init(view.now));
         let is_urgent = self.hold.is_some() || bootstrap.is_some_and(|it| it.has_majority(&view));
+        // Until the members change, each name has had only one machine.
+        let checks_address = is_urgent || self.registry.table().is_some();
         let asks = self.config.start.inquires && !view.is_leaving;
-        let wanted = self.peers.all().filter(|(_, it)| asks && (has_init || it.standing.is_none()));
+        let wanted = self.peers.all().filter(|&(process, it)| {
+            let is_unknown =
+                it.standing.is_none() || checks_address && evidence::is_unknown(process, &view);
+            asks && (has_init || is_unknown)
+        });
         let wanted: Vec<ProcessId> = wanted.map(|(process, _)| process).collect();
         self.out.inquiries.extend(self.contacts.tick(&wanted, is_urgent, self.clock.last_tick()));
     }
