@@ -11,7 +11,7 @@ use rand::Rng;
 use crate::ids::{ProcessId, Time};
 use crate::replica::membership::View;
 use crate::replica::message::{PeerMessage, Standing};
-use crate::types::introduction::{BootstrapMode, Mandate, Presence};
+use crate::types::lineage::introduction::{BootstrapMode, Mandate, Presence};
 
 use super::evidence;
 use super::forming::{Forming, Progress, Unformed};
@@ -87,6 +87,8 @@ pub struct Bootstrap {
     /// How long the round may take on a fast network.
     round_ms: u64,
     needs_all: bool,
+    /// As this process has last announced it.
+    reaches_voter: bool,
     /// When the designated process was last connected.
     designated_seen: Option<Time>,
     /// When the operator gave `mako-raft init` to this process, and when that lapses.
@@ -111,6 +113,7 @@ impl Bootstrap {
             round_began: view.now,
             round_ms: 0,
             needs_all: config.forms_with_all(),
+            reaches_voter: false,
             designated_seen: None,
             init: None,
             peers_init_end: None,
@@ -128,6 +131,16 @@ impl Bootstrap {
 
     pub fn members_met(&self) -> impl Iterator<Item = ProcessId> + '_ {
         self.members_met.iter().copied()
+    }
+
+    pub fn reaches_voter(&self) -> bool {
+        self.reaches_voter
+    }
+
+    /// Returns whether the peers must be told that a voter has come into reach, or has gone.
+    pub fn look_for_voter(&mut self, view: &View) -> bool {
+        let reaches = evidence::reachable_voter(view).is_some();
+        std::mem::replace(&mut self.reaches_voter, reaches) != reaches
     }
 
     pub fn has_majority(&self, view: &View) -> bool {
@@ -246,7 +259,7 @@ impl Bootstrap {
 
     /// Why this process neither proposes nor helps a bootstrap.
     fn objection(&self, unformed: &Unformed, view: &View) -> Option<Obstacle> {
-        if evidence::reachable_voter(view).is_some() {
+        if evidence::reachable_voter(view).or(evidence::peer_beside_voter(view)).is_some() {
             return Some(Obstacle::Admission);
         }
         if self.knows_of_a_lineage(unformed) {
@@ -367,6 +380,19 @@ mod tests {
                 proposes(&mut bootstrap, &world)
             });
             assert_eq!(outcome, expected, "{presence:?}");
+        }
+    }
+
+    #[test]
+    fn a_peer_that_reaches_a_voter_is_not_outvoted() {
+        let (mut world, mut bootstrap) = two_of_three(|_| {});
+        for reaches_voter in [true, false] {
+            let details = crate::types::lineage::introduction::Details {
+                reaches_voter,
+                ..Default::default()
+            };
+            world.connect(2, Standing { details: Some(details), ..standing(None) });
+            assert_eq!(proposes(&mut bootstrap, &world), !reaches_voter);
         }
     }
 

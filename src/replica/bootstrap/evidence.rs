@@ -20,6 +20,13 @@ pub fn reachable_voter(view: &View) -> Option<ProcessId> {
     view.acquaintances().find(counts).map(|it| it.process)
 }
 
+/// An empty peer that can reach such a voter. Peers never pass this on, so it ends with the voter.
+pub fn peer_beside_voter(view: &View) -> Option<ProcessId> {
+    view.peers.connected().find_map(|(process, peer)| {
+        peer.standing.as_ref()?.details?.reaches_voter.then_some(process)
+    })
+}
+
 /// No link shows what runs at the address of `peer`. A process of that name may have dialled in from
 /// another machine.
 pub fn is_unknown(peer: ProcessId, view: &View) -> bool {

@@ -73,6 +73,7 @@ impl Replica {
             is_active_voter: is_active && self.view().may_vote(),
             is_live: is_active && self.hold.is_none() && (has_leader || self.sees_a_majority()),
             is_on_hold: is_active && self.hold.is_some(),
+            reaches_voter: self.phase.bootstrap().is_some_and(|it| it.reaches_voter()),
             quorum_checks: self.leading.as_ref().map(|leading| leading.quorum_checks()),
             // Until the new seat is on disk, the standing still names the former lineage.
             creation: self.seniority.creation(self.now()).filter(|_| {

@@ -106,6 +106,9 @@ impl Replica {
         let (view, parts) = self.with_view();
         let Some(bootstrap) = parts.phase.bootstrap_mut() else { return };
         let progress = bootstrap.tick(&view, parts.rng);
+        if bootstrap.look_for_voter(&view) {
+            self.announce_standing();
+        }
         self.follow_bootstrap(progress);
         if let Some((survivor, lineage)) = bootstrap::pending_command(&self.view()) {
             self.send_at_most_every(RESTORE_REPEAT_MS, survivor, PeerMessage::Restore(lineage));

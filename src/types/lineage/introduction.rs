@@ -85,6 +85,8 @@ pub struct Details {
     pub is_live: bool,
     /// It has been restored, and is waiting before it leads for the first time.
     pub is_on_hold: bool,
+    /// This empty process can itself reach a voter of a lineage.
+    pub reaches_voter: bool,
     /// On a leader: the election timeouts for which it has kept its quorum in this term.
     pub quorum_checks: Option<u64>,
     /// `None` if an earlier release created the lineage.
@@ -99,7 +101,13 @@ impl Details {
     }
 
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
-        let flags = [self.has_init, self.is_active_voter, self.is_live, self.is_on_hold];
+        let flags = [
+            self.has_init,
+            self.is_active_voter,
+            self.is_live,
+            self.is_on_hold,
+            self.reaches_voter,
+        ];
         out.put_slice(&flags.map(u8::from));
         for number in [self.address, self.quorum_checks] {
             out.put_u8(number.is_some().into());
@@ -126,6 +134,7 @@ impl Details {
             is_active_voter: rest.flag()?,
             is_live: rest.flag()?,
             is_on_hold: rest.flag()?,
+            reaches_voter: rest.flag()?,
             address: number(rest)?,
             quorum_checks: number(rest)?,
             creation: rest.flag()?.then(|| creation(rest)).transpose()?,
