@@ -116,6 +116,12 @@ fn an_adoption_leaves_the_old_state_or_the_adopted_one_whenever_the_adopter_fail
 }
 
 #[test]
+fn a_careless_operator_cannot_split_a_shard_that_can_be_reached() {
+    let situations = all_hold(Profile::Careless, 600..700).situations;
+    assert!(situations.are_all_reached(), "{situations}");
+}
+
+#[test]
 fn the_seeds_that_failed_in_version_0_2_0_pass() {
     all_hold(Profile::Default, 7_000_057..7_000_058);
     all_hold(Profile::Rescue, 7_000_039..7_000_041);

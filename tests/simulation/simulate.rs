@@ -190,6 +190,6 @@ fn describe(figures: &Figures) -> String {
         figures.delivered,
         figures.lost,
         figures.simulated_ms / 1_000,
-        snapshots.join(", ")
+        if figures.situations == Default::default() { snapshots.join(", ") } else { figures.situations.to_string() }
     )
 }

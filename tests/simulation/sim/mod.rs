@@ -7,6 +7,7 @@
 #![allow(dead_code)]
 
 pub mod bridge;
+pub mod careless;
 pub mod condense;
 pub mod describe;
 pub mod disk;

@@ -257,10 +257,12 @@ pub enum Profile {
     Sick,
     /// A database is adopted while a replica is away, and the adopter may fail at any step.
     Adoption,
+    /// An operator changes members, restores, forces and wipes in any order. It has no [`Plan`]: see `careless/`.
+    Careless,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 14] = [
+pub const PROFILES: [(Profile, &str); 15] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -275,6 +277,7 @@ pub const PROFILES: [(Profile, &str); 14] = [
     (Profile::Mixed, "mixed"),
     (Profile::Sick, "sick"),
     (Profile::Adoption, "adoption"),
+    (Profile::Careless, "careless"),
 ];
 
 impl Profile {
@@ -435,7 +438,7 @@ impl Plan {
         }
         let durable = match profile {
             Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
-            Profile::Mixed | Profile::Sick | Profile::Adoption => false,
+            Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),

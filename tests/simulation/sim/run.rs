@@ -2,9 +2,10 @@
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
+use super::careless::{self, Situations};
 use super::invariants::checks::Violation;
 use super::life::Pulse;
-use super::plan::{Plan, Request};
+use super::plan::{Plan, Profile, Request};
 use super::trace::Detail;
 use super::world::World;
 
@@ -54,6 +55,8 @@ pub struct Figures {
     pub member_changes: [u64; 3],
     /// Read barriers that succeeded.
     pub reads: u64,
+    /// What the careless operator has brought about.
+    pub situations: Situations,
 }
 
 impl Figures {
@@ -62,6 +65,7 @@ impl Figures {
         self.ticks += other.ticks;
         self.turns += other.turns;
         self.reads += other.reads;
+        self.situations.add(&other.situations);
         self.lives += other.lives;
         self.accepted += other.accepted;
         self.delivered += other.delivered;
@@ -80,6 +84,9 @@ impl Figures {
 
 /// Runs one seed. A panic of the code under test is a violation like any other.
 pub fn run(request: Request, detail: Detail) -> Outcome {
+    if request.profile == Profile::Careless {
+        return careless::run(request, detail);
+    }
     let mut world = World::new(Plan::new(request), detail);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));
     let violation = match result {
@@ -101,7 +108,7 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     Outcome { request, violation, trace: world.trace.text().to_string(), figures: figures(&world) }
 }
 
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
+pub(super) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
     panic
         .downcast_ref::<String>()
         .cloned()

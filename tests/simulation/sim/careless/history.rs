@@ -1,0 +1,254 @@
+//! What has really happened to each lineage, recorded independently of what the replicas believe.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use mako_raft::ids::{MemberId, ProcessId, RunId};
+use mako_raft::types::members::{MemberRecord, MemberTable};
+
+use super::machine::{lists, machine_at, machine_of, MachineId};
+use super::process::Process;
+use super::situations::{Situation, Situations};
+
+/// A replacement has joined once it has voted under a leader for this long.
+const ARRIVAL_MS: u64 = 1_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    #[default]
+    Automatic,
+    Initialized,
+    Restored,
+    Forced,
+}
+
+#[derive(Default)]
+pub struct LineageHistory {
+    pub origin: Origin,
+    /// The simulated time of its creation. A forced lineage keeps its ancestor's.
+    pub created: u64,
+    /// The same by its creator's wall clock, which a restored lineage reads when it first leads.
+    pub created_unix_ms: u64,
+    /// When a restored lineage first led, from which its age counts. 0 for the others.
+    pub aging_since: u64,
+    pub founders: Vec<RunId>,
+    pub ancestors: Vec<u64>,
+    pub has_led: bool,
+    was_halted: bool,
+    /// The operator has lifted its halt.
+    pub was_resumed: bool,
+    /// A process of an earlier release has created it or led it.
+    pub has_had_earlier_leader: bool,
+    /// The committed logs.
+    pub logs: Vec<Vec<u8>>,
+    /// How many of them came from a backup or an ancestor.
+    pub inherited_logs: usize,
+    /// The tables that it began with or committed.
+    pub tables: Vec<Arc<MemberTable>>,
+    /// The machines that have had a seat in it.
+    pub seated: BTreeMap<MachineId, ProcessId>,
+    /// The members that have run an earlier release, which does not report its address.
+    pub earlier_members: BTreeSet<ProcessId>,
+    /// The voters that it has added or moved.
+    changed: BTreeSet<ProcessId>,
+    /// The machines that have been replaced, with the member id of the replacement.
+    pub replaced: BTreeMap<MachineId, MemberId>,
+}
+
+impl LineageHistory {
+    pub fn table(&self) -> &Arc<MemberTable> {
+        self.tables.last().expect("a lineage begins with a table")
+    }
+
+    /// The voters to which `next` gives a new address. Those that have yet to join a restored or
+    /// forced lineage may move freely, and are left out.
+    pub fn changed_by(&self, next: &MemberTable) -> Vec<ProcessId> {
+        let is_recovering = matches!(self.origin, Origin::Restored | Origin::Forced);
+        let is_changed = |member: &&MemberRecord| {
+            let is_exempt = is_recovering && !self.seated.values().any(|&id| id == member.id);
+            self.table().get(member.id).is_none_or(|it| it.address != member.address && !is_exempt)
+        };
+        next.staying().filter(|it| it.is_voter()).filter(is_changed).map(|it| it.id).collect()
+    }
+
+    fn is_tracked(&self, process: ProcessId) -> bool {
+        self.changed.contains(&process) && !self.earlier_members.contains(&process)
+    }
+
+    /// The voters that were added or moved, and have not joined from their address.
+    pub fn unfinished(&self) -> impl Iterator<Item = &MemberRecord> {
+        let changed = self.table().staying().filter(|it| self.is_tracked(it.id));
+        changed.filter(|member| !self.seated.contains_key(&machine_at(&member.address)))
+    }
+}
+
+pub struct History {
+    lineages: BTreeMap<u64, LineageHistory>,
+    /// Every table that has existed, beginning with that of the original files.
+    tables: Vec<Arc<MemberTable>>,
+    /// When a process last accepted `mako-raft init`.
+    pub last_init: Option<u64>,
+    pub situations: Situations,
+}
+
+impl History {
+    pub fn new(original: Arc<MemberTable>) -> Self {
+        Self {
+            lineages: BTreeMap::new(),
+            tables: vec![original],
+            last_init: None,
+            situations: Default::default(),
+        }
+    }
+
+    pub fn tables(&self) -> &[Arc<MemberTable>] {
+        &self.tables
+    }
+
+    pub fn knows(&self, lineage: u64) -> bool {
+        self.lineages.contains_key(&lineage)
+    }
+
+    pub fn lineage(&self, lineage: u64) -> &LineageHistory {
+        &self.lineages[&lineage]
+    }
+
+    pub fn lineages(&self) -> impl Iterator<Item = &LineageHistory> {
+        self.lineages.values()
+    }
+
+    pub fn of(&self, process: &Process) -> Option<&LineageHistory> {
+        self.lineages.get(&process.lineage?)
+    }
+
+    fn of_mut(&mut self, process: &Process) -> Option<&mut LineageHistory> {
+        self.lineages.get_mut(&process.lineage?)
+    }
+
+    pub fn bootstrapped(&mut self, id: u64, creator: &Process, origin: Origin, now: u64) {
+        if origin == Origin::Initialized {
+            self.situations.count(Situation::Init);
+        }
+        let lineage = LineageHistory {
+            origin,
+            created: now,
+            created_unix_ms: now + creator.clock_offset_ms,
+            founders: creator.founders(),
+            has_had_earlier_leader: creator.is_earlier_release(),
+            ..LineageHistory::default()
+        };
+        self.lineages.insert(id, lineage);
+    }
+
+    pub fn restored(&mut self, id: u64, logs: Vec<Vec<u8>>, now: u64) {
+        let lineage = LineageHistory {
+            origin: Origin::Restored,
+            created: now,
+
+            inherited_logs: logs.len(),
+            logs,
+            ..LineageHistory::default()
+        };
+        self.lineages.insert(id, lineage);
+    }
+
+    /// `survivor` has forced a new cluster, and has not reported the new lineage yet.
+    pub fn forced(&mut self, survivor: &Process) {
+        let parent = self.of(survivor).expect("a survivor is a member");
+        let lineage = LineageHistory {
+            origin: Origin::Forced,
+            created: parent.created,
+            created_unix_ms: parent.created_unix_ms,
+            ancestors: parent.ancestors.iter().copied().chain(survivor.lineage).collect(),
+            has_had_earlier_leader: parent.has_had_earlier_leader,
+            logs: parent.logs[..survivor.received].to_vec(),
+            inherited_logs: survivor.received,
+            ..LineageHistory::default()
+        };
+        let (_, id) = survivor.replica.status().lineage.expect("it has a new lineage");
+        self.lineages.insert(id, lineage);
+        self.situations.count(Situation::ForcedCluster);
+    }
+
+    pub fn joined(&mut self, lineage: u64, machine: MachineId, process: &Process) {
+        let lineage = self.lineages.get_mut(&lineage).expect("its creation was recorded");
+        lineage.seated.insert(machine, process.id);
+        if process.is_earlier_release() {
+            lineage.earlier_members.insert(process.id);
+        }
+        let is_founder = lineage.founders.contains(&process.run);
+        if !lineage.has_led || is_founder {
+            lineage.tables.push(process.table.clone());
+            lineage.tables.sort_by_key(|table| table.version);
+        }
+    }
+
+    pub fn elected(&mut self, leader: &Process, has_rival: bool, now: u64) {
+        let lineage = self.of_mut(leader).expect("a leader is a member");
+        lineage.has_had_earlier_leader |= leader.is_earlier_release();
+        if std::mem::replace(&mut lineage.has_led, true) {
+            return;
+        }
+        if lineage.origin == Origin::Restored {
+            lineage.created_unix_ms = now + leader.clock_offset_ms;
+            lineage.aging_since = now;
+            self.situations.count(Situation::RestoredLeader);
+        }
+        if has_rival {
+            self.situations.count(Situation::TwoLeaders);
+        }
+    }
+
+    /// A table belongs to the lineage of the first process that uses it.
+    pub fn adopted(&mut self, process: &Process, table: &Arc<MemberTable>) {
+        if self.tables.contains(table) {
+            return;
+        }
+        self.tables.push(table.clone());
+        let Some(lineage) = self.of_mut(process) else { return };
+        // A forced lineage also commits the changes that its ancestor had only proposed.
+        let is_own = table.owner() == process.lineage.map(|id| id as u32);
+        if is_own && table.version.epoch == lineage.table().version.epoch {
+            lineage.changed.extend(lineage.changed_by(table));
+        }
+        lineage.replaced.retain(|&machine, _| !lists(table, machine));
+        lineage.tables.push(table.clone());
+    }
+
+    /// Returns whether this is the first delivery of the log.
+    pub fn delivered(&mut self, lineage: u64, position: usize, log: Vec<u8>) -> bool {
+        let logs = &mut self.lineages.get_mut(&lineage).expect("a known lineage").logs;
+        let is_new = position == logs.len();
+        if is_new {
+            logs.push(log);
+        }
+        is_new
+    }
+
+    pub fn resumed(&mut self, process: &Process) {
+        self.of_mut(process).expect("a halted process is a member").was_resumed = true;
+        self.situations.count(Situation::LiftedHalt);
+    }
+
+    /// Notes a halt, and the machines that `process` has replaced once it votes.
+    pub fn observe(&mut self, machine: MachineId, process: &Process, now: u64) {
+        let (Some(lineage), Some(member)) = (self.of_mut(process), process.status.member) else {
+            return;
+        };
+        let has_moved = lineage.is_tracked(process.id)
+            && machine_of(lineage.table(), process.id) == Some(machine)
+            && process.table == *lineage.table();
+        // The leader takes a few round trips to commit the arrival.
+        let has_joined = process.serving_since.is_some_and(|since| now - since >= ARRIVAL_MS);
+        if has_moved && has_joined {
+            for (&old, &id) in &lineage.seated {
+                if id == process.id && old != machine {
+                    lineage.replaced.entry(old).or_insert(member);
+                }
+            }
+        }
+        if process.status.role == "halted" && !std::mem::replace(&mut lineage.was_halted, true) {
+            self.situations.count(Situation::Halt);
+        }
+    }
+}
