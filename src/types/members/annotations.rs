@@ -56,6 +56,11 @@ impl MemberTable {
         self.placement(process) == Some(Placement::Moving)
     }
 
+    /// An update of the member `name` to `address` would cancel its move.
+    pub fn is_moving_from(&self, name: &str, address: &super::Address) -> bool {
+        self.named(name).and_then(|it| self.move_source(it.id)) == Some(address.digest() as u32)
+    }
+
     pub(crate) fn set_placement(&mut self, process: ProcessId, placement: Option<Placement>) {
         if let Some(key) = self.get(process).map(placement_key) {
             self.annotate(&key, placement.map(|placement| placement as u32));

@@ -87,7 +87,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         let name = socket.replica.process();
         return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
     }
-    let is_unchanged = change.is_done(&current_table(&replicas, &before));
+    let former = current_table(&replicas, &before);
     // The removal of a mistyped name must not succeed, but that of a former member may be repeated.
     let written = members::written_in(&options.shard.files).map_err(|error| error.to_string())?;
     if !matches!(change, MemberChange::Add(..)) && written.named(change.name()).is_none() {
@@ -124,7 +124,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         || "the output of mako-raft member list --yaml".to_owned(),
         |path| path.display().to_string(),
     );
-    let mut text = report(&request.change, is_unchanged, &file, &after);
+    let mut text = report(&request.change, &former, &file, &after);
     let voters = table.staying().filter(|member| member.is_voter()).count();
     if voters % 2 == 0 && !matches!(request.change, MemberChange::Update(..)) {
         let fewer = voters - 1;
@@ -140,12 +140,15 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
 }
 
 /// What was done, and the operator's next step.
-fn report(change: &MemberChange, is_unchanged: bool, file: &str, status: &Value) -> String {
-    let name = change.name();
+fn report(change: &MemberChange, former: &MemberTable, file: &str, status: &Value) -> String {
+    let (name, is_unchanged) = (change.name(), change.is_done(former));
     let is_running = status["process"] == name || is_listed(status, "connected", name);
     let text = match change {
         MemberChange::Add(_, address) | MemberChange::Update(_, address) if is_unchanged => {
             format!("{name} is already a member at {address}.")
+        }
+        MemberChange::Update(_, address) if former.is_moving_from(name, address) => {
+            format!("Cancelled the move of {name}, which stays at {address}.")
         }
         MemberChange::Add(_, address) => {
             format!("Added {name} at {address}. Start it there with {file}.")
