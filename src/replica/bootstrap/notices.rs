@@ -20,9 +20,12 @@ pub fn exists(lineage: u64) -> String {
 pub fn init_refusal(bootstrap: &Bootstrap, view: &View) -> Option<String> {
     Some(match bootstrap.obstacle(view) {
         Obstacle::Admission => format!(
-            "the shard exists already: this process has met {}. If that shard is gone for good, \
+            "the shard exists already: {} belongs to it. If that shard is gone for good, \
              start all voters without data and repeat the command",
-            bootstrap.members_met().next().map_or("a member".to_owned(), |it| it.to_string())
+            bootstrap
+                .members_met()
+                .next()
+                .map_or("a running process".to_owned(), |it| it.to_string())
         ),
         Obstacle::Survivor(survivor) => {
             format!("raft.restore names {survivor} as the survivor; remove the setting first")

@@ -107,7 +107,10 @@ impl Replica {
         let Some(bootstrap) = parts.phase.bootstrap_mut() else { return };
         let progress = bootstrap.tick(&view, parts.rng);
         if bootstrap.look_for_voter(&view) {
-            self.announce_standing();
+            let me = self.config.me;
+            for peer in bootstrap::unformed(&self.view()).into_keys().filter(|&peer| peer != me) {
+                self.send(peer, PeerMessage::Standing(self.standing()));
+            }
         }
         self.follow_bootstrap(progress);
         if let Some((survivor, lineage)) = bootstrap::pending_command(&self.view()) {

@@ -156,6 +156,10 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
         view.shard.config.founders().into_iter().filter(|process| !unformed.contains_key(process)),
     );
     match bootstrap.obstacle(&view.shard) {
+        Obstacle::Admission if bootstrap.members_met().next().is_none() => format!(
+            "waiting to be admitted: the shard exists, but this process has no link to it; check \
+             the network, and that its files are current ({here} and empty)"
+        ),
         Obstacle::Admission => format!(
             "waiting to be admitted: the shard of {} has not admitted this process; if it \
              has no leader, its log messages say which processes to start",

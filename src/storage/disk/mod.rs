@@ -62,7 +62,7 @@ pub use directory::presence::Presence;
 pub use crate::compat::storage::PartReader;
 
 /// Length of a segment of the durable log. 64 MiB is long enough that starting one is rare, and short enough to prepare ahead.
-/// The log is cut by whole segments, so a short log gets shorter ones.
+/// The log is compacted by whole segments, so a short log gets shorter ones.
 pub fn segment_bytes(log_disk_bytes: u64) -> u64 {
     const MIB: u64 = 1 << 20;
     (log_disk_bytes / 8 / MIB).clamp(1, 64) * MIB
