@@ -132,6 +132,11 @@ fn a_database_is_not_clean_after_the_first_fragments_of_an_early_log_are_lost() 
     all_hold(Profile::Rescue, 20_078..20_079);
 }
 
+#[test]
+fn a_new_member_that_is_moved_just_before_its_promotion_keeps_its_seat() {
+    all_hold(Profile::Members, 8_000_180..8_000_181);
+}
+
 fn transcripts() -> Vec<std::path::PathBuf> {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/transcripts");
     let mut paths: Vec<_> =

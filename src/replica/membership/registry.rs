@@ -266,7 +266,8 @@ fn annotated(
     view: &LeaderView,
 ) -> MemberTable {
     if let Some(id) = next.named(change.name()).map(|member| member.id) {
-        let seated = view.members.iter().find(|it| it.process == id && it.seat.is_some());
+        // A learner counts too: it may be promoted before this table commits, and must not be fenced.
+        let seated = view.members.iter().find(|it| it.process == id && it.is_configured);
         let is_joining = table.placement(id) == Some(Placement::Added) && seated.is_none();
         match change {
             MemberChange::Remove(_) => {}
