@@ -1,0 +1,93 @@
+//! Partitions with disjoint voters are separate Raft groups, and one learner can follow them all.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use mako_raft::{config, Error, Shard};
+
+use crate::fixture::{eventually, shut_down, Layout, Lists, Replica};
+use crate::golden::exchange;
+use crate::harness::SOON;
+
+/// `a` is the voter of partition 0, and `b` that of partition 1.
+fn start(layout: &Layout, name: &str) -> Replica {
+    let (host, place) = (&layout.host, layout.directory.path().join(name));
+    let place = place.display();
+    let text = format!(
+        "site:\n  server:\n    - [\"a0:7001\", \"l0:7003\"]\n    - [\"b1:7002\", \"l1:7004\"]\n\
+         process: {{ a0: a, b1: b, l0: learner, l1: learner }}\n\
+         host: {{ a: {host}, b: {host}, learner: {host} }}\n\
+         raft: {{ data_dir: {place}, control_socket: {place}.sock, log_disk_bytes: 1MiB }}\n"
+    );
+    let file = format!("{place}.yml");
+    std::fs::write(&file, text).unwrap();
+    let (configuration, host) = (config::from_files(&[file], name), Arc::<Lists>::default());
+    Replica { shard: Shard::start(configuration.unwrap(), host.clone()).unwrap(), host }
+}
+
+fn logs(partition: u32, numbers: Range<u32>) -> Vec<String> {
+    numbers.map(|number| format!("{partition}-{number}")).collect()
+}
+
+fn write(voters: &[Replica; 2], numbers: Range<u32>) {
+    for (partition, voter) in (0..).zip(voters) {
+        voter.wait_until_leading();
+        for log in logs(partition, numbers.clone()) {
+            voter.write(partition, &log).unwrap();
+        }
+    }
+}
+
+fn wait_for_logs(learner: &Replica, count: u32) {
+    for (partition, list) in (0..).zip(&learner.host.lists) {
+        eventually(|| {
+            let list = list.lock().clone();
+            (list == logs(partition, 0..count)).then_some(()).ok_or(list)
+        });
+    }
+}
+
+#[test]
+fn a_learner_follows_two_groups_and_resumes_both_from_its_disk() {
+    let layout = Layout::new();
+    let voters = ["a", "b"].map(|name| start(&layout, name));
+    let learner = start(&layout, "learner");
+    write(&voters, 0..10);
+    wait_for_logs(&learner, 10);
+    assert!(matches!(voters[0].write(1, "foreign"), Err(Error::Invalid(_))));
+    assert!(matches!(learner.shard.read_barrier(SOON).wait(), Err(Error::Invalid(_))));
+
+    drop(learner);
+    write(&voters, 10..15);
+    let learner = start(&layout, "learner");
+    write(&voters, 15..20);
+    wait_for_logs(&learner, 20);
+
+    let (_, text) = exchange(&layout.directory.path().join("learner.sock"), "GET /text", "");
+    let text = String::from_utf8(text).unwrap();
+    for (number, voter) in [(0, "a"), (1, "b")] {
+        let line = |start: String| text.lines().find(|it| it.starts_with(&start)).expect(&text);
+        let group = line(format!("group {number}: role learner,"));
+        assert!(group.contains(&format!("voters [{voter}], learners [learner]")), "{text}");
+        let partition = line(format!("partition {number}: role learner,"));
+        assert!(
+            partition.contains(&format!("leader {voter}, submitted 0, committed 20")),
+            "{text}"
+        );
+        let refusal = learner.write(number, "refused").unwrap_err();
+        assert!(matches!(refusal, Error::NotLeader { leader: Some(name) } if name == voter));
+    }
+    assert_eq!(text.matches("\nsnapshot: state clean").count(), 2, "{text}");
+
+    // Without the voters, the logs can only come from its disk. It may not have stored that the
+    // last ones are committed.
+    drop(learner);
+    shut_down(voters.iter().map(|voter| &voter.shard));
+    let learner = start(&layout, "learner");
+    for (partition, list) in (0..).zip(&learner.host.lists) {
+        eventually(|| {
+            let list = list.lock().clone();
+            list.starts_with(&logs(partition, 0..5)).then_some(()).ok_or(list)
+        });
+    }
+}
