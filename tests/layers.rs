@@ -14,7 +14,10 @@ const LAYERS: [(&str, &[&str]); 13] = [
     ("config", &["types", "compat"]),
     ("replica", &["types", "storage", "compat"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
-    ("shard", &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config"]),
+    (
+        "shard",
+        &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config", "compat"],
+    ),
     ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard", "compat"]),
     ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),
     // Deprecated aliases. The folders above import them only to re-export them at their old paths.

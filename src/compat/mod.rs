@@ -5,6 +5,7 @@
 //!
 //! - `config.rs`: `config::settings::Grouping`
 //! - `status_endpoint.rs`: `helper::status_endpoint`
+//! - `member_commands.rs`: `helper::status::member_commands`
 //! - `ffi.rs`, `replica.rs`, `storage.rs`: public internal items that have been renamed or moved
 //!
 //! Deprecated fields and methods are with their types: `Settings::grouping`,
@@ -19,6 +20,7 @@
 
 pub mod config;
 pub mod ffi;
+pub mod member_commands;
 pub mod replica;
 pub mod status_endpoint;
 pub mod storage;

@@ -20,6 +20,8 @@ use crate::types::members::MemberTable;
 pub use super::flow::{FlowLimit, FlowStatus};
 use crate::types::read::ReadError;
 use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
+use crate::types::status::words;
+pub use crate::types::status::Role;
 
 pub use crate::types::durable::Write;
 
@@ -279,30 +281,26 @@ pub enum WaitsFor {
     Shutdown,
 }
 
-impl fmt::Display for WaitsFor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Nothing => "nothing",
-            Self::MajorityToForm => "a majority to form",
-            Self::AllVoters => "all voters",
-            Self::Survivor => "the survivor",
-            Self::Admission => "admission",
-            Self::Majority => "a majority of the members",
-            Self::Election => "an election",
-            Self::Replay => "the replay of its log",
-            Self::HandOver => "the hand-over",
-            Self::Disk => "its disk",
-            Self::Callbacks => "its callbacks",
-            Self::SlowMember => "a slow member",
-            Self::NeededMember => "a member that a majority needs",
-            Self::Promotion => "promotion",
-            Self::Database => "a complete database",
-            Self::HostState => "its host, which loads a database",
-            Self::Restart => "a restart",
-            Self::Shutdown => "its shutdown",
-        })
-    }
-}
+words!(WaitsFor {
+    Nothing => "nothing",
+    MajorityToForm => "a majority to form",
+    AllVoters => "all voters",
+    Survivor => "the survivor",
+    Admission => "admission",
+    Majority => "a majority of the members",
+    Election => "an election",
+    Replay => "the replay of its log",
+    HandOver => "the hand-over",
+    Disk => "its disk",
+    Callbacks => "its callbacks",
+    SlowMember => "a slow member",
+    NeededMember => "a member that a majority needs",
+    Promotion => "promotion",
+    Database => "a complete database",
+    HostState => "its host, which loads a database",
+    Restart => "a restart",
+    Shutdown => "its shutdown",
+});
 
 /// Another process, as far as this one knows.
 #[derive(Debug, Clone)]
@@ -330,8 +328,9 @@ pub struct PeerView {
 /// A moment's view, for counters and the status line.
 #[derive(Debug, Clone, Default)]
 pub struct Status {
-    /// "unformed", "learner", "follower", "candidate", "leader", "suspended", "witness", "superseded", "removed", "replaced",
-    /// "halted" or "stopped".
+    /// What the replica does in its shard.
+    pub role_kind: Role,
+    /// The word for `role_kind`.
     pub role: &'static str,
     /// Current term.
     pub term: Term,

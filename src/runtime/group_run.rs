@@ -85,7 +85,7 @@ impl GroupRun {
     pub(super) fn restore_alone(&mut self) -> Result<(), NotRestored> {
         self.replica.restore_alone().or_else(|reason| {
             let status = self.replica.status();
-            let is_out = status.leaving || status.role == "superseded";
+            let is_out = status.leaving || status.role_kind == crate::replica::output::Role::Superseded;
             // Of the members: a process that came back with nothing is in reach, and none of them.
             let serves = status.leader.is_some() || self.replica.sees_a_majority();
             let is_done = status.restored && !is_out && serves;

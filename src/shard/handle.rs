@@ -17,7 +17,7 @@ use super::receipts::Receipts;
 use super::status::{self, endpoint::StatusEndpoint};
 use super::{host, run_id, unanswered};
 use super::{Applied, DatabaseState, Error, Host, Instance, MemberChange, MemberTable};
-use super::{Pending, Prepared};
+use super::{Pending, Prepared, Role};
 
 /// If the drain has used up the patience of a shutdown, the threads still get this long to end.
 const JOIN_PATIENCE_MIN: Duration = Duration::from_secs(2);
@@ -30,6 +30,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub struct Status {
     /// The word that `mako-raft status` shows, such as `leader`, `follower` or `learner`.
     pub role: &'static str,
+    /// The same as an enum.
+    pub role_kind: Role,
     /// The name of the leader, if it is known.
     pub leader: Option<String>,
     /// The current Raft term.
@@ -233,6 +235,7 @@ impl Shard {
         let names = |processes: &[ProcessId]| processes.iter().map(|&it| self.name(it)).collect();
         Ok(Status {
             role: status.role,
+            role_kind: status.role_kind,
             leader: status.leader.map(|leader| self.name(leader)),
             term: status.term.0,
             commit_index: status.commit.0,

@@ -4,7 +4,7 @@
 //! - `host.rs`: the trait that the host implements
 //! - `pending.rs`, `receipts.rs`: results that arrive later
 //! - `instance.rs`: what a running replica consists of, and how it starts
-//! - `commands.rs`: the commands that both the host and the control socket can give
+//! - `commands/`: the commands of the host and the operator
 //! - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
 //! - `live_configuration.rs`: the configuration as membership changes leave it
 //! - `status/`, `backup.rs`: the status endpoint and the control socket
@@ -12,7 +12,8 @@
 mod backup;
 #[doc(hidden)]
 pub mod certificates;
-mod commands;
+#[doc(hidden)]
+pub mod commands;
 mod error;
 mod handle;
 mod host;
@@ -29,6 +30,7 @@ mod usable_memory;
 
 pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
 pub use crate::types::snapshot::{DatabaseState, OnStepDown};
+pub use crate::types::status::Role;
 pub use error::Error;
 pub use handle::{Shard, Status};
 pub use host::{Execution, Host, Log};

@@ -11,6 +11,7 @@
 //! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
 //! - [`read`]: the messages and errors of the read barrier
 //! - [`assessment`]: which voters the shard can count on, and what it survives
+//! - [`status`]: roles, and the words of the status
 //! - [`backup`]: what a replica offers to a backup
 //! - [`histogram`]: how long things took
 //! - `names.rs`: the names by which messages call processes
@@ -35,6 +36,7 @@ pub mod read;
 pub(crate) mod reader;
 pub(crate) mod repeats;
 pub mod snapshot;
+pub mod status;
 pub mod tls;
 // Hidden: only the runtime, the simulator and the tools encode messages.
 #[doc(hidden)]

@@ -1,7 +1,8 @@
 //! The TLS settings, and what is reported about the certificates in use.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
+
+use crate::types::status::words;
 
 /// Stands for the process name in the path of a TLS file.
 pub const PROCESS_PLACEHOLDER: &str = "{process}";
@@ -18,15 +19,11 @@ pub enum TlsMode {
     Required,
 }
 
-impl fmt::Display for TlsMode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Off => "off",
-            Self::Optional => "optional",
-            Self::Required => "required",
-        })
-    }
-}
+words!(TlsMode {
+    Off => "off",
+    Optional => "optional",
+    Required => "required",
+});
 
 /// Whether the status port uses TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::{io, thread};
 use mako_raft::config::members::parse_address;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::Builder;
-use mako_raft::shard::MemberChange;
+use mako_raft::shard::{MemberChange, Role};
 use mako_raft::{Error, Execution, Shard};
 
 use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, Replica, NAMES};
@@ -65,10 +65,10 @@ fn expose_founder(layout: &Layout) {
     });
 }
 
-fn wait_for_role(shard: &Shard, role: &str) {
+fn wait_for_role(shard: &Shard, role: Role) {
     eventually(|| {
         let status = shard.status().unwrap();
-        (status.role == role).then_some(()).ok_or(status)
+        (status.role_kind == role).then_some(()).ok_or(status)
     });
 }
 
@@ -81,7 +81,7 @@ fn a_wiped_founder_halts_when_the_real_leader_reaches_it() {
     eventually(|| a.write(0, "accidental"));
 
     expose_founder(&layout);
-    wait_for_role(&a.shard, "halted");
+    wait_for_role(&a.shard, Role::Halted);
     assert!(a.write(0, "refused").is_err());
     assert!(matches!(a.shard.read_barrier(SOON / 100).wait(), Err(Error::Unavailable(_))));
     assert_eq!(b.read(0), ["real"]);
@@ -89,7 +89,7 @@ fn a_wiped_founder_halts_when_the_real_leader_reaches_it() {
     shut_down([&b.shard, &c.shard]);
     drop(a);
     let a = start(&hidden);
-    wait_for_role(&a.shard, "halted");
+    wait_for_role(&a.shard, Role::Halted);
     eventually(|| a.shard.resume());
     eventually(|| a.write(0, "resumed"));
     assert_eq!(a.read(0), ["accidental", "resumed"]);

@@ -1,11 +1,11 @@
 //! The window of one peer, which entries and snapshots share.
 
 use std::collections::VecDeque;
-use std::fmt;
 
 use super::delivery_rate::{DeliveryRate, Departure};
 use crate::ids::{LogIndex, PartitionId, Time};
 use crate::types::message::Credit;
+use crate::types::status::words;
 
 /// The window holds what is delivered in this many round trips: one covers the path, one the
 /// follower's disk, and one lets the rate grow.
@@ -47,16 +47,12 @@ impl FlowLimit {
         [Self::Nothing, Self::Network, Self::FollowerDisk, Self::FollowerCallbacks];
 }
 
-impl fmt::Display for FlowLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Nothing => "nothing",
-            Self::Network => "network",
-            Self::FollowerDisk => "follower_disk",
-            Self::FollowerCallbacks => "follower_callbacks",
-        })
-    }
-}
+words!(FlowLimit {
+    Nothing => "nothing",
+    Network => "network",
+    FollowerDisk => "follower_disk",
+    FollowerCallbacks => "follower_callbacks",
+});
 
 /// The flow to one peer, for the operator.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -38,7 +38,7 @@ use super::membership::registry::Registry;
 use super::membership::{Exclusion, View};
 use super::message::{PeerMessage, Standing};
 use super::node::Node;
-use super::output::{Event, Outputs, PeerView, Severity, Status, WaitsFor};
+use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
 use super::phase::Phase;
 use super::reads::Barriers;
 use super::replication::{reports, Reporter};
@@ -176,6 +176,11 @@ impl Replica {
     /// The current state, for the operator.
     pub fn status(&self) -> Status {
         status::report(&self.status_view())
+    }
+
+    /// The role in [`Replica::status`]. This does not allocate.
+    pub fn role(&self) -> Role {
+        status::role(&self.phase, self.exclusion(), &self.gate, self.has_database())
     }
 
     /// What keeps this replica from serving, if anything.

@@ -12,7 +12,7 @@ mod stalls;
 mod view;
 mod waits;
 
-pub(super) use report::{peers, report};
+pub(super) use report::{peers, report, role};
 pub(super) use view::View;
 pub(super) use waits::advice;
 pub(super) use waits::{waits_for, WaitLog};

@@ -7,8 +7,9 @@ use crate::replica::bootstrap::evidence;
 use crate::replica::membership::peers::Peer;
 use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
-use crate::replica::output::{PeerView, Status};
+use crate::replica::output::{PeerView, Role, Status};
 use crate::replica::phase::Phase;
+use crate::replica::submission_gate::Leadership;
 use crate::replica::{membership, snapshot};
 
 use super::stalls;
@@ -20,9 +21,11 @@ pub fn report(view: &View) -> Status {
     let (snapshot, transfer) =
         snapshot::report(view.snapshots, view.history.spilled_bytes(), &view.snapshot_view);
     let assessment = followers.map(|it| it.assessment());
+    let role = role(view.phase, shard.exclusion, view.gate, shard.has_database);
     let mut status = Status {
         election_ms: shard.election_ms,
-        role: role(view),
+        role_kind: role,
+        role: role.as_str(),
         delivered: view.dispatcher.streams().delivered_index(),
         lost_accepted: view.snapshots.database.has_lost_logs(),
         waits_for: waits_for(view),
@@ -48,23 +51,28 @@ pub fn report(view: &View) -> Status {
     status
 }
 
-fn role(view: &View) -> &'static str {
-    let node = match view.phase {
-        _ if view.shard.is_removed() => return "removed",
-        Phase::Stopped => return "stopped",
-        _ if view.shard.exclusion == Some(Exclusion::Replaced) => return "replaced",
-        Phase::Bootstrapping(_) => return "unformed",
+pub fn role(
+    phase: &Phase,
+    exclusion: Option<Exclusion>,
+    gate: &Leadership,
+    has_database: bool,
+) -> Role {
+    let node = match phase {
+        _ if exclusion == Some(Exclusion::Removed) => return Role::Removed,
+        Phase::Stopped => return Role::Stopped,
+        _ if exclusion == Some(Exclusion::Replaced) => return Role::Replaced,
+        Phase::Bootstrapping(_) => return Role::Unformed,
         Phase::Member(node) => node,
     };
     match node.role() {
-        _ if view.shard.exclusion == Some(Exclusion::Superseded) => "superseded",
-        _ if view.shard.exclusion == Some(Exclusion::Halted) => "halted",
-        StateRole::Leader => "leader",
-        _ if view.gate.is_suspended() => "suspended",
-        StateRole::Candidate | StateRole::PreCandidate => "candidate",
-        StateRole::Follower if !node.is_voter() => "learner",
-        StateRole::Follower if !view.shard.has_database => "witness",
-        StateRole::Follower => "follower",
+        _ if exclusion == Some(Exclusion::Superseded) => Role::Superseded,
+        _ if exclusion == Some(Exclusion::Halted) => Role::Halted,
+        StateRole::Leader => Role::Leader,
+        _ if gate.is_suspended() => Role::Suspended,
+        StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
+        StateRole::Follower if !node.is_voter() => Role::Learner,
+        StateRole::Follower if !has_database => Role::Witness,
+        StateRole::Follower => Role::Follower,
     }
 }
 

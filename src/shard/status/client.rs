@@ -81,7 +81,7 @@ impl Client {
 
     /// Whether it came over the control socket.
     pub fn is_operator(&self) -> bool {
-        self.connection.may_order()
+        self.connection.may_command()
     }
 
     /// Whether it has its whole answer, and only has to close the connection.
@@ -166,7 +166,7 @@ impl Client {
                 Some(count) => heard.extend_from_slice(&bytes[..count]),
             }
         }
-        let asked = request::read(heard, self.has_ended, self.connection.may_order());
+        let asked = request::read(heard, self.has_ended, self.connection.may_command());
         let is_late = self.asks_until().is_some_and(|until| until <= Instant::now());
         Ok(asked.or_else(|| self.unasked().filter(|_| is_late)))
     }

@@ -1,4 +1,4 @@
-//! Where clients come from: the status port, or the control socket, whose clients may give orders.
+//! Where clients come from: the status port, or the control socket, whose clients may give commands.
 
 mod https;
 
@@ -53,7 +53,7 @@ pub(super) enum Connection {
 
 impl Connection {
     /// It belongs to the user that this process runs as.
-    pub fn may_order(&self) -> bool {
+    pub fn may_command(&self) -> bool {
         matches!(self, Self::Control(_))
     }
 

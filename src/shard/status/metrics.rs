@@ -4,6 +4,7 @@ use std::fmt::{Display, Write as _};
 
 use crate::runtime::{PartitionCounters, Port};
 use crate::types::histogram::Durations;
+use crate::types::status::Role;
 
 use super::moment::Moment;
 use super::page::Page;
@@ -217,7 +218,11 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
         "1 if another live lineage can be reached.",
         status.rival.is_some().into(),
     );
-    one("halted", "1 if this replica's lineage has been halted.", (status.role == "halted").into());
+    one(
+        "halted",
+        "1 if this replica's lineage has been halted.",
+        (status.role_kind == Role::Halted).into(),
+    );
     one(
         "refused_messages_total",
         "Messages that no peer of this library sends.",

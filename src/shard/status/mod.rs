@@ -1,7 +1,7 @@
 //! The status endpoint: whoever connects is told how this process and its shard are.
 //!
 //! It speaks HTTP ([`request`], `page.rs`), and gives plain text to `nc`. `endpoint.rs` has the thread and `client.rs` a client;
-//! each page is a file of its own. Orders are taken at the control socket only (`orders.rs`). It is a convenience: where it can't
+//! each page is a file of its own. Only the control socket accepts commands. It is a convenience: where it can't
 //! be opened the library goes on without it.
 
 pub mod assessment;
@@ -14,10 +14,8 @@ mod history;
 pub mod identity;
 mod json;
 mod links;
-pub mod member_commands;
 mod metrics;
 mod moment;
-mod orders;
 mod overview;
 mod page;
 pub mod request;
@@ -25,6 +23,7 @@ pub(super) mod snapshot;
 pub(crate) mod text;
 mod tls;
 
+pub use crate::compat::member_commands;
 pub use snapshot::{human_age, human_size};
 
 use std::net::SocketAddr;
@@ -35,7 +34,7 @@ use crate::transport::{listen, own_addresses};
 use crate::types::tls::StatusTls;
 
 use super::backup::Backups;
-use super::Instance;
+use super::{commands, Instance};
 pub use client::Protocol;
 pub use connection::Https;
 use control_socket::{location, ControlSocket};
@@ -181,13 +180,8 @@ impl Informant for Pages {
             Asked::Text => return text().into_bytes(),
             Asked::Wrong(status) => return Page::text(status, "").into_bytes(false),
             Asked::Order(path) => {
-                if let Some(rest) = path.strip_prefix(member_commands::PREFIX) {
-                    return member_commands::answer(rest, &self.instance).into_bytes(false);
-                }
-                return match path.strip_prefix("/backup/") {
-                    Some(request) => orders::binary(self.backups.answer(request, runtime)),
-                    None => orders::obey(&path, &self.instance).into_bytes(false),
-                };
+                let reply = commands::execute(&path, &self.instance, &mut self.backups);
+                return page::command_response(reply);
             }
             Asked::Page { path, is_head } => (path, is_head),
         };

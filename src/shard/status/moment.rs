@@ -6,6 +6,7 @@ use crate::replica::output::{PeerView, Status, WaitsFor};
 use crate::runtime::{NoAnswer, Runtime};
 use crate::transport::TransportCounters;
 use crate::types::assessment::Assessment;
+use crate::types::status::Role;
 
 use super::snapshot::SnapshotReport;
 
@@ -80,8 +81,10 @@ impl<'a> Moment<'a> {
         })?;
         match status.waits_for {
             // A restart would not help a halted or restored process, and in memory would lose its data.
-            WaitsFor::Restart if status.role != "superseded" => Ok(status),
-            _ if status.role == "replaced" => Err(status.advice.clone().unwrap_or_default()),
+            WaitsFor::Restart if status.role_kind != Role::Superseded => Ok(status),
+            _ if status.role_kind == Role::Replaced => {
+                Err(status.advice.clone().unwrap_or_default())
+            }
             WaitsFor::Restart | WaitsFor::Shutdown => Err(waits(status)),
             _ => Ok(status),
         }

@@ -1,5 +1,7 @@
 //! An answer in HTTP.
 
+use crate::shard::commands::Reply;
+
 /// The kind of a page for a browser.
 pub(super) const HTML: &str = "text/html; charset=utf-8";
 /// What such a page may do: nothing but ask for itself.
@@ -44,4 +46,26 @@ impl Page {
         let body = if is_head { "" } else { &body };
         [head.as_bytes(), body.as_bytes()].concat()
     }
+}
+
+/// The HTTP response to a command.
+pub(super) fn command_response(reply: Reply) -> Vec<u8> {
+    let (status, text) = match reply {
+        Reply::Data(body) => {
+            let head = format!(
+                "HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {}\r\n\
+                 Connection: close\r\n\r\n",
+                body.len()
+            );
+            return [head.as_bytes(), &body].concat();
+        }
+        Reply::Done => (200, "done".to_owned()),
+        Reply::Pending(text) => (202, text),
+        Reply::Malformed(text) => (400, text),
+        Reply::NotFound(text) => (404, text),
+        Reply::Refused(text) => (409, text),
+        Reply::Unavailable(text) => (503, text),
+        Reply::Unfinished(text) => (504, text),
+    };
+    Page::text(status, text + "\n").into_bytes(false)
 }

@@ -20,18 +20,18 @@ pub enum Asked {
         /// `HEAD`.
         is_head: bool,
     },
-    /// An order, by its path.
+    /// A command, by its path.
     Order(String),
     /// HTTP that can't be answered otherwise than with this status.
     Wrong(u16),
 }
 
-/// `None`: more of the request may come. `has_ended`: nothing more will. `may_order`: this client may `POST`.
-pub(super) fn read(heard: &[u8], has_ended: bool, may_order: bool) -> Option<Asked> {
+/// `None`: more of the request may come. `has_ended`: nothing more will. `may_command`: this client may `POST`.
+pub(super) fn read(heard: &[u8], has_ended: bool, may_command: bool) -> Option<Asked> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = Request::new(&mut headers);
     match request.parse(heard) {
-        Ok(Status::Complete(_)) => Some(page(&request, may_order)),
+        Ok(Status::Complete(_)) => Some(page(&request, may_command)),
         Ok(Status::Partial) if has_ended && is_http(heard) => Some(Asked::Wrong(400)),
         Ok(Status::Partial) if has_ended => Some(Asked::Text),
         Ok(Status::Partial) if heard.len() >= REQUEST_BYTES_MAX => Some(Asked::Wrong(431)),
@@ -63,12 +63,12 @@ fn path_of(target: &str) -> &str {
     }
 }
 
-fn page(request: &Request<'_, '_>, may_order: bool) -> Asked {
+fn page(request: &Request<'_, '_>, may_command: bool) -> Asked {
     let path = path_of(request.path.unwrap_or_default()).to_owned();
     match request.method {
         Some("GET") => Asked::Page { path, is_head: false },
         Some("HEAD") => Asked::Page { path, is_head: true },
-        Some("POST") if may_order => Asked::Order(path),
+        Some("POST") if may_command => Asked::Order(path),
         _ => Asked::Wrong(405),
     }
 }
@@ -107,10 +107,10 @@ mod tests {
     }
 
     #[test]
-    fn only_who_may_gives_orders() {
-        let order = b"POST /force-new-cluster HTTP/1.1\r\n\r\n";
-        assert_eq!(read(order, false, false), Some(Asked::Wrong(405)));
-        assert_eq!(read(order, false, true), Some(Asked::Order("/force-new-cluster".into())));
+    fn only_the_control_socket_accepts_commands() {
+        let command = b"POST /force-new-cluster HTTP/1.1\r\n\r\n";
+        assert_eq!(read(command, false, false), Some(Asked::Wrong(405)));
+        assert_eq!(read(command, false, true), Some(Asked::Order("/force-new-cluster".into())));
     }
 
     #[test]

@@ -12,6 +12,7 @@ use bytes::{BufMut as _, BytesMut};
 use crate::types::members::MemberTable;
 use crate::types::message::Standing;
 use crate::types::reader::{Malformed, Reader};
+use crate::types::status::words;
 
 /// `raft.bootstrap`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,6 +23,11 @@ pub enum BootstrapMode {
     /// Only `mako-raft init` creates the shard.
     Manual,
 }
+
+words!(BootstrapMode {
+    Auto => "auto",
+    Manual => "manual",
+});
 
 /// How an inquiry ended. Of the results for several addresses, the highest counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,8 +1,7 @@
 //! What the host declares about its database, and what the library concludes.
 
-use std::fmt;
-
 use crate::types::ids::PartitionId;
+use crate::types::status::words;
 
 /// What the host does with executed transactions when it steps down (`raft.on_step_down`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,14 +67,10 @@ impl DatabaseState {
         [Self::Clean, Self::Speculative, Self::Diverged, Self::Missing, Self::Loading];
 }
 
-impl fmt::Display for DatabaseState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Clean => "clean",
-            Self::Speculative => "speculative",
-            Self::Diverged => "diverged",
-            Self::Missing => "missing",
-            Self::Loading => "loading",
-        })
-    }
-}
+words!(DatabaseState {
+    Clean => "clean",
+    Speculative => "speculative",
+    Diverged => "diverged",
+    Missing => "missing",
+    Loading => "loading",
+});

@@ -1,8 +1,7 @@
 //! The snapshot figures of the status and the metrics.
 
-use std::fmt;
-
 use crate::types::ids::{LogIndex, ProcessId};
+use crate::types::status::words;
 
 use super::DatabaseState;
 
@@ -53,16 +52,12 @@ pub enum Activity {
     Loading,
 }
 
-impl fmt::Display for Activity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Saving => "saving",
-            Self::Fetching => "fetching",
-            Self::Sending => "sending",
-            Self::Loading => "loading",
-        })
-    }
-}
+words!(Activity {
+    Saving => "saving",
+    Fetching => "fetching",
+    Sending => "sending",
+    Loading => "loading",
+});
 
 /// An operation in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

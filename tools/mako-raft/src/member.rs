@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use mako_raft::config::members::{self, MemberChange, MemberRecord, MemberTable};
-use mako_raft::helper::status::member_commands;
+use mako_raft::shard::commands::membership;
 use mako_raft::types::members::{MemberRequest, Verdict};
 use serde_json::Value;
 
@@ -99,7 +99,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         output_target(files, &rewritten, path)?;
     }
     let request = MemberRequest { id: RandomState::new().hash_one(()), change };
-    let (path, deadline) = (member_commands::path(&request), Instant::now() + options.timeout);
+    let (path, deadline) = (membership::path(&request), Instant::now() + options.timeout);
     let change = printable(&request.change.to_string());
     loop {
         let interrupted =

@@ -3,8 +3,7 @@
 use crate::config::topology::Role;
 use crate::ids::SiteId;
 use crate::runtime::{NoAnswer, NotRestored, Runtime};
-
-use super::{Error, Instance};
+use crate::shard::{Error, Instance};
 
 impl Instance {
     /// Prefers the process of `site` as the leader, or nobody if there is no such site.

@@ -5,11 +5,7 @@
 //! same decimal ID, for as long as the answer is 202.
 
 use crate::config::members::parse_address;
-use crate::runtime::NoAnswer;
-use crate::shard::instance::Instance;
-use crate::types::members::{MemberChange, MemberRequest, Verdict};
-
-use super::page::Page;
+use crate::types::members::{MemberChange, MemberRequest};
 
 pub(super) const PREFIX: &str = "/members/";
 
@@ -26,30 +22,7 @@ pub fn path(MemberRequest { id, change }: &MemberRequest) -> String {
 }
 
 /// `rest` is the path after [`PREFIX`].
-pub(super) fn answer(rest: &str, instance: &Instance) -> Page {
-    let request = match parse(rest) {
-        Ok(request) => request,
-        Err(reason) => return Page::text(400, format!("{reason}\n")),
-    };
-    verdict_page(instance.runtime.change_members(request), instance)
-}
-
-/// The response to a request that the client repeats until it is decided.
-pub(super) fn verdict_page(verdict: Result<Verdict, NoAnswer>, instance: &Instance) -> Page {
-    let (status, text) = match verdict {
-        Ok(Verdict::Done) => {
-            instance.live.wait_until_saved();
-            (200, "done".to_owned())
-        }
-        Ok(Verdict::Pending(what)) => (202, what),
-        Ok(Verdict::Refused(reason)) => (409, reason),
-        Err(NoAnswer::Late | NoAnswer::TakenUp) => (202, "this replica's event loop".to_owned()),
-        Err(no_answer) => (503, no_answer.to_string()),
-    };
-    Page::text(status, format!("{text}\n"))
-}
-
-fn parse(rest: &str) -> Result<MemberRequest, String> {
+pub(super) fn parse(rest: &str) -> Result<MemberRequest, String> {
     let unknown = || format!("expected {PREFIX}ID/add|update|remove/NAME[/HOST:PORT]");
     let parts: Vec<String> =
         rest.split('/').map(decode).collect::<Option<_>>().ok_or_else(unknown)?;

@@ -1,0 +1,62 @@
+//! The paths of the commands. Only the control socket accepts them.
+
+use crate::shard::backup::Backups;
+use crate::shard::Instance;
+
+use super::membership;
+use super::reply::Reply;
+
+/// The requests of a backup.
+const BACKUP: &str = "/backup/";
+/// Sets the preferred leader. A site id or `none` follows.
+const PREFER: &str = "/preferred-leader/";
+/// Lets a survivor continue without the other voters.
+const FORCE: &str = "/force-new-cluster";
+/// Starts a snapshot. The result appears in the status.
+const SNAPSHOT: &str = "/snapshot";
+/// Starts the adoption of this replica's database. The result appears in the status.
+const ADOPT: &str = "/snapshot/adopt";
+/// Creates the shard. The client repeats it for as long as the answer is 202.
+const INIT: &str = "/init";
+/// Lets a halted lineage continue.
+const RESUME: &str = "/resume";
+/// The id of no site.
+const NOBODY: i32 = -1;
+
+/// Carries out the command with this path.
+pub(in crate::shard) fn execute(path: &str, instance: &Instance, backups: &mut Backups) -> Reply {
+    if let Some(request) = path.strip_prefix(BACKUP) {
+        return backups.answer(request, &instance.runtime).map_or_else(Reply::Refused, Reply::Data);
+    }
+    if let Some(request) = path.strip_prefix(membership::PREFIX) {
+        return match membership::parse(request) {
+            Ok(request) => once_saved(instance.runtime.change_members(request).into(), instance),
+            Err(reason) => Reply::Malformed(reason),
+        };
+    }
+    if let Some(site) = path.strip_prefix(PREFER) {
+        return match site.parse::<u16>() {
+            Ok(site) => instance.prefer_site(site.into()).into(),
+            Err(_) if site == "none" => instance.prefer_site(NOBODY).into(),
+            Err(_) => Reply::NotFound("no such site".to_owned()),
+        };
+    }
+    match path {
+        INIT => once_saved(instance.runtime.initialize().into(), instance),
+        RESUME => instance.resume().into(),
+        FORCE => instance.force_new_cluster().into(),
+        SNAPSHOT | ADOPT => instance.request_snapshot(path == ADOPT).into(),
+        _ => {
+            let known = format!("{PREFER}SITE, {INIT}, {RESUME}, {FORCE}, {SNAPSHOT} and {ADOPT}");
+            Reply::NotFound(format!("no such order; known are {known}"))
+        }
+    }
+}
+
+/// Delays a success until the member table is stored, since the operator may restart the replica.
+fn once_saved(reply: Reply, instance: &Instance) -> Reply {
+    if matches!(reply, Reply::Done) {
+        instance.live.wait_until_saved();
+    }
+    reply
+}
