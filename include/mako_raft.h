@@ -959,6 +959,25 @@ mako_raft_status mako_raft_shard_snapshot(const struct mako_raft_shard *shard,
                                           int64_t timeout_ms,
                                           uint64_t *index);
 
+// Writes a backup for `mako-raft restore`, with everything applied here so far. The file appears only
+// when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
+// A replica in memory may have to take a snapshot first, and the timeout limits only that wait.
+//
+// Errors: MAKO_RAFT_ORDER if this replica is not a current member or cannot supply a complete backup,
+// and inside a callback; MAKO_RAFT_IO if the file exists or cannot be written.
+mako_raft_status mako_raft_shard_backup(const struct mako_raft_shard *shard,
+                                        const char *path,
+                                        int64_t timeout_ms,
+                                        uint64_t *index);
+
+// Lets this replica continue alone after a majority is lost for good, and waits until it leads. Logs
+// that only the others had are lost. Stop the others permanently first, or there will be two shards.
+//
+// Errors: MAKO_RAFT_ORDER if a leader, a majority or a better survivor is within reach, for a few
+// seconds after the failure, and inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
+mako_raft_status mako_raft_shard_force_new_cluster(const struct mako_raft_shard *shard,
+                                                   int64_t timeout_ms);
+
 // Fills `*counters` for `partition`. After a shutdown they are the last run's, until the next setup.
 // Errors: MAKO_RAFT_INVALID for a null pointer, a `size` that is not set, a partition that the shard
 // does not have, or one that has no replica in this process while the library runs; MAKO_RAFT_ORDER

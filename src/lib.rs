@@ -15,6 +15,8 @@
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod backup;
 mod compat;
 pub mod config;
 pub mod helper;

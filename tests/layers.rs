@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
-const LAYERS: [(&str, &[&str]); 13] = [
+const LAYERS: [(&str, &[&str]); 14] = [
     ("types", &[]),
     ("sys", &[]),
     ("memory", &["sys"]),
@@ -12,11 +12,23 @@ const LAYERS: [(&str, &[&str]); 13] = [
     ("tls", &["types", "sys"]),
     ("transport", &["types", "sys", "memory", "tls"]),
     ("config", &["types", "compat"]),
+    ("backup", &["types", "sys", "storage", "config"]),
     ("replica", &["types", "storage", "compat"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
     (
         "shard",
-        &["types", "sys", "tls", "storage", "transport", "replica", "runtime", "config", "compat"],
+        &[
+            "types",
+            "sys",
+            "tls",
+            "storage",
+            "transport",
+            "replica",
+            "runtime",
+            "config",
+            "backup",
+            "compat",
+        ],
     ),
     ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard", "compat"]),
     ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),

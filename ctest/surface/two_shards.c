@@ -170,6 +170,18 @@ static void administration(struct replica *shard) {
   mako_raft_text_free(text);
 }
 
+static void recovery(mako_raft_shard *follower, const char *directory) {
+  char path[4096];
+  uint64_t index = 0;
+  snprintf(path, sizeof path, "%s/backup", directory);
+  CHECK(mako_raft_shard_backup(follower, path, TIMEOUT_MS, &index) == MAKO_RAFT_OK && index > 0);
+  CHECK(mako_raft_shard_backup(follower, path, TIMEOUT_MS, NULL) == MAKO_RAFT_IO);
+  CHECK(strstr(mako_raft_last_error(), "exists") != NULL);
+  CHECK(mako_raft_shard_backup(follower, NULL, TIMEOUT_MS, NULL) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_shard_force_new_cluster(follower, TIMEOUT_MS) == MAKO_RAFT_ORDER);
+  CHECK(strstr(mako_raft_last_error(), "no new cluster is needed") != NULL);
+}
+
 int main(int argc, char **argv) {
   static struct replica shards[2][REPLICAS];
   CHECK(argc == 2);
@@ -200,6 +212,7 @@ int main(int argc, char **argv) {
     CHECK(read_sum(&running[at]) == 73 && running[at].elections == (at == 0));
 
   a_forked_child_is_refused(&running[0]);
+  recovery(running[1].shard, argv[1]);
   administration(running);
   CHECK(add(&running[1], 7) == 80);
   return 0;

@@ -1,10 +1,13 @@
 //! The handle that owns a replica.
 
+use std::io::Write;
+use std::path::Path;
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use crate::backup::{BackupFile, Output, Stream};
 use crate::config::Configuration;
 use crate::ids::{PartitionId, ProcessId};
 use crate::replica::output;
@@ -315,6 +318,50 @@ impl Shard {
                 RequestState::None | RequestState::Running => Ok(Err("a save".to_owned())),
             },
         )
+    }
+
+    /// Writes a backup for `mako-raft restore`, and returns the index of its last entry. It includes
+    /// everything applied here so far, and commits continue meanwhile. The file appears only when it
+    /// is complete and durable, and never replaces another.
+    ///
+    /// A replica in memory may have to take a snapshot first. `timeout` limits only that wait.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if this replica is not a current member or cannot supply a complete backup,
+    /// and [`Error::Io`] if the file exists or cannot be written.
+    pub fn backup(&self, path: impl AsRef<Path>, timeout: Duration) -> Result<u64, Error> {
+        let mut file = BackupFile::create(path.as_ref(), |_| ()).map_err(Error::Io)?;
+        self.write_backup(&mut file, timeout)
+    }
+
+    /// Writes the same backup to a stream, and flushes it.
+    ///
+    /// # Errors
+    /// As [`Shard::backup`]. What has been written by then must be discarded.
+    pub fn backup_to(&self, output: impl Write, timeout: Duration) -> Result<u64, Error> {
+        self.write_backup(&mut Stream(output), timeout)
+    }
+
+    fn write_backup(&self, output: &mut dyn Output, timeout: Duration) -> Result<u64, Error> {
+        refuse_in_callback("a backup")?;
+        let snapshot = || self.snapshot(timeout);
+        super::local_backup::write(&self.instance, &self.replica_status()?, &snapshot, output)
+    }
+
+    /// Lets this replica continue alone after a majority is lost for good, and waits until it leads.
+    /// Logs that only the others had are lost. Stop the others permanently first, or there will be
+    /// two shards. They rejoin when they are started without their data.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if a leader, a majority or a better survivor is within reach. That is also
+    /// the answer until this replica has noticed the failure, so repeat the call after a few seconds.
+    /// [`Error::Unfinished`] after `timeout`.
+    pub fn force_new_cluster(&self, timeout: Duration) -> Result<(), Error> {
+        let step = || {
+            self.replica_status()?;
+            Ok(self.is_leader().then_some(()).ok_or_else(|| "this replica to lead".to_owned()))
+        };
+        self.poll("the new cluster", timeout, || self.instance.force_new_cluster(), step)
     }
 
     /// Stops accepting logs, waits at most `raft.drain_ms` for the accepted ones, and ends all

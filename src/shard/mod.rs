@@ -6,6 +6,7 @@
 //! - `instance.rs`: what a running replica consists of, and how it starts
 //! - `commands/`: the commands of the host and the operator
 //! - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
+//! - `local_backup.rs`: the backup that a host takes of its own replica
 //! - `live_configuration.rs`: the configuration as membership changes leave it
 //! - `status/`, `backup.rs`: the status endpoint and the control socket
 
@@ -19,6 +20,7 @@ mod handle;
 mod host;
 mod instance;
 mod live_configuration;
+mod local_backup;
 mod memory_plan;
 mod pending;
 mod receipts;

@@ -12,6 +12,7 @@ mod golden;
 mod linearizability;
 mod network;
 mod outcomes;
+mod recovery;
 mod several_groups;
 mod submission;
 mod two_shards;

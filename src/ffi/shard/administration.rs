@@ -1,4 +1,4 @@
-//! The status, leadership, members and snapshots of a shard handle.
+//! The status, leadership, members, snapshots and backups of a shard handle.
 
 use std::ffi::{c_char, CString};
 
@@ -193,4 +193,40 @@ pub unsafe extern "C" fn mako_raft_shard_snapshot(
         store(index, || last);
         Ok(())
     })
+}
+
+/// Writes a backup for `mako-raft restore`, with everything applied here so far. The file appears only
+/// when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
+/// A replica in memory may have to take a snapshot first, and the timeout limits only that wait.
+///
+/// Errors: MAKO_RAFT_ORDER if this replica is not a current member or cannot supply a complete backup,
+/// and inside a callback; MAKO_RAFT_IO if the file exists or cannot be written.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_backup(
+    shard: *const mako_raft_shard,
+    path: *const c_char,
+    timeout_ms: i64,
+    index: *mut u64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle, a C string, and null or a variable.
+    checked(|| unsafe {
+        let handle = required(shard, "shard")?;
+        let last = handle.shard.backup(string(path, "path")?, timeout(timeout_ms))?;
+        store(index, || last);
+        Ok(())
+    })
+}
+
+/// Lets this replica continue alone after a majority is lost for good, and waits until it leads. Logs
+/// that only the others had are lost. Stop the others permanently first, or there will be two shards.
+///
+/// Errors: MAKO_RAFT_ORDER if a leader, a majority or a better survivor is within reach, for a few
+/// seconds after the failure, and inside a callback; MAKO_RAFT_UNFINISHED after the timeout.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_force_new_cluster(
+    shard: *const mako_raft_shard,
+    timeout_ms: i64,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle.
+    checked(|| unsafe { required(shard, "shard") }?.shard.force_new_cluster(timeout(timeout_ms)))
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use mako_raft::backup::{is_compacted_without_snapshot, Finding, History};
 use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
 use mako_raft::replica::payload::Payload;
@@ -13,7 +14,6 @@ use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
 
 use crate::arguments::Log;
-use crate::restart_point::{is_compacted_without_snapshot, Finding, History};
 use crate::Unfinished;
 
 /// Read at once.

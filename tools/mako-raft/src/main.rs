@@ -16,7 +16,6 @@ mod generate;
 mod log_files;
 mod member;
 mod replicas;
-mod restart_point;
 mod snapshot;
 mod status;
 mod table;

@@ -3,33 +3,47 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use mako_raft::ids::{GroupId, ProcessId, RunId, Slot};
+use mako_raft::backup::{copy, DirectorySource, Source};
+use mako_raft::ids::{
+    GroupId, Level, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term,
+};
 use mako_raft::replica::control::Control;
-use mako_raft::replica::lineage::Lineage;
+use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::log_start::{LogStart, StreamStart};
 use mako_raft::replica::output::Write;
 use mako_raft::replica::payload::{encode_control, Origin};
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::{self, DiskLog, DiskOptions, Prepare, RealFiles};
 use mako_raft::types::snapshot::{
-    Draft, Epoch, GapTask, Job, Manifest, Provenance, SnapshotId, StoreTask,
+    Draft, Epoch, GapTask, Job, Manifest, Part, Provenance, SnapshotId, StoreTask,
 };
-use raft::eraftpb::HardState;
+use raft::eraftpb::{ConfState, Entry, HardState};
 
-use super::directory::DirectorySource;
-use super::format::Reader;
-use super::tests::{source, PART};
 use super::*;
 use crate::arguments::Log;
 
+const PART: PartitionId = PartitionId(0);
 const JOB: Job = Job(1);
 const LOG_START: u64 = 12;
 
 fn snapshot(index: u64, provenance: Provenance) -> Manifest {
-    let mut manifest = source().holdings().snapshot.clone().unwrap();
-    manifest.start.streams = vec![StreamStart { partition: PART, last_slot: Slot(0), open: None }];
-    (manifest.start.index, manifest.start.provenance) = (LogIndex(index), provenance);
-    manifest
+    let id = MemberId::new(1).unwrap();
+    let start = LogStart {
+        index: LogIndex(index),
+        term: Term(2),
+        level: Level::LOG_STARTS,
+        configuration: ConfState { voters: vec![1], ..ConfState::default() },
+        members: vec![Member { process: ProcessId(0), run: RunId(1), id }],
+        highest_member: id,
+        streams: vec![StreamStart { partition: PART, last_slot: Slot(0), open: None }],
+        preferred: None,
+        wishes: Vec::new(),
+        table: None,
+        epoch: Epoch::default(),
+        provenance,
+    };
+    let checksum = twox_hash::XxHash3_64::oneshot(b"database");
+    Manifest { lineage: 7, start, parts: vec![Part { partition: PART, length: 8, checksum }] }
 }
 
 fn options() -> DiskOptions {
@@ -102,9 +116,11 @@ impl Directory {
     }
 
     fn back_up(&self) -> Result<Vec<u8>, String> {
-        let (mut source, mut bytes) = (DirectorySource::open(self.place.path(), None)?, Vec::new());
+        let (mut source, mut bytes) =
+            (DirectorySource::open(self.place.path(), None, |_| ())?, Vec::new());
         let required = source.holdings().commit;
-        create::copy(&mut source, required, &mut bytes).map(|_| bytes)
+        copy(&mut source, required, &mut bytes)?;
+        Ok(bytes)
     }
 
     #[track_caller]

@@ -11,6 +11,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use mako_raft::backup::{sync_parent, Item, Reader, Summary};
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::{self, topology::Role, Configuration};
 use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
@@ -23,7 +24,6 @@ use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
 use raft::eraftpb::{ConfState, Entry, HardState};
 
-use super::format::{Item, Reader, Summary};
 use super::streams;
 use crate::arguments::Restore;
 use crate::replicas::Replicas;
@@ -60,7 +60,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let summary = write_log(reader, &staging.path(), options).map_err(in_backup)?;
     staging.commit(&disk::group_directory(data_dir, group.id))?;
 
-    let (name, place) = (&process.name, data_dir.display());
+    let (summary, name, place) = (super::describe(&summary), &process.name, data_dir.display());
     let mut text =
         format!("Restored a {summary}.\nStart {name} with the data directory {place}.\n");
     let others = topology.processes.iter().filter(|other| other.id != process.id);
@@ -179,7 +179,7 @@ impl Staging {
     }
 
     fn commit(self, path: &Path) -> Result<(), String> {
-        let renamed = fs::rename(self.path(), path).and_then(|()| streams::sync_parent(path));
+        let renamed = fs::rename(self.path(), path).and_then(|()| sync_parent(path));
         renamed.map_err(|error| format!("cannot create {}: {error}", path.display()))
     }
 }
@@ -203,7 +203,7 @@ pub(super) fn write_log(
     if let Some(manifest) = &reader.summary().holdings.snapshot {
         seed.begin_snapshot(manifest)?;
     }
-    while let Some(item) = reader.next()? {
+    while let Some(item) = reader.next_item()? {
         match item {
             Item::Entries(entries) => seed.append(entries)?,
             Item::Piece(partition, bytes) => seed.store.append(JOB, partition, &bytes)?,

@@ -1,18 +1,15 @@
 //! Where a backup is read from and written to, with a progress line on a terminal.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Seek, Write};
+use std::io::{self, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use mako_raft::backup::{self, BackupFile, Stream};
 use mako_raft::helper::status::human_size;
 
-use super::temporary::Destination;
-
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// One large sync at the end would hold up the syncs of a replica on the same file system.
-const SYNC_BYTES: u64 = 16 << 20;
 
 /// `-` stands for standard input or output.
 pub fn is_standard(path: &Path) -> bool {
@@ -84,68 +81,47 @@ impl Read for Input {
     }
 }
 
-/// A file gets its name only when it is complete, and never replaces another.
+/// A file or standard output.
 pub struct Output {
-    file: File,
-    /// `None` for standard output.
-    destination: Option<Destination>,
+    inner: Box<dyn backup::Output>,
     progress: Progress,
-    synced_bytes: u64,
 }
 
 impl Output {
     pub fn create(path: &Path) -> Result<Self, String> {
-        let failed = |error| format!("cannot create {}: {error}", path.display());
-        let (file, destination) = if is_standard(path) {
-            if io::stdout().is_terminal() {
-                return Err("standard output is a terminal; redirect it, or use -o FILE".to_owned());
-            }
-            (io::stdout().as_fd().try_clone_to_owned().map_err(failed)?.into(), None)
-        } else if path.symlink_metadata().is_ok() {
-            return Err(format!("{} exists, and a backup replaces nothing", path.display()));
+        let inner: Box<dyn backup::Output> = if !is_standard(path) {
+            Box::new(BackupFile::create(path, mako_raft::termination::remove_on_termination)?)
+        } else if io::stdout().is_terminal() {
+            return Err("standard output is a terminal; redirect it, or use -o FILE".to_owned());
         } else {
-            let (file, destination) = Destination::create(path).map_err(failed)?;
-            (file, Some(destination))
+            let failed = |error| format!("cannot use standard output: {error}");
+            Box::new(Stream(File::from(io::stdout().as_fd().try_clone_to_owned().map_err(failed)?)))
         };
-        Ok(Self { file, destination, progress: Progress::new("backing up", None), synced_bytes: 0 })
+        Ok(Self { inner, progress: Progress::new("backing up", None) })
+    }
+}
+
+impl backup::Output for Output {
+    fn can_restart(&self) -> bool {
+        self.inner.can_restart()
     }
 
-    /// Standard output cannot take back what was written.
-    pub fn can_restart(&self) -> bool {
-        self.destination.is_some()
+    fn restart(&mut self) -> io::Result<()> {
+        self.progress.bytes = 0;
+        self.inner.restart()
     }
 
-    /// Empties the file.
-    pub fn restart(&mut self) -> io::Result<()> {
-        (self.progress.bytes, self.synced_bytes) = (0, 0);
-        self.file.set_len(0).and_then(|()| self.file.rewind())
-    }
-
-    pub fn commit(self) -> io::Result<()> {
-        let Some(destination) = &self.destination else { return Ok(()) };
-        self.file.sync_all()?;
-        destination.link(&self.file)?;
-        sync_parent(destination.path())
+    fn commit(&mut self) -> io::Result<()> {
+        self.inner.commit()
     }
 }
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let count = self.file.write(bytes)?;
-        self.progress.add(count);
-        if self.destination.is_some() && self.progress.bytes >= self.synced_bytes + SYNC_BYTES {
-            self.file.sync_data()?;
-            self.synced_bytes = self.progress.bytes;
-        }
-        Ok(count)
+        self.inner.write(bytes).inspect(|count| self.progress.add(*count))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
+        self.inner.flush()
     }
-}
-
-/// Makes the name of `path` durable.
-pub fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
 }

@@ -5,21 +5,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use mako_raft::ids::{LogIndex, PartitionId};
-use mako_raft::storage::disk::survey::Survey;
-use mako_raft::storage::disk::{self, RealFiles};
-use mako_raft::storage::snapshot::PartReader;
-use mako_raft::types::backup::Holdings;
 use raft::eraftpb::Entry;
-use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
+use super::history::{is_compacted_without_snapshot, History};
 use super::{membership, Source};
-use crate::restart_point::{is_compacted_without_snapshot, History};
+use crate::ids::{LogIndex, PartitionId};
+use crate::storage::disk::survey::Survey;
+use crate::storage::disk::{self, RealFiles};
+use crate::storage::snapshot::PartReader;
+use crate::types::backup::Holdings;
 
 /// A running replica writes its commit index within milliseconds, unless its disk hangs.
 const ATTEMPTS_MAX: usize = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// Keeps every file of the directory open, so that compaction cannot take any away.
 pub struct DirectorySource {
     history: History,
     holdings: Holdings,
@@ -29,7 +29,11 @@ pub struct DirectorySource {
 
 impl DirectorySource {
     /// `required` is the commit index of the running replica, if that is known.
-    pub fn open(data_dir: &Path, required: Option<LogIndex>) -> Result<Self, String> {
+    pub fn open(
+        data_dir: &Path,
+        required: Option<LogIndex>,
+        warn: fn(&str),
+    ) -> Result<Self, String> {
         let groups =
             disk::logged_groups(&RealFiles, data_dir).map_err(|error| error.to_string())?;
         let (group, partitions) = match <[_; 1]>::try_from(groups) {
@@ -39,12 +43,9 @@ impl DirectorySource {
             }
             Err(_) => return Err("it has several Raft groups; use mako-raft convert first".into()),
         };
-        // Every segment stays open. If this fails, the error names the file that was one too many.
-        let limit = getrlimit(Resource::Nofile);
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
         let directory = disk::group_directory(data_dir, group);
         let survey = survey(&directory, required)?;
-        membership::check_directory(data_dir, survey.process)?;
+        membership::check_directory(data_dir, survey.process, warn)?;
         let idle_time = idle_time(&directory, &survey);
         let (lineage, _) = survey.membership.clone().ok_or("its replica never joined a shard")?;
         let snapshot = survey.open_snapshot().map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-#[path = "../../../../../tests/harness/process.rs"]
+#[path = "../../../tests/harness/process.rs"]
 mod process;
 
 use std::io::{Read, Write};
@@ -9,9 +9,14 @@ use std::process::Stdio;
 use rustix::process::{kill_process, Pid, Signal};
 
 use super::*;
-use crate::backup::streams::Output;
+use crate::backup::BackupFile;
 
 const DESTINATION: &str = "MAKO_RAFT_TEST_DESTINATION";
+
+/// As the command does on a file system without unnamed files.
+fn create_partial(path: PathBuf) -> io::Result<(File, Destination)> {
+    Destination::create_partial(path, crate::sys::termination::remove_on_termination)
+}
 
 /// Runs `create` in a child process, and ends that with `signal`.
 fn interrupt<T>(create: fn(PathBuf) -> T, signal: Signal) -> tempfile::TempDir {
@@ -40,29 +45,29 @@ fn file_count(directory: &tempfile::TempDir) -> usize {
 
 #[test]
 fn a_killed_backup_leaves_a_file_only_if_the_file_system_requires_names() {
-    let directory = interrupt(|path| Output::create(&path).unwrap(), Signal::KILL);
+    let directory = interrupt(|path| BackupFile::create(&path, |_| ()).unwrap(), Signal::KILL);
     assert_eq!(file_count(&directory), usize::from(create_unnamed(directory.path()).is_err()));
 }
 
 #[test]
 fn a_terminated_backup_removes_its_partial_file() {
-    let directory = interrupt(|path| Destination::create_partial(path).unwrap(), Signal::TERM);
+    let directory = interrupt(|path| create_partial(path).unwrap(), Signal::TERM);
     assert_eq!(file_count(&directory), 0);
 }
 
 #[test]
 fn the_next_backup_removes_an_abandoned_partial_file_and_no_other() {
-    let directory = interrupt(|path| Destination::create_partial(path).unwrap(), Signal::KILL);
+    let directory = interrupt(|path| create_partial(path).unwrap(), Signal::KILL);
     assert_eq!(file_count(&directory), 1);
     let unrelated = directory.path().join("backup.old.partial");
     fs::write(&unrelated, "").unwrap();
-    drop(Destination::create_partial(directory.path().join("backup")).unwrap());
+    drop(create_partial(directory.path().join("backup")).unwrap());
     assert!(file_count(&directory) == 1 && unrelated.exists());
 }
 
 #[test]
 fn two_backups_with_one_process_id_both_start_and_neither_replaces_the_other() {
-    for create in [|path: PathBuf| Destination::create(&path), Destination::create_partial] {
+    for create in [|path: PathBuf| Destination::create(&path, |_| ()), create_partial] {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("backup");
         let (mut first_file, first) = create(path.clone()).unwrap();
@@ -80,6 +85,6 @@ fn two_backups_with_one_process_id_both_start_and_neither_replaces_the_other() {
 fn an_impossible_name_is_refused_before_anything_is_written() {
     let directory = tempfile::tempdir().unwrap();
     for name in ["missing/", "missing/backup", &"x".repeat(300)] {
-        assert!(Destination::create(&directory.path().join(name)).is_err(), "{name}");
+        assert!(Destination::create(&directory.path().join(name), |_| ()).is_err(), "{name}");
     }
 }

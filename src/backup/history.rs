@@ -4,14 +4,15 @@
 
 use std::path::Path;
 
-use mako_raft::ids::LogIndex;
-use mako_raft::replica::control::Control;
-use mako_raft::replica::payload::Payload;
-use mako_raft::storage::disk::survey::Survey;
-use mako_raft::storage::snapshot::GapFile;
-use mako_raft::types::backup::BATCH_BYTES;
-use mako_raft::types::snapshot::{Epoch, GapSpan, Manifest, Provenance};
 use raft::eraftpb::{Entry, EntryType};
+
+use crate::ids::LogIndex;
+use crate::storage::disk::survey::Survey;
+use crate::storage::snapshot::GapFile;
+use crate::types::backup::BATCH_BYTES;
+use crate::types::control::Control;
+use crate::types::payload::Payload;
+use crate::types::snapshot::{Epoch, GapSpan, Manifest, Provenance};
 
 const REMEDY: &str = "Start the replica with this version while the rest of the shard runs, which \
                       repairs this, or use another replica";
@@ -31,6 +32,7 @@ pub struct Finding {
 }
 
 impl History {
+    /// Opens the gap file as well, if it belongs to this log.
     pub fn new(survey: Survey) -> Result<Self, String> {
         let gap_file = survey.open_gap_file().map_err(|error| error.to_string())?;
         let mut history = Self { survey, gap_file };
@@ -40,6 +42,7 @@ impl History {
         Ok(history)
     }
 
+    /// The Raft log.
     pub fn survey(&self) -> &Survey {
         &self.survey
     }
@@ -55,6 +58,7 @@ impl History {
         joined.map_or(self.log_start(), |span| span.after.min(self.log_start()))
     }
 
+    /// The last entry that is known to be committed.
     pub fn commit(&self) -> LogIndex {
         LogIndex(self.survey.commit_index().min(self.survey.last_index))
     }

@@ -13,18 +13,16 @@
 //! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::hash::Hasher;
 use std::io::{self, ErrorKind, Read, Write};
 use std::time::SystemTime;
 
 use bytes::{Buf, Bytes};
-use mako_raft::helper::status::{human_age, human_size};
-use mako_raft::ids::{LogIndex, PartitionId};
-use mako_raft::types::backup::{decode_entries, encode_entries, Holdings};
-use mako_raft::types::snapshot::Provenance;
 use raft::eraftpb::Entry;
 use twox_hash::XxHash3_64;
+
+use crate::ids::{LogIndex, PartitionId};
+use crate::types::backup::{decode_entries, encode_entries, Holdings};
 
 const MAGIC: &[u8] = b"mako-raft backup ";
 const VERSION: &[u8] = b"1\n";
@@ -46,7 +44,9 @@ fn now() -> u64 {
 #[derive(Clone)]
 pub struct Summary {
     created_at: u64,
+    /// What the replica had when the backup was begun.
     pub holdings: Holdings,
+    /// The last entry that the backup includes.
     pub last: LogIndex,
     entry_bytes: u64,
 }
@@ -55,6 +55,16 @@ impl Summary {
     fn new(holdings: Holdings, created_at: u64) -> Self {
         let last = holdings.snapshot_index();
         Self { created_at, holdings, last, entry_bytes: 0 }
+    }
+
+    /// The seconds since the backup was begun.
+    pub fn age_seconds(&self) -> u64 {
+        now().saturating_sub(self.created_at)
+    }
+
+    /// The total size of the entries' data.
+    pub fn entry_bytes(&self) -> u64 {
+        self.entry_bytes
     }
 
     fn count(&mut self, entries: &[Entry]) -> Result<(), String> {
@@ -66,24 +76,6 @@ impl Summary {
             self.entry_bytes += entry.data.len() as u64;
         }
         Ok(())
-    }
-}
-
-impl fmt::Display for Summary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let age = human_age(now().saturating_sub(self.created_at));
-        let (lineage, last) = (self.holdings.lineage, self.last);
-        write!(f, "backup of lineage {lineage:016x} through entry {last}, {age} old: ")?;
-        match &self.holdings.snapshot {
-            Some(it) => {
-                write!(f, "a snapshot of {} at entry {}", human_size(it.bytes()), it.start.index)?;
-                if it.start.provenance == Provenance::Speculative {
-                    f.write_str(" (not clean: it may hold uncommitted transactions)")?;
-                }
-            }
-            None => f.write_str("no snapshot")?,
-        }
-        write!(f, ", {} of entries", human_size(self.entry_bytes))
     }
 }
 
@@ -143,7 +135,9 @@ impl<W: Write> Writer<W> {
 
 /// The contents of one record.
 pub enum Item {
+    /// The next entries.
     Entries(Vec<Entry>),
+    /// The next bytes of a part of the snapshot.
     Piece(PartitionId, Bytes),
 }
 
@@ -157,6 +151,7 @@ pub struct Reader<R> {
 }
 
 impl<R: Read> Reader<R> {
+    /// Reads the header.
     pub fn new(input: R) -> Result<Self, String> {
         let mut records = Records::open(input)?;
         let (kind, mut body) = records.next()?;
@@ -173,12 +168,13 @@ impl<R: Read> Reader<R> {
         Ok(Self { records, summary, term, parts })
     }
 
+    /// What has been read so far.
     pub fn summary(&self) -> &Summary {
         &self.summary
     }
 
     /// `None` means that the whole backup is intact.
-    pub fn next(&mut self) -> Result<Option<Item>, String> {
+    pub fn next_item(&mut self) -> Result<Option<Item>, String> {
         let (kind, body) = self.records.next()?;
         let item = match kind {
             ENTRIES => self.entries(body).map(Some),

@@ -1,4 +1,4 @@
-//! Files that disappear if the command is interrupted.
+//! Files that disappear if a backup is interrupted.
 //!
 //! A file without a name (`O_TMPFILE`) disappears even after SIGKILL or a power cut. If the file
 //! system has no such files, as on NFS, the backup is written to `FILE.RANDOM.partial` instead.
@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{linkat, renameat_with, AtFlags, Mode, OFlags, RenameFlags, CWD};
 
+use crate::sys::descriptors;
+
 const SUFFIX: &str = ".partial";
 const RANDOM_DIGITS: usize = 16;
 
@@ -24,7 +26,7 @@ pub struct Destination {
 }
 
 impl Destination {
-    pub fn create(path: &Path) -> io::Result<(File, Self)> {
+    pub fn create(path: &Path, on_partial: fn(&Path)) -> io::Result<(File, Self)> {
         // Report an impossible name now, and not after the whole backup.
         if path.as_os_str().as_bytes().ends_with(b"/") {
             return Err(ErrorKind::IsADirectory.into());
@@ -34,14 +36,14 @@ impl Destination {
         match create_unnamed(path.parent().unwrap_or(&path)) {
             // The file can be linked only if /proc is mounted.
             Ok(file) if descriptor_path(&file).exists() => Ok((file, Self { path, partial: None })),
-            _ => Self::create_partial(path),
+            _ => Self::create_partial(path, on_partial),
         }
     }
 
-    fn create_partial(path: PathBuf) -> io::Result<(File, Self)> {
+    fn create_partial(path: PathBuf, on_partial: fn(&Path)) -> io::Result<(File, Self)> {
         remove_abandoned(&path);
         let partial = partial_path(&path);
-        mako_raft::termination::remove_on_termination(&partial);
+        on_partial(&partial);
         let file = create_private(&partial)?;
         // The lock marks the file as in use. Without lock support, nothing counts as abandoned.
         let _ = file.try_lock();
@@ -87,11 +89,13 @@ pub fn scratch_file(directory: &Path) -> io::Result<File> {
 
 fn create_unnamed(directory: &Path) -> io::Result<File> {
     let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-    Ok(rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR)?.into())
+    descriptors::open(|| Ok(rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR)?.into()))
 }
 
 fn create_private(path: &Path) -> io::Result<File> {
-    File::options().read(true).write(true).create_new(true).mode(0o600).open(path)
+    descriptors::open(|| {
+        File::options().read(true).write(true).create_new(true).mode(0o600).open(path)
+    })
 }
 
 fn descriptor_path(file: &File) -> PathBuf {

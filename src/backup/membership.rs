@@ -2,25 +2,14 @@
 
 use std::path::Path;
 
-use mako_raft::config::{self, members::MemberTable};
-use mako_raft::ids::ProcessId;
-
-use crate::replicas::Replicas;
-use crate::snapshot::Target;
-use crate::Unfinished;
+use crate::config::{self, members::MemberTable};
+use crate::ids::ProcessId;
 
 const CONSEQUENCE: &str = "so it lacks the logs committed since then; back up a current member";
 
-/// The named replica, or else any current member on this machine.
-pub fn find_member(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfinished> {
-    let target = Target::find(replicas, name)?;
-    let Some(reason) = exclusion(target.role()) else { return Ok(target) };
-    let candidates = if name.is_none() { replicas.processes() } else { &[] };
-    candidates
-        .iter()
-        .filter_map(|process| Target::find(replicas, Some(&process.name)).ok())
-        .find(|other| exclusion(other.role()).is_none())
-        .ok_or_else(|| format!("{} {reason}, {CONSEQUENCE}", target.name()).into())
+/// Fails if the running replica `name` has the role of a former member.
+pub fn check_role(name: &str, role: Option<&str>) -> Result<(), String> {
+    exclusion(role).map_or(Ok(()), |reason| Err(format!("{name} {reason}, {CONSEQUENCE}")))
 }
 
 fn exclusion(role: Option<&str>) -> Option<&'static str> {
@@ -33,7 +22,7 @@ fn exclusion(role: Option<&str>) -> Option<&'static str> {
 }
 
 /// Fails if the member table in `data_dir` shows that the directory's `owner` was removed.
-pub fn check_directory(data_dir: &Path, owner: ProcessId) -> Result<(), String> {
+pub fn check_directory(data_dir: &Path, owner: ProcessId, warn: fn(&str)) -> Result<(), String> {
     let file = data_dir.join(MemberTable::FILE_NAME);
     if !file.exists() {
         return Ok(());
@@ -46,7 +35,7 @@ pub fn check_directory(data_dir: &Path, owner: ProcessId) -> Result<(), String> 
         Ok(_) => Ok(()),
         // A damaged table must not prevent the rescue of an intact log.
         Err(error) => {
-            crate::complain(&format!("warning: cannot tell if this replica was removed: {error}"));
+            warn(&format!("cannot tell if this replica was removed: {error}"));
             Ok(())
         }
     }

@@ -7,13 +7,14 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::{Buf, Bytes};
-use mako_raft::ids::{LogIndex, PartitionId};
-use mako_raft::types::backup::{decode_entries, Holdings};
 use raft::eraftpb::Entry;
 
 use super::{temporary, Source};
+use crate::ids::{LogIndex, PartitionId};
+use crate::storage::disk::{FileSystem, RealFiles};
+use crate::types::backup::{decode_entries, Holdings};
 
-/// Sends the request with this path to the replica, and returns the body of its answer.
+/// Sends the request with this path below `/backup/` to the replica, and returns its answer.
 pub type Fetch<'a> = &'a dyn Fn(&str) -> Result<Bytes, String>;
 
 /// A session on the replica, which keeps its snapshot open until this is dropped.
@@ -26,7 +27,7 @@ pub struct MemorySource<'a> {
 
 impl<'a> MemorySource<'a> {
     pub fn open(fetch: Fetch<'a>) -> Result<Self, String> {
-        let mut answer = fetch("/backup/begin")?;
+        let mut answer = fetch("begin")?;
         let session = answer.try_get_u64_le().map_err(|_| "the replica's answer is too short")?;
         Ok(Self { fetch, session, holdings: Holdings::decode(answer)?, spool: None })
     }
@@ -59,7 +60,7 @@ impl<'a> MemorySource<'a> {
     }
 
     fn ask(&self, request: &str) -> Result<Bytes, String> {
-        (self.fetch)(&format!("/backup/{}/{request}", self.session))
+        (self.fetch)(&format!("{}/{request}", self.session))
     }
 }
 
@@ -107,6 +108,7 @@ impl Spool {
     }
 
     fn append(&mut self, after: LogIndex, batch: &[u8]) -> io::Result<()> {
+        RealFiles.check_length(self.length + batch.len() as u64)?;
         self.file.write_all_at(batch, self.length)?;
         self.batches.insert(after, (self.length, batch.len()));
         self.length += batch.len() as u64;

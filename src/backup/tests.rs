@@ -3,21 +3,22 @@
 
 use std::collections::VecDeque;
 
-use mako_raft::ids::{Level, MemberId, ProcessId, RunId, Term};
-use mako_raft::replica::control::Control;
-use mako_raft::replica::lineage::Member;
-use mako_raft::replica::log_start::LogStart;
-use mako_raft::replica::payload::{encode_control, Origin};
-use mako_raft::types::snapshot::{Manifest, Part};
-use raft::eraftpb::ConfState;
+use bytes::Bytes;
+use raft::eraftpb::{ConfState, Entry};
 
-use super::create::copy;
-use super::format::{Item, Reader};
 use super::*;
+use crate::ids::{Level, MemberId, ProcessId, RunId, Term};
+use crate::ids::{LogIndex, PartitionId};
+use crate::types::backup::Holdings;
+use crate::types::control::Control;
+use crate::types::lineage::Member;
+use crate::types::log_start::LogStart;
+use crate::types::payload::{encode_control, Origin};
+use crate::types::snapshot::{Manifest, Part};
 
-pub const PART: PartitionId = PartitionId(0);
+const PART: PartitionId = PartitionId(0);
 
-pub struct Mock {
+struct Mock {
     holdings: Holdings,
     pieces: VecDeque<Bytes>,
     /// The entries after this one are gone by the time they are read.
@@ -26,7 +27,7 @@ pub struct Mock {
 }
 
 /// A snapshot at entry 10, and a log from 9 to 14.
-pub fn source() -> Mock {
+fn source() -> Mock {
     let id = MemberId::new(1).unwrap();
     let start = LogStart {
         index: LogIndex(10),
@@ -72,13 +73,13 @@ impl Source for Mock {
 
 fn back_up(mut source: Mock, required: u64) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
-    copy(&mut source, LogIndex(required), &mut bytes).map(|_| bytes)
+    copy(&mut source, LogIndex(required), &mut bytes).map(|_| bytes).map_err(String::from)
 }
 
 /// The last entry of an intact backup.
 fn read(bytes: &[u8]) -> Result<u64, String> {
     let mut reader = Reader::new(bytes)?;
-    while let Some(item) = reader.next()? {
+    while let Some(item) = reader.next_item()? {
         if let Item::Entries(entries) = item {
             assert!(entries.iter().all(|entry| entry.data.is_empty()), "a control entry is left");
         }

@@ -1,0 +1,31 @@
+//! Backups, as both `Shard::backup` and the `mako-raft` command take them.
+//!
+//! - `format.rs`: the file. Read this first
+//! - `copy.rs`: from a source to a backup
+//! - `directory.rs`, `memory.rs`: the two sources; `running.rs` chooses between them
+//! - `history.rs`: the snapshot and the entries that a data directory can supply
+//! - `membership.rs`: refuses a source that no longer belongs to its shard
+//! - `output.rs`, `temporary.rs`: streams, and files that disappear unless they are complete
+
+mod copy;
+mod directory;
+mod error;
+mod format;
+mod history;
+mod membership;
+mod memory;
+mod output;
+mod running;
+mod temporary;
+
+pub use copy::{copy, Source};
+pub use directory::DirectorySource;
+pub use error::BackupError;
+pub use format::{Item, Reader, Summary};
+pub use history::{is_compacted_without_snapshot, Finding, History};
+pub use membership::check_role;
+pub use output::{sync_parent, BackupFile, Output, Stream};
+pub use running::{from_replica, RunningReplica};
+
+#[cfg(test)]
+mod tests;

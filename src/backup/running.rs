@@ -1,0 +1,103 @@
+//! The backup of a running replica, whether it is in this process or behind a control socket.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use bytes::Bytes;
+
+use super::copy::{copy, Source};
+use super::directory::DirectorySource;
+use super::error::BackupError;
+use super::format::Summary;
+use super::memory::{Fetch, MemorySource};
+use super::output::Output;
+use crate::config::Settings;
+use crate::ids::LogIndex;
+use crate::storage::snapshot::spill_directory;
+use crate::types::backup::Holdings;
+
+/// What a backup needs from a running replica.
+pub trait RunningReplica {
+    /// The answer to the request with this path below `/backup/`.
+    fn fetch(&self, request: &str) -> Result<Bytes, String>;
+    /// Returns once the replica has stored a new snapshot.
+    fn take_snapshot(&self) -> Result<(), String>;
+    /// Opens its data directory, which must have the entries through `required`.
+    fn open_directory(&self, path: &Path, required: LogIndex) -> Result<DirectorySource, String>;
+}
+
+/// The backup includes every log that the replica had delivered before this call.
+pub fn from_replica(
+    replica: &dyn RunningReplica,
+    settings: &Settings,
+    output: &mut dyn Output,
+) -> Result<Summary, BackupError> {
+    let (before, data_dir) = (holdings(replica)?, replica.fetch("directory")?);
+    if data_dir.is_empty() {
+        return from_memory(replica, &before, settings, output);
+    }
+    let data_dir = Path::new(OsStr::from_bytes(&data_dir));
+    let mut source = replica.open_directory(data_dir, before.commit)?;
+    let Holdings { lineage, commit, .. } = *source.holdings();
+    if lineage != before.lineage {
+        let path = data_dir.display();
+        return Err(format!("its {path} is another directory for this command; use -r").into());
+    }
+    copy(&mut source, commit, output)
+}
+
+fn holdings(replica: &dyn RunningReplica) -> Result<Holdings, String> {
+    Ok(Holdings::decode(replica.fetch("holdings")?)?)
+}
+
+/// A save disturbs a host, so a new snapshot is taken only if the entries after the stored one are
+/// gone, or if they cannot be set aside for a copy that cannot be repeated.
+fn from_memory(
+    replica: &dyn RunningReplica,
+    before: &Holdings,
+    settings: &Settings,
+    output: &mut dyn Output,
+) -> Result<Summary, BackupError> {
+    let fetch = |request: &str| replica.fetch(request);
+    let attempt =
+        |output: &mut dyn Output| copy(&mut MemorySource::open(&fetch)?, before.commit, output);
+    let base = before.snapshot_index();
+    let is_complete = base >= before.entries_after.min(before.commit);
+    let mut notes = String::new();
+    if is_complete && output.can_restart() {
+        let was_compacted = || holdings(replica).is_ok_and(|now| now.entries_after > base);
+        match attempt(output) {
+            Err(BackupError::Source(_)) if was_compacted() => output.restart()?,
+            result => return result,
+        }
+    } else if is_complete {
+        match prefetched(&fetch, before.commit, settings) {
+            Ok(mut source) => return copy(&mut source, before.commit, output),
+            Err(cause) => notes += &format!("\nThe entries were not fetched in advance: {cause}"),
+        }
+    }
+    if let Err(refusal) = replica.take_snapshot() {
+        notes += &format!("\nA new snapshot was not taken: {refusal}");
+    }
+    match attempt(output) {
+        Err(BackupError::Source(cause)) => Err(BackupError::Source(cause + &notes)),
+        result => result,
+    }
+}
+
+/// A source that has everything through `required`, however slowly it is read.
+fn prefetched<'a>(
+    fetch: Fetch<'a>,
+    required: LogIndex,
+    settings: &Settings,
+) -> Result<MemorySource<'a>, String> {
+    let mut source = MemorySource::open(fetch)?;
+    if source.holdings().snapshot_index() < required {
+        if settings.spill_bytes == 0 {
+            return Err("raft.spill_bytes is 0; back up to a file instead".to_owned());
+        }
+        source.prefetch(required, &spill_directory(settings.spill_dir.as_deref())?)?;
+    }
+    Ok(source)
+}

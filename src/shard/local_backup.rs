@@ -1,0 +1,93 @@
+//! The backup that a host takes of its own replica.
+//!
+//! It makes the same requests as `mako-raft backup`, without the control socket in between.
+
+use std::cell::RefCell;
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use rustix::process::{getrlimit, Resource};
+
+use super::backup::Backups;
+use super::{Error, Instance};
+use crate::backup::{self, BackupError, DirectorySource, Output, RunningReplica};
+use crate::ids::LogIndex;
+use crate::replica::output::Status;
+
+/// Writes and commits a backup of the replica that has this `status`. Returns its last entry.
+pub(super) fn write(
+    instance: &Instance,
+    status: &Status,
+    snapshot: &dyn Fn() -> Result<u64, Error>,
+    output: &mut dyn Output,
+) -> Result<u64, Error> {
+    let configuration = instance.live.get();
+    let name = configuration.topology.name_of(configuration.topology.me);
+    backup::check_role(name, Some(status.role)).map_err(Error::Refused)?;
+    let replica = Local { instance, sessions: RefCell::default(), snapshot };
+    let summary = backup::from_replica(&replica, &configuration.settings, output).map_err(error)?;
+    output.commit().map_err(|cause| error(cause.into()))?;
+    if status.leader.is_none() {
+        log::warn!("backup: {name} knows no leader, so other replicas may have committed more");
+    }
+    Ok(summary.last.0)
+}
+
+fn error(cause: BackupError) -> Error {
+    match cause {
+        BackupError::Source(reason) => Error::Refused(reason),
+        BackupError::Output(_) => Error::Io(cause.into()),
+    }
+}
+
+struct Local<'a> {
+    instance: &'a Instance,
+    sessions: RefCell<Backups>,
+    snapshot: &'a dyn Fn() -> Result<u64, Error>,
+}
+
+impl RunningReplica for Local<'_> {
+    fn fetch(&self, request: &str) -> Result<Bytes, String> {
+        self.sessions.borrow_mut().answer(request, &self.instance.runtime).map(Bytes::from)
+    }
+
+    fn take_snapshot(&self) -> Result<(), String> {
+        (self.snapshot)().map(drop).map_err(|error| error.to_string())
+    }
+
+    fn open_directory(&self, path: &Path, required: LogIndex) -> Result<DirectorySource, String> {
+        check_descriptors(path, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))?;
+        DirectorySource::open(path, Some(required), |text| log::warn!("backup: {text}"))
+    }
+}
+
+/// A backup keeps every segment open, and a replica that cannot open its next one stops.
+fn check_descriptors(data_dir: &Path, limit: u64) -> Result<(), String> {
+    let entries = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
+    let needed = entries(data_dir).flat_map(|group| entries(&group.path())).count() as u64;
+    let free = limit.saturating_sub(entries(Path::new("/proc/self/fd")).count() as u64);
+    if needed > free / 2 {
+        return Err(format!(
+            "the backup would take {needed} of the {free} file descriptors that this process has \
+             left; raise ulimit -n, or use mako-raft backup"
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_leaves_half_of_the_descriptors_to_the_replica() {
+        let data_dir = tempfile::tempdir().unwrap();
+        fs::create_dir(data_dir.path().join("group-0")).unwrap();
+        for number in 0..100 {
+            fs::write(data_dir.path().join(format!("group-0/{number}")), "").unwrap();
+        }
+        assert!(check_descriptors(data_dir.path(), 199).unwrap_err().contains("ulimit -n"));
+        assert_eq!(check_descriptors(data_dir.path(), 1 << 20), Ok(()));
+    }
+}

@@ -1,0 +1,90 @@
+//! Backups and `force_new_cluster`. The command's tests restore such backups.
+
+use std::fs;
+use std::time::Duration;
+
+use mako_raft::backup::{Reader, Summary};
+use mako_raft::config::Builder;
+use mako_raft::shard::MemberChange;
+use mako_raft::{Error, Execution};
+
+use crate::fixture::*;
+use crate::harness::SOON;
+
+fn verify(bytes: &[u8]) -> Summary {
+    let mut reader = Reader::new(bytes).unwrap();
+    while reader.next_item().unwrap().is_some() {}
+    reader.summary().clone()
+}
+
+fn alone(layout: &Layout, (key, value): (&str, &str)) -> Replica {
+    let builder = Builder::new("a").member("a", &layout.address(0)).set(key, value);
+    let replica = Replica::start(&builder, Execution::AfterCommit);
+    replica.wait_until_leading();
+    replica
+}
+
+#[test]
+fn a_backup_has_the_snapshot_and_the_later_logs_on_disk_and_in_memory() {
+    for key in ["data_dir", "spill_dir"] {
+        let layout = Layout::new();
+        let replica = alone(&layout, (key, layout.directory.path().to_str().unwrap()));
+        replica.write(0, "saved").unwrap();
+        let snapshot = replica.shard.snapshot(SOON).unwrap();
+        replica.write(0, "later").unwrap();
+
+        let (path, mut streamed) = (layout.directory.path().join("backup"), Vec::new());
+        let to_file = replica.shard.backup(&path, SOON).unwrap();
+        let to_stream = replica.shard.backup_to(&mut streamed, SOON).unwrap();
+        for (last, bytes) in [(to_file, fs::read(&path).unwrap()), (to_stream, streamed)] {
+            let (summary, text) = (verify(&bytes), String::from_utf8_lossy(&bytes));
+            assert_eq!((summary.holdings.snapshot_index().0, summary.last.0), (snapshot, last));
+            assert!(text.contains("saved") && text.contains("later"), "{key}");
+        }
+        assert!(matches!(replica.shard.backup(&path, SOON), Err(Error::Io(_))));
+        assert!(matches!(replica.shard.backup_to(&mut [0; 40][..], SOON), Err(Error::Io(_))));
+        replica.shard.shutdown().unwrap();
+        assert_eq!(replica.shard.backup_to(Vec::new(), SOON), Err(Error::ShutDown));
+    }
+}
+
+#[test]
+fn a_replica_in_memory_takes_a_snapshot_if_it_cannot_set_its_entries_aside() {
+    let layout = Layout::new();
+    let (replica, mut bytes) = (alone(&layout, ("spill_bytes", "0")), Vec::new());
+    replica.write(0, "log").unwrap();
+    replica.shard.backup_to(&mut bytes, SOON).unwrap();
+    assert_eq!(verify(&bytes).holdings.snapshot.unwrap().bytes(), 3);
+}
+
+#[test]
+fn a_removed_replica_is_not_backed_up() {
+    let layout = Layout::new();
+    let replicas = layout.start(Execution::AfterCommit);
+    eventually(|| replicas[0].shard.change_members(MemberChange::Remove("c".into()), SOON));
+    let (removed, path) = (&replicas[2].shard, layout.directory.path().join("backup"));
+    eventually(|| (removed.status().unwrap().role == "removed").then_some(()).ok_or("a member"));
+    let result = removed.backup(&path, SOON);
+    assert!(matches!(&result, Err(Error::Refused(why)) if why.starts_with("c was removed")));
+    assert!(!path.exists());
+    shut_down_all(&replicas);
+}
+
+#[test]
+fn a_survivor_leads_when_force_new_cluster_returns_and_rebuilds_the_others() {
+    let layout = Layout::new();
+    let replicas = layout.start(Execution::AfterCommit);
+    replicas[0].write(0, "before").unwrap();
+    assert_eq!(replicas[2].read(0), ["before"]);
+    assert!(matches!(replicas[2].shard.force_new_cluster(SOON), Err(Error::Refused(_))));
+    shut_down_all(&replicas);
+
+    let builder = layout.builder("c").election_timeout(Duration::from_secs(1));
+    let survivor = Replica::start(&builder, Execution::AfterCommit);
+    eventually(|| survivor.shard.force_new_cluster(SOON));
+    survivor.write(0, "after").unwrap();
+    fs::remove_dir_all(layout.directory.path().join("b")).unwrap();
+    let rebuilt = Replica::start(&layout.builder("b"), Execution::AfterCommit);
+    assert_eq!(rebuilt.read(0), ["before", "after"]);
+    shut_down_all(&[survivor, rebuilt]);
+}
