@@ -137,6 +137,11 @@ fn a_new_member_that_is_moved_just_before_its_promotion_keeps_its_seat() {
     all_hold(Profile::Members, 8_000_180..8_000_181);
 }
 
+#[test]
+fn a_replacement_that_is_moved_again_while_it_catches_up_keeps_its_seat() {
+    all_hold(Profile::Members, 8_000_588..8_000_589);
+}
+
 fn transcripts() -> Vec<std::path::PathBuf> {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/transcripts");
     let mut paths: Vec<_> =

@@ -69,9 +69,7 @@ pub fn check_table(
     lineage: &Lineage,
     record: &LineageRecord,
 ) -> Result<(), String> {
-    let history = lineage.ancestors.iter().chain([&lineage.id]).map(|&id| id as u32);
-    let mut owners = history.chain(record.table_owner);
-    if table.owner().is_none_or(|owner| owners.any(|ours| ours == owner)) {
+    if !table.is_foreign_to(lineage) || table.owner() == record.table_owner {
         return Ok(());
     }
     Err(format!(

@@ -61,6 +61,8 @@ pub enum Decision {
 pub struct Registry {
     /// `None` if the shard has several Raft groups.
     current: Option<Arc<MemberTable>>,
+    /// The owner of `current`. Every tick asks for it, and the table would have to hash a key.
+    owner: Option<u32>,
     /// The table with which this process was started.
     first: Option<Arc<MemberTable>>,
     /// The last table in the applied part of the log, and an index at or after its entry.
@@ -75,6 +77,11 @@ impl Registry {
     /// The newest table, unless the files are still the authority.
     pub fn table(&self) -> Option<&Arc<MemberTable>> {
         self.current.as_ref().filter(|table| !table.is_seed())
+    }
+
+    /// See [`MemberTable::owner`].
+    pub fn owner(&self) -> Option<u32> {
+        self.owner
     }
 
     /// The table in effect, even if it is a seed.
@@ -147,13 +154,14 @@ impl Registry {
         let is_newer = self.current.as_ref().is_none_or(|current| table.supersedes(current));
         self.first.get_or_insert_with(|| table.clone());
         if is_newer {
-            self.current = Some(table.clone());
+            self.replace(table.clone());
         }
         is_newer && !table.is_seed()
     }
 
-    /// Takes a table whatever its version is. Only a process without a lineage may do that.
+    /// Takes a table whatever its version is. A member of a lineage may only take a newer one.
     pub fn replace(&mut self, table: Arc<MemberTable>) {
+        self.owner = table.owner();
         self.current = Some(table);
     }
 
@@ -272,7 +280,9 @@ fn annotated(
         match change {
             MemberChange::Remove(_) => {}
             MemberChange::Update(..) if !is_joining => {
-                let running_at = seated.filter(|it| it.is_reachable).and_then(|it| it.address);
+                // The linked process may be the replacement from an earlier move, which is still
+                // catching up beside the unreachable voter.
+                let running_at = seated.and_then(|it| it.address);
                 let [running_at, listed_at] =
                     [running_at, table.address_digest(id)].map(|it| it.map(|digest| digest as u32));
                 next.set_moving(id, running_at.or(table.move_source(id)).or(listed_at));

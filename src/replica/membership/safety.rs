@@ -16,7 +16,8 @@ pub struct MemberHealth {
     pub votes: bool,
     /// Its Raft id, once it has the role that the table gives it.
     pub seat: Option<MemberId>,
-    /// The digest of the address at which it was started. An earlier release reports none.
+    /// The digest of the address at which the linked process was started. An earlier release
+    /// reports none.
     pub address: Option<u64>,
     /// That voter or learner has been heard within an election timeout.
     pub is_reachable: bool,

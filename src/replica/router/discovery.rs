@@ -169,8 +169,7 @@ impl Replica {
         let seated = self.identity.taken().map(|(lineage, _)| lineage.id);
         let lineage = self.lineage_id().filter(|&id| self.config.durable && seated == Some(id));
         let Some(lineage) = lineage else { return };
-        let owner = self.registry.table().and_then(|table| table.owner());
-        let record = self.seniority.due_record(lineage, owner, self.now());
+        let record = self.seniority.due_record(lineage, self.registry.owner(), self.now());
         self.out.events.extend(record.map(Event::SaveLineage));
     }
 

@@ -83,9 +83,7 @@ impl Replica {
         // founder may bring in the table of an unrelated lineage.
         let run = self.peers.get(from).and_then(|peer| peer.run);
         let is_founder = run.is_some_and(|run| lineage.member_of(from, run).is_some());
-        let is_related = table.owner().is_none_or(|owner| {
-            lineage.ancestors.iter().chain([&ours]).any(|&id| id as u32 == owner)
-        });
+        let is_related = !table.is_foreign_to(lineage);
         let is_ours = match theirs {
             Some(theirs) => {
                 theirs == ours && (is_related || is_founder) && self.registry.is_ancestor_of(table)

@@ -8,6 +8,7 @@
 use super::table::{MemberRecord, MemberTable};
 use crate::ids::{MemberId, ProcessId};
 use crate::types::checksum::xxh3;
+use crate::types::lineage::Lineage;
 
 /// How a member came to its present address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +40,12 @@ impl MemberTable {
         self.annotation(&self.owner_key())
     }
 
+    /// A lineage other than `lineage` and its ancestors has committed this epoch.
+    pub(crate) fn is_foreign_to(&self, lineage: &Lineage) -> bool {
+        let mut history = lineage.ancestors.iter().chain([&lineage.id]);
+        self.owner().is_some_and(|owner| history.all(|&id| id as u32 != owner))
+    }
+
     /// The same table as one of `lineage`.
     pub fn owned_by(mut self, lineage: u64) -> Self {
         self.annotate(&self.owner_key(), Some(lineage as u32));
@@ -56,7 +63,7 @@ impl MemberTable {
         self.placement(process) == Some(Placement::Moving)
     }
 
-    /// An update of the member `name` to `address` would cancel its move.
+    /// An update of the member `name` to `address` would take it back to where its move began.
     pub fn is_moving_from(&self, name: &str, address: &super::Address) -> bool {
         self.named(name).and_then(|it| self.move_source(it.id)) == Some(address.digest() as u32)
     }

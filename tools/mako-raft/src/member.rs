@@ -124,7 +124,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         || "the output of mako-raft member list --yaml".to_owned(),
         |path| path.display().to_string(),
     );
-    let mut text = report(&request.change, &former, &file, &after);
+    let mut text = report(&request.change, &former, &table, &file, &after);
     let voters = table.staying().filter(|member| member.is_voter()).count();
     if voters % 2 == 0 && !matches!(request.change, MemberChange::Update(..)) {
         let fewer = voters - 1;
@@ -140,14 +140,22 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
 }
 
 /// What was done, and the operator's next step.
-fn report(change: &MemberChange, former: &MemberTable, file: &str, status: &Value) -> String {
+fn report(
+    change: &MemberChange,
+    former: &MemberTable,
+    table: &MemberTable,
+    file: &str,
+    status: &Value,
+) -> String {
     let (name, is_unchanged) = (change.name(), change.is_done(former));
     let is_running = status["process"] == name || is_listed(status, "connected", name);
+    // If the new machine has already started, the way back is a move like any other.
+    let is_moving = table.named(name).is_some_and(|member| table.unfinished_move(member.id));
     let text = match change {
         MemberChange::Add(_, address) | MemberChange::Update(_, address) if is_unchanged => {
             format!("{name} is already a member at {address}.")
         }
-        MemberChange::Update(_, address) if former.is_moving_from(name, address) => {
+        MemberChange::Update(_, address) if former.is_moving_from(name, address) && !is_moving => {
             format!("Cancelled the move of {name}, which stays at {address}.")
         }
         MemberChange::Add(_, address) => {

@@ -265,9 +265,23 @@ fn a_member_that_is_moved_before_it_has_joined_is_refused_at_its_first_address()
 }
 
 #[test]
+fn a_replacement_that_is_catching_up_stands_in_during_a_further_move() {
+    for target in [at(8), seed(3).members[2].address.clone()] {
+        let (mut registry, mut view) = shard(3);
+        (view.members[2].is_reachable, view.members[2].address) = (false, None);
+        commit(&mut registry, &update("p2"), &view);
+        view.members[2].address = Some(at(9).digest());
+        commit(&mut registry, &MemberChange::Update("p2".into(), target), &view);
+        let table = registry.table().unwrap();
+        assert!(!table.has_replaced(ProcessId(2), Some(at(9).digest()), None));
+        assert!(table.unfinished_move(ProcessId(2)));
+    }
+}
+
+#[test]
 fn the_move_of_a_dead_voter_can_be_cancelled() {
     let (mut registry, mut view) = shard(5);
-    view.members[2].is_reachable = false;
+    (view.members[2].is_reachable, view.members[2].address) = (false, None);
     commit(&mut registry, &update("p2"), &view);
     let back = MemberChange::Update("p2".into(), seed(5).members[2].address.clone());
     commit(&mut registry, &back, &view);
