@@ -47,7 +47,9 @@ fn a_restarted_replica_loads_its_snapshot_and_applies_the_rest() {
         drop(c);
         a.write(0, "rest").unwrap();
         c = Replica::start(&layout.builder("c"), Execution::AfterCommit);
-        assert!(c.read(0) == written);
+        // The first barrier waits for the load.
+        c.shard.read_barrier(SOON).wait().unwrap();
+        assert!(*c.host.lists[0].lock() == written);
     }
     shut_down([&a.shard, &b.shard, &c.shard]);
 }

@@ -23,6 +23,15 @@ struct Request {
     at: Time,
 }
 
+/// Why no read can succeed on this replica now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The replica recovers by itself, so reads wait until their deadlines.
+    Temporary(ReadError),
+    /// Reads fail at once.
+    Lasting(ReadError),
+}
+
 /// Reads are numbered in order, so one request covers all that began before it.
 #[derive(Debug, Default)]
 pub struct Barriers {
@@ -68,19 +77,20 @@ impl Barriers {
         unanswered.for_each(|(_, read)| read.index = Some(index));
     }
 
-    /// Ends the reads that are complete or late. `obstacle` ends them all.
+    /// Ends the reads that are complete or late. `delivered` means nothing during an `obstacle`.
     pub fn poll(
         &mut self,
         delivered: LogIndex,
-        obstacle: Option<ReadError>,
+        obstacle: Option<Obstacle>,
         now: Time,
         mut end: impl FnMut(u64, Result<(), ReadError>),
     ) {
         self.reads.retain(|&id, read| {
             let result = match (obstacle, read.index) {
-                (Some(error), _) => Err(error),
+                (Some(Obstacle::Lasting(error)), _) => Err(error),
                 (None, Some(index)) if index <= delivered => Ok(()),
                 _ if now < read.deadline => return true,
+                (Some(Obstacle::Temporary(error)), _) => Err(error),
                 (None, Some(_)) => Err(ReadError::Behind),
                 (None, None) => Err(ReadError::NoLeader),
             };
@@ -93,6 +103,7 @@ impl Barriers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::snapshot::DatabaseState;
 
     const LATE: Time = Time(1_000_000);
 
@@ -120,6 +131,18 @@ mod tests {
         assert_eq!(poll(&mut barriers, 6, Time(0)), []);
         assert_eq!(poll(&mut barriers, 9, Time(0)), [(1, Ok(())), (2, Ok(()))]);
         assert_eq!(poll(&mut barriers, 9, LATE), [(third, Err(ReadError::NoLeader))]);
+    }
+
+    #[test]
+    fn a_read_does_not_succeed_during_a_load_even_if_it_has_its_index() {
+        let (mut barriers, mut ended) = (Barriers::default(), Vec::new());
+        let [short, long] = [Time(5), LATE].map(|deadline| barriers.start(deadline));
+        barriers.set_index(long, LogIndex(7));
+        let loading = ReadError::Database(DatabaseState::Loading);
+        let obstacle = Some(Obstacle::Temporary(loading));
+        barriers.poll(LogIndex(9), obstacle, Time(5), |id, result| ended.push((id, result)));
+        assert_eq!(ended, [(short, Err(loading))]);
+        assert_eq!(poll(&mut barriers, 9, Time(6)), [(long, Ok(()))]);
     }
 
     #[test]

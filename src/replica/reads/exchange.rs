@@ -9,7 +9,7 @@ use crate::replica::payload::Origin;
 use crate::types::read::{ReadError, ReadMessage};
 use crate::types::snapshot::DatabaseState;
 
-use super::barriers::Barriers;
+use super::barriers::{Barriers, Obstacle};
 use super::confirmation::{take_round, Confirmation, Reader};
 
 /// Both sides of the read barrier on one member.
@@ -95,18 +95,28 @@ impl Exchange<'_> {
     }
 }
 
-/// Why no read can succeed on this replica now.
-pub fn obstacle(node: Option<&Node>, database: DatabaseState, view: &View) -> Option<ReadError> {
+/// Why no read can succeed on this replica now. `expects_load`: a snapshot will replace the
+/// database without help from the operator.
+pub fn obstacle(
+    node: Option<&Node>,
+    database: DatabaseState,
+    expects_load: bool,
+    view: &View,
+) -> Option<Obstacle> {
     let leader = node.and_then(|node| view.peers.get(view.peers.leader_of(node)?));
     let has_old_leader = leader.is_some_and(|it| it.run.is_some() && !it.knows(Level::READS));
-    match database {
-        _ if view.is_leaving => Some(ReadError::ShuttingDown),
-        _ if view.exclusion.is_some() => Some(ReadError::Excluded),
-        _ if has_old_leader => Some(ReadError::OldLeader),
-        DatabaseState::Clean | DatabaseState::Speculative if view.has_database => None,
+    let error = match database {
+        _ if view.is_leaving => ReadError::ShuttingDown,
+        _ if view.exclusion.is_some() => ReadError::Excluded,
+        _ if has_old_leader => ReadError::OldLeader,
+        DatabaseState::Clean | DatabaseState::Speculative if view.has_database => return None,
         DatabaseState::Clean | DatabaseState::Speculative => {
-            Some(ReadError::Database(DatabaseState::Missing))
+            ReadError::Database(DatabaseState::Missing)
         }
-        state => Some(ReadError::Database(state)),
-    }
+        state => ReadError::Database(state),
+    };
+    Some(match error {
+        ReadError::Database(_) if expects_load => Obstacle::Temporary(error),
+        _ => Obstacle::Lasting(error),
+    })
 }

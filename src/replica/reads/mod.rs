@@ -8,6 +8,6 @@ mod barriers;
 mod confirmation;
 mod exchange;
 
-pub use barriers::Barriers;
+pub use barriers::{Barriers, Obstacle};
 pub use confirmation::{append_round, Confirmation};
 pub use exchange::{obstacle, Exchange};

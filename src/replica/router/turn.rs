@@ -14,10 +14,9 @@ use crate::replica::logs::retention::Rule;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
-use crate::replica::reads::{self, Exchange};
+use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Retained};
-use crate::types::read::ReadError;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
 const PASSES_PER_TURN: u32 = 8;
@@ -428,8 +427,9 @@ impl Replica {
         }
     }
 
-    fn read_obstacle(&self) -> Option<ReadError> {
-        let database = self.snapshots.policy().database_state(&self.snapshot_view());
-        reads::obstacle(self.node(), database, &self.view())
+    fn read_obstacle(&self) -> Option<Obstacle> {
+        let (policy, view) = (self.snapshots.policy(), self.snapshot_view());
+        let (database, expects_load) = (policy.database_state(&view), policy.expects_load(&view));
+        reads::obstacle(self.node(), database, expects_load, &self.view())
     }
 }

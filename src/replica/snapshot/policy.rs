@@ -306,6 +306,12 @@ impl Policy<'_> {
 
     // Fetching and loading.
 
+    /// The database is being replaced, or will be as soon as a snapshot is available.
+    pub fn expects_load(&self, view: &View) -> bool {
+        let needs_reload = self.database.needs_reload() && !self.database.is_leading();
+        self.loader.is_active() || (view.has_gap || needs_reload) && self.database.may_load()
+    }
+
     /// The database should be replaced, and an attempt may start now.
     fn is_recovering(&self, view: &View) -> bool {
         !view.is_retired
