@@ -308,11 +308,13 @@ impl Shard {
     /// # Errors
     /// [`Error::Refused`] if no replica can save, and [`Error::Unfinished`] after `timeout`.
     pub fn snapshot(&self, timeout: Duration) -> Result<u64, Error> {
+        refuse_in_callback("the snapshot")?;
+        let before = self.replica_status()?;
         self.poll(
             "the snapshot",
             timeout,
             || self.instance.request_snapshot(false),
-            || match self.replica_status()?.snapshot.request {
+            || match self.replica_status()?.snapshot.answer(&before.snapshot, before.commit) {
                 RequestState::Done(index, _) => Ok(Ok(index.0)),
                 RequestState::Failed(reason) => Err(Error::Refused(reason)),
                 RequestState::None | RequestState::Running => Ok(Err("a save".to_owned())),

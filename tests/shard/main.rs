@@ -14,5 +14,6 @@ mod network;
 mod outcomes;
 mod recovery;
 mod several_groups;
+mod snapshot_requests;
 mod submission;
 mod two_shards;

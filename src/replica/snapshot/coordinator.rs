@@ -469,7 +469,7 @@ impl Snapshots {
         if adopt {
             self.adoption = Some(Adoption::by_operator(view));
         } else if *self.request.state() == RequestState::Running {
-            return;
+            return self.request.extend(view);
         } else if self.catalog.index() >= Some(view.applied) {
             self.catalog.verify();
         }

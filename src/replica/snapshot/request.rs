@@ -15,12 +15,20 @@ pub struct Request {
     state: RequestState,
     /// The lowest acceptable index. `None` for an adoption, which does its own saving.
     need: Option<LogIndex>,
+    /// That of the latest request that arrived meanwhile. It takes its turn after `need`, so that a
+    /// stream of requests cannot make every snapshot too old to be fetched.
+    next_need: Option<LogIndex>,
     source_seen: Time,
 }
 
 impl Request {
     pub fn start(&mut self, need: Option<LogIndex>, view: &View) {
-        *self = Self { state: RequestState::Running, need, source_seen: view.now };
+        *self = Self { state: RequestState::Running, need, next_need: None, source_seen: view.now };
+    }
+
+    /// Keeps the running request open until a snapshot also includes everything applied by now.
+    pub fn extend(&mut self, view: &View) {
+        self.next_need = Some(view.applied);
     }
 
     pub fn state(&self) -> &RequestState {
@@ -34,6 +42,9 @@ impl Request {
     pub fn poll(&mut self, catalog: &Catalog, has_source: bool, view: &View) {
         if self.need.is_none() || catalog.is_verifying() {
             return;
+        }
+        if catalog.index() >= self.need {
+            self.need = self.need.max(self.next_need.take());
         }
         if catalog.index() >= self.need {
             self.complete(catalog);

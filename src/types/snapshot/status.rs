@@ -28,6 +28,21 @@ pub struct SnapshotStatus {
     pub counters: SnapshotCounters,
 }
 
+impl SnapshotStatus {
+    /// The state of one caller's request, made after the status `before` with this commit index.
+    /// Later callers keep [`SnapshotStatus::request`] running, and must not make this one wait.
+    pub(crate) fn answer(&self, before: &Self, commit: LogIndex) -> RequestState {
+        // A snapshot that was already there counts only once the request has verified it.
+        let old = before.stored.map(|stored| stored.index);
+        match self.stored {
+            Some(new) if Some(new.index) > old && new.index >= commit => {
+                RequestState::Done(new.index, new.bytes)
+            }
+            _ => self.request.clone(),
+        }
+    }
+}
+
 /// A summary of the current snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredSnapshot {
