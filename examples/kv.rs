@@ -4,12 +4,15 @@
 //!
 //!     kv a data/a a=127.0.0.1:7001 b=127.0.0.1:7002 c=127.0.0.1:7003
 //!
-//! Then type commands: `set KEY VALUE` on the leader, and `get KEY`, `snapshot`, `lead NAME` or
-//! `status` on any replica. The end of the input shuts the replica down.
+//! Then type commands: `set KEY VALUE` or `append KEY TEXT` on the leader, and `get KEY`, `snapshot`,
+//! `lead NAME` or `status` on any replica. A write that fails prints a `request` command, which can
+//! be repeated safely on any later leader. The end of the input shuts the replica down.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, Read, Write};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,15 +22,37 @@ use mako_raft::{Host, Log, Shard};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const USAGE: &str = "usage: kv NAME DATA_DIRECTORY NAME=HOST:PORT...";
-const COMMANDS: &str = "the commands are: set KEY VALUE, get KEY, snapshot, lead NAME, status";
+const COMMANDS: &str =
+    "the commands are: set KEY VALUE, append KEY TEXT, get KEY, snapshot, lead NAME, status";
 
-/// The state machine. A log, and each line of a snapshot, is `KEY VALUE`.
 #[derive(Default)]
-pub struct Store(Mutex<BTreeMap<String, String>>);
+struct State {
+    values: BTreeMap<String, String>,
+    /// The sequence number of each client's last request, and the response to it.
+    clients: BTreeMap<String, (u64, String)>,
+}
 
-impl Store {
-    fn table(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl State {
+    /// Runs `CLIENT SEQUENCE COMMAND` unless it has been run before. `None` if it is malformed.
+    fn run_once(&mut self, request: &str) -> Option<String> {
+        let (client, sequence, command) = split_request(request)?;
+        match self.clients.get(client) {
+            Some((last, response)) if sequence == *last => return Some(response.clone()),
+            Some((last, _)) if sequence < *last => return Some("outdated request".to_owned()),
+            _ => {}
+        }
+        let (verb, pair) = split(command);
+        let (key, text) = split(pair);
+        let old = self.values.get(key).map_or("", String::as_str);
+        let new = match verb {
+            "set" => text.to_owned(),
+            "append" => format!("{old}{text}"),
+            _ => return None,
+        };
+        let response = format!("ok, was {old:?}");
+        self.values.insert(key.to_owned(), new);
+        self.clients.insert(client.to_owned(), (sequence, response.clone()));
+        Some(response)
     }
 }
 
@@ -35,28 +60,56 @@ fn split(text: &str) -> (&str, &str) {
     text.split_once(' ').unwrap_or((text, ""))
 }
 
+fn split_request(text: &str) -> Option<(&str, u64, &str)> {
+    let (client, rest) = split(text);
+    let (sequence, rest) = split(rest);
+    Some((client, sequence.parse().ok()?, rest))
+}
+
+/// The state machine.
+#[derive(Default)]
+pub struct Store(Mutex<State>);
+
+impl Store {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Host for Store {
-    /// Every replica applies the same logs in the same order. The response is the previous value.
+    /// Every replica applies the same logs in the same order.
     fn apply(&self, log: Log<'_>) -> Vec<u8> {
-        let text = String::from_utf8_lossy(log.bytes);
-        let (key, value) = split(&text);
-        self.table().insert(key.to_owned(), value.to_owned()).unwrap_or_default().into_bytes()
+        let response = self.state().run_once(&String::from_utf8_lossy(log.bytes));
+        response.unwrap_or_else(|| "malformed request".to_owned()).into_bytes()
     }
 
     /// The library saves a snapshot from time to time, so that it can compact the log.
     fn save(&self, _partition: u32, output: &mut dyn Write) -> io::Result<()> {
-        self.table().iter().try_for_each(|(key, value)| writeln!(output, "{key} {value}"))
+        let state = self.state();
+        for (key, value) in &state.values {
+            writeln!(output, "value {key} {value}")?;
+        }
+        for (client, (sequence, response)) in &state.clients {
+            writeln!(output, "client {client} {sequence} {response}")?;
+        }
+        Ok(())
     }
 
     /// It loads one after a restart with a compacted log, and when this replica has fallen too far behind.
     fn load(&self, _partition: u32, input: &mut dyn Read) -> io::Result<()> {
-        let mut table = BTreeMap::new();
-        for line in BufReader::new(input).split(b'\n') {
-            let line = String::from_utf8(line?).map_err(io::Error::other)?;
-            let (key, value) = split(&line);
-            table.insert(key.to_owned(), value.to_owned());
+        let mut state = State::default();
+        for line in io::read_to_string(input)?.split_terminator('\n') {
+            let (kind, rest) = split(line);
+            if kind == "value" {
+                let (key, value) = split(rest);
+                state.values.insert(key.to_owned(), value.to_owned());
+            } else {
+                let (client, sequence, response) =
+                    split_request(rest).ok_or(io::ErrorKind::InvalidData)?;
+                state.clients.insert(client.to_owned(), (sequence, response.to_owned()));
+            }
         }
-        *self.table() = table;
+        *self.state() = state;
         Ok(())
     }
 
@@ -65,10 +118,12 @@ impl Host for Store {
     }
 }
 
-/// A replica of the store.
+/// A replica of the store. Its terminal is one client, which makes one request at a time.
 pub struct Server {
     shard: Shard,
     store: Arc<Store>,
+    client: u64,
+    sequence: Cell<u64>,
 }
 
 impl Server {
@@ -85,7 +140,8 @@ impl Server {
         }
         let store = Arc::new(Store::default());
         let shard = Shard::start(builder.build()?, store.clone())?;
-        Ok(Self { shard, store })
+        // The id is random because the sequence numbers begin again at each start.
+        Ok(Self { shard, store, client: RandomState::new().hash_one(name), sequence: Cell::new(0) })
     }
 
     /// Runs one command, and returns its answer.
@@ -94,11 +150,16 @@ impl Server {
     /// The command is unknown, or the shard cannot run it now.
     pub fn execute(&self, line: &str) -> Result<String, Box<dyn Error>> {
         match split(line.trim()) {
-            ("set", pair) if pair.contains(' ') => self.set(pair),
+            (verb @ ("set" | "append"), pair) if pair.contains(' ') => {
+                self.sequence.set(self.sequence.get() + 1);
+                self.write(&format!("{:x} {} {verb} {pair}", self.client, self.sequence.get()))
+            }
+            ("request", request) => self.write(request),
             ("get", key) => {
                 // Without the barrier, a follower or a deposed leader could return an old value.
                 self.shard.read_barrier(TIMEOUT).wait()?;
-                Ok(self.store.table().get(key).cloned().unwrap_or_else(|| "not found".to_owned()))
+                let value = self.store.state().values.get(key).cloned();
+                Ok(value.unwrap_or_else(|| "not found".to_owned()))
             }
             ("snapshot", "") => Ok(format!("saved up to entry {}", self.shard.snapshot(TIMEOUT)?)),
             ("lead", name) => {
@@ -110,16 +171,15 @@ impl Server {
         }
     }
 
-    /// A client must learn whether it may repeat a write that has failed.
-    fn set(&self, pair: &str) -> Result<String, Box<dyn Error>> {
-        let not_written = |error| format!("not written: {error}");
-        let receipt = self.shard.submit(0, pair.as_bytes()).map_err(not_written)?;
-        match receipt.wait_timeout(TIMEOUT) {
-            Ok(applied) => Ok(format!("ok, was {:?}", String::from_utf8_lossy(&applied.response))),
-            Err(error @ mako_raft::Error::Lost) => Err(not_written(error).into()),
-            // After an unknown outcome or a timeout, the write may still take effect. Repeating it
-            // could then overwrite a newer value from another client.
-            Err(error) => Err(format!("possibly written: {error}").into()),
+    /// After an unknown outcome or a timeout, the write may still take effect. A retry is safe
+    /// because it has the same client id and sequence number.
+    fn write(&self, request: &str) -> Result<String, Box<dyn Error>> {
+        let failed = |what, error| format!("{what}: {error}; retry with: request {request}");
+        let receipt = self.shard.submit(0, request.as_bytes());
+        match receipt.map_err(|error| failed("not written", error))?.wait_timeout(TIMEOUT) {
+            Ok(applied) => Ok(String::from_utf8(applied.response)?),
+            Err(error @ mako_raft::Error::Lost) => Err(failed("not written", error).into()),
+            Err(error) => Err(failed("possibly written", error).into()),
         }
     }
 }

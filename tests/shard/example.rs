@@ -8,6 +8,20 @@ use mako_raft::{Host, Log};
 
 use crate::fixture::{eventually, Layout, NAMES};
 
+fn write(servers: &[kv::Server], command: &str) -> String {
+    eventually(|| servers.iter().find_map(|it| it.execute(command).ok()).ok_or(command))
+}
+
+fn apply(store: &kv::Store, request: &str) -> String {
+    String::from_utf8(store.apply(Log::new(0, 1, request.as_bytes()))).unwrap()
+}
+
+fn copy(source: &kv::Store, target: &kv::Store) {
+    let mut snapshot = Vec::new();
+    source.save(0, &mut snapshot).unwrap();
+    target.load(0, &mut &snapshot[..]).unwrap();
+}
+
 #[test]
 fn the_store_survives_a_restart_of_all_replicas() {
     let layout = Layout::new();
@@ -26,12 +40,9 @@ fn the_store_survives_a_restart_of_all_replicas() {
         });
     };
     let servers = NAMES.map(start);
-    let set = |command| {
-        eventually(|| servers.iter().find_map(|it| it.execute(command).ok()).ok_or(command))
-    };
-    set("set colour dark blue");
+    write(&servers, "set colour dark blue");
     eventually(|| servers[1].execute("snapshot"));
-    set("set size 7");
+    write(&servers, "set size 7");
     let is_refused = |it: &kv::Server| {
         it.execute("set size 7").is_err_and(|error| error.to_string().starts_with("not written"))
     };
@@ -39,12 +50,26 @@ fn the_store_survives_a_restart_of_all_replicas() {
     assert!(servers[2]
         .execute("set size")
         .is_err_and(|it| it.to_string().contains("set KEY VALUE")));
+    // The client never sees the first response, and retries after the restart.
+    let refusal = eventually(|| {
+        let follower = servers.iter().find(|it| is_refused(it)).ok_or("no follower refuses")?;
+        follower.execute("append word ab").err().ok_or("the follower has become the leader")
+    });
+    let refusal = refusal.to_string();
+    let (_, retry) = refusal.split_once("retry with: ").unwrap();
+    let response = write(&servers, retry);
+    let word = eventually(|| servers[0].execute("get word"));
+    assert!(word.ends_with("ab"), "{word}");
     stop(servers);
 
     let servers = NAMES.map(start);
-    for (command, answer) in
-        [("get colour", "dark blue"), ("get size", "7"), ("get x", "not found")]
-    {
+    assert_eq!(write(&servers, retry), response);
+    for (command, answer) in [
+        ("get colour", "dark blue"),
+        ("get size", "7"),
+        ("get word", &word),
+        ("get x", "not found"),
+    ] {
         servers
             .iter()
             .for_each(|server| assert_eq!(eventually(|| server.execute(command)), answer));
@@ -54,11 +79,25 @@ fn the_store_survives_a_restart_of_all_replicas() {
 
 #[test]
 fn a_loaded_snapshot_replaces_the_whole_store() {
-    let (source, target, mut snapshot) = (kv::Store::default(), kv::Store::default(), Vec::new());
-    source.apply(Log::new(0, 1, b"colour dark blue"));
-    target.apply(Log::new(0, 1, b"size 7"));
-    source.save(0, &mut snapshot).unwrap();
-    target.load(0, &mut &snapshot[..]).unwrap();
-    assert_eq!(target.apply(Log::new(0, 2, b"colour red")), b"dark blue");
-    assert_eq!(target.apply(Log::new(0, 3, b"size 8")), b"");
+    let (source, target) = (kv::Store::default(), kv::Store::default());
+    apply(&source, "ann 1 set colour dark blue");
+    apply(&target, "bob 9 set size 7");
+    copy(&source, &target);
+    assert_eq!(apply(&target, "ann 2 set colour red"), r#"ok, was "dark blue""#);
+    assert_eq!(apply(&target, "bob 1 set size 8"), r#"ok, was """#);
+}
+
+#[test]
+fn a_repeated_request_gets_its_first_response_even_after_a_load() {
+    let (source, target) = (kv::Store::default(), kv::Store::default());
+    for request in ["ann 1 append word a", "ann 2 append word b", "bob 1 append word c"] {
+        apply(&source, request);
+    }
+    copy(&source, &target);
+    for store in [&source, &target] {
+        assert_eq!(apply(store, "ann 2 append word b"), r#"ok, was "a""#);
+        assert_eq!(apply(store, "ann 1 append word a"), "outdated request");
+        assert_eq!(apply(store, "ann three append word d"), "malformed request");
+        assert_eq!(apply(store, "ann 3 append word d"), r#"ok, was "abc""#);
+    }
 }
