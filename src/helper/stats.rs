@@ -1,7 +1,8 @@
 //! Counters, and the line that shows them.
 
 use crate::runtime::{NoAnswer, PartitionCounters};
-use crate::shard::status::text::{dropped_messages, partition_lines};
+use crate::shard::status::sample::Sample;
+use crate::shard::status::text::{dropped_messages, partition_line};
 
 use super::{directory, lifecycle, HelperError};
 
@@ -47,12 +48,13 @@ pub fn worker_info_stats(partitions: usize) {
         say_refused_elsewhere();
         return;
     };
-    let status = instance.runtime.status();
-    if let Err(no_answer @ (NoAnswer::Late | NoAnswer::TakenUp | NoAnswer::Itself)) = &status {
+    let configuration = instance.live.get();
+    let sample = Sample::take(&instance.runtime, &configuration.topology);
+    if let Err(no_answer @ (NoAnswer::Late | NoAnswer::TakenUp | NoAnswer::Itself)) = &sample.groups {
         log::warn!("worker_info_stats: {no_answer}");
     }
-    for (_, line) in partition_lines(&instance.runtime, &instance.live.get().topology, &status).take(partitions) {
-        log::info!("{line}");
+    for partition in sample.partitions.iter().take(partitions) {
+        log::info!("{}", partition_line(partition, &sample));
     }
     say_refused_elsewhere();
 }

@@ -249,6 +249,12 @@ impl Shard {
         })
     }
 
+    /// The full status. If the replica has stopped or does not answer within a few seconds, the
+    /// report says why, and still has the counters of the partitions.
+    pub fn report(&self) -> super::Report {
+        status::report(&self.instance)
+    }
+
     /// The full status, as the status endpoint serves it at `/status`.
     pub fn status_json(&self) -> String {
         status::json(&self.instance)

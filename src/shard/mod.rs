@@ -8,6 +8,7 @@
 //! - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
 //! - `local_backup.rs`: the backup that a host takes of its own replica
 //! - `live_configuration.rs`: the configuration as membership changes leave it
+//! - `report/`: the types of the full status
 //! - `status/`, `backup.rs`: the status endpoint and the control socket
 
 mod backup;
@@ -24,6 +25,7 @@ mod local_backup;
 mod memory_plan;
 mod pending;
 mod receipts;
+pub mod report;
 mod run_id;
 mod runtime_config;
 #[doc(hidden)]
@@ -38,6 +40,7 @@ pub use handle::{Shard, Status};
 pub use host::{Execution, Host, Log};
 pub use pending::Pending;
 pub use receipts::Applied;
+pub use report::Report;
 
 pub(crate) use commands::unanswered;
 pub(crate) use instance::{Instance, Prepared};

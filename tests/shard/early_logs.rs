@@ -40,9 +40,8 @@ fn commit_and_stop(layout: &Layout, execution: Execution) {
     // Two replicas can bootstrap a shard, but it survives a wipe only once the others have stored
     // that the third votes. The failure tolerance says when that is so.
     eventually(|| {
-        let status: serde_json::Value =
-            serde_json::from_str(&replicas[0].shard.status_json()).unwrap();
-        (status["assessment"]["failure_tolerance"] == 1).then_some(()).ok_or(status)
+        let assessment = replicas[0].shard.report().assessment;
+        assessment.as_ref().filter(|it| it.failure_tolerance == 1).map(drop).ok_or(assessment)
     });
     shut_down_all(&replicas);
 }

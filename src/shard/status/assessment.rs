@@ -1,8 +1,7 @@
 //! The leader's [`Assessment`] in the words of the status, its JSON and its metrics.
 
-use serde_json::{json, Value};
-
 use crate::config::Topology;
+use crate::shard::report::{self, VoterProblem};
 use crate::types::assessment::{Assessment, Shortfall, Voter};
 use crate::types::snapshot::DatabaseState;
 
@@ -10,18 +9,22 @@ use super::metrics::{label, Metrics};
 
 /// The word for a shortfall in the JSON and in metric labels. Programs read it.
 pub fn word(shortfall: Shortfall) -> &'static str {
+    problem(shortfall).as_str()
+}
+
+fn problem(shortfall: Shortfall) -> VoterProblem {
     match shortfall {
-        Shortfall::NotConnected => "not_connected",
-        Shortfall::ShuttingDown => "shutting_down",
-        Shortfall::StuckCallbacks => "stuck_callbacks",
-        Shortfall::NoProgress => "no_progress",
-        Shortfall::NotVoting => "not_voting",
-        Shortfall::Behind => "behind",
-        Shortfall::Database(DatabaseState::Diverged) => "database_diverged",
-        Shortfall::Database(DatabaseState::Loading) => "database_loading",
-        Shortfall::Database(_) => "database_missing",
-        Shortfall::Replaying => "replaying",
-        Shortfall::NotRecoverable => "not_recoverable",
+        Shortfall::NotConnected => VoterProblem::NotConnected,
+        Shortfall::ShuttingDown => VoterProblem::ShuttingDown,
+        Shortfall::StuckCallbacks => VoterProblem::StuckCallbacks,
+        Shortfall::NoProgress => VoterProblem::NoProgress,
+        Shortfall::NotVoting => VoterProblem::NotVoting,
+        Shortfall::Behind => VoterProblem::Behind,
+        Shortfall::Database(DatabaseState::Diverged) => VoterProblem::DatabaseDiverged,
+        Shortfall::Database(DatabaseState::Loading) => VoterProblem::DatabaseLoading,
+        Shortfall::Database(_) => VoterProblem::DatabaseMissing,
+        Shortfall::Replaying => VoterProblem::Replaying,
+        Shortfall::NotRecoverable => VoterProblem::NotRecoverable,
     }
 }
 
@@ -54,42 +57,42 @@ pub fn tolerance_sentence(tolerance: usize) -> String {
     format!("Failure tolerance: {tolerance} replica{}.", if tolerance == 1 { "" } else { "s" })
 }
 
-pub(super) fn json(assessment: &Assessment, topology: &Topology) -> Value {
+pub(super) fn compose(assessment: &Assessment, topology: &Topology) -> report::Assessment {
     let voter = |voter: &Voter| {
         let name = topology.name_of(voter.process);
-        json!({
-            "process": name,
-            "configured": voter.is_configured,
-            "counts": voter.shortfall.is_none(),
-            "reason": voter.shortfall.map(word),
-            "explanation": voter.shortfall.map(|shortfall| explanation(name, shortfall)),
-        })
+        report::Voter {
+            process: name.to_owned(),
+            configured: voter.is_configured,
+            counts: voter.shortfall.is_none(),
+            reason: voter.shortfall.map(problem).into(),
+            explanation: voter.shortfall.map(|shortfall| explanation(name, shortfall)),
+        }
     };
-    json!({
-        "failure_tolerance": assessment.tolerance(),
-        "quorum": assessment.quorum,
-        "voters": assessment.voters.iter().map(voter).collect::<Value>(),
-    })
+    report::Assessment {
+        failure_tolerance: assessment.tolerance(),
+        quorum: assessment.quorum,
+        voters: assessment.voters.iter().map(voter).collect(),
+    }
 }
 
-pub(super) fn write_metrics(metrics: &mut Metrics, assessment: &Assessment, topology: &Topology) {
+pub(super) fn write_metrics(metrics: &mut Metrics, assessment: &report::Assessment) {
     metrics.one(
         "failure_tolerance",
         "Voters that may be lost while a quorum of voters that count remains; only the leader knows.",
-        Some(assessment.tolerance()),
+        Some(assessment.failure_tolerance),
     );
-    let voters = || assessment.voters.iter().filter(|voter| voter.is_configured);
-    let process = |voter: &Voter| format!("process=\"{}\"", label(topology.name_of(voter.process)));
+    let voters = || assessment.voters.iter().filter(|voter| voter.configured);
+    let process = |voter: &report::Voter| format!("process=\"{}\"", label(&voter.process));
     metrics.labelled(
         "voter_counts",
         "1 if the voter counts towards the failure tolerance; only the leader knows.",
-        voters().map(|voter| (process(voter), u8::from(voter.shortfall.is_none()))),
+        voters().map(|voter| (process(voter), u8::from(voter.counts))),
     );
     metrics.labelled(
         "voter_shortfall",
         "1 for each voter that does not count, with the reason; only the leader knows.",
         voters().filter_map(|voter| {
-            Some((format!("{},reason=\"{}\"", process(voter), word(voter.shortfall?)), 1))
+            Some((format!("{},reason=\"{}\"", process(voter), voter.reason.known()?), 1))
         }),
     );
 }

@@ -1,64 +1,62 @@
-//! Judges the health of the shard as one replica sees it, for the status page and the JSON.
+//! Judges the health of the shard as one replica sees it.
 
-use crate::config::topology::Role;
+use crate::config::topology;
 use crate::ids::ProcessId;
-use crate::replica::output::Status;
+use crate::replica::output::{Role, Status, WaitsFor};
 use crate::types::assessment::Shortfall;
 
 use super::assessment::explanation;
-use super::moment::Moment;
-use super::snapshot::{human_age, human_size};
+use super::sample::Sample;
+use super::snapshot::{self, human_age, human_size};
 
 /// A disk that is full sooner than this is a problem.
 const DISK_SECONDS_MIN: u64 = 3_600;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Level {
-    Healthy,
-    /// The shard accepts logs, but there are problems.
-    Degraded,
-    /// The shard accepts no logs, or this replica cannot tell.
-    Unavailable,
-}
-
-impl Level {
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Healthy => "healthy",
-            Self::Degraded => "degraded",
-            Self::Unavailable => "unavailable",
-        }
+/// Whether the process can continue by itself, or else why not.
+pub(super) fn check_process<'a>(sample: &'a Sample<'_>) -> Result<&'a Status, String> {
+    let status = sample.running()?;
+    match status.waits_for {
+        // A restart would not help a halted or restored process, and in memory would lose its data.
+        WaitsFor::Restart if status.role_kind != Role::Superseded => Ok(status),
+        _ if status.role_kind == Role::Replaced => Err(status.advice.clone().unwrap_or_default()),
+        WaitsFor::Restart | WaitsFor::Shutdown => Err(waits(status)),
+        _ => Ok(status),
     }
 }
 
-pub(super) struct Health {
-    pub level: Level,
-    /// Whole sentences.
-    pub problems: Vec<String>,
+/// Whether the shard accepts logs, as far as this process knows, or else why not.
+pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
+    let status = check_process(sample)?;
+    match status.waits_for {
+        WaitsFor::Restart => Err(status.advice.clone().unwrap_or_default()),
+        _ if status.leader.is_none() => Err(format!("no leader; {}", waits(status))),
+        WaitsFor::Nothing => Ok(()),
+        // Only the leader knows what holds its submitters up.
+        _ if sample.is_leader() => Err(waits(status)),
+        _ => Ok(()),
+    }
 }
 
-impl Health {
-    pub fn of(moment: &Moment<'_>) -> Self {
-        let mut problems = Vec::new();
-        if let Ok(status) = &moment.replica {
-            let name = moment.name(moment.topology.me);
-            let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
-            problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
-            problems.extend(split(status));
-            let peers = moment.peers.iter().map(|peer| peer.process);
-            let processes = std::iter::once(moment.topology.me).chain(peers);
-            problems.extend(processes.filter_map(|it| process(moment, status, it)));
-        }
-        problems.extend(moment.snapshot_report().iter().flat_map(|report| report.problems()));
-        problems.extend(disk(moment));
-        problems.extend(certificates(moment));
-        let level = match moment.shard_accepts() {
-            Err(_) => Level::Unavailable,
-            Ok(()) if problems.is_empty() => Level::Healthy,
-            Ok(()) => Level::Degraded,
-        };
-        Self { level, problems }
+fn waits(status: &Status) -> String {
+    format!("waits for {}", status.waits_for)
+}
+
+/// The conditions that need the operator's attention, as whole sentences.
+pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
+    let mut problems = Vec::new();
+    if let Ok(status) = sample.replica() {
+        let name = sample.name(sample.topology.me);
+        let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
+        problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
+        problems.extend(split(status));
+        let peers = sample.peers.iter().map(|peer| peer.process);
+        let processes = std::iter::once(sample.topology.me).chain(peers);
+        problems.extend(processes.filter_map(|it| process(sample, status, it)));
+        problems.extend(snapshot::compose::problems(status, |process| sample.name(process)));
     }
+    problems.extend(disk(sample));
+    problems.extend(certificates(sample));
+    problems
 }
 
 fn split(status: &Status) -> Option<String> {
@@ -76,16 +74,16 @@ fn split(status: &Status) -> Option<String> {
 
 /// The problem of one process. The leader's assessment decides for the voters. Other replicas have
 /// none, and report what they see themselves.
-fn process(moment: &Moment<'_>, status: &Status, process: ProcessId) -> Option<String> {
-    let name = moment.name(process);
+fn process(sample: &Sample<'_>, status: &Status, process: ProcessId) -> Option<String> {
+    let name = sample.name(process);
     let mut voters = status.assessment.iter().flat_map(|assessment| &assessment.voters);
     if let Some(voter) = voters.find(|voter| voter.process == process && voter.is_configured) {
         return voter.shortfall.map(|shortfall| explanation(name, shortfall));
     }
-    match moment.peers.iter().find(|peer| peer.process == process) {
+    match sample.peers.iter().find(|peer| peer.process == process) {
         Some(peer) if !peer.is_connected => Some(format!("{name} is not connected.")),
-        Some(peer) => member(moment, status, process, peer.has_complete_database),
-        None => member(moment, status, process, moment.has_complete_database()).or_else(|| {
+        Some(peer) => member(sample, status, process, peer.has_complete_database),
+        None => member(sample, status, process, sample.has_complete_database()).or_else(|| {
             let has_gap = status.is_recoverable == Some(false);
             has_gap.then(|| explanation(name, Shortfall::NotRecoverable))
         }),
@@ -93,7 +91,7 @@ fn process(moment: &Moment<'_>, status: &Status, process: ProcessId) -> Option<S
 }
 
 fn member(
-    moment: &Moment<'_>,
+    sample: &Sample<'_>,
     status: &Status,
     process: ProcessId,
     has_complete_database: Option<bool>,
@@ -101,26 +99,25 @@ fn member(
     // A replica that has not been admitted does not know the members.
     status.lineage?;
     // A process that is being removed is not among the configured ones.
-    let configured = moment.topology.processes.iter().find(|it| it.id == process);
-    let should_vote = configured.is_some_and(|it| it.role == Role::Voter);
+    let configured = sample.topology.processes.iter().find(|it| it.id == process);
+    let should_vote = configured.is_some_and(|it| it.role == topology::Role::Voter);
     let problem = match (status.voters.contains(&process), status.learners.contains(&process)) {
         (false, false) => "is not a member",
         _ if has_complete_database == Some(false) => "has no complete database",
         (false, true) if should_vote => "is catching up and does not vote yet",
         _ => return None,
     };
-    Some(format!("{} {problem}.", moment.name(process)))
+    Some(format!("{} {problem}.", sample.name(process)))
 }
 
-fn disk(moment: &Moment<'_>) -> Option<String> {
-    let disk = moment.runtime.room_left()?;
-    let time = human_age(disk.seconds().filter(|&seconds| seconds < DISK_SECONDS_MIN)?);
-    Some(format!("The disk has {} left and will be full in {time}.", human_size(disk.bytes()?)))
+fn disk(sample: &Sample<'_>) -> Option<String> {
+    let disk = &sample.disk.as_ref()?.left;
+    let time = human_age(disk.seconds.filter(|&seconds| seconds < DISK_SECONDS_MIN)?);
+    Some(format!("The disk has {} left and will be full in {time}.", human_size(disk.bytes?)))
 }
 
-fn certificates(moment: &Moment<'_>) -> Vec<String> {
-    let Some(certificates) = &moment.runtime.certificates else { return Vec::new() };
-    let status = certificates.status();
-    let problems = status.reload_error.into_iter().chain(status.warnings);
+fn certificates(sample: &Sample<'_>) -> Vec<String> {
+    let Some(status) = &sample.certificates else { return Vec::new() };
+    let problems = status.reload_error.iter().chain(&status.warnings);
     problems.map(|problem| format!("TLS: {problem}.")).collect()
 }

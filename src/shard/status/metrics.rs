@@ -2,12 +2,12 @@
 
 use std::fmt::{Display, Write as _};
 
-use crate::runtime::{PartitionCounters, Port};
+use crate::config::settings::Settings;
+use crate::shard::report::{Completeness, Report, Role};
 use crate::types::histogram::Durations;
-use crate::types::status::Role;
 
-use super::moment::Moment;
 use super::page::Page;
+use super::sample::{PartitionSample, Sample};
 use super::snapshot;
 
 /// The format of what is written here.
@@ -24,12 +24,6 @@ impl Metrics {
             self.begin(name, help);
             let _ = writeln!(self.0, "mako_raft_{name} {value}");
         }
-    }
-
-    /// A metric with a value for each partition.
-    fn each(&mut self, name: &str, help: &str, ports: &[Row], value: impl Fn(&Row) -> u64) {
-        let sample = |row: &Row| (format!("partition=\"{}\"", row.partition), value(row));
-        self.labelled(name, help, ports.iter().map(sample));
     }
 
     /// A metric with a value for each set of labels. It is omitted if there are no samples.
@@ -86,133 +80,112 @@ impl Metrics {
     }
 }
 
-/// A partition's figures.
-struct Row {
-    partition: u32,
-    counters: PartitionCounters,
-    committed_slot: u64,
-    delivered_slot: u64,
-    delivered_bytes: u64,
-    waiting: u64,
-}
-
-impl Row {
-    fn of(port: &Port) -> Self {
-        Self {
-            partition: port.partition().0,
-            counters: port.counters(),
-            committed_slot: port.committed().0,
-            delivered_slot: port.delivered().0,
-            delivered_bytes: port.delivered_bytes(),
-            waiting: port.waiting_submitters() as u64,
-        }
-    }
-}
-
-pub(super) fn page(moment: &Moment<'_>) -> Page {
+/// `sample` adds the histograms, and the few counters that the report lacks.
+pub(super) fn page(report: &Report, sample: &Sample<'_>, settings: &Settings) -> Page {
     let mut metrics = Metrics::default();
-    identity(&mut metrics, moment);
-    of_replica(&mut metrics, moment);
-    disk(&mut metrics, moment);
-    let traffic = moment.traffic.as_ref();
+    identity(&mut metrics, report);
+    of_replica(&mut metrics, report, sample);
+    disk(&mut metrics, sample, settings);
+    let traffic = report.network.as_ref();
     metrics.one(
         "network_received_bytes_total",
         "Bytes received from peers.",
-        traffic.map(|traffic| traffic.bytes_in),
+        traffic.map(|traffic| traffic.received_bytes),
     );
     metrics.one(
         "network_sent_bytes_total",
         "Bytes sent to peers.",
-        traffic.map(|traffic| traffic.bytes_out),
+        traffic.map(|traffic| traffic.sent_bytes),
     );
     metrics.one(
         "network_dropped_frames_total",
         "Frames dropped at a full queue or lost with a connection; they are sent again.",
-        traffic.map(|traffic| traffic.frames_dropped + traffic.frames_lost),
+        traffic.map(|traffic| traffic.dropped_frames),
     );
     metrics.one(
         "refused_handshakes_total",
         "Connections that were refused, by either side.",
-        traffic.map(|traffic| traffic.handshakes_refused),
+        traffic.map(|traffic| traffic.refused_handshakes),
     );
-    of_partitions(&mut metrics, moment);
-    durations(&mut metrics, moment);
-    super::links::write(&mut metrics, moment);
-    super::tls::write(&mut metrics, moment);
-    if let Some(report) = moment.snapshot_report() {
-        snapshot::metrics::write(&mut metrics, &report);
+    of_partitions(&mut metrics, sample);
+    durations(&mut metrics, sample);
+    super::links::write(&mut metrics, report);
+    if let Some(tls) = &report.tls {
+        super::tls::write(&mut metrics, tls);
     }
+    snapshot::metrics::write(&mut metrics, report);
     Page { status: 200, kind: KIND, body: metrics.into_text() }
 }
 
-fn identity(metrics: &mut Metrics, moment: &Moment<'_>) {
-    let version = format!("version=\"{}\"", env!("CARGO_PKG_VERSION"));
+fn identity(metrics: &mut Metrics, report: &Report) {
+    let version = format!("version=\"{}\"", report.version);
     metrics.labelled("build_info", "The version of the library.", [(version, 1)]);
     // The label `shard` is left to the scrape configuration: the fingerprint changes with the
     // addresses, and a replica that is down needs the label too.
-    let (process, fingerprint) = (moment.name(moment.topology.me), moment.topology.fingerprint);
+    let (process, fingerprint) = (&report.process, &report.shard);
     metrics.labelled(
         "process_info",
         "The name of this process, and the fingerprint of its shard's topology.",
-        [(format!("process=\"{}\",fingerprint=\"{fingerprint:016x}\"", label(process)), 1)],
+        [(format!("process=\"{}\",fingerprint=\"{fingerprint}\"", label(process)), 1)],
     );
-    let lineage = moment.replica.as_ref().ok().and_then(|status| status.lineage);
+    let lineage = report.lineage();
     metrics.labelled(
         "lineage_info",
         "The lineage that this replica belongs to.",
-        lineage.map(|(_, id)| (format!("lineage=\"{id:016x}\""), 1)),
+        lineage.map(|it| (format!("lineage=\"{}\"", it.id), 1)),
     );
     metrics.one(
         "lineage_generation",
         "1 after the bootstrap, and one more after each force-new-cluster.",
-        lineage.map(|(generation, _)| generation),
+        lineage.map(|it| it.generation),
     );
 }
 
-fn disk(metrics: &mut Metrics, moment: &Moment<'_>) {
-    let Some(disk) = moment.runtime.room_left() else { return };
-    metrics.one("disk_left_bytes", "The free space for the data directory.", disk.bytes());
+fn disk(metrics: &mut Metrics, sample: &Sample<'_>, settings: &Settings) {
+    let Some(disk) = &sample.disk else { return };
+    metrics.one("disk_left_bytes", "The free space for the data directory.", disk.left.bytes);
     metrics.one(
         "disk_left_seconds",
         "How long the free space lasts at the shard's write rate, if the log is never compacted.",
-        disk.seconds(),
+        disk.left.seconds,
     );
-    metrics.one("log_disk_bytes", "The size of the Raft log on disk.", Some(disk.log_bytes()));
-    let stored = moment.replica.as_ref().ok().and_then(|status| status.snapshot.stored);
+    metrics.one("log_disk_bytes", "The size of the Raft log on disk.", Some(disk.log_bytes));
+    let stored = sample.replica().ok().and_then(|status| status.snapshot.stored);
     let snapshot_bytes = stored.map_or(0, |stored| stored.bytes);
     metrics.one(
         "checkpoint_distance_bytes",
         "The growth of the log between two checkpoints, if the log is compacted.",
-        disk.is_cut().then(|| moment.configuration.settings.log_disk_bytes.max(snapshot_bytes)),
+        disk.is_compacted.then(|| settings.log_disk_bytes.max(snapshot_bytes)),
     );
 }
 
-fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
-    let (lives, accepts) = (moment.lives().is_ok(), moment.shard_accepts().is_ok());
+fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {
+    let (lives, accepts) = (report.live, report.shard_accepts_logs);
+    let database = report.database.known().filter(|&it| it != Completeness::Unknown);
     metrics.one("live", "1 while the process can go on by itself.", Some(u8::from(lives)));
     metrics.one("shard_accepts_logs", "1 while the shard accepts logs.", Some(u8::from(accepts)));
     metrics.one(
         "database_complete",
         "1 while the host's database has all logs.",
-        moment.has_complete_database().map(u8::from),
+        database.map(|it| u8::from(it == Completeness::Complete)),
     );
-    let Ok(status) = &moment.replica else { return };
-    let survives = status.survives;
+    let Some(status) = &report.replica else { return };
+    let survives = status.survives.as_ref();
     let mut one = |name: &str, help: &str, value: u64| metrics.one(name, help, Some(value));
     one("has_leader", "1 while a leader is known.", u64::from(status.leader.is_some()));
-    one("is_leader", "1 while this process leads.", u64::from(moment.is_leader()));
+    one("is_leader", "1 while this process leads.", u64::from(report.is_leader()));
     one("leader_changes_total", "Leaders that were seen, but the first.", status.leader_changes);
-    one("term", "The Raft term.", status.term.0);
-    one("commit_index", "The last committed entry.", status.commit.0);
+    one("term", "The Raft term.", status.term);
+    one("commit_index", "The last committed entry.", status.commit_index);
     one(
         "delivered_index",
         "The last entry whose logs came back from callbacks.",
-        status.delivered.0,
+        status.delivered_index,
     );
-    one("log_memory_bytes", "The log in memory.", status.log_bytes as u64);
+    one("log_memory_bytes", "The log in memory.", status.log_memory_bytes as u64);
     one("voters", "Voting members.", status.voters.len() as u64);
     one("connected_peers", "Connected processes.", status.connected.len() as u64);
-    one("foreign_peers", "Connected processes of another lineage.", status.foreign as u64);
+    one("foreign_peers", "Connected processes of another lineage.", status.foreign_peers as u64);
     one(
         "rival_lineage",
         "1 if another live lineage can be reached.",
@@ -221,12 +194,12 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
     one(
         "halted",
         "1 if this replica's lineage has been halted.",
-        (status.role_kind == Role::Halted).into(),
+        (status.role == Role::Halted).into(),
     );
     one(
         "refused_messages_total",
         "Messages that no peer of this library sends.",
-        status.refused_messages,
+        sample.replica().map_or(0, |it| it.refused_messages),
     );
     metrics.one(
         "log_survives_failures",
@@ -241,31 +214,31 @@ fn of_replica(metrics: &mut Metrics, moment: &Moment<'_>) {
     metrics.one(
         "recoverable",
         "1 while the data directory alone can rebuild the host's database.",
-        status.is_recoverable.map(u8::from),
+        status.recoverable.map(u8::from),
     );
-    if let Some(assessment) = &status.assessment {
-        super::assessment::write_metrics(metrics, assessment, moment.topology);
+    if let Some(assessment) = &report.assessment {
+        super::assessment::write_metrics(metrics, assessment);
     }
 }
 
-fn durations(metrics: &mut Metrics, moment: &Moment<'_>) {
-    let ports = moment.runtime.ports().iter();
-    let delivery = ports.fold(Durations::default(), |sum, port| sum.with(&port.delivery_times()));
+fn durations(metrics: &mut Metrics, sample: &Sample<'_>) {
+    let times = sample.partitions.iter().map(|partition| &partition.delivery_times);
+    let delivery = times.fold(Durations::default(), Durations::with);
     metrics.histogram(
         "delivery_duration_seconds",
         "From the acceptance of a log here until its callback begins; one log in sixteen is timed.",
         &[(String::new(), delivery)],
     );
-    let syncs = moment.runtime.sync_times().map(|syncs| (String::new(), syncs));
+    let syncs = sample.disk.as_ref().map(|disk| (String::new(), disk.sync_times));
     metrics.histogram(
         "disk_fsync_duration_seconds",
         "Writing to the log on disk, until fdatasync has returned.",
         &syncs.into_iter().collect::<Vec<_>>(),
     );
-    let answers = moment
+    let answers = sample
         .peers
         .iter()
-        .map(|peer| (format!("to=\"{}\"", label(moment.name(peer.process))), peer.round_trips));
+        .map(|peer| (format!("to=\"{}\"", label(sample.name(peer.process))), peer.round_trips));
     metrics.histogram(
         "peer_round_trip_duration_seconds",
         "From a heartbeat of this process, while it leads, to its answer.",
@@ -278,22 +251,25 @@ pub(super) fn label(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-fn of_partitions(metrics: &mut Metrics, moment: &Moment<'_>) {
-    let rows: Vec<Row> = moment.runtime.ports().iter().map(|port| Row::of(port)).collect();
-    let mut each =
-        |name: &str, help: &str, value: fn(&Row) -> u64| metrics.each(name, help, &rows, value);
+fn of_partitions(metrics: &mut Metrics, sample: &Sample<'_>) {
+    let mut each = |name: &str, help: &str, value: fn(&PartitionSample) -> u64| {
+        let labels = |row: &PartitionSample| format!("partition=\"{}\"", row.counters.partition);
+        metrics.labelled(name, help, sample.partitions.iter().map(|row| (labels(row), value(row))));
+    };
     each("submitted_logs_total", "Logs that the host handed over.", |row| row.counters.submitted);
     each("refused_logs_total", "Logs that were not accepted.", |row| row.counters.refused);
     each("lost_logs_total", "Accepted logs that will never be delivered.", |row| row.counters.lost);
-    each("delivered_logs_total", "Logs whose callback has returned.", |row| {
-        row.counters.delivered_own + row.counters.delivered_replayed
+    each("delivered_logs_total", "Logs whose callback has returned.", |row| row.delivered_logs);
+    each("delivered_bytes_total", "The bytes of those logs.", |row| row.counters.delivered_bytes);
+    each("committed_slot", "The last committed slot.", |row| row.counters.committed_slot);
+    each("delivered_slot", "The last slot whose callback has returned.", |row| {
+        row.counters.delivered_slot
     });
-    each("delivered_bytes_total", "The bytes of those logs.", |row| row.delivered_bytes);
-    each("committed_slot", "The last committed slot.", |row| row.committed_slot);
-    each("delivered_slot", "The last slot whose callback has returned.", |row| row.delivered_slot);
     each("outstanding_logs", "Accepted, and neither delivered nor lost.", |row| {
         row.counters.outstanding
     });
     each("queued_bytes", "What counts against raft.queue_bytes.", |row| row.counters.queued_bytes);
-    each("waiting_submitters", "Threads that wait in a submission.", |row| row.waiting);
+    each("waiting_submitters", "Threads that wait in a submission.", |row| {
+        row.counters.waiting_submitters as u64
+    });
 }

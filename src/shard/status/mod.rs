@@ -1,24 +1,28 @@
-//! The status endpoint: whoever connects is told how this process and its shard are.
+//! The status endpoint, which speaks HTTP and gives plain text to `nc`. If it cannot be opened, the
+//! replica runs without it.
 //!
-//! It speaks HTTP ([`request`], `page.rs`), and gives plain text to `nc`. `endpoint.rs` has the thread and `client.rs` a client;
-//! each page is a file of its own. Only the control socket accepts commands. It is a convenience: where it can't
-//! be opened the library goes on without it.
+//! - `sample.rs`: the raw data of one status. Read this first
+//! - `compose.rs`, `health.rs`, `assessment.rs`: from a sample to a [`Report`], which is `/status`
+//! - `text.rs`, `metrics.rs`, `overview.rs`: `/text`, `/metrics` and the page for browsers
+//! - `links.rs`, `tls.rs`, `snapshot/`, `history.rs`: parts of those pages
+//! - `endpoint.rs`, `client.rs`, `connection.rs`, `request.rs`, `page.rs`, `identity.rs`: the server
+//! - `control_socket.rs`: the Unix socket, which serves the same pages and also accepts commands
 
 pub mod assessment;
 mod client;
+mod compose;
 mod connection;
 pub mod control_socket;
 pub mod endpoint;
 mod health;
 mod history;
 pub mod identity;
-mod json;
 mod links;
 mod metrics;
-mod moment;
 mod overview;
 mod page;
 pub mod request;
+pub(crate) mod sample;
 pub(super) mod snapshot;
 pub(crate) mod text;
 mod tls;
@@ -34,16 +38,16 @@ use crate::transport::{listen, own_addresses};
 use crate::types::tls::StatusTls;
 
 use super::backup::Backups;
-use super::{commands, Instance};
+use super::{commands, Instance, Report};
 pub use client::Protocol;
 pub use connection::Https;
 use control_socket::{location, ControlSocket};
 use endpoint::{Informant, StatusEndpoint};
 use history::History;
 use identity::Identity;
-use moment::Moment;
 use page::Page;
 use request::Asked;
+use sample::Sample;
 
 /// What is there, for those who ask for something else.
 const PAGES: &str = "/         for people\n\
@@ -95,11 +99,21 @@ pub(super) fn open(
     }
 }
 
+pub(super) fn report(instance: &Instance) -> Report {
+    observe(instance, &instance.live.get()).0
+}
+
 /// The page `/status`.
 pub(super) fn json(instance: &Instance) -> String {
-    let configuration = instance.live.get();
-    let moment = Moment::now(&instance.runtime, &configuration);
-    format!("{:#}\n", json::document(&moment, &instance.live.table()))
+    serde_json::to_string_pretty(&report(instance)).expect("a report has only string keys") + "\n"
+}
+
+/// A report, and the sample that it was made from.
+fn observe<'a>(instance: &Instance, configuration: &'a Configuration) -> (Report, Sample<'a>) {
+    // A thread of the host does not know the names of this shard's processes.
+    let _scope = instance.live.names().enter();
+    let sample = Sample::take(&instance.runtime, &configuration.topology);
+    (compose::report(&sample, &configuration.settings, &instance.live.table()), sample)
 }
 
 /// Where the others find it, for the operator.
@@ -175,7 +189,6 @@ impl Informant for Pages {
     fn answer(&mut self, asked: Asked) -> Vec<u8> {
         let (runtime, configuration) = (&self.instance.runtime, &self.instance.live.get());
         let text = || text::report(runtime, &configuration.topology);
-        let moment = || Moment::now(runtime, configuration);
         let (path, is_head) = match asked {
             Asked::Text => return text().into_bytes(),
             Asked::Wrong(status) => return Page::text(status, "").into_bytes(false),
@@ -186,10 +199,16 @@ impl Informant for Pages {
             Asked::Page { path, is_head } => (path, is_head),
         };
         let page = match path.as_str() {
-            "/" => overview::page(&moment(), &self.history),
-            "/live" => judged(moment().lives().map(drop)),
-            "/health" => judged(moment().shard_accepts()),
-            "/metrics" => metrics::page(&moment()),
+            "/" => {
+                let (report, sample) = observe(&self.instance, configuration);
+                overview::page(&report, sample.disk.as_ref(), configuration, &self.history)
+            }
+            "/live" => probe(report(&self.instance), |report| report.live),
+            "/health" => probe(report(&self.instance), |report| report.shard_accepts_logs),
+            "/metrics" => {
+                let (report, sample) = observe(&self.instance, configuration);
+                metrics::page(&report, &sample, &configuration.settings)
+            }
             "/status" => Page { status: 200, kind: "application/json", body: json(&self.instance) },
             "/text" => Page::text(200, text()),
             _ => Page::text(404, PAGES),
@@ -203,9 +222,9 @@ impl Informant for Pages {
     }
 }
 
-fn judged(is_well: Result<(), String>) -> Page {
-    match is_well {
-        Ok(()) => Page::text(200, "ok\n"),
-        Err(reason) => Page::text(503, format!("{reason}\n")),
+fn probe(report: Report, passes: fn(&Report) -> bool) -> Page {
+    match passes(&report) {
+        true => Page::text(200, "ok\n"),
+        false => Page::text(503, report.reason.unwrap_or_default() + "\n"),
     }
 }

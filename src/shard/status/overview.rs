@@ -5,17 +5,15 @@ mod chart;
 use std::fmt::{Display, Write as _};
 use std::time::Duration;
 
-use super::text::database_word;
 use crate::config::topology::Process;
-use crate::ids::ProcessId;
-use crate::replica::output::{PeerView, Status};
+use crate::config::Configuration;
+use crate::shard::report::{Completeness, Health, Peer, Replica, Report, Word};
 
 use super::assessment::tolerance_sentence;
 use super::authority;
-use super::health::{Health, Level};
 use super::history::{History, Pace};
-use super::moment::Moment;
 use super::page::{Page, HTML};
+use super::sample::DiskSample;
 use super::snapshot::{self, human_age, human_size};
 use chart::{chart, Point};
 
@@ -24,24 +22,28 @@ const TEMPLATE: &str = include_str!("overview/page.html");
 /// The contents of a cell whose value this replica does not know.
 const UNKNOWN: &str = "–";
 
-pub(super) fn page(moment: &Moment<'_>, history: &History) -> Page {
-    let name = escaped(moment.name(moment.topology.me));
-    let health = Health::of(moment);
-    let title = match health.level {
-        Level::Healthy => name.clone(),
-        level => format!("{name}: {}", level.word()),
+pub(super) fn page(
+    report: &Report,
+    disk: Option<&DiskSample>,
+    configuration: &Configuration,
+    history: &History,
+) -> Page {
+    let name = escaped(&report.process);
+    let title = match &report.health {
+        Word::Known(Health::Healthy) => name.clone(),
+        health => format!("{name}: {health}"),
     };
-    let snapshots = moment.snapshot_report().map(|report| snapshot::html::details(&report));
+    let snapshots = snapshot::html::details(report);
     // Empty sections are written too, because the page's script only replaces existing ones.
     let main = [
         format!("<h1 id=\"name\">{name}</h1>"),
-        identity(moment),
-        verdict(moment, &health),
-        processes(moment),
+        identity(report),
+        verdict(report),
+        processes(report, configuration),
         charts(&history.paces()),
         format!("<section id=\"snapshots\">{}</section>", snapshots.unwrap_or_default()),
-        format!("<section id=\"disk\">{}</section>", disk(moment).unwrap_or_default()),
-        partitions(moment),
+        format!("<section id=\"disk\">{}</section>", disk.map(disk_usage).unwrap_or_default()),
+        partitions(report),
     ];
     let (head, rest) = TEMPLATE.split_once("{title}").unwrap_or_default();
     let (middle, tail) = rest.split_once("{main}").unwrap_or_default();
@@ -64,45 +66,44 @@ pub(super) fn escaped(text: &str) -> String {
     safe
 }
 
-fn identity(moment: &Moment<'_>) -> String {
-    let lineage = moment.replica.as_ref().ok().and_then(|status| status.lineage);
-    let lineage =
-        lineage.map(|(generation, id)| format!(" · lineage {id:016x}, generation {generation}"));
+fn identity(report: &Report) -> String {
+    let lineage = report
+        .lineage()
+        .map(|it| format!(" · lineage {}, generation {}", escaped(&it.id), it.generation));
     format!(
-        "<p id=\"identity\" class=\"note\">mako-raft {} · shard {:016x}{}</p>",
-        env!("CARGO_PKG_VERSION"),
-        moment.topology.fingerprint,
+        "<p id=\"identity\" class=\"note\">mako-raft {} · shard {}{}</p>",
+        report.version,
+        report.shard,
         lineage.unwrap_or_default()
     )
 }
 
-fn verdict(moment: &Moment<'_>, health: &Health) -> String {
-    let mut text = match (moment.lives(), moment.shard_accepts()) {
-        (_, Ok(())) => format!("The shard accepts logs.{}", leader(moment)),
-        (Err(reason), _) => format!("This replica is out of service: {}.", escaped(&reason)),
-        (_, Err(reason)) => format!("The shard accepts no logs: {}.", escaped(&reason)),
+fn verdict(report: &Report) -> String {
+    let mut text = match report.reason.as_deref().map(escaped) {
+        None => format!("The shard accepts logs.{}", leader(report)),
+        Some(reason) if report.live => format!("The shard accepts no logs: {reason}."),
+        Some(reason) => format!("This replica is out of service: {reason}."),
     };
-    if let Some(assessment) = moment.assessment() {
-        let _ = write!(text, "<br>{}", tolerance_sentence(assessment.tolerance()));
+    if let Some(assessment) = &report.assessment {
+        let _ = write!(text, "<br>{}", tolerance_sentence(assessment.failure_tolerance));
     }
     let item = |problem: &String| format!("<li>{}</li>", escaped(problem));
-    let problems: String = health.problems.iter().map(item).collect();
+    let problems: String = report.problems.iter().map(item).collect();
     format!(
         "<div id=\"verdict\" role=\"status\" class=\"{level}\"><strong>{level}</strong>\
          <p>{text}</p><ul>{problems}</ul></div>",
-        level = health.level.word()
+        level = report.health
     )
 }
 
-fn leader(moment: &Moment<'_>) -> String {
-    let leader = moment.replica.as_ref().ok().and_then(|status| status.leader);
-    leader.map_or_else(String::new, |leader| format!(" {} leads.", escaped(moment.name(leader))))
+fn leader(report: &Report) -> String {
+    report.leader().map_or_else(String::new, |leader| format!(" {} leads.", escaped(leader)))
 }
 
-fn processes(moment: &Moment<'_>) -> String {
-    let rows: String =
-        moment.topology.processes.iter().map(|process| process_row(moment, process)).collect();
-    let hint = match moment.is_leader() {
+fn processes(report: &Report, configuration: &Configuration) -> String {
+    let processes = configuration.topology.processes.iter();
+    let rows: String = processes.map(|it| process_row(report, configuration, it)).collect();
+    let hint = match report.is_leader() {
         true => "Behind: committed entries that the process has not delivered to its host.",
         false => "Only the leader's page shows how far the other processes are behind.",
     };
@@ -114,44 +115,44 @@ fn processes(moment: &Moment<'_>) -> String {
     )
 }
 
-fn process_row(moment: &Moment<'_>, process: &Process) -> String {
-    let is_this = process.id == moment.topology.me;
-    let peer = moment.peers.iter().find(|peer| peer.process == process.id);
-    let status = moment.replica.as_ref().ok();
-    let (role, delivered, database) = match (status, peer) {
-        (Some(status), _) if is_this => {
-            (status.role, Some(status.delivered), moment.has_complete_database())
+fn process_row(report: &Report, configuration: &Configuration, process: &Process) -> String {
+    let is_this = process.id == configuration.topology.me;
+    let (replica, peer) = (report.replica.as_ref(), report.peer(&process.name));
+    let (role, delivered, database) = match (replica, peer) {
+        (Some(replica), _) if is_this => {
+            (replica.role.to_string(), Some(replica.delivered_index), &report.database)
         }
-        (Some(status), Some(peer)) => {
-            (role_of(peer, status), peer.delivered, peer.has_complete_database)
+        (Some(replica), Some(peer)) => {
+            (role_of(peer, replica).to_owned(), peer.delivered_index, &peer.database)
         }
-        _ => ("unknown", None, None),
+        _ => ("unknown".to_owned(), None, &Word::Absent),
     };
-    let behind = status
+    let behind = replica
         .zip(delivered)
-        .map(|(status, delivered)| grouped(status.commit.0.saturating_sub(delivered.0)));
+        .map(|(replica, delivered)| grouped(replica.commit_index.saturating_sub(delivered)));
     let round_trip = peer
-        .filter(|peer| peer.is_connected && peer.link.round_trip_us > 0)
-        .map(|peer| short(Duration::from_micros(peer.link.round_trip_us)));
+        .and_then(|peer| peer.link.as_ref())
+        .filter(|link| link.round_trip_seconds > 0.0)
+        .map(|link| short(Duration::from_secs_f64(link.round_trip_seconds)));
     let mark = |is_bad: bool| if is_bad { " class=\"bad\"" } else { "" };
     format!(
         "<tr><td>{}</td><td{}>{role}</td><td{}>{}</td><td class=\"number\">{}</td>\
          <td class=\"number\">{}</td></tr>",
-        named(moment, process, is_this),
-        mark(peer.is_some_and(|peer| !peer.is_connected)),
-        mark(database == Some(false)),
-        database_word(database),
+        named(configuration, process, is_this),
+        mark(peer.is_some_and(|peer| !peer.connected)),
+        mark(*database == Completeness::Missing),
+        database,
         behind.as_deref().unwrap_or(UNKNOWN),
         round_trip.as_deref().unwrap_or(UNKNOWN),
     )
 }
 
 /// With a link to its own page, where it has one.
-fn named(moment: &Moment<'_>, process: &Process, is_this: bool) -> String {
+fn named(configuration: &Configuration, process: &Process, is_this: bool) -> String {
     let name = escaped(&process.name);
-    match moment.configuration.status_port_of(process) {
+    match configuration.status_port_of(process) {
         _ if is_this => format!("<strong>{name}</strong> (this)"),
-        Some(port) if moment.configuration.settings.status_listen.is_none() => {
+        Some(port) if configuration.settings.status_listen.is_none() => {
             let place = escaped(&authority(&process.host, port));
             format!("<a href=\"//{place}/\">{name}</a>")
         }
@@ -159,13 +160,13 @@ fn named(moment: &Moment<'_>, process: &Process, is_this: bool) -> String {
     }
 }
 
-fn role_of(peer: &PeerView, status: &Status) -> &'static str {
-    let is = |processes: &[ProcessId]| processes.contains(&peer.process);
-    match peer.has_complete_database {
-        _ if !peer.is_connected => "not connected",
+fn role_of(peer: &Peer, status: &Replica) -> &'static str {
+    let is = |processes: &[String]| processes.contains(&peer.process);
+    match peer.database.known() {
+        _ if !peer.connected => "not connected",
         _ if status.lineage.is_none() => "connected",
-        _ if status.leader == Some(peer.process) => "leader",
-        Some(false) if is(&status.voters) => "witness",
+        _ if status.leader.as_ref() == Some(&peer.process) => "leader",
+        Some(Completeness::Missing) if is(&status.voters) => "witness",
         _ if is(&status.voters) && status.leader.is_none() => "voter",
         _ if is(&status.voters) => "follower",
         _ if is(&status.learners) => "learner",
@@ -173,16 +174,15 @@ fn role_of(peer: &PeerView, status: &Status) -> &'static str {
     }
 }
 
-fn disk(moment: &Moment<'_>) -> Option<String> {
-    let disk = moment.runtime.room_left()?;
-    let free = disk.bytes().map_or(UNKNOWN.to_owned(), human_size);
-    let lasts = disk.seconds().map(human_age);
+fn disk_usage(disk: &DiskSample) -> String {
+    let free = disk.left.bytes.map_or(UNKNOWN.to_owned(), human_size);
+    let lasts = disk.left.seconds.map(human_age);
     let lasts = lasts.map(|time| format!(", enough for {time} at the shard's write rate"));
-    Some(format!(
+    format!(
         "<h2>Disk</h2><dl><dt>Raft log</dt><dd>{}</dd><dt>free space</dt><dd>{free}{}</dd></dl>",
-        human_size(disk.log_bytes()),
+        human_size(disk.log_bytes),
         lasts.unwrap_or_default()
-    ))
+    )
 }
 
 fn charts(paces: &[Pace]) -> String {
@@ -221,20 +221,19 @@ fn charts(paces: &[Pace]) -> String {
     )
 }
 
-fn partitions(moment: &Moment<'_>) -> String {
+fn partitions(report: &Report) -> String {
     let mut rows = String::new();
-    for port in moment.runtime.ports() {
-        let counters = port.counters();
+    for counters in &report.partitions {
         let numbers = [
             counters.submitted,
-            port.delivered().0,
-            port.committed().0.saturating_sub(port.delivered().0),
+            counters.delivered_slot,
+            counters.committed_slot.saturating_sub(counters.delivered_slot),
             counters.outstanding,
             counters.refused,
             counters.lost,
-            port.waiting_submitters() as u64,
+            counters.waiting_submitters as u64,
         ];
-        let _ = write!(rows, "<tr><td>{}</td>", port.partition());
+        let _ = write!(rows, "<tr><td>{}</td>", counters.partition);
         numbers.iter().for_each(|&number| {
             let _ = write!(rows, "<td class=\"number\">{}</td>", grouped(number));
         });

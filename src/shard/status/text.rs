@@ -1,22 +1,20 @@
 //! The status as plain text, which programs of the first release parse.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::config::Topology;
-use crate::ids::{GroupId, ProcessId};
+use crate::ids::ProcessId;
 use crate::replica::output::{Status, Survives};
-use crate::runtime::{NoAnswer, PartitionCounters, Port, Runtime};
+use crate::runtime::{NoAnswer, Runtime};
+use crate::shard::report::{Completeness, Partition, Role};
 use crate::transport::TransportCounters;
 
-use super::snapshot::{self, SnapshotReport};
+use super::sample::{GroupSample, PartitionSample, Sample};
+use super::snapshot;
 
 /// The log messages that standard error or the host's sink had no room for. All shards of a program
 /// share one logger.
 static MESSAGES_DROPPED: AtomicU64 = AtomicU64::new(0);
-
-/// What the event loop said of its groups, if it said anything.
-type Answered = Result<Vec<(GroupId, Status)>, NoAnswer>;
 
 pub(crate) fn count_dropped_message() {
     MESSAGES_DROPPED.fetch_add(1, Ordering::Relaxed);
@@ -28,40 +26,30 @@ pub(crate) fn dropped_messages() -> u64 {
 
 /// Everything that the status endpoint says: one line per group, one per partition, then those about snapshots.
 pub fn report(runtime: &Runtime, topology: &Topology) -> String {
-    let mut lines = vec![format!("process {}", topology.process(topology.me).name)];
-    let status = runtime.status();
-    match (runtime.failure(), &status) {
-        (Some(reason), _) => lines.push(format!("stopped itself: {reason}")),
-        (None, Err(NoAnswer::Ended)) => lines.push("shutting down".into()),
-        (None, Err(late)) => lines.push(late.to_string()),
-        (None, Ok(_)) => {}
+    let sample = Sample::take(runtime, topology);
+    let mut lines = vec![format!("process {}", sample.name(topology.me))];
+    lines.extend(sample.running().err());
+    let groups = sample.groups.as_deref().unwrap_or_default();
+    lines.extend(groups.iter().map(|group| group_line(group, &sample)));
+    lines.extend(sample.traffic.as_ref().map(traffic_line));
+    for partition in &sample.partitions {
+        lines.push(format!("{}, {}", partition_line(partition, &sample), waits_line(partition)));
     }
-    // After one unanswered request, skip the others so that the client is not kept waiting.
-    let traffic = status.as_ref().ok().and_then(|_| runtime.traffic().ok());
-    let groups = status.as_deref().unwrap_or_default();
-    lines
-        .extend(groups.iter().map(|(group, status)| group_line(*group, status, runtime, topology)));
-    lines.extend(traffic.map(|traffic| traffic_line(&traffic)));
-    lines.extend(
-        partition_lines(runtime, topology, &status)
-            .map(|(port, line)| format!("{line}, {}", waits_line(port))),
-    );
-    lines.extend(
-        groups
-            .iter()
-            .flat_map(|(_, status)| snapshot::text::lines(&SnapshotReport::new(status, topology))),
-    );
+    for group in groups {
+        lines.extend(snapshot::text::lines(&group.status, |process| sample.name(process)));
+    }
     lines.push(format!("messages: dropped {}", dropped_messages()));
     lines.push(String::new());
     lines.join("\n")
 }
 
 /// Programs read this line: a new field comes last.
-fn group_line(group: GroupId, status: &Status, runtime: &Runtime, topology: &Topology) -> String {
-    let unwritten = runtime.unwritten(group).map_or("none".into(), |writes| writes.to_string());
-    let port = runtime.ports().iter().find(|port| port.group() == group);
-    let database = database_word(port.and_then(|port| port.has_complete_database()));
-    let name = |process: &ProcessId| topology.name_of(*process);
+fn group_line(group: &GroupSample, sample: &Sample<'_>) -> String {
+    let GroupSample { id: group, status, unwritten } = group;
+    let unwritten = unwritten.map_or("none".into(), |writes| writes.to_string());
+    let partition = sample.partitions.iter().find(|partition| partition.group == *group);
+    let database = Completeness::of(partition.and_then(|it| it.has_complete_database));
+    let name = |process: &ProcessId| sample.name(*process);
     let names = |processes: &[ProcessId]| processes.iter().map(name).collect::<Vec<_>>().join(" ");
     let (generation, lineage) = status.lineage.unwrap_or_default();
     format!(
@@ -69,7 +57,7 @@ fn group_line(group: GroupId, status: &Status, runtime: &Runtime, topology: &Top
          delivered {}, first in memory {}, log {} B, voters [{}], learners [{}], lost accepted {}, \
          waits for {}, turned away 0, given up 0, held up 0, leaving {}, restored {}, connected [{}], absent {}, foreign {}, refused messages {}, \
          unwritten {unwritten}, {}, database {database}, host state {}, disk left {}",
-        status.role,
+        status.role_kind,
         status.term,
         status.leader.as_ref().map_or("unknown", name),
         status.commit,
@@ -89,25 +77,16 @@ fn group_line(group: GroupId, status: &Status, runtime: &Runtime, topology: &Top
         status.refused_messages,
         survives(status),
         status.transfer,
-        room_left(runtime),
+        free_space(sample),
     )
 }
 
-fn room_left(runtime: &Runtime) -> String {
-    let Some(room) = runtime.room_left() else { return "none".to_owned() };
-    match (room.bytes(), room.seconds()) {
+fn free_space(sample: &Sample<'_>) -> String {
+    let Some(disk) = &sample.disk else { return "none".to_owned() };
+    match (disk.left.bytes, disk.left.seconds) {
         (None, _) => "unknown".to_owned(),
         (Some(bytes), None) => format!("{bytes} B"),
         (Some(bytes), Some(seconds)) => format!("{bytes} B for {seconds} s"),
-    }
-}
-
-/// Whether the host's database is complete; `None`: this process has met no shard yet.
-pub(super) fn database_word(is_complete: Option<bool>) -> &'static str {
-    match is_complete {
-        None => "unknown",
-        Some(false) => "missing",
-        Some(true) => "complete",
     }
 }
 
@@ -137,45 +116,30 @@ fn traffic_line(traffic: &TransportCounters) -> String {
 }
 
 /// What holds up a partition, behind its counters.
-fn waits_line(port: &Port) -> String {
-    let callback = match port.calling() {
-        _ if port.lacks_callback() => "not registered".to_owned(),
+fn waits_line(partition: &PartitionSample) -> String {
+    let callback = match partition.counters.callback_in_slot {
+        _ if partition.lacks_callback => "not registered".to_owned(),
         Some(slot) => format!("in slot {slot}"),
         None => "idle".to_owned(),
     };
-    format!("submitters waiting {}, callback {callback}", port.waiting_submitters())
+    format!("submitters waiting {}, callback {callback}", partition.counters.waiting_submitters)
 }
 
-pub(crate) fn partition_lines<'a>(
-    runtime: &'a Runtime,
-    topology: &'a Topology,
-    status: &Answered,
-) -> impl Iterator<Item = (&'a Port, String)> + use<'a> {
-    let status: Result<BTreeMap<GroupId, Status>, NoAnswer> = match status {
-        Ok(status) => Ok(status.iter().cloned().collect()),
-        Err(why) => Err(*why),
-    };
-    runtime.ports().iter().map(move |port| {
-        let status = status.as_ref().map(|groups| groups.get(&port.group())).map_err(|why| *why);
-        (&**port, line(port, status, topology))
-    })
-}
-
-fn line(port: &Port, status: Result<Option<&Status>, NoAnswer>, topology: &Topology) -> String {
-    let PartitionCounters {
-        submitted, refused, lost, outstanding, queued_bytes, unreplayed, ..
-    } = port.counters();
-    let (role, term) = match status {
-        Ok(Some(status)) => (status.role, status.term.0.to_string()),
-        Ok(None) | Err(NoAnswer::Ended) => ("stopped", "0".to_owned()),
+pub(crate) fn partition_line(partition: &PartitionSample, sample: &Sample<'_>) -> String {
+    let (counters, unreplayed) = (&partition.counters, partition.unreplayed_logs);
+    let Partition { submitted, refused, lost, outstanding, queued_bytes, .. } = counters;
+    let group = sample.groups.as_ref().map(|all| all.iter().find(|it| it.id == partition.group));
+    let (role, term) = match group {
+        Ok(Some(group)) => (group.status.role_kind.as_str(), group.status.term.to_string()),
+        Ok(None) | Err(NoAnswer::Ended) => (Role::Stopped.as_str(), "0".to_owned()),
         Err(_) => ("unknown", "unknown".to_owned()),
     };
-    let leader = port.leader().map_or("unknown", |process| topology.name_of(process));
+    let leader = partition.leader.map_or("unknown", |process| sample.name(process));
     format!(
         "partition {}: role {role}, term {term}, leader {leader}, submitted {submitted}, committed {}, delivered {}, \
          outstanding {outstanding}, queued {queued_bytes} B, refused {refused}, lost {lost}, un-replayed {unreplayed}",
-        port.partition(),
-        port.committed(),
-        port.delivered(),
+        counters.partition,
+        counters.committed_slot,
+        counters.delivered_slot,
     )
 }

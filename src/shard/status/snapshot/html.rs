@@ -1,21 +1,22 @@
 //! The snapshot parts of the status page.
 
+use crate::shard::report::{DatabaseState, Operation, Report};
 use crate::shard::status::overview::{escaped, grouped};
-use crate::types::snapshot::DatabaseState;
 
-use super::{human_age, human_size, Operation, SnapshotReport};
+use super::{human_age, human_size};
 
 /// The database state, the stored snapshot and the operations in progress.
-pub fn details(report: &SnapshotReport<'_>) -> String {
-    let (status, counters) = (report.status, report.status.counters);
-    let stored = status.stored.map_or("none".to_owned(), |stored| {
-        let (size, age) = (human_size(stored.bytes), human_age(stored.age_ms / 1_000));
-        format!("through entry {}, {size}, {age} old", grouped(stored.index.0))
+pub fn details(report: &Report) -> Option<String> {
+    let (status, database) = (report.snapshot.as_ref()?, report.database_state.known()?);
+    let counters = &status.counters;
+    let stored = status.stored.as_ref().map_or("none".to_owned(), |stored| {
+        let (size, age) = (human_size(stored.bytes), human_age(stored.age_seconds as u64));
+        format!("through entry {}, {size}, {age} old", grouped(stored.index))
     });
     let (backlog, spilled) = (grouped(status.backlog_entries), human_size(status.spilled_bytes));
     let totals = |completed: u64, failed: u64| format!("{completed} completed, {failed} failed");
     let rows = [
-        ("state", format!("{}: {}", status.database, explanation(status.database))),
+        ("state", format!("{database}: {}", explanation(database))),
         ("snapshot", stored),
         ("sources", status.sources.to_string()),
         ("backlog", format!("{backlog} entries, {spilled} spilled")),
@@ -25,8 +26,8 @@ pub fn details(report: &SnapshotReport<'_>) -> String {
         ("found damaged", counters.damaged.to_string()),
     ];
     let rows = rows.map(|(name, value)| format!("<dt>{name}</dt><dd>{value}</dd>")).concat();
-    let operations: String = report.operations.iter().map(progress_bar).collect();
-    format!("<h2>Database and snapshots</h2>{operations}<dl>{rows}</dl>")
+    let operations: String = status.progress.iter().map(progress_bar).collect();
+    Some(format!("<h2>Database and snapshots</h2>{operations}<dl>{rows}</dl>"))
 }
 
 fn explanation(state: DatabaseState) -> &'static str {
@@ -39,12 +40,11 @@ fn explanation(state: DatabaseState) -> &'static str {
     }
 }
 
-fn progress_bar(operation: &Operation<'_>) -> String {
-    let progress = operation.progress;
+fn progress_bar(progress: &Operation) -> String {
     // Without a value, the browser draws an indeterminate bar.
     let range = progress
         .total_bytes
         .map_or_else(String::new, |total| format!(" value=\"{}\" max=\"{total}\"", progress.bytes));
-    let description = escaped(&operation.description());
+    let description = escaped(&progress.description);
     format!("<p><label>{description}<progress{range}></progress></label></p>")
 }

@@ -1,25 +1,23 @@
 //! The metrics for the database state, snapshots and stalls.
 
+use crate::shard::report::{DatabaseState, Operation, Report, Snapshot, Stall};
 use crate::shard::status::metrics::{label, Metrics};
-use crate::types::snapshot::DatabaseState;
 
-use super::{seconds, Operation, SnapshotReport};
-
-pub(in crate::shard::status) fn write(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
-    database(metrics, report);
-    stored(metrics, report);
-    totals(metrics, report);
-    progress(metrics, report);
-    stalls(metrics, report);
+pub(in crate::shard::status) fn write(metrics: &mut Metrics, report: &Report) {
+    let Some(snapshot) = &report.snapshot else { return };
+    database(metrics, report, snapshot);
+    stored(metrics, snapshot);
+    totals(metrics, snapshot);
+    progress(metrics, snapshot);
+    stalls(metrics, report.stalls.as_deref().unwrap_or_default());
 }
 
-fn database(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
-    let status = report.status;
+fn database(metrics: &mut Metrics, report: &Report, status: &Snapshot) {
     metrics.labelled(
         "database_state",
         "1 for the present state of the host's database, 0 for the others.",
         DatabaseState::ALL
-            .map(|state| (format!("state=\"{state}\""), u8::from(state == status.database))),
+            .map(|state| (format!("state=\"{state}\""), u8::from(report.database_state == state))),
     );
     metrics.one(
         "snapshot_needs_operator",
@@ -43,19 +41,19 @@ fn database(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
     );
 }
 
-fn stored(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
-    let Some(stored) = report.status.stored else { return };
-    metrics.one("snapshot_index", "The last entry in the stored snapshot.", Some(stored.index.0));
+fn stored(metrics: &mut Metrics, snapshot: &Snapshot) {
+    let Some(stored) = &snapshot.stored else { return };
+    metrics.one("snapshot_index", "The last entry in the stored snapshot.", Some(stored.index));
     metrics.one("snapshot_size_bytes", "The size of the stored snapshot.", Some(stored.bytes));
     metrics.one(
         "snapshot_age_seconds",
         "The time since this process stored its snapshot, or found it at its start.",
-        Some(seconds(stored.age_ms)),
+        Some(stored.age_seconds),
     );
 }
 
-fn totals(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
-    let counters = report.status.counters;
+fn totals(metrics: &mut Metrics, snapshot: &Snapshot) {
+    let counters = &snapshot.counters;
     let labels = || ["save", "fetch", "load"].map(|it| format!("operation=\"{it}\"")).into_iter();
     let completed = [counters.saves, counters.fetches, counters.loads];
     metrics.labelled(
@@ -68,8 +66,9 @@ fn totals(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
         "Snapshot operations that failed or were abandoned.",
         labels().zip([counters.failed_saves, counters.failed_fetches, counters.failed_loads]),
     );
-    let durations = [counters.last_save_ms, counters.last_fetch_ms, counters.last_load_ms];
-    let durations = labels().zip(durations.map(seconds)).zip(completed);
+    let durations =
+        [counters.last_save_seconds, counters.last_fetch_seconds, counters.last_load_seconds];
+    let durations = labels().zip(durations).zip(completed);
     metrics.labelled(
         "snapshot_last_duration_seconds",
         "The duration of the last completed operation of each kind.",
@@ -82,29 +81,36 @@ fn totals(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
     );
 }
 
-fn progress(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
-    let sample = |Operation { progress, process }: &Operation<'_>| {
-        let labels = format!("activity=\"{}\",process=\"{}\"", progress.activity, label(process));
-        (labels, progress.bytes)
+fn progress(metrics: &mut Metrics, snapshot: &Snapshot) {
+    let sample = |Operation { activity, process, bytes, .. }: &Operation| {
+        let labels = format!("activity=\"{}\",process=\"{}\"", activity, label(process));
+        (labels, *bytes)
     };
     metrics.labelled(
         "snapshot_progress_bytes",
         "The bytes done by each operation in progress; process is its source or receiver.",
-        report.operations.iter().map(sample),
+        snapshot.progress.iter().map(sample),
     );
 }
 
-fn stalls(metrics: &mut Metrics, report: &SnapshotReport<'_>) {
+fn stalls(metrics: &mut Metrics, stalls: &[Stall]) {
     metrics.one(
         "commits_stalled",
         "1 on a leader whose commits have stalled.",
-        Some(u8::from(!report.stalls.is_empty())),
+        Some(u8::from(!stalls.is_empty())),
     );
     metrics.labelled(
         "commit_stall_cause",
         "1 for each replica that keeps this leader from committing.",
-        report.stalls.iter().map(|stall| {
-            (format!("process=\"{}\",reason=\"{}\"", label(stall.process), label(stall.reason)), 1)
+        stalls.iter().map(|stall| {
+            (
+                format!(
+                    "process=\"{}\",reason=\"{}\"",
+                    label(&stall.process),
+                    label(&stall.reason)
+                ),
+                1,
+            )
         }),
     );
 }

@@ -1,9 +1,12 @@
 use serde_json::json;
 
-use crate::ids::LogIndex;
+use crate::ids::{LogIndex, ProcessId};
+use crate::replica::output::Status;
 use crate::shard::status::metrics::Metrics;
+use crate::shard::Report;
 use crate::types::snapshot::{
-    DatabaseState, RequestState, SnapshotCounters, Stall, StoredSnapshot,
+    Activity, DatabaseState, Progress, RequestState, SnapshotCounters, SnapshotStatus, Stall,
+    StoredSnapshot,
 };
 
 use super::*;
@@ -11,8 +14,17 @@ use super::*;
 /// The last name needs escaping in both HTML and metric labels.
 const NAMES: [&str; 3] = ["localhost", "p1", "<p\"2>"];
 
-fn report(status: &Status) -> SnapshotReport<'_> {
-    SnapshotReport::with_names(status, |process| NAMES[usize::from(process.0)])
+fn name(process: ProcessId) -> &'static str {
+    NAMES[usize::from(process.0)]
+}
+
+fn report(status: &Status) -> Report {
+    Report {
+        database_state: status.snapshot.database.into(),
+        snapshot: Some(compose::snapshot(&status.snapshot, name)),
+        stalls: Some(compose::stalls(status, name)),
+        ..Report::default()
+    }
 }
 
 fn busy_replica() -> Status {
@@ -60,7 +72,7 @@ fn metrics_of(status: &Status) -> String {
 #[test]
 fn the_text_has_a_line_for_each_operation_and_stall() {
     assert_eq!(
-        text::lines(&report(&busy_replica())),
+        text::lines(&busy_replica(), name),
         [
             "snapshot: state diverged, index 1234, size 9000 B, age 61 s, backlog 17, \
              spilled 4096 B, sources 2, saves 3, fetches 4, loads 0, failures 18, damaged 8",
@@ -75,31 +87,31 @@ fn the_text_has_a_line_for_each_operation_and_stall() {
 #[test]
 fn json_gives_exact_figures_and_process_names() {
     let status = busy_replica();
-    let snapshot = json::snapshot(&report(&status));
+    let snapshot = json!(report(&status).snapshot);
     assert_eq!(snapshot["stored"], json!({ "index": 1234, "bytes": 9000, "age_seconds": 61.5 }));
     assert_eq!(snapshot["request"], json!({ "state": "done", "index": 1234, "bytes": 9000 }));
     assert_eq!(snapshot["progress"][0]["process"], "p1");
     assert_eq!(snapshot["progress"][0]["bytes_per_second"], 50_000_000);
     assert_eq!(snapshot["counters"]["last_fetch_seconds"], 0.25);
     let stalls = json!([{ "process": NAMES[2], "reason": "is not connected" }]);
-    assert_eq!(json::stalls(&report(&status)), stalls);
+    assert_eq!(json!(report(&status).stalls), stalls);
 }
 
 #[test]
 fn the_page_escapes_names_and_warns_only_if_something_is_wrong() {
     let status = busy_replica();
-    let page = html::details(&report(&status));
+    let page = html::details(&report(&status)).unwrap();
     assert!(!page.contains(NAMES[2]), "{page}");
     assert!(page.contains("<progress value=\"250000000\" max=\"1000000000\">"), "{page}");
     assert_eq!(
-        report(&status).problems(),
+        compose::problems(&status, name),
         [
             "Commits have stalled: <p\"2> is not connected.",
             "This replica's database has diverged from the log.",
             "Action needed: restart this process.",
         ]
     );
-    assert!(report(&Status::default()).problems().is_empty());
+    assert!(compose::problems(&Status::default(), name).is_empty());
 }
 
 #[test]

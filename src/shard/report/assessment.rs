@@ -1,0 +1,88 @@
+//! The leader's judgement of the voters.
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::status::{words, Word};
+
+/// Which voters the shard can count on.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Assessment {
+    /// How many replicas may be lost with their disks.
+    pub failure_tolerance: usize,
+    /// The number of voters that a commit needs.
+    pub quorum: usize,
+    /// The processes that vote or should vote, including the leader.
+    pub voters: Vec<Voter>,
+}
+
+/// The judgement of one voter.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Voter {
+    /// Its name.
+    pub process: String,
+    /// False while it is being removed.
+    pub configured: bool,
+    /// Whether it counts towards the failure tolerance.
+    pub counts: bool,
+    /// Why it does not count.
+    pub reason: Word<VoterProblem>,
+    /// The reason and its remedy, for the operator.
+    pub explanation: Option<String>,
+}
+
+/// Why a voter does not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum VoterProblem {
+    /// It has not been heard for an election timeout.
+    NotConnected,
+    /// It has announced its shutdown.
+    ShuttingDown,
+    /// A call into its host does not return.
+    StuckCallbacks,
+    /// It lacks entries, and acknowledges none.
+    NoProgress,
+    /// It has not been promoted yet.
+    NotVoting,
+    /// It does not keep up with the Raft log.
+    Behind,
+    /// Its database has diverged from the log.
+    DatabaseDiverged,
+    /// It is loading a snapshot.
+    DatabaseLoading,
+    /// It has no complete database.
+    DatabaseMissing,
+    /// It has not delivered the logs that were committed when it joined this leader.
+    Replaying,
+    /// Its data directory could not rebuild its database.
+    NotRecoverable,
+}
+
+words!(VoterProblem {
+    NotConnected => "not_connected",
+    ShuttingDown => "shutting_down",
+    StuckCallbacks => "stuck_callbacks",
+    NoProgress => "no_progress",
+    NotVoting => "not_voting",
+    Behind => "behind",
+    DatabaseDiverged => "database_diverged",
+    DatabaseLoading => "database_loading",
+    DatabaseMissing => "database_missing",
+    Replaying => "replaying",
+    NotRecoverable => "not_recoverable",
+});
+
+/// A replica that keeps the leader from committing.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Stall {
+    /// Its name, which may be the leader's.
+    pub process: String,
+    /// A phrase that follows the name, such as "is not connected".
+    pub reason: String,
+}

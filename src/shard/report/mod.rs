@@ -1,0 +1,128 @@
+//! The full status of a replica, as [`Shard::report`](crate::Shard::report) returns it and as
+//! `/status` serves it. Begin with [`Report`].
+//!
+//! The fields are the keys of the JSON, in the same order. Later releases may add fields and words,
+//! but never change their meaning. The JSON of any release can be deserialized: unknown keys are
+//! ignored, missing ones get their default, and [`Word`] keeps an unknown word.
+
+mod assessment;
+mod network;
+mod replica;
+mod snapshot;
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::status::words;
+
+pub use crate::replica::output::{FlowLimit, WaitsFor};
+pub use crate::types::introduction::BootstrapMode;
+pub use crate::types::snapshot::{Activity, DatabaseState};
+pub use crate::types::status::{Role, Word};
+pub use crate::types::tls::TlsMode;
+pub use assessment::{Assessment, Stall, Voter, VoterProblem};
+pub use network::{Link, Network, Peer, Tls};
+pub use replica::{Completeness, DiskLeft, Lineage, Partition, Replica, Survives};
+pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
+
+/// What one process knows about itself and its shard.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Report {
+    /// The name of the process.
+    pub process: String,
+    /// The fingerprint of the shard, as 16 hexadecimal digits.
+    pub shard: String,
+    /// The version of the library.
+    pub version: String,
+    /// Whether this process can continue by itself, as `/live` says.
+    pub live: bool,
+    /// Whether the shard accepts logs as far as this process knows, as `/health` says.
+    pub shard_accepts_logs: bool,
+    /// Why the process is not live, or else why the shard accepts no logs.
+    pub reason: Option<String>,
+    /// The overall judgement.
+    pub health: Word<Health>,
+    /// Sentences for the operator, whose wording may change.
+    pub problems: Vec<String>,
+    /// On the leader: which voters the shard can count on.
+    pub assessment: Option<Assessment>,
+    /// Whether the host's database has all logs.
+    pub database: Word<Completeness>,
+    /// The first Raft group of the process. `None` while the event loop does not answer.
+    pub replica: Option<Replica>,
+    /// The other processes.
+    pub processes: Vec<Peer>,
+    /// The counters of each partition. They are present even if the event loop does not answer.
+    pub partitions: Vec<Partition>,
+    /// The traffic with all peers.
+    pub network: Option<Network>,
+    /// The state of the host's database.
+    pub database_state: Word<DatabaseState>,
+    /// The stored snapshot, and the operations on snapshots.
+    pub snapshot: Option<Snapshot>,
+    /// `None` without certificates.
+    pub tls: Option<Tls>,
+    /// On a leader whose commits have stalled: the causes.
+    pub stalls: Option<Vec<Stall>>,
+    /// `None` before the first membership change.
+    pub membership: Option<Membership>,
+    /// The setting `raft.bootstrap`.
+    pub bootstrap: Word<BootstrapMode>,
+}
+
+impl Report {
+    /// `None` if the event loop has not answered, or if a later release has added the role.
+    pub fn role(&self) -> Option<Role> {
+        self.replica.as_ref()?.role.known()
+    }
+
+    /// The name of the leader, if this process knows one.
+    pub fn leader(&self) -> Option<&str> {
+        self.replica.as_ref()?.leader.as_deref()
+    }
+
+    /// Whether this process is the leader that it knows.
+    pub fn is_leader(&self) -> bool {
+        self.leader() == Some(&self.process)
+    }
+
+    /// `None` if the process belongs to no shard, or if the event loop has not answered.
+    pub fn lineage(&self) -> Option<&Lineage> {
+        self.replica.as_ref()?.lineage.as_ref()
+    }
+
+    /// The other process with this name.
+    pub fn peer(&self, name: &str) -> Option<&Peer> {
+        self.processes.iter().find(|peer| peer.process == name)
+    }
+}
+
+/// The health of the shard, as one replica sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Health {
+    /// The shard accepts logs, and there are no problems.
+    Healthy,
+    /// The shard accepts logs, but there are problems.
+    Degraded,
+    /// The shard accepts no logs, or this replica cannot tell.
+    Unavailable,
+}
+
+words!(Health {
+    Healthy => "healthy",
+    Degraded => "degraded",
+    Unavailable => "unavailable",
+});
+
+/// The newest member table that a process knows.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Membership {
+    /// The version of the table.
+    pub version: String,
+    /// The table, for [`MemberTable::from_text`](crate::shard::MemberTable::from_text).
+    pub table: String,
+}

@@ -1,0 +1,112 @@
+//! Makes a [`Report`] from a [`Sample`].
+
+use crate::config::settings::Settings;
+use crate::ids::ProcessId;
+use crate::replica::output::{PeerView, Status};
+use crate::shard::report::{Completeness, Health, Lineage, Link, Membership, Network};
+use crate::shard::report::{Peer, Replica, Report, Survives, Tls};
+use crate::types::members::MemberTable;
+
+use super::sample::Sample;
+use super::{assessment, health, snapshot};
+
+pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTable) -> Report {
+    let (status, name) = (sample.replica().ok(), |process| sample.name(process));
+    let (reason, problems) = (health::check_shard(sample).err(), health::problems(sample));
+    let health = match reason {
+        Some(_) => Health::Unavailable,
+        None if problems.is_empty() => Health::Healthy,
+        None => Health::Degraded,
+    };
+    let assessment = status.and_then(|status| status.assessment.as_ref());
+    Report {
+        process: name(sample.topology.me).to_owned(),
+        shard: format!("{:016x}", sample.topology.fingerprint),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        live: health::check_process(sample).is_ok(),
+        shard_accepts_logs: reason.is_none(),
+        reason,
+        health: health.into(),
+        problems,
+        assessment: assessment.map(|it| assessment::compose(it, sample.topology)),
+        database: Completeness::of(sample.has_complete_database()).into(),
+        replica: status.map(|status| replica(sample, status)),
+        processes: sample.peers.iter().map(|view| peer(sample, view)).collect(),
+        partitions: sample.partitions.iter().map(|it| it.counters.clone()).collect(),
+        network: sample.traffic.map(|traffic| Network {
+            received_bytes: traffic.bytes_in,
+            sent_bytes: traffic.bytes_out,
+            dropped_frames: traffic.frames_dropped + traffic.frames_lost,
+            refused_handshakes: traffic.handshakes_refused,
+        }),
+        database_state: status.map(|status| status.snapshot.database).into(),
+        snapshot: status.map(|status| snapshot::compose::snapshot(&status.snapshot, name)),
+        tls: sample.certificates.clone().map(|certificates| Tls {
+            mode: settings.tls.peer_mode().into(),
+            certificate_expires_at: certificates.expires_at,
+            ca_expires_at: certificates.ca_expires_at,
+            reloads: certificates.reloads,
+            reload_error: certificates.reload_error,
+            warnings: certificates.warnings,
+        }),
+        stalls: status.map(|status| snapshot::compose::stalls(status, name)),
+        membership: (!table.is_seed())
+            .then(|| Membership { version: table.version.to_string(), table: table.to_text() }),
+        bootstrap: settings.bootstrap.into(),
+    }
+}
+
+fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
+    let name = |process: &ProcessId| sample.name(*process).to_owned();
+    let lineage = |(generation, id)| Lineage { id: format!("{id:016x}"), generation };
+    Replica {
+        role: status.role_kind.into(),
+        term: status.term.0,
+        leader: status.leader.as_ref().map(name),
+        election_timeout_seconds: status.election_ms as f64 / 1e3,
+        leader_changes: status.leader_changes,
+        waits_for: status.waits_for.into(),
+        lineage: status.lineage.map(lineage),
+        commit_index: status.commit.0,
+        last_index: status.last.0,
+        delivered_index: status.delivered.0,
+        first_in_memory: status.first_in_memory.0,
+        log_memory_bytes: status.log_bytes,
+        voters: status.voters.iter().map(name).collect(),
+        learners: status.learners.iter().map(name).collect(),
+        connected: status.connected.iter().map(name).collect(),
+        foreign_peers: status.foreign,
+        host_state: status.transfer.to_string(),
+        disk_left: sample.disk.as_ref().map(|disk| disk.left.clone()),
+        survives: status.survives.map(|it| Survives { log: it.log, databases: it.databases }),
+        recoverable: status.is_recoverable,
+        shutting_down: status.leaving,
+        advice: status.advice.clone(),
+        rival: status.rival.map(|id| format!("{id:016x}")),
+    }
+}
+
+fn peer(sample: &Sample<'_>, peer: &PeerView) -> Peer {
+    // Only a leader sends heartbeats.
+    let is_measured = peer.is_connected && sample.is_leader();
+    let median = peer.round_trips.percentile(50).filter(|_| is_measured);
+    Peer {
+        process: sample.name(peer.process).to_owned(),
+        connected: peer.is_connected,
+        database: Completeness::of(peer.has_complete_database).into(),
+        acknowledged_index: peer.acknowledged.map(|index| index.0),
+        delivered_index: peer.delivered.map(|index| index.0),
+        median_answer_seconds: median.map(|took| took.as_secs_f64()),
+        link: peer.is_connected.then(|| Link {
+            round_trip_seconds: peer.link.round_trip_us as f64 / 1e6,
+            connections: peer.link.connections,
+            encrypted: peer.link.is_encrypted,
+            sent_bytes: peer.link.sent_bytes,
+            window_bytes: peer.flow.window_bytes,
+            in_flight_bytes: peer.flow.in_flight_bytes,
+            bytes_per_second: peer.flow.bytes_per_s,
+            lag_entries: peer.lag_entries,
+            limited_by: peer.flow.limit.into(),
+        }),
+    }
+}

@@ -1,0 +1,151 @@
+//! The raw data of one status. Every page is made from one sample, and asks the runtime nothing.
+
+use crate::config::Topology;
+use crate::ids::{GroupId, ProcessId};
+use crate::replica::output::{PeerView, Status};
+use crate::runtime::{NoAnswer, Port, Runtime};
+use crate::shard::report::{DiskLeft, Partition};
+use crate::transport::TransportCounters;
+use crate::types::histogram::Durations;
+use crate::types::tls::CertificateStatus;
+
+pub(crate) struct Sample<'a> {
+    pub topology: &'a Topology,
+    /// Why the replica stopped itself.
+    pub failure: Option<String>,
+    pub groups: Result<Vec<GroupSample>, NoAnswer>,
+    pub peers: Vec<PeerView>,
+    pub traffic: Option<TransportCounters>,
+    /// This field and the following ones do not depend on the event loop.
+    pub partitions: Vec<PartitionSample>,
+    pub disk: Option<DiskSample>,
+    pub certificates: Option<CertificateStatus>,
+}
+
+pub(crate) struct GroupSample {
+    pub id: GroupId,
+    pub status: Status,
+    /// With a data directory: the writes that have not reached it yet.
+    pub unwritten: Option<u64>,
+}
+
+pub(crate) struct PartitionSample {
+    pub counters: Partition,
+    pub group: GroupId,
+    pub leader: Option<ProcessId>,
+    pub has_complete_database: Option<bool>,
+    pub lacks_callback: bool,
+    pub delivered_logs: u64,
+    pub unreplayed_logs: u64,
+    pub delivery_times: Durations,
+}
+
+pub(crate) struct DiskSample {
+    pub left: DiskLeft,
+    pub log_bytes: u64,
+    pub is_compacted: bool,
+    pub sync_times: Durations,
+}
+
+impl<'a> Sample<'a> {
+    pub fn take(runtime: &Runtime, topology: &'a Topology) -> Self {
+        let group = |(id, status)| GroupSample { id, status, unwritten: runtime.unwritten(id) };
+        let answer = runtime.status().and_then(|it| Ok((it, runtime.peers()?, runtime.traffic()?)));
+        let (groups, peers, traffic) = match answer {
+            Ok((groups, peers, traffic)) => {
+                (Ok(groups.into_iter().map(group).collect()), peers, Some(traffic))
+            }
+            Err(no_answer) => (Err(no_answer), Vec::new(), None),
+        };
+        let mut sample = Self {
+            topology,
+            failure: runtime.failure(),
+            groups,
+            peers: Vec::new(),
+            traffic,
+            partitions: runtime.ports().iter().map(|port| partition(port)).collect(),
+            disk: runtime.room_left().map(|disk| DiskSample {
+                left: DiskLeft { bytes: disk.bytes(), seconds: disk.seconds() },
+                log_bytes: disk.log_bytes(),
+                is_compacted: disk.is_cut(),
+                sync_times: runtime.sync_times().unwrap_or_default(),
+            }),
+            certificates: runtime.certificates.as_ref().map(|it| it.status()),
+        };
+        sample.peers = sample.current(peers);
+        sample
+    }
+
+    /// Removes what is out of date.
+    fn current(&self, mut peers: Vec<PeerView>) -> Vec<PeerView> {
+        // `raft.moved_from` may still name a process that has been removed and stopped.
+        peers.retain(|peer| {
+            let is_member = |status: &Status| {
+                status.voters.iter().chain(&status.learners).any(|&it| it == peer.process)
+            };
+            let is_configured = self.topology.processes.iter().any(|it| it.id == peer.process);
+            is_configured || peer.is_connected || self.replica().is_ok_and(is_member)
+        });
+        // The replica remembers a peer's last report, which must not be shown as current.
+        for peer in peers.iter_mut().filter(|peer| !peer.is_connected) {
+            (peer.has_complete_database, peer.delivered) = (None, None);
+        }
+        peers
+    }
+
+    pub fn name(&self, process: ProcessId) -> &'a str {
+        self.topology.name_of(process)
+    }
+
+    /// The first group. Only a learner can have several, and only `/text` shows the others.
+    pub fn replica(&self) -> Result<&Status, NoAnswer> {
+        let groups = self.groups.as_ref().map_err(|no_answer| *no_answer)?;
+        groups.first().map(|group| &group.status).ok_or(NoAnswer::Ended)
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.replica().is_ok_and(|status| status.leader == Some(self.topology.me))
+    }
+
+    /// `None` until the process belongs to a shard.
+    pub fn has_complete_database(&self) -> Option<bool> {
+        self.partitions.first()?.has_complete_database
+    }
+
+    /// The status of a running replica, or the reason why it does not run.
+    pub fn running(&self) -> Result<&Status, String> {
+        if let Some(reason) = &self.failure {
+            return Err(format!("stopped itself: {reason}"));
+        }
+        self.replica().map_err(|no_answer| match no_answer {
+            NoAnswer::Ended => "shutting down".to_owned(),
+            late => late.to_string(),
+        })
+    }
+}
+
+fn partition(port: &Port) -> PartitionSample {
+    let counters = port.counters();
+    PartitionSample {
+        counters: Partition {
+            partition: port.partition().0,
+            committed_slot: port.committed().0,
+            delivered_slot: port.delivered().0,
+            submitted: counters.submitted,
+            refused: counters.refused,
+            lost: counters.lost,
+            delivered_bytes: port.delivered_bytes(),
+            outstanding: counters.outstanding,
+            queued_bytes: counters.queued_bytes,
+            waiting_submitters: port.waiting_submitters(),
+            callback_in_slot: port.calling().map(|slot| slot.0),
+        },
+        group: port.group(),
+        leader: port.leader(),
+        has_complete_database: port.has_complete_database(),
+        lacks_callback: port.lacks_callback(),
+        delivered_logs: counters.delivered_own + counters.delivered_replayed,
+        unreplayed_logs: counters.unreplayed,
+        delivery_times: port.delivery_times(),
+    }
+}
