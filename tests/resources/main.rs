@@ -4,6 +4,7 @@
 mod harness;
 
 mod descriptors;
+mod disk_space;
 mod hot_path;
 mod memory;
 mod threads;

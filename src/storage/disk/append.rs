@@ -9,6 +9,7 @@ use raft::eraftpb::{Entry, HardState};
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
+use super::growth::{self, SegmentLengths};
 use super::index::LogIndex;
 use super::directory::meta::{self, Meta};
 use super::prepare::{Preparer, Workshop};
@@ -58,6 +59,7 @@ pub struct DiskLog {
     /// `META` as this opening wrote it. Held open: a file that is put in its place can't get its number.
     meta_file: (PathBuf, Arc<dyn LogFile>),
     segment: Segment,
+    lengths: SegmentLengths,
     /// The length up to which the segment is used.
     capacity: u64,
     /// Where the next record goes.
@@ -129,6 +131,7 @@ impl DiskLog {
         let workshop = Workshop {
             directory: directory.clone(),
             segment_bytes: options.segment_bytes,
+            spare_bytes: growth::first_bytes(options.segment_bytes),
             incarnation: opening,
         };
         let mut found = match found {
@@ -141,6 +144,9 @@ impl DiskLog {
         let shared = Arc::new(Shared::new(directory, index));
         let (snapshots, state) = SnapshotStore::recover(shared.directory.clone(), options.segment_bytes, found.is_compacted())?;
         let recovered = recovered(&found, &shared, state, options.memory_tail_bytes)?;
+        let length = |number| recovery::length(&shared.directory, &[number]);
+        let lengths = SegmentLengths::recover(options.segment_bytes, (found.first_segment, found.segment.number), length)?;
+        let workshop = Workshop { spare_bytes: lengths.of(found.segment.number + 1), ..workshop };
         let preparer = Preparer::start(workshop, options.prepare, found.segment.number + 1)?;
         if found.first_segment > 1 {
             preparer.remove_before(found.first_segment);
@@ -152,7 +158,8 @@ impl DiskLog {
             meta,
             meta_file,
             files,
-            capacity: found.segment.length()?.max(options.segment_bytes),
+            capacity: found.segment.length()?.max(lengths.of(found.segment.number)),
+            lengths,
             options,
             offset: found.end,
             synced: Position { segment: found.segment.number, offset: found.end as u32 },
@@ -212,7 +219,7 @@ impl DiskLog {
     /// What was written since the last checkpoint, or since the log's beginning, in bytes.
     pub fn bytes_since_checkpoint(&self) -> u64 {
         let from = self.checkpoints.last().map_or(self.first_segment, |checkpoint| checkpoint.segment);
-        u64::from(self.segment.number - from) * self.options.segment_bytes + self.offset
+        self.lengths.total(from, self.segment.number) + self.offset
     }
 
     /// How much is left for it.
@@ -334,8 +341,8 @@ impl DiskLog {
     }
 
     fn publish_size(&self) {
-        let full_segments = u64::from(self.segment.number - self.first_segment);
-        self.preparer.room_left().set_log_bytes(full_segments * self.options.segment_bytes + self.offset);
+        let full_bytes = self.lengths.total(self.first_segment, self.segment.number);
+        self.preparer.room_left().set_log_bytes(full_bytes + self.offset);
     }
 
     /// The log begins with the checkpoint at this index from now on. One that is not there any more changes nothing: the next
@@ -462,6 +469,7 @@ impl DiskLog {
             let segment = &self.segment;
             segment.file.allocate(bytes).map_err(|e| DiskError::io("reserve space for", &segment.path, e))?;
             self.capacity = bytes;
+            self.lengths.extend(segment.number, bytes);
         }
         Ok(())
     }
@@ -499,7 +507,9 @@ impl DiskLog {
 
     /// Goes on in the next segment, which is ready and durable before this one says so.
     fn roll(&mut self) -> Result<(), DiskError> {
-        let next = self.preparer.take(self.segment.number + 1)?;
+        self.lengths.forget_before(self.first_segment);
+        let spare_bytes = self.lengths.roll(self.segment.number, self.offset);
+        let next = self.preparer.take(self.segment.number + 1, spare_bytes)?;
         self.write_mark(Kind::Rolled)?;
         let start = Position { segment: next.number, offset: RECORDS_START as u32 };
         let full = std::mem::replace(&mut self.segment, next);
@@ -514,7 +524,7 @@ impl DiskLog {
         self.unsynced_bytes = 0;
         self.offset = RECORDS_START;
         self.forgotten = 0;
-        self.capacity = self.options.segment_bytes;
+        self.capacity = self.lengths.of(self.segment.number);
         Ok(())
     }
 }

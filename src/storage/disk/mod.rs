@@ -32,6 +32,7 @@ mod beginning;
 mod directory;
 pub mod error;
 pub mod files;
+mod growth;
 mod in_place;
 mod index;
 mod prepare;
@@ -99,7 +100,7 @@ pub struct MovedFrom {
 /// How a log directory is opened.
 #[derive(Clone, Debug)]
 pub struct DiskOptions {
-    /// Length of a segment file in bytes: 8 KiB to 1 GiB.
+    /// Length of a segment file in bytes: 8 KiB to 1 GiB. The first segments are shorter (`growth.rs`).
     pub segment_bytes: u64,
     /// What an acknowledged write has survived.
     pub durability: Durability,

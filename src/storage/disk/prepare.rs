@@ -48,12 +48,14 @@ const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Workshop {
     pub directory: Directory,
     pub segment_bytes: u64,
+    /// The length of the segment that is made next.
+    pub spare_bytes: u64,
     pub incarnation: u32,
 }
 
 enum Request {
-    /// Start on this segment.
-    Begin(u32),
+    /// Start on this segment, which is to have this length.
+    Begin(u32, u64),
     /// Write one more piece of zeros.
     Fill,
     /// Finish the segment and hand it over.
@@ -116,7 +118,7 @@ impl Preparer {
         let mut preparer = Self { workshop, thread: None, sealing: Arc::default(), room_left, credit: 0 };
         if mode == Prepare::InBackground {
             preparer.thread = Some(preparer.spawn()?);
-            preparer.request(Request::Begin(next));
+            preparer.begin(next);
         }
         Ok(preparer)
     }
@@ -146,6 +148,12 @@ impl Preparer {
         }
     }
 
+    fn begin(&mut self, number: u32) {
+        self.request(Request::Begin(number, self.workshop.spare_bytes));
+        // A spare of twice the length of the segment in use would otherwise lack its last piece of zeros.
+        self.credit = self.credit.max(FILL_BYTES as u64 / 2);
+    }
+
     /// The log wrote and synced `bytes`.
     pub fn wrote(&mut self, bytes: u64) {
         let Some(requests) = self.thread.as_ref().and_then(|thread| thread.requests.as_ref()) else { return };
@@ -160,10 +168,10 @@ impl Preparer {
         }
     }
 
-    /// The segment `number`, which follows the one in use. Waits until it is ready.
-    pub fn take(&mut self, number: u32) -> Result<Segment, DiskError> {
+    /// The segment `number`, which follows the one in use. Waits until it is ready. The one after it gets `spare_bytes`.
+    pub fn take(&mut self, number: u32, spare_bytes: u64) -> Result<Segment, DiskError> {
         if self.thread.is_none() {
-            return self.workshop.make(number);
+            return self.workshop.make(number).inspect(|_| self.workshop.spare_bytes = spare_bytes);
         }
         self.request(Request::Finish);
         let thread = self.thread.as_ref().expect("looked at above");
@@ -172,7 +180,8 @@ impl Preparer {
             Err(DiskError::io("prepare", &self.workshop.directory.path, gone))
         })?;
         assert_eq!(segment.number, number, "segments are made in order");
-        self.request(Request::Begin(number + 1));
+        self.workshop.spare_bytes = spare_bytes;
+        self.begin(number + 1);
         Ok(segment)
     }
 
@@ -237,7 +246,7 @@ impl Workshop {
     pub fn make_filled(&self, number: u32) -> Result<Segment, DiskError> {
         let (spare, mut filled) = self.spare_to_fill();
         let spare = spare?;
-        while filled < self.segment_bytes {
+        while filled < self.spare_bytes {
             filled = self.fill(&*spare, filled)?;
         }
         self.finish(number, spare)
@@ -248,7 +257,7 @@ impl Workshop {
     fn spare(&self) -> Result<Arc<dyn LogFile>, DiskError> {
         let file = self.directory.file(SPARE_NAME, OpenMode::CreateIfMissing)?;
         let path = self.directory.path_of(SPARE_NAME);
-        file.allocate(self.segment_bytes).map_err(|e| DiskError::io("reserve space for", &path, e))?;
+        file.allocate(self.spare_bytes).map_err(|e| DiskError::io("reserve space for", &path, e))?;
         Ok(file)
     }
 
@@ -256,14 +265,14 @@ impl Workshop {
     fn spare_to_fill(&self) -> (Result<Arc<dyn LogFile>, DiskError>, u64) {
         let spare = self.spare();
         let is_to_fill = spare.as_ref().is_ok_and(|file| file.is_overwritten_in_place());
-        (spare, if is_to_fill { 0 } else { self.segment_bytes })
+        (spare, if is_to_fill { 0 } else { self.spare_bytes })
     }
 
     /// Writes and syncs zeros from `from` on; returns where they end.
     fn fill(&self, file: &dyn LogFile, from: u64) -> Result<u64, DiskError> {
         static ZEROS: [u8; FILL_BYTES] = [0; FILL_BYTES];
         let path = self.directory.path_of(SPARE_NAME);
-        let bytes = self.segment_bytes.saturating_sub(from).min(FILL_BYTES as u64);
+        let bytes = self.spare_bytes.saturating_sub(from).min(FILL_BYTES as u64);
         file.write_at(&[IoSlice::new(&ZEROS[..bytes as usize])], from)
             .map_err(|e| DiskError::io("fill", &path, e))?;
         file.sync().map_err(|e| DiskError::io("sync", &path, e))?;
@@ -328,7 +337,8 @@ impl Worker {
     fn run(mut self, inbox: Receiver<Request>, answers: SyncSender<Result<Segment, DiskError>>) {
         while let Some(request) = self.next(&inbox) {
             match request {
-                Request::Begin(number) => {
+                Request::Begin(number, bytes) => {
+                    self.workshop.spare_bytes = bytes;
                     self.current = Some(Current::begin(number, &self.workshop));
                     self.look_at_room();
                 }
@@ -391,7 +401,7 @@ impl Worker {
         let Some(current) = &mut self.current else { return };
         match &current.file {
             Err(_) => (current.file, current.filled) = self.workshop.spare_to_fill(),
-            Ok(file) if current.filled < self.workshop.segment_bytes => {
+            Ok(file) if current.filled < self.workshop.spare_bytes => {
                 match self.workshop.fill(&**file, current.filled) {
                     Ok(filled) => current.filled = filled,
                     Err(error) => current.file = Err(error),

@@ -83,7 +83,7 @@ fn a_log_is_looked_at_without_a_change_and_damage_is_named_with_its_place() {
     let segment = first_segment(&shard.data("p1"));
     let before = std::fs::read(&segment).unwrap();
     let listed = shard.command(&["log", "list", &data]);
-    assert!(said(&listed).contains("segment-0000000001.log     67108864 bytes"), "{listed:?}");
+    assert!(said(&listed).contains("segment-0000000001.log      2097152 bytes"), "{listed:?}");
     let shown = shard.command(&["log", "show", &data, "--from", "1", "--count", "5"]);
     let text = said(&shown);
     assert!(text.contains("partition 1: ") && text.contains("bytes, of "), "{text}");

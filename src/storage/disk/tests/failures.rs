@@ -437,11 +437,11 @@ fn a_segment_is_not_filled_with_zeros_where_they_would_use_up_its_space() {
         if copies_on_write {
             files.copy_on_write();
         }
-        let options = DiskOptions { segment_bytes: 8 << 20, prepare: Prepare::InBackground, ..options() };
+        let options = DiskOptions { segment_bytes: 256 << 20, prepare: Prepare::InBackground, ..options() };
         open_with(&files, options).unwrap().1.close().unwrap();
         files.operations()
     };
-    // A write and a sync for each of 8 MiB.
+    // A write and a sync for each of the first segment's 8 MiB.
     assert_eq!(operations(false) - operations(true), 16);
 }
 

@@ -313,7 +313,8 @@ fn the_thread_that_prepares_segments_removes_those_before_a_log_start() {
 fn a_removed_segment_is_freed_in_steps_unless_it_is_being_read() {
     const SEGMENT_BYTES: u64 = 32 << 20;
     let place = tempfile::tempdir().unwrap();
-    let options = DiskOptions { segment_bytes: SEGMENT_BYTES, ..options() };
+    // The second segment has a sixteenth of the full length.
+    let options = DiskOptions { segment_bytes: 16 * SEGMENT_BYTES, ..options() };
     let (_, mut log) = DiskLog::open(place.path(), options, Arc::new(RealFiles)).unwrap();
     let directory = Directory::open(&RealFiles, place.path()).unwrap();
     log.append(&twenty_entries()).unwrap();

@@ -4,6 +4,7 @@ mod checkpoints;
 mod crashes;
 mod damage;
 mod failures;
+mod growth;
 mod log_starts;
 mod model;
 mod real_files;
