@@ -11,7 +11,7 @@ use super::settings::BootstrapMode;
 use super::{Arguments, ConfigError, Configuration, Place};
 
 /// What error messages show in place of a file name.
-const SOURCE: &str = "Builder";
+pub(super) const SOURCE: &str = "Builder";
 
 /// Builds the [`Configuration`] of one replica. The variables `MAKO_RAFT_*` do not apply to it.
 ///
@@ -52,6 +52,7 @@ impl Builder {
     }
 
     /// Keeps the Raft log and the snapshot in this directory, which no other replica may use.
+    /// The `mako-raft` command takes it in place of a file, as in `mako-raft status -f DIRECTORY`.
     pub fn data_dir(self, directory: impl AsRef<Path>) -> Self {
         self.path("data_dir", directory.as_ref())
     }

@@ -8,6 +8,8 @@
 
 pub mod arguments;
 mod builder;
+#[doc(hidden)]
+pub mod description;
 mod error;
 mod fingerprint;
 mod former;

@@ -47,6 +47,7 @@ impl Prepared {
         let storage = Some(Storage::open(&config)?);
         if let Some((directory, _)) = &config.disk {
             config.start.record = read_lineage(directory).map_err(Error::Invalid)?;
+            live.save_description(directory);
         }
         describe(&configuration, &config);
         Ok(Self { live, config, storage })

@@ -1,12 +1,14 @@
 //! Keeps the configuration of a running process in line with the member table, and stores the table
 //! and the record of the lineage.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::JoinHandle;
 
 use crate::config::members::{self, Address, MemberTable};
-use crate::config::Configuration;
+use crate::config::{description, Configuration};
 use crate::runtime::MemberObserver;
+use crate::sys::descriptors;
 use crate::types::introduction::LineageRecord;
 use crate::types::names::{Names, Scope};
 
@@ -55,6 +57,18 @@ impl LiveConfiguration {
     pub fn wait_until_saved(&self) {
         let saver = self.saver.lock().unwrap_or_else(PoisonError::into_inner).take();
         saver.into_iter().for_each(|saver| drop(saver.join()));
+    }
+
+    /// Lets the command find this replica by its data directory. The replica can run without that.
+    pub fn save_description(&self, data_dir: &Path) {
+        let store = || description::store(&self.get(), data_dir);
+        if let Err(error) = descriptors::with_standard_taken(store) {
+            log::warn!(
+                "cannot describe this replica in {}: {error}; give the mako-raft command the \
+                 control socket instead of this directory",
+                data_dir.display()
+            );
+        }
     }
 
     /// The event loop must not wait for a disk, and changes are too rare for a permanent thread.

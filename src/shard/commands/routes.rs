@@ -1,5 +1,6 @@
 //! The paths of the commands. Only the control socket accepts them.
 
+use crate::config::description;
 use crate::shard::backup::Backups;
 use crate::shard::Instance;
 
@@ -43,6 +44,7 @@ pub(in crate::shard) fn execute(path: &str, instance: &Instance, backups: &mut B
     }
     match path {
         INIT => once_saved(instance.runtime.initialize().into(), instance),
+        description::ROUTE => Reply::Data(description::render(&instance.live.get()).into()),
         RESUME => instance.resume().into(),
         FORCE => instance.force_new_cluster().into(),
         SNAPSHOT | ADOPT => instance.request_snapshot(path == ADOPT).into(),

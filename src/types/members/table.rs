@@ -96,6 +96,8 @@ impl MemberTable {
     pub const BYTES_MAX: usize = 64 << 10;
     /// The name of the table's file in a data directory.
     pub const FILE_NAME: &str = "members.yml";
+    /// The file beside it in which a replica without files describes itself to the command.
+    pub(crate) const DESCRIPTION_FILE_NAME: &'static str = "DESCRIPTION";
     const EARLIER_LAYOUTS_MAX: usize = 256;
 
     /// No change has been made, so the files are still the authority.

@@ -62,8 +62,9 @@ pub enum Command {
 /// The shard, as its processes get it.
 #[derive(Args)]
 pub struct Shard {
-    /// A file of the shard, as its processes get it; several with several -f
-    #[arg(short = 'f', long = "file", value_name = "FILE.yml", required = true)]
+    /// A file of the shard, as its processes get it; several with several -f. For a shard without files, a replica's data
+    /// directory or control socket
+    #[arg(short = 'f', long = "file", value_name = "FILE.yml|DIR|SOCKET", required = true)]
     pub files: Vec<String>,
 }
 
@@ -186,11 +187,12 @@ pub struct ForceNewCluster {
     Run it on the replica's machine, as the user that the replica runs as. Commits continue meanwhile. A replica in \
     memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.")]
 pub struct Backup {
-    /// A file of the shard, as its processes get it; several with several -f
+    /// A file of the shard, as its processes get it; several with several -f. For a shard without files, a replica's data
+    /// directory or control socket
     #[arg(
         short = 'f',
         long = "file",
-        value_name = "FILE.yml",
+        value_name = "FILE.yml|DIR|SOCKET",
         required_unless_present = "data_dir"
     )]
     pub files: Vec<String>,
@@ -216,8 +218,21 @@ pub struct Backup {
     The new shard may have any addresses and size, but needs the same partitions."
 )]
 pub struct Restore {
-    #[command(flatten)]
-    pub shard: Shard,
+    /// A file of the new shard, as its processes get it; several with several -f
+    #[arg(
+        short = 'f',
+        long = "file",
+        value_name = "FILE.yml",
+        required_unless_present = "members"
+    )]
+    pub files: Vec<String>,
+    /// For a shard without files, each member as the program gives it to the Builder, in the same order
+    #[arg(long = "member", value_name = "NAME=HOST:PORT", value_parser = member)]
+    #[arg(conflicts_with = "files", requires = "data_dir")]
+    pub members: Vec<(String, String)>,
+    /// With --member, the number of partitions
+    #[arg(long, value_name = "COUNT", default_value_t = 1, conflicts_with = "files")]
+    pub partitions: u32,
     /// The voting process that receives the data
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: String,
@@ -372,6 +387,11 @@ pub enum Shell {
     Bash,
     Fish,
     Zsh,
+}
+
+fn member(text: &str) -> Result<(String, String), String> {
+    let (name, address) = text.rsplit_once('=').ok_or("NAME=HOST:PORT is expected")?;
+    Ok((name.to_owned(), address.to_owned()))
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {

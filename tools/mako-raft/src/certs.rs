@@ -105,7 +105,10 @@ fn instructions(arguments: &Certs, directory: &Path) -> Result<String, String> {
         "\nAdd this to {}:\n\nraft:\n  tls:\n    ca: {}\n    cert: {}\n    key: {}\n\n\
          Give each machine ca.pem and the two files of its own process. Keep {} off those \
          machines: it is needed only to issue more certificates.\n",
-        arguments.shard.files[0],
+        match arguments.shard.files[0].as_str() {
+            path if crate::shard_source::is_replica(path) => "the configuration (Builder::tls)",
+            file => file,
+        },
         path("ca.pem"),
         path(&format!("{PROCESS_PLACEHOLDER}.pem")),
         path(&format!("{PROCESS_PLACEHOLDER}.key")),

@@ -39,10 +39,10 @@ fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     };
     let table = current_table(&replicas, &status);
     if let Some(path) = &arguments.output {
-        return Ok(write_file(&arguments.shard.files, &table, path)?);
+        return Ok(write_file(replicas.files(), &table, path)?);
     }
     if arguments.yaml {
-        return Ok(yaml(&arguments.shard.files, &table)?.text);
+        return Ok(yaml(replicas.files(), &table)?.text);
     }
     replicas.note_if_stale(&table);
     let heads = ["PROCESS", "ID", "ADDRESS", "MEMBERSHIP", "LINK"].map(str::to_owned);
@@ -89,12 +89,15 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     }
     let former = current_table(&replicas, &before);
     // The removal of a mistyped name must not succeed, but that of a former member may be repeated.
-    let written = members::written_in(&options.shard.files).map_err(|error| error.to_string())?;
+    let written = match replicas.files() {
+        [] => replicas.table(),
+        files => members::written_in(files).map_err(|error| error.to_string())?,
+    };
     if !matches!(change, MemberChange::Add(..)) && written.named(change.name()).is_none() {
         replicas.updated_by(&before).process(change.name())?;
     }
     if let Some(path) = &options.output {
-        let files = &options.shard.files;
+        let files = replicas.files();
         let rewritten = members::rewrite(files, &written).map_err(|error| error.to_string())?;
         output_target(files, &rewritten, path)?;
     }
@@ -134,7 +137,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     }
     if let Some(path) = &options.output {
         let failed = |why| format!("{text}The change is made, but {why}");
-        text += &write_file(&options.shard.files, &table, path).map_err(failed)?;
+        text += &write_file(replicas.files(), &table, path).map_err(failed)?;
     }
     Ok(text)
 }
@@ -229,6 +232,7 @@ fn write_file(files: &[String], table: &MemberTable, path: &Path) -> Result<Stri
         format!("{} cannot be written: {error}.", path.display())
     })?;
     Ok(match rewritten.replaces.as_slice() {
+        [] => format!("Wrote {}.\n", path.display()),
         [only] if is_target(only) => format!("Updated {only}.\n"),
         files => format!("Wrote {}, which replaces {}.\n", path.display(), files.join(" and ")),
     })

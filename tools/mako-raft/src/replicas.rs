@@ -34,11 +34,32 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    /// Reads the files and the environment as the library does.
+    /// Reads the files and the environment as the library does, or a replica's description.
     pub fn of(shard: &Shard) -> Result<Self, Unfinished> {
-        let loaded = config::load_shard(&shard.files, &|name| std::env::var_os(name));
-        let configuration = loaded.map_err(|error| Unfinished::Arguments(error.to_string()))?;
-        Ok(Self::new(configuration))
+        crate::shard_source::load(&shard.files).map(Self::new)
+    }
+
+    /// The shard's files. There are none if the configuration comes from a replica.
+    pub fn files(&self) -> &[String] {
+        &self.configuration.arguments.files
+    }
+
+    /// The replica whose data directory or control socket was given in place of files.
+    pub fn origin(&self) -> Option<&str> {
+        self.files().is_empty().then_some(&self.configuration.arguments.process)
+    }
+
+    /// The origin's socket is its own, and so is its status port on its host.
+    fn configuration_of(&self, process: &Process) -> Arc<Configuration> {
+        let mut configuration = self.configuration.clone();
+        if let Some(origin) = self.origin().filter(|&origin| origin != process.name) {
+            let settings = &mut Arc::make_mut(&mut configuration).settings;
+            settings.control_socket = None;
+            if self.process(origin).is_ok_and(|origin| origin.host == process.host) {
+                settings.control_port = None;
+            }
+        }
+        configuration
     }
 
     pub fn new(configuration: Configuration) -> Self {
@@ -195,8 +216,8 @@ impl Replicas {
         process: &Process,
         timeout: Duration,
     ) -> Result<(Socket, Value), Failure> {
-        let paths =
-            location::candidates(&self.configuration, process.id).map_err(Failure::Unreached)?;
+        let paths = location::candidates(&self.configuration_of(process), process.id)
+            .map_err(Failure::Unreached)?;
         let mut first_failure = None;
         for path in paths {
             let socket = Socket { path, replica: Identity::of(&self.configuration, process.id) };
@@ -241,7 +262,7 @@ impl Replicas {
     }
 
     fn status_port(&self, process: &Process) -> Option<u16> {
-        let usual = self.configuration.status_port_of(process);
+        let usual = self.configuration_of(process).status_port_of(process);
         match &self.configuration.settings.status_listen {
             None => usual,
             Some(places) => places.first().and_then(|(_, port)| port.or(usual)),

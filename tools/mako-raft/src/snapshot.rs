@@ -45,9 +45,9 @@ pub struct Target {
 }
 
 impl Target {
-    /// The named process, or else the first one that answers on this machine.
+    /// The named process or the origin, or else the first one that answers on this machine.
     pub fn find(replicas: &Replicas, name: Option<&str>) -> Result<Self, Unfinished> {
-        let (socket, status) = match name {
+        let (socket, status) = match name.or(replicas.origin()) {
             Some(name) => replicas.control_socket(replicas.process(name)?)?,
             None => replicas.any_control_socket()?,
         };

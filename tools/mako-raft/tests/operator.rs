@@ -3,6 +3,7 @@
 mod backups;
 #[allow(dead_code, reason = "each test program uses a part of it")]
 mod replicas;
+mod without_files;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;

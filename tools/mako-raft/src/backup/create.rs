@@ -79,7 +79,7 @@ fn find_member(replicas: &Replicas, name: Option<&str>) -> Result<Target, Unfini
     let check = |target: &Target| backup::check_role(target.name(), target.role());
     let target = Target::find(replicas, name)?;
     let Err(refusal) = check(&target) else { return Ok(target) };
-    let candidates = if name.is_none() { replicas.processes() } else { &[] };
+    let candidates = if name.or(replicas.origin()).is_none() { replicas.processes() } else { &[] };
     candidates
         .iter()
         .filter_map(|process| Target::find(replicas, Some(&process.name)).ok())

@@ -80,8 +80,19 @@ fn load(arguments: &Restore) -> Result<Replicas, Unfinished> {
         ("MAKO_RAFT_DATA_DIR", Some(directory)) => Some(Path::new(".").join(directory).into()),
         _ => std::env::var_os(name),
     };
-    let files = &arguments.shard.files;
+    let files = &arguments.files;
     let invalid = |error: config::ConfigError| Unfinished::Arguments(error.to_string());
+    if let (Some(data_dir), []) = (&arguments.data_dir, files.as_slice()) {
+        let mut builder = config::Builder::new(&arguments.process).partitions(arguments.partitions);
+        for (name, address) in &arguments.members {
+            builder = builder.member(name, address);
+        }
+        return builder.data_dir(data_dir).build().map(Replicas::new).map_err(invalid);
+    }
+    if files.iter().any(|file| crate::shard_source::is_replica(file)) {
+        let text = "a restore creates a new shard; give each of its members with --member";
+        return Err(Unfinished::Arguments(text.to_owned()));
+    }
     let configuration = config::load_shard(files, &environment).map_err(invalid)?;
     let layout = config::members::written_in(files).map_err(invalid)?.layout();
     if layout != configuration.topology.member_table().layout() {
@@ -152,7 +163,7 @@ fn check_partitions(found: &[PartitionId], options: &DiskOptions) -> Result<(), 
         return Ok(());
     }
     let (found, here) = (found.len(), options.partitions.len());
-    Err(format!("it has {found} partitions, which are not the {here} in the shard's files"))
+    Err(format!("it has {found} partitions, which are not the {here} in the shard's files or in --partitions"))
 }
 
 /// Removes what it has created unless it is committed.

@@ -1,7 +1,7 @@
 //! Three replicas of a shard, each in a process of its own: this test program, started again.
 
 #[path = "../../../../tests/harness/address.rs"]
-mod address;
+pub mod address;
 pub mod database;
 #[path = "../../../../tests/harness/process.rs"]
 pub mod process;

@@ -1,0 +1,47 @@
+//! What `-f` names: the shard's files, or one replica's data directory or control socket.
+
+use std::io::{Read, Write};
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+use std::time::Duration;
+
+use mako_raft::config::{self, description, Configuration};
+use mako_raft::helper::status::control_socket;
+
+use crate::Unfinished;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+const ANSWER_BYTES_MAX: u64 = 16 << 20;
+
+/// Whether `path` stands for a replica, and not for a file.
+pub fn is_replica(path: &str) -> bool {
+    Path::new(path).metadata().is_ok_and(|it| it.is_dir() || it.file_type().is_socket())
+}
+
+/// The configuration of a replica has no `arguments.files`.
+pub fn load(paths: &[String]) -> Result<Configuration, Unfinished> {
+    let loaded = match paths {
+        [path] if Path::new(path).is_dir() => description::of_directory(path),
+        [path] if is_replica(path) => {
+            let text = fetch(path).map_err(|why| format!("{path}: {why}"))?;
+            description::of_socket(path, &text)
+        }
+        [path] if !Path::new(path).exists() && !path.to_ascii_lowercase().ends_with("ml") => {
+            return Err(Unfinished::Arguments(format!("-f: cannot find {path:?}")));
+        }
+        files => config::load_shard(files, &|name| std::env::var_os(name)),
+    };
+    loaded.map_err(|error| Unfinished::Arguments(error.to_string()))
+}
+
+/// This is the only request that names no replica, because it finds out which one is there.
+fn fetch(socket: &str) -> Result<String, Box<dyn std::error::Error>> {
+    let mut stream = control_socket::connect(Path::new(socket), TIMEOUT)?;
+    let request = format!("POST {} HTTP/1.1\r\nHost: replica\r\n\r\n", description::ROUTE);
+    stream.write_all(request.as_bytes())?;
+    let answer = std::io::read_to_string(stream.take(ANSWER_BYTES_MAX))?;
+    match answer.split_once("\r\n\r\n") {
+        Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
+        _ => Err("it describes no replica: an earlier version, or another program".into()),
+    }
+}
