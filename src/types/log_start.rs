@@ -78,6 +78,14 @@ pub struct StreamStart {
     pub open: Option<OpenLogStart>,
 }
 
+impl StreamStart {
+    /// A database needs the logs through this slot to continue from here. That includes an open
+    /// log, whose first fragments are gone.
+    pub(crate) fn required_slot(&self) -> Slot {
+        Slot(self.last_slot.0.saturating_add(self.open.is_some().into()))
+    }
+}
+
 /// A long log of which the first fragments lie before the log start. It is counted and not delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenLogStart {

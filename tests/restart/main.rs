@@ -4,6 +4,7 @@
 mod harness;
 
 mod earlier_version;
+mod host_files;
 mod long_log;
 mod members;
 mod replaying;

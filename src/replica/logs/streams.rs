@@ -27,6 +27,8 @@ struct OpenLog {
     length: u64,
     /// Empty where the log is only counted.
     fragments: Vec<Bytes>,
+    /// False if the first fragments came before the log start.
+    has_beginning: bool,
 }
 
 impl OpenLog {
@@ -144,6 +146,11 @@ impl Streams {
         self.streams.get_mut(&partition).into_iter().for_each(|stream| stream.host_has = slot);
     }
 
+    /// For each of the host's partitions, whether its own files hold logs after the last applied entry.
+    pub fn host_is_ahead(&self) -> impl Iterator<Item = bool> + '_ {
+        self.streams.values().filter(|stream| stream.is_own).map(|stream| stream.host_has > stream.last_slot)
+    }
+
     /// What a log start says of the streams.
     pub fn starts(&self) -> Vec<StreamStart> {
         let start = |(&partition, stream): (&PartitionId, &Stream)| {
@@ -165,11 +172,11 @@ impl Streams {
             let Some(stream) = self.streams.get_mut(&place.partition) else { continue };
             let is_as_it_was = stream.last_slot == place.last_slot && stream.open.as_ref().map(OpenLog::start) == place.open;
             if !is_as_it_was {
-                let host_has_it = place.open.is_none() && place.last_slot <= stream.host_has;
+                let host_has_it = place.required_slot() <= stream.host_has;
                 self.has_gap |= stream.is_own && !host_has_it;
                 stream.last_slot = place.last_slot;
                 stream.open = place.open.map(|OpenLogStart { origin, total, length }| {
-                    OpenLog { origin, total, length, fragments: Vec::new() }
+                    OpenLog { origin, total, length, fragments: Vec::new(), has_beginning: false }
                 });
             }
         }
@@ -245,7 +252,7 @@ impl Streams {
         let is_counted_only = has_gap || !stream.is_own;
         if fragment.first {
             // A run that lost and regained leadership proposes an unfinished log anew from its start.
-            stream.open = Some(OpenLog { origin, total: fragment.total, length: 0, fragments: Vec::new() });
+            stream.open = Some(OpenLog { origin, total: fragment.total, length: 0, fragments: Vec::new(), has_beginning: true });
         }
         // Without its beginning a fragment belongs to a log that a term change discarded.
         let Some(open) = stream.open.as_mut() else { return Ok(None) };
@@ -263,6 +270,11 @@ impl Streams {
             return Ok(None);
         }
         let done = stream.open.take().expect("just used");
+        if !done.has_beginning {
+            // The host's own files have this log, or nothing is delivered.
+            stream.last_slot.0 += 1;
+            return Ok(None);
+        }
         Ok(Some(DeliveryBody::Joined { fragments: done.fragments, length: done.length as usize }))
     }
 
@@ -470,6 +482,21 @@ mod tests {
         follower.apply(1, &cut[1]);
         let joined = follower.apply(1, &cut[2]).expect("its beginning was there");
         assert!(matches!(joined.body, DeliveryBody::Joined { length: 10, .. }));
+    }
+
+    #[test]
+    fn a_log_start_inside_a_long_log_leaves_no_gap_if_the_hosts_files_have_that_log() {
+        let cut: Vec<Chunk> = fragments(THERE, P, &[5; 8], 4).collect();
+        let mut leader = Applier::new();
+        leader.apply(1, &logs(THERE, P, &[b"a"]));
+        leader.apply(1, &cut[0]);
+        for (files, next) in [(Slot(1), None), (Slot(2), Some(Slot(3)))] {
+            let mut follower = Applier { index: leader.index, ..Applier::new() };
+            follower.streams.host_has(P, files);
+            follower.streams.restart(&start_behind(&leader, 1));
+            assert!(follower.apply(1, &cut[1]).is_none());
+            assert_eq!(follower.apply(1, &logs(THERE, P, &[b"b"])).map(|it| it.first_slot), next);
+        }
     }
 
     #[test]

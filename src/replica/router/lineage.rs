@@ -35,8 +35,11 @@ impl Replica {
         host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
         self.compactor.set_host_claim(host_has);
         if let Some(start) = &start {
-            if self.compactor.has_host_files() {
-                self.snapshots.resumed_from_host_files(start);
+            // A replica compacts past an adoption only after the load. A leader's log start is
+            // stored before it, so the files may still hold the superseded database.
+            let is_own = checkpoints.first() == Some(&start.index);
+            if self.compactor.has_host_files() && (is_own || start.epoch.adopted.is_none()) {
+                self.snapshots.trust_host_files(start.index);
             }
             self.restart_from(start);
         }

@@ -179,6 +179,7 @@ impl Replica {
             entry_bytes: node.map_or(0, |node| node.log().average_entry_bytes()),
             cursor: self.dispatcher.backlog().is_active().then(|| streams.applied()),
             has_gap: !streams.is_complete(),
+            is_host_ahead: streams.host_is_ahead().any(|is_ahead| is_ahead),
             // A fragmented log is counted only when its last fragment has left the intake.
             has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
             workers_are_idle: streams.is_idle(),
@@ -229,7 +230,10 @@ impl Replica {
                 }
                 Action::BeginBacklog => self.dispatcher.begin_backlog(),
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
-                Action::DeliverFrom(start) => self.dispatcher.rewind(&start),
+                Action::DeliverFrom(start) => {
+                    self.compactor.forget_host_claim();
+                    self.dispatcher.rewind(&start);
+                }
                 Action::SendEntries(to, after) => self.send_entries(to, after),
                 Action::SendGapEntries(to, entries) => self.send_gap_entries(to, entries),
                 Action::CloseOpenLogs => self.outbox.close_open_logs(),
@@ -402,6 +406,12 @@ impl Replica {
 
     pub(super) fn enter_epoch(&mut self, epoch: Epoch) {
         if epoch > self.snapshots.policy().catalog.epoch() {
+            // Delivery stops at an adoption, so a partition with later logs has been loaded since.
+            let streams = self.dispatcher.streams();
+            let has_files = self.compactor.has_host_files() && streams.is_complete();
+            if has_files && streams.host_is_ahead().all(|is_ahead| is_ahead) {
+                self.snapshots.trust_host_files(epoch.entry);
+            }
             self.with_snapshots(|snapshots, view| snapshots.enter_epoch(epoch, view));
         }
     }

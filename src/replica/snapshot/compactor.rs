@@ -91,6 +91,11 @@ impl Compactor {
         self.host_files = HostFiles::new(slots);
     }
 
+    /// A snapshot has replaced the files that the claim was about.
+    pub fn forget_host_claim(&mut self) {
+        self.host_files.forget_claim();
+    }
+
     pub fn set_persisted(&mut self, partition: PartitionId, slot: Slot) {
         self.host_files.set_persisted(partition, slot);
     }
@@ -173,9 +178,17 @@ impl Compactor {
     // Compaction.
 
     /// Neither a restart nor a snapshot needs the entries up to this index.
-    pub fn limit(&mut self, policy: Policy<'_>, view: &View) -> LogIndex {
+    pub fn limit(&self, policy: Policy<'_>, view: &View) -> LogIndex {
         let covered = if self.host_files.exist() {
-            self.host_files.covered(&self.own_partitions)
+            // A restart that replays an adoption may have to load its snapshot again.
+            let (covered, epoch) =
+                (self.host_files.covered(&self.own_partitions), policy.catalog.epoch());
+            let has_passed = covered >= epoch.entry && !policy.recovery.is_superseded(epoch);
+            if has_passed {
+                covered
+            } else {
+                covered.min(epoch.first_index())
+            }
         } else {
             policy.catalog.index().unwrap_or_default()
         };
@@ -207,6 +220,7 @@ impl Compactor {
     pub fn compact(&mut self, node: &mut Node, index: LogIndex) -> Option<Write> {
         let write = node.cut_behind(index)?;
         self.checkpoints.compacted(index);
+        self.host_files.compacted(index);
         Some(write)
     }
 }

@@ -46,6 +46,8 @@ pub struct View {
     pub cursor: Option<LogIndex>,
     /// Delivery has stopped because the database lacks logs.
     pub has_gap: bool,
+    /// Since its start, the host's own files hold logs that come after `applied`.
+    pub is_host_ahead: bool,
     /// Some accepted logs have no outcome yet.
     pub has_undecided_logs: bool,
     /// The apply workers have delivered everything that they were given.

@@ -436,9 +436,9 @@ impl Snapshots {
         }
     }
 
-    /// The host's own files reach this log start, which was read from the data directory.
-    pub fn resumed_from_host_files(&mut self, start: &LogStart) {
-        self.recovery.set_base(SnapshotId { index: start.index, ..SnapshotId::default() });
+    /// The host's own files reflect every adoption up to the entry `index`.
+    pub fn trust_host_files(&mut self, index: LogIndex) {
+        self.recovery.set_base(SnapshotId { index, ..SnapshotId::default() });
     }
 
     // Commands.

@@ -1,6 +1,6 @@
-//! Tracks a host that keeps its database in its own files (`mako_raft_set_persisted`).
+//! Tracks a host that keeps its database in its own files.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, PartitionId, Slot, Term};
 use crate::replica::log_start::{LogStart, StreamStart};
@@ -9,9 +9,9 @@ use crate::replica::log_start::{LogStart, StreamStart};
 #[derive(Debug, Default)]
 pub struct HostFiles {
     slots: BTreeMap<PartitionId, Slot>,
-    /// The checkpoints that the files have not reached yet.
-    ahead: VecDeque<LogStart>,
-    covered: LogIndex,
+    /// The checkpoints after the log start, ascending. Those that the files have reached stay,
+    /// because a load can take the files back.
+    checkpoints: Vec<LogStart>,
     /// The streams where the log begins, if that is not its first entry.
     log_start: Vec<StreamStart>,
     /// The slots that the host claimed at its start, until they have been checked.
@@ -35,12 +35,17 @@ impl HostFiles {
 
     pub fn add_checkpoint(&mut self, start: LogStart) {
         if self.exist() {
-            self.ahead.push_back(start);
+            self.checkpoints.push(start);
         }
     }
 
     pub fn set_log_start(&mut self, start: &LogStart) {
         self.log_start.clone_from(&start.streams);
+        self.checkpoints.clear();
+    }
+
+    pub fn compacted(&mut self, index: LogIndex) {
+        self.checkpoints.retain(|checkpoint| checkpoint.index > index);
     }
 
     /// The files contain the logs of all `own` partitions up to the start of the Raft log.
@@ -51,17 +56,18 @@ impl HostFiles {
     fn reach(&self, streams: &[StreamStart], own: &[PartitionId]) -> bool {
         streams.iter().all(|stream| {
             let slot = self.slots.get(&stream.partition).copied().unwrap_or_default();
-            slot >= stream.last_slot || !own.contains(&stream.partition)
+            slot >= stream.required_slot() || !own.contains(&stream.partition)
         })
     }
 
     /// The latest checkpoint up to which the files contain the logs of all `own` partitions.
-    pub fn covered(&mut self, own: &[PartitionId]) -> LogIndex {
-        while let Some(start) = self.ahead.front().filter(|it| self.reach(&it.streams, own)) {
-            self.covered = start.index;
-            self.ahead.pop_front();
-        }
-        self.covered
+    pub fn covered(&self, own: &[PartitionId]) -> LogIndex {
+        let reached = self.checkpoints.iter().take_while(|it| self.reach(&it.streams, own));
+        reached.last().map_or(LogIndex(0), |checkpoint| checkpoint.index)
+    }
+
+    pub fn forget_claim(&mut self) {
+        self.claimed.clear();
     }
 
     pub fn has_unchecked_claim(&self) -> bool {
@@ -87,10 +93,10 @@ impl HostFiles {
             if let Some(slot) = claimed.get(&partition).filter(|&&slot| slot > last_slot) {
                 *self = Self::default();
                 return Err(format!(
-                    "mako_raft_set_persisted gave slot {slot} for partition {partition}, but the \
-                     shard's log ends at slot {last_slot}: the host's files do not match this \
-                     shard and its database is not used. Restart with the right files, or with \
-                     empty files and slot 0"
+                    "Host::persisted or mako_raft_set_persisted gave slot {slot} for partition \
+                     {partition}, but the shard's log ends at slot {last_slot}: the host's files \
+                     do not match this shard and its database is not used. Restart with the right \
+                     files, or with empty files and slot 0"
                 ));
             }
         }

@@ -146,11 +146,12 @@ impl Policy<'_> {
 
     // Saving.
 
-    /// Neither the host nor the store is occupied, and delivery has caught up.
+    /// Neither the host nor the store is occupied, and the database is at the last applied entry.
     pub fn is_free(&self, view: &View) -> bool {
         self.saver.is_idle()
             && !self.receiver.is_receiving()
             && view.cursor.is_none()
+            && !view.is_host_ahead
             && !self.holds_candidate(view)
     }
 

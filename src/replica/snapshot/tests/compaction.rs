@@ -50,3 +50,13 @@ fn claimed_slots_are_judged_at_the_end_of_the_shards_log() {
         assert_eq!(files.exist(), is_valid);
     }
 }
+
+#[test]
+fn a_checkpoint_is_no_longer_covered_after_a_load_has_taken_the_files_back() {
+    let mut files = HostFiles::new(vec![(PartitionId(1), Slot(50))]);
+    files.add_checkpoint(log_start(10, 20));
+    files.add_checkpoint(log_start(30, 40));
+    assert_eq!(files.covered(&[PartitionId(1)]), LogIndex(30));
+    files.set_persisted(PartitionId(1), Slot(25));
+    assert_eq!(files.covered(&[PartitionId(1)]), LogIndex(10));
+}
