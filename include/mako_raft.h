@@ -243,8 +243,8 @@ typedef struct mako_raft_state_writer mako_raft_state_writer;
 // Called once per committed log of a partition.
 //
 // `log` points at `len` bytes with a NUL one byte past them; it is never null, also where `len` is
-// 0, belongs to the library and is valid during the call. The callback may write into it: nothing
-// else reads this memory. `slot` is the log's position in the
+// 0, belongs to the library and is valid during the call. The callback may write into it, unless
+// the host has called mako_raft_set_read_only_logs. `slot` is the log's position in the
 // partition: 1, 2, 3, ... without a gap, the same on every replica. All calls of a partition come
 // from one and the same thread, one at a time, in slot order; partitions run in parallel, and a
 // call that blocks holds up its own partition only. That holds until raft.log_memory_bytes (1 GiB or less) of
@@ -346,19 +346,20 @@ typedef bool (*mako_raft_read_state_callback)(void *context,
 // as needed. Each partition has a thread that calls `apply`, `save` and `load`. The other
 // callbacks run in order on one more thread.
 typedef struct mako_raft_host {
-    // sizeof(mako_raft_host). Later releases may add fields at the end.
+    // sizeof(mako_raft_host), or sizeof(mako_raft_extended_host) if this is the base of one.
     size_t size;
     // The first argument of every callback.
     void *context;
     // Called once: by mako_raft_shard_free, or before a start that fails returns.
     mako_raft_destructor destructor;
-    // Required.
+    // Required, unless the host has `try_apply`.
     mako_raft_apply_callback apply;
     // Give both `save` and `load`, or neither. Without them the log on disk is never compacted.
     mako_raft_write_state_callback save;
     // See `save`.
     mako_raft_read_state_callback load;
-    // Gets 1 when this replica has become the leader and 0 when another has taken over.
+    // Gets 1 when this replica has become the leader, and 0 when another has taken over or this
+    // one has failed.
     mako_raft_election_callback leadership_changed;
     // False: the database changes only in `apply`. True: the leader executes a transaction and
     // then submits its log, as Mako does.
@@ -379,6 +380,26 @@ typedef struct mako_raft_pair {
     // The member's HOST:PORT, or the value of the setting.
     const char *value;
 } mako_raft_pair;
+
+// A receipt has its outcome. It must not block, because it delays the partition's next log.
+typedef void (*mako_raft_ready_callback)(void *context);
+
+// The leadership and health of a replica. The library allocates it, and later releases may add
+// fields at the end. Free it with mako_raft_state_free.
+typedef struct mako_raft_state {
+    // Grows with every change of the other fields. The first version is 1.
+    uint64_t version;
+    // This replica leads, has applied all logs of earlier leaders, and accepts logs.
+    bool is_leader;
+    // This replica follows a leader, or reaches a majority of the voters.
+    bool has_quorum;
+    // The name of the leader, or null if none is known.
+    const char *leader;
+    // The word that the status shows, such as "leader" or "follower".
+    const char *role;
+    // The same for the database, such as "clean" or "loading".
+    const char *database;
+} mako_raft_state;
 
 // One partition's counters. submitted = accepted + refused, and
 // accepted = delivered_own + lost + outstanding.
@@ -420,6 +441,33 @@ typedef void (*mako_raft_log_sink)(void *context,
                                    int32_t level,
                                    const char *target,
                                    const char *message);
+
+// The same for a host that can fail. False stops this replica, because a committed log cannot be
+// skipped. What it has written to `response` is then the reason.
+typedef bool (*mako_raft_try_apply_callback)(void *context,
+                                             const struct mako_raft_committed_log *log,
+                                             struct mako_raft_output *response);
+
+// The replica has stopped itself. `reason` is valid during the call.
+typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
+
+// Returns the last slot of a partition that the host's own files hold, or 0.
+typedef uint64_t (*mako_raft_persisted_callback)(void *context, uint32_t partition);
+
+// A host with further callbacks. Zero it, set `base.size` to sizeof(mako_raft_extended_host), and
+// pass `&base` to the start.
+typedef struct mako_raft_extended_host {
+    // The callbacks of every host.
+    struct mako_raft_host base;
+    // Replaces `base.apply`.
+    mako_raft_try_apply_callback try_apply;
+    // Called once if the disk or `try_apply` fails. Calls then return MAKO_RAFT_INTERNAL.
+    mako_raft_failure_callback replica_failed;
+    // For a host with its own files. The start calls it for each partition, on the caller's thread
+    // and before the handle exists. Delivery continues after that slot. See
+    // mako_raft_shard_set_persisted.
+    mako_raft_persisted_callback persisted;
+} mako_raft_extended_host;
 
 #ifdef __cplusplus
 extern "C" {
@@ -557,6 +605,13 @@ mako_raft_status mako_raft_register_for_follower(mako_raft_log_callback callback
                                                  void *context,
                                                  mako_raft_destructor destructor,
                                                  uint32_t partition);
+
+// With true, the host promises that none of its log callbacks writes into its log. They then get
+// the library's own memory instead of a copy, which is faster for large logs. A write would corrupt
+// the logs of other replicas. Mako's replay does write, so Mako must not call this.
+//
+// Allowed at any time, and effective from the next log on. Forgotten by a clean shutdown.
+mako_raft_status mako_raft_set_read_only_logs(bool read_only);
 
 // Registers the callback for leadership; the last registration wins. Allowed at any time, also
 // before mako_raft_setup. Kept through shutdown and the next setup, until replaced.
@@ -840,13 +895,15 @@ mako_raft_status mako_raft_shard_start_with(const char *process,
 // Stops accepting logs, waits at most raft.drain_ms for the accepted ones, and ends the replica's
 // threads. Other threads may use the handle meanwhile. A repeated call returns the same status.
 //
-// Errors: MAKO_RAFT_UNFINISHED if a callback is still running after 10 s; MAKO_RAFT_ORDER inside a
-// callback.
+// Errors: MAKO_RAFT_INTERNAL if the replica had stopped itself; MAKO_RAFT_UNFINISHED if a callback
+// is still running after 10 s; MAKO_RAFT_ORDER inside a callback.
 mako_raft_status mako_raft_shard_shutdown(const struct mako_raft_shard *shard);
 
 // Shuts the replica down if it is still running, calls the host's destructor and frees the handle.
-// Callbacks may use the handle until the shutdown has ended; other threads must not. If a callback
-// cannot be waited for, the replica is stopped and the handle is never freed. Null is ignored.
+// Callbacks may use the handle until the shutdown has ended; other threads must not. Null is ignored.
+//
+// Inside a callback, it stops the replica and leaves the rest to a background thread. If a callback
+// does not return within 10 s, the handle is never freed and the destructor is not called.
 void mako_raft_shard_free(struct mako_raft_shard *shard);
 
 // Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
@@ -865,13 +922,30 @@ mako_raft_status mako_raft_shard_submit(const struct mako_raft_shard *shard,
                                         size_t length,
                                         struct mako_raft_receipt **receipt);
 
+// The same without waiting: returns MAKO_RAFT_QUEUE_FULL at once if the queue is full or leadership
+// is being transferred. With `executes_before_submit`, that refusal diverges the database.
+mako_raft_status mako_raft_shard_try_submit(const struct mako_raft_shard *shard,
+                                            uint32_t partition,
+                                            const void *log,
+                                            size_t length,
+                                            struct mako_raft_receipt **receipt);
+
+// For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
+// would no longer block. That happens inside this call if the outcome is known, and otherwise on
+// another thread, even if the receipt has been freed. The callback may read and free the receipt.
+//
+// Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
+mako_raft_status mako_raft_receipt_notify(const struct mako_raft_receipt *receipt,
+                                          mako_raft_ready_callback callback,
+                                          void *context);
+
 // Waits until the log is committed and has been applied here. A `timeout_ms` of 0 only polls.
 //
 // Stores the log's slot, and what `apply` wrote as its response. Those bytes live as long as the
 // receipt. `slot`, `response` and `length` may be null.
 // Errors: MAKO_RAFT_LOST if the log is certainly not committed; MAKO_RAFT_OUTCOME_UNKNOWN if it may
 // be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
-// timeout, when the wait may be repeated; MAKO_RAFT_ORDER if it would have to wait inside a callback.
+// timeout, or at once inside a callback. The log is then undecided, and the wait may be repeated.
 // Only MAKO_RAFT_LOST makes it safe to submit the log again.
 mako_raft_status mako_raft_receipt_wait(const struct mako_raft_receipt *receipt,
                                         int64_t timeout_ms,
@@ -890,6 +964,27 @@ void mako_raft_receipt_free(struct mako_raft_receipt *receipt);
 // callback.
 mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
                                               int64_t timeout_ms);
+
+// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
+// Raft log may be compacted that far. It may be called inside `apply`.
+//
+// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
+mako_raft_status mako_raft_shard_set_persisted(const struct mako_raft_shard *shard,
+                                               uint32_t partition,
+                                               uint64_t slot);
+
+// Waits until the version of the state is not `seen`, and stores that state. With a `seen` of 0 it
+// returns the current state at once. `*state` is null after an error.
+//
+// Errors: MAKO_RAFT_UNFINISHED after the timeout, or if it would wait inside a callback;
+// MAKO_RAFT_SHUT_DOWN or MAKO_RAFT_INTERNAL once the replica has ended.
+mako_raft_status mako_raft_shard_state(const struct mako_raft_shard *shard,
+                                       uint64_t seen,
+                                       int64_t timeout_ms,
+                                       struct mako_raft_state **state);
+
+// Frees a state and its texts. Null is ignored.
+void mako_raft_state_free(struct mako_raft_state *state);
 
 // Whether this replica leads and accepts logs; false for null. Another replica may have taken over
 // without its knowledge, so this does not replace mako_raft_shard_read_barrier.

@@ -37,7 +37,7 @@ pub mod transport;
 #[doc(hidden)]
 pub mod types;
 
-pub use shard::{Applied, Error, Execution, Host, Log, Pending, Shard};
+pub use shard::{Applied, Error, Execution, Host, HostError, Log, Pending, Shard, State};
 #[doc(hidden)]
 pub use sys::termination;
 #[doc(inline)]

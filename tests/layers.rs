@@ -14,7 +14,7 @@ const LAYERS: [(&str, &[&str]); 14] = [
     ("config", &["types", "compat"]),
     ("backup", &["types", "sys", "storage", "config"]),
     ("replica", &["types", "storage", "compat"]),
-    ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica"]),
+    ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica", "compat"]),
     (
         "shard",
         &[
@@ -33,7 +33,7 @@ const LAYERS: [(&str, &[&str]); 14] = [
     ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard", "compat"]),
     ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),
     // Deprecated aliases. The folders above import them only to re-export them at their old paths.
-    ("compat", &["types", "storage", "replica", "shard", "helper", "ffi"]),
+    ("compat", &["types", "config", "runtime", "storage", "replica", "shard", "helper", "ffi"]),
 ];
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {

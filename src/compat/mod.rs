@@ -6,7 +6,7 @@
 //! - `config.rs`: `config::settings::Grouping`
 //! - `status_endpoint.rs`: `helper::status_endpoint`
 //! - `member_commands.rs`: `helper::status::member_commands`
-//! - `ffi.rs`, `replica.rs`, `storage.rs`: public internal items that have been renamed or moved
+//! - `ffi.rs`, `replica.rs`, `runtime.rs`, `storage.rs`: public internal items that have been renamed or moved
 //!
 //! Deprecated fields and methods are with their types: `Settings::grouping`,
 //! `RestoreOrder::formations` and `LogBytes::new`.
@@ -22,5 +22,6 @@ pub mod config;
 pub mod ffi;
 pub mod member_commands;
 pub mod replica;
+pub mod runtime;
 pub mod status_endpoint;
 pub mod storage;

@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_void};
 use std::sync::atomic::AtomicBool;
 
-use crate::helper::{inside_callback, ElectionCallback, LogCall, LogCallback, Outcome, OutcomeCallback};
+use crate::helper::{self, inside_callback, ElectionCallback, LogCall, LogCallback, Outcome, OutcomeCallback};
 
 use super::exiting;
 use super::modules::{Hold, Purpose};
@@ -11,8 +11,8 @@ use super::modules::{Hold, Purpose};
 /// Called once per committed log of a partition.
 ///
 /// `log` points at `len` bytes with a NUL one byte past them; it is never null, also where `len` is
-/// 0, belongs to the library and is valid during the call. The callback may write into it: nothing
-/// else reads this memory. `slot` is the log's position in the
+/// 0, belongs to the library and is valid during the call. The callback may write into it, unless
+/// the host has called mako_raft_set_read_only_logs. `slot` is the log's position in the
 /// partition: 1, 2, 3, ... without a gap, the same on every replica. All calls of a partition come
 /// from one and the same thread, one at a time, in slot order; partitions run in parallel, and a
 /// call that blocks holds up its own partition only. That holds until raft.log_memory_bytes (1 GiB or less) of
@@ -122,8 +122,9 @@ pub(super) fn log_callback(callback: mako_raft_log_callback, context: Context) -
     let mut calls = 0;
     Some(Box::new(move |mut call: LogCall<'_>| {
         let len = call.log.bytes().len();
-        // Mutable: the host may write there.
-        let log = call.log.with_nul_mut().as_mut_ptr().cast::<c_char>();
+        // Asking for a mutable pointer copies the log.
+        let log = if helper::has_read_only_logs() { call.log.with_nul().as_ptr() } else { call.log.with_nul_mut().as_mut_ptr() };
+        let log = log.cast::<c_char>();
         // SAFETY: `log` is valid for `len` bytes and its NUL during the call; the context lives
         // as long as this closure.
         let value = exiting::call_host(|| unsafe { callback(context.pointer(), log, len, call.partition, call.slot) });

@@ -61,6 +61,19 @@ fn register_log(
     })
 }
 
+/// With true, the host promises that none of its log callbacks writes into its log. They then get
+/// the library's own memory instead of a copy, which is faster for large logs. A write would corrupt
+/// the logs of other replicas. Mako's replay does write, so Mako must not call this.
+///
+/// Allowed at any time, and effective from the next log on. Forgotten by a clean shutdown.
+#[no_mangle]
+pub extern "C" fn mako_raft_set_read_only_logs(read_only: bool) -> mako_raft_status {
+    checked(|| {
+        helper::set_read_only_logs(read_only);
+        Ok(())
+    })
+}
+
 /// Registers the callback for leadership; the last registration wins. Allowed at any time, also
 /// before mako_raft_setup. Kept through shutdown and the next setup, until replaced.
 /// A null `callback` removes it (the `context` given with the null is destroyed at once).

@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::config;
-use crate::shard::{Instance, Prepared, Shard};
+use crate::shard::{Instance, Lifecycle, Prepared};
 
 use super::registration::Forgotten;
 use super::{directory, epoch, network_client, refuse_in_callback, registration, HelperError};
@@ -28,11 +28,11 @@ enum Life {
     /// `setup` succeeded.
     Ready(Box<Prepared>),
     /// `setup2` starts the threads and the endpoint. Everything can be asked of it: a callback may run already.
-    Starting(Arc<Shard>),
+    Starting(Arc<Lifecycle>),
     /// `setup2` succeeded.
-    Running(Arc<Shard>),
+    Running(Arc<Lifecycle>),
     /// Shutdown waits for what it ends. Nothing can be asked of it any more; its numbers can be read.
-    Ending(Arc<Shard>),
+    Ending(Arc<Lifecycle>),
     /// A call is on its way between two of the others.
     Changing,
     /// Shutdown left a thread of the host's running: nothing can be started any more.
@@ -104,7 +104,7 @@ impl Drop for Transition {
 /// `Order` before `setup2`, `ShutDown` from the beginning of shutdown on; the text names `call`.
 pub(super) fn running(call: &str) -> Result<Arc<Instance>, HelperError> {
     match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {
-        Life::Starting(shard) | Life::Running(shard) => Ok(shard.instance.clone()),
+        Life::Starting(shard) | Life::Running(shard) => Ok(shard.instance().clone()),
         Life::Ending(_) => Err(HelperError::ShutDown),
         _ => Err(directory::not_running(call)),
     }
@@ -113,7 +113,7 @@ pub(super) fn running(call: &str) -> Result<Arc<Instance>, HelperError> {
 /// The library that runs, or that a shutdown is ending: to be looked at.
 pub(super) fn instance() -> Option<Arc<Instance>> {
     match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {
-        Life::Starting(shard) | Life::Running(shard) | Life::Ending(shard) => Some(shard.instance.clone()),
+        Life::Starting(shard) | Life::Running(shard) | Life::Ending(shard) => Some(shard.instance().clone()),
         _ => None,
     }
 }
@@ -197,19 +197,18 @@ pub fn setup2(action: i32, shard_index: i32) -> Result<(), HelperError> {
     }
 }
 
-fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Result<Arc<Shard>, crate::Error> {
+fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Result<Arc<Lifecycle>, crate::Error> {
     prepared.set_campaign_at_start(action != ACTION_DO_NOT_CAMPAIGN);
-    let partitions = prepared.live.get().topology.partitions.len() as u32;
-    let (shard, starter) = Shard::bind(prepared, &registration::callbacks(partitions))?;
-    let shard = Arc::new(shard);
+    let callbacks = registration::callbacks(&prepared.live.get());
+    let (shard, threads) = Lifecycle::bind(prepared, Arc::new(callbacks))?;
     // Before the threads start: the election callback may submit, or ask for leadership, at once.
-    directory::publish_ports(shard.instance.runtime.ports());
+    directory::publish_ports(shard.instance().runtime.ports());
     transition.meanwhile(Life::Starting(shard.clone()));
     if EXITING.load(Ordering::SeqCst) {
         // The exit may have looked before there was anything to end.
-        shard.instance.runtime.end_callbacks(Duration::ZERO);
+        shard.instance().runtime.end_callbacks(Duration::ZERO);
     }
-    shard.run(starter).map(|()| shard)
+    shard.start(threads).map(|()| shard)
 }
 
 /// Contract 3.7: stops accepting, drains for at most `raft.drain_ms`, reports the rest as lost. Deliveries
@@ -254,7 +253,7 @@ pub fn shutdown() -> Result<(), HelperError> {
             drop(forgotten);
             Ok(())
         }
-        Life::Running(shard) => match shard.shutdown() {
+        Life::Running(shard) => match shard.end() {
             Ok(()) => {
                 let forgotten = end_life();
                 transition.to(Life::Down);

@@ -1,11 +1,13 @@
 //! What Mako's contract means: life cycle, which callback, epochs, status codes, waiting.
 //!
-//! These functions act on one default [`crate::Shard`], and are what `ffi` exposes one to one. None of them panics
+//! These functions act on one default replica, and are what `ffi` exposes one to one. None of them panics
 //! or exits; each failure is a [`HelperError`] whose text names what was wrong and what would be right.
 //! No `unsafe` and no raw pointers here. Open `lifecycle.rs` first.
 
 mod directory;
 mod epoch;
+#[doc(hidden)]
+pub mod host;
 mod leadership;
 mod lifecycle;
 mod microbench;
@@ -17,12 +19,11 @@ mod callback_value;
 mod submission;
 
 pub use crate::compat::status_endpoint;
-pub use crate::runtime::HostLog;
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
-pub use crate::runtime::{
-    in_callback, Attempt, CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback,
-    PartitionCounters, PauseCallbacks, StateReader, StateWriter,
-};
+#[doc(inline)]
+pub use crate::runtime::{in_callback, Attempt, HostLog, PartitionCounters, StateReader, StateWriter};
+#[doc(inline)]
+pub use host::{CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback, PauseCallbacks};
 pub use crate::types::snapshot::OnStepDown;
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
@@ -31,6 +32,7 @@ pub(crate) use lifecycle::EXIT_PATIENCE;
 pub use lifecycle::{end_callbacks, hosts, pre_shutdown_step, setup, setup2, shutdown, shutdown_and_forget};
 pub use microbench::microbench;
 pub use noops::{send_no_ops_for_mark, send_no_ops_to_all_workers};
+pub(crate) use registration::{has_read_only_logs, set_read_only_logs};
 pub use registration::{
     register_database, register_election, register_log, register_outcome, register_pause, set_on_step_down, set_persisted,
 };

@@ -1,10 +1,12 @@
 //! Registering callbacks: before, between and after `setup` and `setup2`, and while running.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
+use crate::config::Configuration;
 use crate::ids::{PartitionId, Slot};
-use crate::runtime::{
+use super::host::{
     CallbackRole, Callbacks, ElectionCallback, ElectionSlot, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
     PartitionCallbacks, PauseCallbacks, StepDownSlot,
 };
@@ -21,6 +23,16 @@ static ELECTION: LazyLock<Arc<ElectionSlot>> = LazyLock::new(Arc::default);
 static OUTCOME: LazyLock<Arc<OutcomeSlot>> = LazyLock::new(Arc::default);
 /// Forgotten at shutdown, with the partition callbacks.
 static STEP_DOWN: Mutex<Option<Arc<StepDownSlot>>> = Mutex::new(None);
+static HAS_READ_ONLY_LOGS: AtomicBool = AtomicBool::new(false);
+
+/// Declares, until the shutdown, whether a C host's callbacks only read their logs. Rust's types show that by themselves.
+pub(crate) fn set_read_only_logs(read_only: bool) {
+    HAS_READ_ONLY_LOGS.store(read_only, Ordering::Release);
+}
+
+pub(crate) fn has_read_only_logs() -> bool {
+    HAS_READ_ONLY_LOGS.load(Ordering::Acquire)
+}
 
 fn step_down() -> Arc<StepDownSlot> {
     STEP_DOWN.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(Arc::default).clone()
@@ -135,12 +147,13 @@ pub(super) fn keep_below(partitions: u32) -> Forgotten {
 }
 
 /// The slots that a new life's apply workers read, one per partition, so that later registrations reach them.
-pub(super) fn callbacks(partitions: u32) -> Callbacks {
+pub(super) fn callbacks(configuration: &Configuration) -> Callbacks {
     let mut registered = registered();
-    let slots = (0..partitions).map(PartitionId);
+    let slots = (0..configuration.topology.partitions.len() as u32).map(PartitionId);
     Callbacks {
         partitions: slots.map(|p| (p, registered.entry(p).or_default().clone())).collect(),
         election: ELECTION.clone(),
+        election_codes: configuration.settings.election_codes,
         outcome: OUTCOME.clone(),
         step_down: step_down(),
     }
@@ -148,6 +161,7 @@ pub(super) fn callbacks(partitions: u32) -> Callbacks {
 
 /// Takes the partition callbacks away (contract section 3.8), with the pause callbacks and the declaration.
 pub(super) fn forget_partitions() -> Forgotten {
+    set_read_only_logs(false);
     let step_down = STEP_DOWN.lock().unwrap_or_else(PoisonError::into_inner).take();
     Forgotten(std::mem::take(&mut *registered()).into_values().collect(), step_down)
 }

@@ -22,7 +22,7 @@ use crate::replica::output::Write;
 use crate::storage::disk::{DiskError, DiskLog, RoomLeft};
 use crate::types::histogram::{Durations, Histogram};
 
-use super::host::callbacks::locked;
+use super::threads::sync::locked;
 use super::log_writer::disk_pace::DiskPace;
 use super::threads::failure::Failure;
 use super::threads::wakeup::Wakeup;

@@ -1,52 +1,57 @@
-//! Threads and queues: wires the other rooms into a running replica process.
+//! The threads and queues of a running replica.
 //!
-//! Owns every thread but the host's, and every hand-over between them. It decides nothing about Raft
-//! (that is `replica`) or about Mako (that is `helper`).
+//! The runtime decides nothing about Raft, which is in `replica`, and calls its host only through
+//! [`RuntimeHost`].
 //!
 //! ```text
-//! submitting threads --intake--> event loop --apply worker--> one thread per partition, calls the host
-//!                                 |      |---election--> election thread, calls the host
-//!                                 |      '---log_writer--> log writer, one per durable group
-//!                                 '-- sockets (transport), replicas, the clock
+//! submitters --> intake --> event loop --> apply queue --> apply thread --> host
+//!                            |    |------> notifier ----------------------> host
+//!                            |    '------> log writer, snapshot store
+//!                            '-- sockets
 //! ```
 //!
-//! `snapshot/` has the store thread, and the saves and loads that the apply workers run.
-//!
-//! Open `replica_process.rs` for start and shutdown, `event_loop.rs` for a turn (`group_run.rs` is a group in it),
-//! `submissions/intake.rs` and `host/apply_worker.rs` for the two ends of a log's journey.
+//! - `handle.rs`: [`Runtime`], and what can be asked of it. Read this first
+//! - `startup.rs`, `shutdown.rs`: the order in which things start and stop
+//! - `requests.rs`, `report.rs`: how other threads ask the event loop, and its status
+//! - `event_loop/`: the sockets and the replica
+//! - `partition/`: one partition's queues, counters and apply thread
+//! - `host/`: the calls into the host
+//! - `snapshot/`, `log_writer.rs`, `offload.rs`: work that must not block the event loop
+//! - `threads/`: how threads start, wait and fail
 
-mod connection_lines;
+mod config;
+mod error;
 mod event_loop;
-mod group_run;
+mod handle;
 mod host;
 mod log_writer;
 mod members;
 mod offload;
-mod tls_threads;
-mod replica_process;
-mod shared;
+mod partition;
+mod report;
+mod requests;
+mod shutdown;
 mod snapshot;
-mod submissions;
+mod startup;
+mod storage;
 #[cfg(test)]
 mod tests;
 pub(crate) mod threads;
-mod watch;
+mod tls_threads;
 
-pub(crate) use host::callbacks::{inside_callback, mark_own_thread};
-pub use host::callbacks::{
-    in_callback, CallbackRole, ElectionCallback, ElectionSlot, LogCall, LogCallback, Outcome, OutcomeCallback,
-    OutcomeSlot, PartitionCallbacks,
-};
-pub use host::election::ElectionCodes;
-pub use host::host_log::HostLog;
-pub use host::step_down::{PauseCallbacks, StepDownSlot};
-pub use snapshot::{HostDatabase, SnapshotConfig, StateReader, StateWriter};
-pub use submissions::intake::{Attempt, Refusal};
-pub use submissions::ledger::{PartitionCounters, Waited};
-pub use replica_process::{
-    Bound, Callbacks, GroupConfig, NoAnswer, NotRestored, NotSought, Runtime, RuntimeConfig, StartError, Storage,
-    Threads, Unfinished, SHUTDOWN_PATIENCE,
-};
+pub use crate::compat::runtime::*;
+pub use config::{GroupConfig, RuntimeConfig, SnapshotConfig};
+pub use error::{NoAnswer, NotRestored, NotSought, StartError, Unfinished};
+pub use event_loop::ReadEnd;
+pub use handle::{Bound, Runtime};
+pub use host::{Applier, CommittedLog, HostLog, Loss, ProfileContext, Resume, RuntimeHost};
 pub use members::{MemberObserver, MembersConfig};
-pub use shared::{Port, ReadEnd};
+pub use partition::{Attempt, Partition, PartitionCounters, Refusal, Waited};
+pub use report::{LoopReport, ReplicaState};
+pub use shutdown::SHUTDOWN_PATIENCE;
+pub use snapshot::{StateReader, StateWriter};
+pub use startup::Threads;
+pub use storage::Storage;
+pub use threads::context::in_callback;
+pub(crate) use threads::context::{inside_callback, mark_own_thread};
 pub use tls_threads::TlsConfig;

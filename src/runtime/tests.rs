@@ -55,7 +55,6 @@ fn config(data: &Path) -> RuntimeConfig {
         fragment_bytes: 256 << 10,
         disk: Some((data.into(), Durability::Fsync)),
         busy_poll: Duration::ZERO,
-        election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
         compression: Default::default(),
         tls: None,
         members: None,

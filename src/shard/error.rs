@@ -19,7 +19,7 @@ pub enum Error {
         /// The name of the leader, if it is known.
         leader: Option<String>,
     },
-    /// The partition's queue stayed full for `raft.submit_wait_ms`, so the log was not accepted.
+    /// The partition's queue is full or leadership is being transferred, so the log was not accepted.
     QueueFull(String),
     /// The log was accepted, but is not committed and never will be. It is safe to submit it again.
     Lost,
@@ -31,11 +31,20 @@ pub enum Error {
     ShutDown,
     /// An address cannot be bound, or a directory cannot be used.
     Io(String),
-    /// The replica has stopped itself, because of a failed disk or a defect.
+    /// The replica has stopped itself, because of a failed disk, a failed host or a defect.
     Internal(String),
     /// The log was accepted, and this replica will never learn or apply its result. It may be
     /// committed, now or later, so submitting it again may apply it twice.
     OutcomeUnknown,
+}
+
+impl Error {
+    /// The error of a replica that has ended, by a shutdown or with this failure.
+    pub(crate) fn ended(failure: Option<String>) -> Self {
+        failure.map_or(Self::ShutDown, |it| {
+            Self::Internal(format!("the replica stopped itself: {it}"))
+        })
+    }
 }
 
 impl fmt::Display for Error {

@@ -2,28 +2,26 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::sync::{Arc, Once};
+use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-use parking_lot::Mutex;
 
 use crate::backup::{BackupFile, Output, Stream};
 use crate::config::Configuration;
 use crate::ids::{PartitionId, ProcessId};
 use crate::replica::output;
-use crate::runtime::{in_callback, Callbacks, Refusal, Threads, SHUTDOWN_PATIENCE};
+use crate::runtime::{in_callback, Partition, Refusal, Threads};
 use crate::types::members::{MemberRequest, Verdict};
-use crate::types::snapshot::RequestState;
+use crate::types::read::ReadError;
+use crate::types::snapshot::{RefusalKind, RequestState};
 
+use super::adapter::{Adapter, PartitionLink};
 use super::pending::pending;
-use super::receipts::Receipts;
-use super::status::{self, endpoint::StatusEndpoint};
-use super::{host, run_id, unanswered};
+use super::state::{State, StateWatch};
+use super::{run_id, status, unanswered, Lifecycle};
 use super::{Applied, DatabaseState, Error, Host, Instance, MemberChange, MemberTable};
 use super::{Pending, Prepared, Role};
 
-/// If the drain has used up the patience of a shutdown, the threads still get this long to end.
-const JOIN_PATIENCE_MIN: Duration = Duration::from_secs(2);
 /// How often the progress of an administrative operation is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -53,7 +51,8 @@ pub struct Status {
 
 /// One running replica of a shard.
 ///
-/// All methods may be called from any thread. Dropping the handle shuts the replica down.
+/// All methods may be called from any thread. Dropping the handle shuts the replica down. Inside
+/// a method of a host, that shutdown continues in the background.
 ///
 /// ```no_run
 /// # use std::{io, sync::Arc};
@@ -77,17 +76,10 @@ pub struct Status {
 /// ```
 pub struct Shard {
     pub(crate) instance: Arc<Instance>,
-    /// One for each partition. Mako's global functions report outcomes by ticket, and have none.
-    receipts: Arc<[Receipts]>,
-    /// It answers until the threads have ended.
-    endpoint: Mutex<Option<StatusEndpoint>>,
-    drained: Once,
-    /// The result of the first shutdown.
-    ended: Mutex<Option<Result<(), Error>>>,
+    pub(crate) lifecycle: Arc<Lifecycle>,
+    links: Arc<[PartitionLink]>,
+    state: Arc<StateWatch>,
 }
-
-/// The threads of a bound replica. Its owner can publish the handle before the first callback runs.
-pub(crate) struct Starter(Threads);
 
 impl Shard {
     /// Starts a replica, and returns without waiting for its peers.
@@ -96,47 +88,25 @@ impl Shard {
     /// [`Error::Invalid`] for wrong TLS files or a log that does not fit the configuration, and
     /// [`Error::Io`] if the port or the data directory cannot be used.
     pub fn start(configuration: Configuration, host: Arc<dyn Host>) -> Result<Self, Error> {
-        let (shard, starter) = Self::bind_host(configuration, host)?;
-        shard.run(starter).map(|()| shard)
+        let (shard, threads) = Self::bind(configuration, host)?;
+        shard.lifecycle.start(threads).map(|()| shard)
     }
 
-    pub(crate) fn bind_host(
+    /// The caller can publish the handle before it starts the threads.
+    pub(crate) fn bind(
         configuration: Configuration,
         host: Arc<dyn Host>,
-    ) -> Result<(Self, Starter), Error> {
-        configuration.warnings.iter().for_each(|warning| log::warn!("{warning}"));
-        let receipts = configuration.topology.partitions.iter().map(|_| Receipts::default());
-        let receipts: Arc<[Receipts]> = receipts.collect();
+    ) -> Result<(Self, Threads), Error> {
+        for warning in &configuration.warnings {
+            log::warn!("{warning}");
+        }
+        let partitions = configuration.topology.partitions.len() as u32;
         let mut prepared = Prepared::open(configuration)?;
-        prepared.set_election_codes(host::ELECTION_CODES);
-        let (mut shard, starter) = Self::bind(&mut prepared, &host::callbacks(host, &receipts))?;
-        shard.receipts = receipts;
-        Ok((shard, starter))
-    }
-
-    pub(crate) fn bind(
-        prepared: &mut Prepared,
-        callbacks: &Callbacks,
-    ) -> Result<(Self, Starter), Error> {
-        let (instance, threads) = prepared.bind(callbacks)?;
-        let shard = Self {
-            instance: Arc::new(instance),
-            receipts: Arc::new([]),
-            endpoint: Mutex::default(),
-            drained: Once::new(),
-            ended: Mutex::default(),
-        };
-        Ok((shard, Starter(threads)))
-    }
-
-    pub(crate) fn run(&self, Starter(threads): Starter) -> Result<(), Error> {
-        let _scope = self.instance.live.names().enter();
-        // Once the threads run, a peer's member table may give this process another port.
-        let configuration = self.instance.live.get();
-        // A failed start has already ended its threads.
-        self.instance.runtime.start(threads).inspect_err(|_| *self.ended.lock() = Some(Ok(())))?;
-        *self.endpoint.lock() = status::open(self.instance.clone(), &configuration);
-        Ok(())
+        let state = Arc::new(StateWatch::new(prepared.live.clone()));
+        let adapter = Adapter::new(host, partitions, state.clone());
+        let links = adapter.links();
+        let (lifecycle, threads) = Lifecycle::bind(&mut prepared, Arc::new(adapter))?;
+        Ok((Self { instance: lifecycle.instance().clone(), lifecycle, links, state }, threads))
     }
 
     /// Creates a new, empty shard, and waits until it has a leader. With `raft.bootstrap: manual`,
@@ -178,29 +148,94 @@ impl Shard {
     /// The log was not accepted: [`Error::NotLeader`], [`Error::QueueFull`], [`Error::ShutDown`], or
     /// [`Error::Invalid`] for an unknown partition or a log above `raft.max_log_bytes`.
     pub fn submit(&self, partition: u32, log: &[u8]) -> Result<Pending<Applied>, Error> {
-        let runtime = &self.instance.runtime;
-        let (Some(port), Some(receipts)) =
-            (runtime.port(PartitionId(partition)), self.receipts.get(partition as usize))
-        else {
-            // The host may have executed the log.
-            let kind = crate::types::snapshot::RefusalKind::Error;
-            runtime.ports().iter().for_each(|port| port.report_refusal(kind));
-            return Err(Error::Invalid(format!("this replica has no partition {partition}")));
-        };
-        port.submit(log).map(|ticket| receipts.claim(ticket)).map_err(|refusal| match refusal {
+        self.receipt(partition, self.destination(partition)?.submit(log))
+    }
+
+    /// Like [`Shard::submit`], but it never waits.
+    ///
+    /// # Errors
+    /// Also [`Error::QueueFull`] at once, if the queue is full or leadership is being transferred.
+    /// If the host has already executed the log, that refusal diverges its database like any other.
+    pub fn try_submit(&self, partition: u32, log: &[u8]) -> Result<Pending<Applied>, Error> {
+        self.receipt(partition, self.destination(partition)?.try_submit(log))
+    }
+
+    /// Like [`Shard::submit`], but it suspends the task instead of blocking the thread. It works on
+    /// any executor. The first `.await` ends when the log is accepted, and the second with its result:
+    ///
+    /// ```no_run
+    /// # async fn write(shard: &mako_raft::Shard) -> Result<(), mako_raft::Error> {
+    /// let applied = shard.submit_async(0, b"increment").await?.await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// It has no timeout of its own. If the future is dropped before it completes, the log is not
+    /// accepted, and counts as refused.
+    ///
+    /// # Errors
+    /// As [`Shard::submit`], except for [`Error::QueueFull`].
+    pub async fn submit_async(
+        &self,
+        partition: u32,
+        log: &[u8],
+    ) -> Result<Pending<Applied>, Error> {
+        self.receipt(partition, self.destination(partition)?.submit_async(log).await)
+    }
+
+    /// For a host with its own files: they now hold all logs of `partition` up to `slot` durably.
+    /// The Raft log may then be compacted that far, so [`Host::persisted`] must not return less
+    /// after a crash.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] for an unknown partition, or a slot that this replica has not reached.
+    pub fn set_persisted(&self, partition: u32, slot: u64) -> Result<(), Error> {
+        self.check_failure()?;
+        let highest = self.partition(partition)?.highest_slot().0;
+        if slot > highest {
+            return Err(Error::Invalid(format!(
+                "partition {partition} has only reached slot {highest} on this replica, not \
+                 {slot}; report only logs that were applied or loaded"
+            )));
+        }
+        self.links[partition as usize].persisted.store(slot, Ordering::Release);
+        Ok(())
+    }
+
+    fn partition(&self, partition: u32) -> Result<&Arc<Partition>, Error> {
+        let found = self.instance.runtime.partition(PartitionId(partition));
+        found.ok_or_else(|| Error::Invalid(format!("this replica has no partition {partition}")))
+    }
+
+    /// The same for a log, which the host may have executed even if the partition is wrong.
+    fn destination(&self, partition: u32) -> Result<&Arc<Partition>, Error> {
+        self.check_failure()?;
+        self.partition(partition).inspect_err(|_| {
+            for partition in self.instance.runtime.partitions() {
+                partition.report_refusal(RefusalKind::Error);
+            }
+        })
+    }
+
+    fn receipt(
+        &self,
+        partition: u32,
+        ticket: Result<u64, Refusal>,
+    ) -> Result<Pending<Applied>, Error> {
+        let receipts = &self.links[partition as usize].receipts;
+        ticket.map(|ticket| receipts.claim(ticket)).map_err(|refusal| match refusal {
             Refusal::NotLeader(leader) => {
                 Error::NotLeader { leader: leader.map(|it| self.name(it)) }
             }
             Refusal::QueueFull { waited_ms, queued_bytes, queue_bytes } => {
                 Error::QueueFull(format!(
-                    "the queue of partition {partition} stayed full for {waited_ms} ms, with \
-                 {queued_bytes} of {queue_bytes} bytes (raft.queue_bytes)"
+                    "partition {partition} is full or leadership is being transferred: after \
+                     {waited_ms} ms, {queued_bytes} of {queue_bytes} bytes (raft.queue_bytes) are queued"
                 ))
             }
             Refusal::TooLong { length, max_log_bytes } => Error::Invalid(format!(
                 "the log has {length} bytes, and raft.max_log_bytes allows {max_log_bytes}"
             )),
-            Refusal::Stopped => port.failure().map_or(Error::ShutDown, Error::Internal),
+            Refusal::Stopped => Error::ended(self.instance.runtime.failure()),
         })
     }
 
@@ -210,11 +245,27 @@ impl Shard {
     ///
     /// The result is [`Error::Unavailable`] after `timeout`, if the leader runs an earlier release,
     /// or if the local database is missing, loading or diverged.
+    ///
+    /// The call only starts the barrier, so the compiler warns if nothing waits for it:
+    ///
+    /// ```compile_fail
+    /// #![deny(unused_must_use)]
+    /// fn read(shard: &mako_raft::Shard) {
+    ///     shard.read_barrier(std::time::Duration::from_secs(1));
+    /// }
+    /// ```
+    #[must_use = "a read is linearizable only after `.wait()` or `.await` has succeeded"]
     pub fn read_barrier(&self, timeout: Duration) -> Pending<()> {
         let (completer, result) = pending();
         let runtime = &self.instance.runtime;
         if self.instance.live.has_one_group() {
-            let end = move |end: Result<(), _>| completer.complete(end.map_err(Error::from));
+            let failure = runtime.failure_cell().clone();
+            let end = move |end| {
+                completer.complete(match end {
+                    Err(ReadError::ShuttingDown) => Err(Error::ended(failure.reason())),
+                    end => end.map_err(Error::from),
+                });
+            };
             runtime.start_read(timeout, Box::new(end));
         } else {
             let reason = "a read barrier needs a shard whose partitions all have the same voters";
@@ -229,7 +280,46 @@ impl Shard {
         self.instance.runtime.ports().iter().any(|port| port.is_leading())
     }
 
-    /// The state of this replica.
+    /// The leader, the role and whether there is a quorum. Unlike [`Shard::status`], it never blocks.
+    ///
+    /// # Errors
+    /// [`Error::ShutDown`], or [`Error::Internal`] if the replica has stopped itself.
+    pub fn state(&self) -> Result<State, Error> {
+        self.check_failure()?;
+        self.state.current()
+    }
+
+    /// Completes with the state once its [`State::version`] is not `seen`, which may be at once. It
+    /// fails like [`Shard::state`] when the replica ends.
+    #[must_use = "call `.wait()` or `.await` to get the new state"]
+    pub fn state_changed(&self, seen: u64) -> Pending<State> {
+        self.state.changed(seen, self.check_failure())
+    }
+
+    /// Blocks until the state satisfies `condition`, and returns it.
+    ///
+    /// # Errors
+    /// As [`Shard::state`], and [`Error::Unfinished`] after `timeout`.
+    pub fn wait_until(
+        &self,
+        timeout: Duration,
+        mut condition: impl FnMut(&State) -> bool,
+    ) -> Result<State, Error> {
+        let (began, mut state) = (Instant::now(), self.state()?);
+        while !condition(&state) {
+            refuse_in_callback("a change of state")?;
+            let next = self
+                .state_changed(state.version)
+                .wait_timeout(timeout.saturating_sub(began.elapsed()));
+            if let Err(Error::Unfinished(_)) = next {
+                return Err(Error::Unfinished(format!("still {state:?} after {timeout:?}")));
+            }
+            state = next?;
+        }
+        Ok(state)
+    }
+
+    /// The status of this replica.
     ///
     /// # Errors
     /// [`Error::ShutDown`], or [`Error::Internal`] if the replica has stopped itself.
@@ -372,41 +462,22 @@ impl Shard {
         self.poll("the new cluster", timeout, || self.instance.force_new_cluster(), step)
     }
 
-    /// Stops accepting logs, waits at most `raft.drain_ms` for the accepted ones, and ends all
-    /// threads. Every accepted log then has its result. A repeated call returns the same result.
+    /// Stops accepting logs, waits at most `raft.drain_ms` for the accepted ones, ends all threads
+    /// and releases the host. Every accepted log then has its result. A repeated call returns the
+    /// same result.
     ///
     /// # Errors
+    /// [`Error::Internal`] if the replica had stopped itself; everything is still released.
     /// [`Error::Unfinished`] if a method of the host is still running after ten seconds; its thread
     /// is left alone. [`Error::Refused`] inside a method of any host.
     pub fn shutdown(&self) -> Result<(), Error> {
         refuse_in_callback("shutdown")?;
-        self.ended.lock().get_or_insert_with(|| self.stop()).clone()
+        end(&self.lifecycle, &self.links)?;
+        self.check_failure()
     }
 
-    /// The first part of a shutdown, after which logs are still delivered.
-    pub(crate) fn drain(&self) {
-        self.drained.call_once_force(|_| self.instance.runtime.drain());
-    }
-
-    /// Tells the threads to stop, and does not wait for them.
-    pub(crate) fn abandon(&self) {
-        self.instance.runtime.stop();
-        self.endpoint.lock().take().into_iter().for_each(StatusEndpoint::leave);
-    }
-
-    fn stop(&self) -> Result<(), Error> {
-        let began = Instant::now();
-        self.drain();
-        let patience = SHUTDOWN_PATIENCE.saturating_sub(began.elapsed()).max(JOIN_PATIENCE_MIN);
-        let stopped = self.instance.runtime.shutdown_within(patience);
-        // A thread that is stuck in the host would keep its submitters waiting.
-        self.receipts.iter().for_each(Receipts::close);
-        self.instance.live.wait_until_saved();
-        let endpoint = self.endpoint.lock().take();
-        stopped.map_err(|unfinished| {
-            endpoint.into_iter().for_each(StatusEndpoint::leave);
-            Error::Unfinished(unfinished.threads.join("; "))
-        })
+    fn check_failure(&self) -> Result<(), Error> {
+        self.instance.runtime.failure().map_or(Ok(()), |reason| Err(Error::ended(Some(reason))))
     }
 
     /// Calls `begin`, and then `step` until it has a result. Until then it says what it waits for.
@@ -445,11 +516,24 @@ impl Shard {
 
 impl Drop for Shard {
     fn drop(&mut self) {
-        // This fails inside a callback.
-        if self.shutdown().is_err() {
-            self.abandon();
+        let (lifecycle, links) = (self.lifecycle.clone(), self.links.clone());
+        // A failure has been logged, and nobody is left to return it to.
+        let shut_down = move || _ = end(&lifecycle, &links);
+        if in_callback() {
+            self.lifecycle.end_in_background(shut_down);
+        } else {
+            shut_down();
         }
     }
+}
+
+fn end(lifecycle: &Lifecycle, links: &[PartitionLink]) -> Result<(), Error> {
+    let result = lifecycle.end();
+    // A thread that is stuck in the host would keep its submitters waiting.
+    for link in links {
+        link.receipts.close();
+    }
+    result
 }
 
 /// A verdict as a step of [`Shard::poll`].

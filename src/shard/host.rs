@@ -1,20 +1,12 @@
-//! The trait that a host implements, and its translation into the runtime's callbacks.
+//! The trait that a host implements.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::sync::Arc;
+use std::io::{self, Read, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::receipts::Receipts;
-use super::OnStepDown;
-use crate::ids::{PartitionId, Slot};
-use crate::runtime::{
-    CallbackRole, Callbacks, ElectionCodes, HostDatabase, LogCall, PartitionCallbacks,
-    PauseCallbacks, StateReader, StateWriter, StepDownSlot,
-};
+use crate::types::snapshot::OnStepDown;
 
-const BUFFER_BYTES: usize = 64 << 10;
-/// A host is told of every change, whatever `raft.election_codes` says.
-pub(super) const ELECTION_CODES: ElectionCodes =
-    ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) };
+/// Why a host cannot apply a log. Any error converts to it with `?`.
+pub type HostError = Box<dyn std::error::Error + Send + Sync>;
 
 /// When a host changes its database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,12 +36,21 @@ pub struct Log<'a> {
     /// It was submitted through this [`super::Shard`], so a host that executes before it submits
     /// has executed it already.
     pub is_own: bool,
+    pub(super) persisted: Option<&'a AtomicU64>,
 }
 
 impl<'a> Log<'a> {
     /// A log of another replica, for the unit tests of a host.
     pub fn new(partition: u32, slot: u64, bytes: &'a [u8]) -> Self {
-        Self { partition, slot, bytes, is_own: false }
+        Self { partition, slot, bytes, is_own: false, persisted: None }
+    }
+
+    /// For a host with its own files: they now hold this log durably, and all earlier ones of its
+    /// partition. See [`super::Shard::set_persisted`].
+    pub fn mark_persisted(&self) {
+        if let Some(persisted) = self.persisted {
+            persisted.store(self.slot, Ordering::Release);
+        }
     }
 }
 
@@ -60,6 +61,16 @@ impl<'a> Log<'a> {
 pub trait Host: Send + Sync + 'static {
     /// Applies a committed log. The result goes to the submitter if the log is this replica's own.
     fn apply(&self, log: Log<'_>) -> Vec<u8>;
+
+    /// The form of [`Host::apply`] that the library calls. Override it if applying can fail, for
+    /// example on a full disk; `apply` is then never called.
+    ///
+    /// # Errors
+    /// An error stops this replica, because a committed log cannot be skipped. Reject a bad request
+    /// in the response instead, or every replica will stop at it.
+    fn try_apply(&self, log: Log<'_>) -> Result<Vec<u8>, HostError> {
+        Ok(self.apply(log))
+    }
 
     /// Writes the state of `partition`. No log of any partition is applied meanwhile, so all
     /// partitions are saved at one point of the Raft log.
@@ -75,8 +86,19 @@ pub trait Host: Send + Sync + 'static {
     fn load(&self, partition: u32, input: &mut dyn Read) -> io::Result<()>;
 
     /// This replica has become the leader, and has applied all logs of earlier leaders; or another
-    /// replica has taken over.
+    /// replica has taken over, or this one has failed.
     fn leadership_changed(&self, _is_leader: bool) {}
+
+    /// The replica has stopped itself, because of a failed disk, or an error or panic in the host.
+    /// It is called once, and calls on the shard return [`super::Error::Internal`] from then on. To
+    /// recover, shut the shard down on another thread and start a new one, or restart the process.
+    fn replica_failed(&self, _reason: &str) {}
+
+    /// Asked once for each partition, at the start: the last slot that the host's own files hold.
+    /// Delivery continues after it. A host that starts empty returns 0.
+    fn persisted(&self, _partition: u32) -> u64 {
+        0
+    }
 
     /// Asked once, at the start.
     fn execution(&self) -> Execution {
@@ -95,120 +117,4 @@ pub trait Host: Send + Sync + 'static {
 
     /// Follows every `pause` once. The workers continue only if this replica still leads.
     fn resume(&self) {}
-}
-
-/// The runtime's callbacks for `host`, with one element of `receipts` for each partition.
-pub(super) fn callbacks(host: Arc<dyn Host>, receipts: &Arc<[Receipts]>) -> Callbacks {
-    let adapter = Arc::new(Adapter(host.clone()));
-    let step_down = match host.execution() {
-        Execution::AfterCommit => StepDownSlot::after_commit(),
-        Execution::BeforeSubmit(declaration) => {
-            let slot = StepDownSlot::default();
-            slot.declare(declaration);
-            slot
-        }
-        Execution::BeforeSubmitWithPause => {
-            let slot = StepDownSlot::default();
-            slot.declare(OnStepDown::Reload);
-            slot.register_pause(Some(adapter.clone()));
-            slot
-        }
-    };
-    let mut callbacks =
-        Callbacks { step_down: Arc::new(step_down.of_shard()), ..Callbacks::default() };
-    let has_snapshots = host.has_snapshots();
-    for partition in 0..receipts.len() as u32 {
-        let slot = PartitionCallbacks::default();
-        for role in [CallbackRole::Leader, CallbackRole::Follower] {
-            let (host, receipts) = (host.clone(), receipts.clone());
-            let apply = move |LogCall { log, slot, .. }: LogCall<'_>| {
-                let is_own = role == CallbackRole::Leader;
-                let response = host.apply(Log { partition, slot, bytes: log.bytes(), is_own });
-                if is_own {
-                    receipts[partition as usize].applied(slot, response);
-                }
-                0
-            };
-            slot.register(role, Box::new(apply));
-        }
-        if has_snapshots {
-            slot.register_database(adapter.clone());
-        }
-        callbacks.partitions.insert(PartitionId(partition), Arc::new(slot));
-    }
-    let receipts = receipts.clone();
-    callbacks.outcome.register_settlements(Some(Box::new(move |settled| {
-        for ticket in settled.tickets {
-            receipts[settled.partition as usize].decide(
-                ticket,
-                settled.outcome,
-                settled.is_certain,
-            );
-        }
-    })));
-    callbacks.election.register(Some(Box::new(move |code| host.leadership_changed(code == 1))));
-    callbacks
-}
-
-struct Adapter(Arc<dyn Host>);
-
-struct Output<'a>(&'a mut StateWriter);
-
-struct Input<'a>(&'a mut StateReader);
-
-impl Write for Output<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes).map(|()| bytes.len()).map_err(io::Error::other)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Read for Input<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).map_err(io::Error::other)
-    }
-}
-
-impl HostDatabase for Adapter {
-    fn save(&self, partition: PartitionId, _: Slot, mut writer: StateWriter) {
-        let mut output = BufWriter::with_capacity(BUFFER_BYTES, Output(&mut writer));
-        let saved = self.0.save(partition.0, &mut output).and_then(|()| output.flush());
-        drop(output);
-        // If the save has been cancelled, the replica already knows.
-        let _ = writer.finish(saved.err().map(|error| error.to_string()));
-    }
-
-    fn load(
-        &self,
-        partition: PartitionId,
-        _: Slot,
-        reader: &mut StateReader,
-    ) -> Result<(), String> {
-        let mut input = BufReader::with_capacity(BUFFER_BYTES, Input(reader));
-        // The checksum is verified at the end, which a host that knows its length never reads.
-        let loaded = self.0.load(partition.0, &mut input);
-        match loaded.and_then(|()| io::copy(&mut input, &mut io::sink())) {
-            Ok(0) => Ok(()),
-            Ok(left) => Err(format!("the host did not read the last {left} bytes of the snapshot")),
-            Err(error) => Err(error.to_string()),
-        }
-    }
-
-    /// The declaration in the step-down slot says this.
-    fn saves_as_leader(&self) -> bool {
-        false
-    }
-}
-
-impl PauseCallbacks for Adapter {
-    fn pause(&self) {
-        self.0.pause();
-    }
-
-    fn resume(&self) {
-        self.0.resume();
-    }
 }

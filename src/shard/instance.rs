@@ -5,8 +5,7 @@ use std::sync::Arc;
 use crate::config::members::read_lineage;
 use crate::config::Configuration;
 use crate::runtime::{
-    Bound, Callbacks, ElectionCodes, MembersConfig, Runtime, RuntimeConfig, StartError, Storage,
-    Threads,
+    Bound, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage, Threads,
 };
 use crate::storage::disk;
 
@@ -58,15 +57,14 @@ impl Prepared {
         self.config.campaign_at_start = campaigns;
     }
 
-    pub(super) fn set_election_codes(&mut self, codes: ElectionCodes) {
-        self.config.election_codes = codes;
-    }
-
     /// Listens on the replica's port. After an error it may be called again.
-    pub(super) fn bind(&mut self, callbacks: &Callbacks) -> Result<(Instance, Threads), Error> {
+    pub(super) fn bind(
+        &mut self,
+        host: Arc<dyn RuntimeHost>,
+    ) -> Result<(Instance, Threads), Error> {
         let _scope = self.live.names().enter();
         let storage = self.storage.take().map_or_else(|| Storage::open(&self.config), Ok)?;
-        let (runtime, threads) = Bound::new(self.config.clone(), storage, callbacks)?.split();
+        let (runtime, threads) = Bound::new(self.config.clone(), storage, host)?.split();
         Ok((Instance { live: self.live.clone(), runtime }, threads))
     }
 }

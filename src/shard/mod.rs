@@ -1,9 +1,9 @@
 //! One replica of one shard, as an owned value. A program may hold any number of them.
 //!
 //! - `handle.rs`: [`Shard`], and everything that a host can ask of it. Read this first
-//! - `host.rs`: the trait that the host implements
-//! - `pending.rs`, `receipts.rs`: results that arrive later
-//! - `instance.rs`: what a running replica consists of, and how it starts
+//! - `host.rs`, `adapter.rs`: the trait that the host implements, and its connection to the runtime
+//! - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
+//! - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
 //! - `commands/`: the commands of the host and the operator
 //! - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
 //! - `local_backup.rs`: the backup that a host takes of its own replica
@@ -11,6 +11,7 @@
 //! - `report/`: the types of the full status
 //! - `status/`, `backup.rs`: the status endpoint and the control socket
 
+mod adapter;
 mod backup;
 #[doc(hidden)]
 pub mod certificates;
@@ -20,6 +21,7 @@ mod error;
 mod handle;
 mod host;
 mod instance;
+mod lifecycle;
 mod live_configuration;
 mod local_backup;
 mod memory_plan;
@@ -28,6 +30,7 @@ mod receipts;
 pub mod report;
 mod run_id;
 mod runtime_config;
+mod state;
 #[doc(hidden)]
 pub mod status;
 mod usable_memory;
@@ -37,11 +40,13 @@ pub use crate::types::snapshot::{DatabaseState, OnStepDown};
 pub use crate::types::status::Role;
 pub use error::Error;
 pub use handle::{Shard, Status};
-pub use host::{Execution, Host, Log};
+pub use host::{Execution, Host, HostError, Log};
 pub use pending::Pending;
 pub use receipts::Applied;
 pub use report::Report;
+pub use state::State;
 
 pub(crate) use commands::unanswered;
 pub(crate) use instance::{Instance, Prepared};
+pub(crate) use lifecycle::Lifecycle;
 pub(crate) use live_configuration::LiveConfiguration;

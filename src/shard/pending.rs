@@ -20,7 +20,7 @@ struct Cell<T> {
     filled: Condvar,
 }
 
-/// The result of a submission or a read barrier. Block on it with [`Pending::wait`], or `.await` it
+/// The result of an operation in progress. Block on it with [`Pending::wait`], or `.await` it
 /// on any executor. Dropping it does not cancel the operation.
 pub struct Pending<T>(Arc<Cell<T>>);
 
@@ -36,6 +36,11 @@ impl<T> Completer<T> {
     pub fn complete(self, result: Result<T, Error>) {
         self.0.state.lock().0 = Some(result);
     }
+
+    /// Its [`Pending`] has been dropped.
+    pub fn is_abandoned(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
 }
 
 impl<T> Drop for Completer<T> {
@@ -45,7 +50,9 @@ impl<T> Drop for Completer<T> {
         let waker = state.1.take();
         drop(state);
         self.0.filled.notify_all();
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 }
 
@@ -54,8 +61,8 @@ impl<T: Clone> Pending<T> {
     /// result until the shard has a leader again.
     ///
     /// # Errors
-    /// The operation's error, or [`Error::Refused`] inside a method of the [`super::Host`], where
-    /// the wait might never end.
+    /// The operation's error, or [`Error::Unfinished`] inside a method of the [`super::Host`],
+    /// where the wait might never end. The operation then continues.
     pub fn wait(&self) -> Result<T, Error> {
         self.wait_timeout(Duration::MAX)
     }
@@ -75,7 +82,7 @@ impl<T: Clone> Pending<T> {
                 }
                 _ if in_callback() => {
                     let reason = "a callback cannot wait for a result; wait on another thread";
-                    return Err(Error::Refused(reason.to_owned()));
+                    return Err(Error::Unfinished(reason.to_owned()));
                 }
                 (None, Some(deadline)) => drop(self.0.filled.wait_until(&mut state, deadline)),
                 (None, None) => self.0.filled.wait(&mut state),
@@ -84,18 +91,32 @@ impl<T: Clone> Pending<T> {
     }
 }
 
+impl<T> Pending<T> {
+    /// Another handle for the same result. Only one of them can be awaited, so this is not `Clone`.
+    pub(crate) fn share(&self) -> Self {
+        Self(self.0.clone())
+    }
+
+    /// Returns whether the result is there. If not, `waker` replaces the one that it will wake.
+    pub(crate) fn is_ready_or_wake(&self, waker: &Waker) -> bool {
+        let mut state = self.0.state.lock();
+        let is_ready = state.0.is_some();
+        let replaced = if is_ready { None } else { state.1.replace(waker.clone()) };
+        drop(state);
+        drop(replaced);
+        is_ready
+    }
+}
+
 impl<T: Clone> Future for Pending<T> {
     type Output = Result<T, Error>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut state = self.0.state.lock();
-        state.0.clone().map_or_else(
-            || {
-                state.1 = Some(context.waker().clone());
-                Poll::Pending
-            },
-            Poll::Ready,
-        )
+        if self.is_ready_or_wake(context.waker()) {
+            Poll::Ready(self.wait())
+        } else {
+            Poll::Pending
+        }
     }
 }
 
@@ -136,7 +157,7 @@ mod tests {
         let (completer, result) = pending::<()>();
         assert!(matches!(result.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
         let inside = crate::runtime::inside_callback(|| result.wait());
-        assert!(matches!(inside, Err(Error::Refused(_))));
+        assert!(matches!(inside, Err(Error::Unfinished(_))));
         std::thread::spawn(move || drop(completer));
         assert_eq!(result.wait(), Err(Error::ShutDown));
     }

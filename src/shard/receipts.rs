@@ -6,7 +6,6 @@ use parking_lot::Mutex;
 
 use super::pending::{pending, Completer, Pending};
 use super::Error;
-use crate::runtime::Outcome;
 
 /// A log that is committed, and has been applied on the replica that accepted it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,8 +22,6 @@ struct State {
     /// The submitter and the outcome each come once, in either order. The first leaves its half.
     waiting: HashMap<u64, Completer<Applied>>,
     early: HashMap<u64, Pending<Applied>>,
-    /// The log whose outcome comes next.
-    applied: Applied,
     /// No more outcomes are expected.
     is_closed: bool,
 }
@@ -47,19 +44,8 @@ impl Receipts {
         })
     }
 
-    /// The host has applied a log of this replica. Its outcome follows on the same thread.
-    pub fn applied(&self, slot: u64, response: Vec<u8>) {
-        self.0.lock().applied = Applied { slot, response };
-    }
-
-    /// `is_certain`: a log that is lost here is not committed anywhere else either.
-    pub fn decide(&self, ticket: u64, outcome: Outcome, is_certain: bool) {
+    pub fn decide(&self, ticket: u64, result: Result<Applied, Error>) {
         let mut state = self.0.lock();
-        let result = match outcome {
-            Outcome::Delivered => Ok(std::mem::take(&mut state.applied)),
-            Outcome::Lost if is_certain => Err(Error::Lost),
-            Outcome::Lost => Err(Error::OutcomeUnknown),
-        };
         let completer = state.waiting.remove(&ticket).unwrap_or_else(|| {
             let (completer, result) = pending();
             state.early.insert(ticket, result);
@@ -97,10 +83,9 @@ mod tests {
     fn an_outcome_reaches_its_submitter_whichever_comes_first() {
         let receipts = Receipts::default();
         let first = receipts.claim(1);
-        receipts.applied(9, b"ok".into());
-        receipts.decide(1, Outcome::Delivered, true);
-        receipts.decide(2, Outcome::Lost, true);
-        receipts.decide(3, Outcome::Lost, false);
+        receipts.decide(1, Ok(Applied { slot: 9, response: b"ok".into() }));
+        receipts.decide(2, Err(Error::Lost));
+        receipts.decide(3, Err(Error::OutcomeUnknown));
         assert_eq!(first.wait(), Ok(Applied { slot: 9, response: b"ok".into() }));
         assert_eq!(receipts.claim(2).wait(), Err(Error::Lost));
         assert_eq!(receipts.claim(3).wait(), Err(Error::OutcomeUnknown));
@@ -112,9 +97,9 @@ mod tests {
     fn a_log_without_an_outcome_at_the_end_is_unknown_and_stays_so() {
         let receipts = Receipts::default();
         let waiting = receipts.claim(2);
-        receipts.decide(1, Outcome::Lost, true);
+        receipts.decide(1, Err(Error::Lost));
         receipts.close();
-        receipts.decide(2, Outcome::Delivered, true);
+        receipts.decide(2, Ok(Applied::default()));
         assert_eq!(receipts.claim(1).wait(), Err(Error::Lost));
         assert_eq!(waiting.wait(), Err(Error::OutcomeUnknown));
         assert_eq!(receipts.claim(3).wait(), Err(Error::OutcomeUnknown));

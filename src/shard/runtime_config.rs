@@ -9,7 +9,7 @@ use crate::config::topology::{GroupLayout, Process};
 use crate::config::{Configuration, Topology};
 use crate::ids::{Level, Levels, PartitionId, ProcessId, RunId};
 use crate::replica::{self, FormerMembers, Limits, StartConfig, Timing};
-use crate::runtime::{ElectionCodes, GroupConfig, RuntimeConfig, SnapshotConfig};
+use crate::runtime::{GroupConfig, RuntimeConfig, SnapshotConfig};
 use crate::storage::disk::{self, MovedFrom};
 use crate::transport::{FormerFiles, PeerAddress};
 
@@ -33,7 +33,6 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
     memory.warning().iter().for_each(|warning| log::warn!("{warning}"));
     // `-r` wins over the file and its variable.
     let data_dir = arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
-    let codes = settings.election_codes;
     RuntimeConfig {
         me: me.id,
         run,
@@ -76,7 +75,6 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
             ..StartConfig::default()
         },
         busy_poll: Duration::from_micros(settings.busy_poll_us),
-        election_codes: ElectionCodes { first: codes.first, gained: codes.gained, lost: codes.lost },
         compression: settings.compression,
         tls: None,
         members: None,

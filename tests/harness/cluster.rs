@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use mako_raft::ids::{GroupId, Levels, PartitionId, ProcessId, RunId};
 use mako_raft::replica::{Limits, Timing};
 use mako_raft::runtime::{
-    Bound, CallbackRole, Callbacks, ElectionCodes, GroupConfig, LogCall, Outcome,
-    PartitionCallbacks, Port, Runtime, RuntimeConfig, SnapshotConfig, Storage,
+    Bound, CallbackRole, Callbacks, GroupConfig, LogCall, Outcome, PartitionCallbacks, Port,
+    Runtime, RuntimeConfig, SnapshotConfig, Storage,
 };
 use mako_raft::storage::disk::{Durability, FileSystem};
 use mako_raft::transport::PeerAddress;
@@ -211,7 +211,6 @@ impl Shard {
             fragment_bytes: 256 << 10,
             disk: self.disk.as_ref().map(data),
             busy_poll: Duration::from_micros(60),
-            election_codes: ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) },
             compression: Default::default(),
             tls: None,
             members: None,

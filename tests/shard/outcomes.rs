@@ -11,7 +11,7 @@ use crate::harness::SOON;
 use crate::network::Network;
 
 /// Starts a shard behind proxies, with a Raft log of at most 1 MiB. `a` leads.
-fn start() -> (Arc<Network>, [Replica; 3]) {
+pub fn start() -> (Arc<Network>, [Replica; 3]) {
     let (layout, network) = (Layout::new(), Arc::new(Network::default()));
     (0..3).for_each(|at| network.forward(&layout.address(at), layout.address(at + 100)));
     let replicas = [0, 1, 2].map(|at| {
@@ -103,5 +103,5 @@ fn a_committed_log_has_an_unknown_outcome_if_the_host_panics_on_it() {
     assert_eq!(replicas[0].write(0, "fatal"), Err(Error::OutcomeUnknown));
     assert!(matches!(replicas[0].write(0, "refused"), Err(Error::Internal(_))));
     replicas[1..].iter().for_each(|replica| assert_eq!(replica.read(0), ["fatal"]));
-    shut_down_all(&replicas);
+    shut_down_all(&replicas[1..]);
 }

@@ -6,13 +6,14 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
+use mako_raft::config::Builder;
 use mako_raft::{Error, Execution, Shard};
 
 use crate::fixture::{shut_down, shut_down_all, Layout, Lists, Replica};
 use crate::harness::SOON;
 
 /// The smallest executor: it polls again only when it is woken.
-fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     struct Unpark(Thread);
     impl Wake for Unpark {
         fn wake(self: Arc<Self>) {
@@ -87,5 +88,56 @@ fn a_port_or_a_directory_that_is_in_use_is_named() {
         let error = Shard::start(builder.build().unwrap(), host.clone()).err().unwrap();
         assert!(matches!(&error, Error::Io(text) if text.contains(&cause)), "{error:?}");
         assert_eq!(Arc::strong_count(&host), 1);
+    }
+}
+
+#[test]
+fn a_full_queue_refuses_one_form_of_submit_and_suspends_the_other() {
+    fn sendable<T: Send>(future: T) -> std::pin::Pin<Box<T>> {
+        Box::pin(future)
+    }
+    let layout = Layout::new();
+    let builder =
+        |name| layout.in_memory(name).set("queue_bytes", "1MiB").set("submit_wait_ms", "3600000");
+    let start = |name| Replica::start(&builder(name), Execution::AfterCommit);
+    let (a, logs) = (start("a"), ["1", "2", "3"].map(|it| it.repeat(700_000)));
+    a.shard.try_submit(0, logs[0].as_bytes()).unwrap();
+    assert!(matches!(a.shard.try_submit(0, logs[1].as_bytes()), Err(Error::QueueFull(_))));
+
+    let [mut dropped, mut kept] =
+        [1, 2].map(|at| sendable(a.shard.submit_async(0, logs[at].as_bytes())));
+    for future in [&mut dropped, &mut kept] {
+        assert!(future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    }
+    drop(dropped);
+    let [b, c] = ["b", "c"].map(start);
+    assert_eq!(block_on(async { kept.await?.await }).map(|applied| applied.slot), Ok(2));
+    assert!(b.read(0) == [logs[0].as_str(), &logs[2]]);
+    assert_eq!(a.shard.report().partitions[0].refused, 2);
+    shut_down_all(&[a, b, c]);
+}
+
+#[test]
+fn threads_and_tasks_share_a_queue_that_is_always_full() {
+    let builder =
+        Builder::new("a").member("a", &Layout::new().address(0)).set("queue_bytes", "64KiB");
+    let replica = Replica::start(&builder, Execution::AfterCommit);
+    let log = |writer: usize, number: usize| {
+        format!("{writer} {number} {}", "x".repeat(number % 5 * 9_000))
+    };
+    let submit = |writer| {
+        let receipts = (0..100).map(|number| match log(writer, number) {
+            log if writer < 2 => replica.shard.submit(0, log.as_bytes()),
+            log => block_on(replica.shard.submit_async(0, log.as_bytes())),
+        });
+        for receipt in receipts.collect::<Vec<_>>() {
+            receipt.unwrap().wait_timeout(SOON).unwrap();
+        }
+    };
+    thread::scope(|scope| (0..6).for_each(|writer| drop(scope.spawn(move || submit(writer)))));
+    let list = replica.read(0);
+    for writer in 0..6 {
+        let own = list.iter().filter(|log| log.starts_with(&writer.to_string())).cloned();
+        assert!(own.eq((0..100).map(|number| log(writer, number))), "writer {writer}");
     }
 }

@@ -24,6 +24,8 @@ pub struct Options {
     pub processes: u16,
     pub is_durable: bool,
     pub can_pause: bool,
+    /// The argument of the election callback at a step-down.
+    pub lost_code: Option<i32>,
     pub on_step_down: OnStepDown,
     pub ballast: usize,
     pub adjust: fn(&mut RuntimeConfig),
@@ -33,6 +35,7 @@ pub const IN_MEMORY: Options = Options {
     processes: 3,
     is_durable: false,
     can_pause: false,
+    lost_code: Some(0),
     on_step_down: OnStepDown::Reload,
     ballast: 1_000,
     adjust: |_| (),
@@ -112,7 +115,8 @@ impl Cluster {
         config.snapshots.spill_bytes = 1 << 30;
         (self.options.adjust)(&mut config);
         let host = Host::new(self.replay.clone(), self.options.ballast);
-        let callbacks = host.callbacks();
+        let mut callbacks = host.callbacks();
+        callbacks.election_codes.lost = self.options.lost_code;
         if self.options.can_pause {
             callbacks.step_down.register_pause(Some(host.clone()));
         }

@@ -1,6 +1,5 @@
 //! A former leader whose database holds transactions that are not in the log.
 
-use mako_raft::runtime::RuntimeConfig;
 use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RefusalKind};
 
 use crate::cluster::{Cluster, Options, IN_MEMORY};
@@ -51,8 +50,7 @@ fn a_refusal_on_a_follower_is_divergence_only_if_the_host_was_not_told() {
 #[test]
 fn a_host_that_is_not_told_of_its_step_down_is_neither_paused_nor_reloaded() {
     let _turn = turn_with_lines();
-    let adjust = |config: &mut RuntimeConfig| config.election_codes.lost = None;
-    let mut cluster = Cluster::new(Options { can_pause: true, adjust, ..IN_MEMORY });
+    let mut cluster = Cluster::new(Options { can_pause: true, lost_code: None, ..IN_MEMORY });
     LINES.wait(log::Level::Warn, "ignoring on_step_down: reload", 3);
     cluster.prefer(1);
     cluster.wait_for_leader(1);

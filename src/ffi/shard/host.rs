@@ -2,14 +2,15 @@
 
 use std::ffi::{c_char, c_void};
 use std::io::{self, Read, Write};
+use std::mem::{offset_of, MaybeUninit};
 use std::sync::atomic::AtomicBool;
 
 use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_election_callback, Context};
 use crate::ffi::modules::Purpose;
 use crate::ffi::step_down::{self, mako_raft_pause_callback};
-use crate::ffi::{exiting, mako_raft_status};
+use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
-use crate::{Error, Execution, Host, Log};
+use crate::{Error, Execution, Host, HostError, Log};
 
 use super::{checked, elements, not_null, required};
 
@@ -44,6 +45,24 @@ pub type mako_raft_apply_callback = Option<
     ),
 >;
 
+/// The same for a host that can fail. False stops this replica, because a committed log cannot be
+/// skipped. What it has written to `response` is then the reason.
+pub type mako_raft_try_apply_callback = Option<
+    unsafe extern "C" fn(
+        context: *mut c_void,
+        log: *const mako_raft_committed_log,
+        response: *mut mako_raft_output<'_>,
+    ) -> bool,
+>;
+
+/// The replica has stopped itself. `reason` is valid during the call.
+pub type mako_raft_failure_callback =
+    Option<unsafe extern "C" fn(context: *mut c_void, reason: *const c_char)>;
+
+/// Returns the last slot of a partition that the host's own files hold, or 0.
+pub type mako_raft_persisted_callback =
+    Option<unsafe extern "C" fn(context: *mut c_void, partition: u32) -> u64>;
+
 /// Writes the state of a partition, while no log of any partition is applied. After false, the
 /// snapshot is discarded and another one is attempted later.
 pub type mako_raft_write_state_callback = Option<
@@ -69,19 +88,20 @@ pub type mako_raft_read_state_callback = Option<
 /// callbacks run in order on one more thread.
 #[repr(C)]
 pub struct mako_raft_host {
-    /// sizeof(mako_raft_host). Later releases may add fields at the end.
+    /// sizeof(mako_raft_host), or sizeof(mako_raft_extended_host) if this is the base of one.
     pub size: usize,
     /// The first argument of every callback.
     pub context: *mut c_void,
     /// Called once: by mako_raft_shard_free, or before a start that fails returns.
     pub destructor: mako_raft_destructor,
-    /// Required.
+    /// Required, unless the host has `try_apply`.
     pub apply: mako_raft_apply_callback,
     /// Give both `save` and `load`, or neither. Without them the log on disk is never compacted.
     pub save: mako_raft_write_state_callback,
     /// See `save`.
     pub load: mako_raft_read_state_callback,
-    /// Gets 1 when this replica has become the leader and 0 when another has taken over.
+    /// Gets 1 when this replica has become the leader, and 0 when another has taken over or this
+    /// one has failed.
     pub leadership_changed: mako_raft_election_callback,
     /// False: the database changes only in `apply`. True: the leader executes a transaction and
     /// then submits its log, as Mako does.
@@ -95,6 +115,24 @@ pub struct mako_raft_host {
     pub resume: mako_raft_pause_callback,
 }
 
+/// A host with further callbacks. Zero it, set `base.size` to sizeof(mako_raft_extended_host), and
+/// pass `&base` to the start.
+#[repr(C)]
+pub struct mako_raft_extended_host {
+    /// The callbacks of every host.
+    pub base: mako_raft_host,
+    /// Replaces `base.apply`.
+    pub try_apply: mako_raft_try_apply_callback,
+    /// Called once if the disk or `try_apply` fails. Calls then return MAKO_RAFT_INTERNAL.
+    pub replica_failed: mako_raft_failure_callback,
+    /// For a host with its own files. The start calls it for each partition, on the caller's thread
+    /// and before the handle exists. Delivery continues after that slot. See
+    /// mako_raft_shard_set_persisted.
+    pub persisted: mako_raft_persisted_callback,
+}
+
+const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
+
 /// The callbacks of a [`mako_raft_host`], with its context.
 pub(super) struct ForeignHost {
     context: Context,
@@ -104,41 +142,54 @@ pub(super) struct ForeignHost {
     leadership_changed: mako_raft_election_callback,
     pause: mako_raft_pause_callback,
     resume: mako_raft_pause_callback,
+    try_apply: mako_raft_try_apply_callback,
+    replica_failed: mako_raft_failure_callback,
+    persisted: mako_raft_persisted_callback,
     execution: Execution,
     /// For each callback above, whether it has returned once.
-    has_returned: [AtomicBool; 6],
+    has_returned: [AtomicBool; 9],
 }
 
 impl ForeignHost {
-    /// Takes over the context, which is destroyed on an error unless `host` cannot be read at all.
+    /// Takes over the context, which is destroyed on an error.
     ///
     /// # Safety
-    /// `host` is null, or points at as many bytes as its first field says.
+    /// `host` is null, or points at a host, or at the base of an extended one if its size says so.
     pub unsafe fn new(host: *const mako_raft_host) -> Result<Self, Error> {
-        // SAFETY: the size is the first field of every version of the structure.
+        // SAFETY: the size is the first field.
         let size = *unsafe { required(host.cast::<usize>(), "host") }?;
-        if size != size_of::<mako_raft_host>() {
+        let is_known = HOST_SIZES.contains(&size);
+        // With a wrong size, only the context and its destructor are read.
+        let length = if is_known { size } else { offset_of!(mako_raft_host, apply) };
+        let mut copy = MaybeUninit::<mako_raft_extended_host>::zeroed();
+        // SAFETY: the structure has that many bytes, and zero is valid for the remaining fields.
+        let mako_raft_extended_host { base: host, try_apply, replica_failed, persisted } = unsafe {
+            copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
+            copy.assume_init()
+        };
+        let function = host.apply.map(|it| it as *const c_void).or(try_apply.map(|it| it as _));
+        let context = Context::new(host.context, host.destructor)
+            .with(function.unwrap_or_default(), Purpose::Shard);
+        if !is_known {
             return Err(Error::Invalid(format!(
-                "host.size is {size}; expected sizeof(mako_raft_host), which is {} in this release",
-                size_of::<mako_raft_host>()
+                "host.size is {size}; expected sizeof(mako_raft_host), which is {}, or \
+                 sizeof(mako_raft_extended_host), which is {}",
+                HOST_SIZES[0], HOST_SIZES[1]
             )));
         }
-        // SAFETY: not null, and large enough.
-        let host = unsafe { &*host };
-        let function = host.apply.map_or(std::ptr::null(), |apply| apply as *const c_void);
-        let context = Context::new(host.context, host.destructor).with(function, Purpose::Shard);
-        let mako_raft_host { apply, save, load, leadership_changed, pause, resume, .. } = *host;
-        let (execution, has_returned) = (execution_of(host)?, Default::default());
         Ok(Self {
             context,
-            apply,
-            save,
-            load,
-            leadership_changed,
-            pause,
-            resume,
-            execution,
-            has_returned,
+            apply: host.apply,
+            save: host.save,
+            load: host.load,
+            leadership_changed: host.leadership_changed,
+            pause: host.pause,
+            resume: host.resume,
+            try_apply,
+            replica_failed,
+            persisted,
+            execution: execution_of(&host, try_apply.is_some())?,
+            has_returned: Default::default(),
         })
     }
 
@@ -158,12 +209,15 @@ impl ForeignHost {
 }
 
 /// Also checks that the fields agree with each other.
-fn execution_of(host: &mako_raft_host) -> Result<Execution, Error> {
+fn execution_of(host: &mako_raft_host, has_try_apply: bool) -> Result<Execution, Error> {
     let invalid = |text: &str| Err(Error::Invalid(text.to_owned()));
     let declaration = step_down::declaration_of(host.on_step_down, "host.on_step_down");
     let declaration = declaration.map_err(|error| Error::Invalid(error.to_string()))?;
-    if host.apply.is_none() {
+    if host.apply.is_none() && !has_try_apply {
         return invalid("host.apply is null");
+    }
+    if host.apply.is_some() && has_try_apply {
+        return invalid("both host.apply and host.try_apply are given; give only one");
     }
     if host.save.is_some() != host.load.is_some() {
         return invalid("only one of host.save and host.load is null; give both or neither");
@@ -185,14 +239,26 @@ fn execution_of(host: &mako_raft_host) -> Result<Execution, Error> {
 // SAFETY, for every call below: the host gave the function for this context, which lives as long as
 // `self`. The other pointers are to local variables, and the header limits their use to the call.
 impl Host for ForeignHost {
-    fn apply(&self, Log { partition, slot, bytes, is_own }: Log<'_>) -> Vec<u8> {
+    fn apply(&self, _: Log<'_>) -> Vec<u8> {
+        unreachable!("the library calls try_apply")
+    }
+
+    fn try_apply(
+        &self,
+        Log { partition, slot, bytes, is_own, .. }: Log<'_>,
+    ) -> Result<Vec<u8>, HostError> {
         let (length, bytes) = (bytes.len(), bytes.as_ptr().cast());
         let log = mako_raft_committed_log { partition, slot, bytes, length, is_own };
         let mut response = Vec::new();
         let mut output = mako_raft_output(Stream::new(&mut response));
         let (log, output) = (&raw const log, &raw mut output);
         self.call(0, self.apply, |apply, context| unsafe { apply(context, log, output) });
-        response
+        match self.call(6, self.try_apply, |apply, context| unsafe { apply(context, log, output) })
+        {
+            Some(false) if response.is_empty() => Err("try_apply returned false".into()),
+            Some(false) => Err(String::from_utf8_lossy(&response).into()),
+            Some(true) | None => Ok(response),
+        }
     }
 
     fn save(&self, partition: u32, output: &mut dyn Write) -> io::Result<()> {
@@ -214,6 +280,17 @@ impl Host for ForeignHost {
     fn leadership_changed(&self, is_leader: bool) {
         let code = i32::from(is_leader);
         self.call(3, self.leadership_changed, |changed, context| unsafe { changed(context, code) });
+    }
+
+    fn replica_failed(&self, reason: &str) {
+        let reason = c_text::own(reason);
+        self.call(7, self.replica_failed, |failed, context| unsafe {
+            failed(context, reason.as_ptr())
+        });
+    }
+
+    fn persisted(&self, partition: u32) -> u64 {
+        self.call(8, self.persisted, |ask, context| unsafe { ask(context, partition) }).unwrap_or(0)
     }
 
     fn execution(&self) -> Execution {

@@ -1,11 +1,13 @@
 //! Starts and ends a shard handle.
 
 use std::ffi::c_char;
+use std::sync::atomic::AtomicPtr;
 use std::sync::Arc;
 
 use crate::config::{self, Builder, Configuration};
 use crate::ffi::boundary::infallible;
 use crate::ffi::{exiting, forked, logging, mako_raft_status};
+use crate::helper::in_callback;
 use crate::sys::signals;
 use crate::{Error, Shard};
 
@@ -17,6 +19,8 @@ use super::{checked, elements, not_null, required, string};
 /// default shard of mako_raft_setup. A `timeout_ms` below 0 means no limit.
 pub struct mako_raft_shard {
     pub(super) shard: Arc<Shard>,
+    /// A shutdown releases the host, and its destructor must wait for mako_raft_shard_free.
+    _host: Arc<ForeignHost>,
     _registration: Registration,
 }
 
@@ -103,14 +107,17 @@ unsafe fn start(
         not_null(handle, "shard")?;
         exiting::watch();
         signals::blocked(|| {
-            let (shard, starter) = Shard::bind_host(configure()?, host)?;
+            let (shard, threads) = Shard::bind(configure()?, host.clone())?;
             let shard = Arc::new(shard);
-            let owned =
-                mako_raft_shard { _registration: Registration::new(&shard)?, shard: shard.clone() };
+            let owned = mako_raft_shard {
+                _registration: Registration::new(&shard)?,
+                shard: shard.clone(),
+                _host: host,
+            };
             let owned = Box::into_raw(Box::new(owned));
             unsafe { *handle = owned };
             // SAFETY: a failed start has ended its threads, so nothing else uses the handle.
-            shard.run(starter).inspect_err(|_| unsafe {
+            shard.lifecycle.start(threads).inspect_err(|_| unsafe {
                 *handle = std::ptr::null_mut();
                 drop(Box::from_raw(owned));
             })
@@ -121,8 +128,8 @@ unsafe fn start(
 /// Stops accepting logs, waits at most raft.drain_ms for the accepted ones, and ends the replica's
 /// threads. Other threads may use the handle meanwhile. A repeated call returns the same status.
 ///
-/// Errors: MAKO_RAFT_UNFINISHED if a callback is still running after 10 s; MAKO_RAFT_ORDER inside a
-/// callback.
+/// Errors: MAKO_RAFT_INTERNAL if the replica had stopped itself; MAKO_RAFT_UNFINISHED if a callback
+/// is still running after 10 s; MAKO_RAFT_ORDER inside a callback.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_shutdown(
     shard: *const mako_raft_shard,
@@ -132,17 +139,28 @@ pub unsafe extern "C" fn mako_raft_shard_shutdown(
 }
 
 /// Shuts the replica down if it is still running, calls the host's destructor and frees the handle.
-/// Callbacks may use the handle until the shutdown has ended; other threads must not. If a callback
-/// cannot be waited for, the replica is stopped and the handle is never freed. Null is ignored.
+/// Callbacks may use the handle until the shutdown has ended; other threads must not. Null is ignored.
+///
+/// Inside a callback, it stops the replica and leaves the rest to a background thread. If a callback
+/// does not return within 10 s, the handle is never freed and the destructor is not called.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_free(shard: *mut mako_raft_shard) {
     infallible((), || {
         // SAFETY: null or a live handle.
         let Some(handle) = (unsafe { shard.as_ref() }) else { return };
-        match handle.shard.shutdown() {
-            // SAFETY: made by `Box::into_raw` in `start`, and no callback is left that could use it.
-            Ok(()) => drop(unsafe { Box::from_raw(shard) }),
-            Err(_) => handle.shard.abandon(),
+        let (replica, pointer) = (handle.shard.clone(), AtomicPtr::new(shard));
+        let lifecycle = replica.lifecycle.clone();
+        let free = move || {
+            if !matches!(replica.shutdown(), Err(Error::Unfinished(_))) {
+                // SAFETY: made by `Box::into_raw` in `start`, and no callback is left that could use it.
+                drop(unsafe { Box::from_raw(pointer.into_inner()) });
+            }
+        };
+        if in_callback() {
+            lifecycle.instance().runtime.stop();
+            lifecycle.end_in_background(free);
+        } else {
+            free();
         }
     });
     logging::settled(());

@@ -1,10 +1,14 @@
 //! Submissions, their receipts, and the read barrier.
 
 use std::ffi::{c_char, c_void};
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::{Wake, Waker};
 
-use crate::ffi::mako_raft_status;
-use crate::{Applied, Pending};
+use crate::ffi::callbacks::Context;
+use crate::ffi::{exiting, mako_raft_status};
+use crate::helper::{in_callback, inside_callback};
+use crate::{Applied, Error, Pending, Shard};
 
 use super::lifecycle::mako_raft_shard;
 use super::{checked, elements, required, store, timeout};
@@ -14,6 +18,7 @@ pub struct mako_raft_receipt {
     pending: Pending<Applied>,
     /// Owns the bytes of the response.
     applied: OnceLock<Applied>,
+    has_callback: AtomicBool,
 }
 
 /// Copies a log and queues it on the leader. Logs of one partition are applied in the order in which
@@ -34,13 +39,84 @@ pub unsafe extern "C" fn mako_raft_shard_submit(
     length: usize,
     receipt: *mut *mut mako_raft_receipt,
 ) -> mako_raft_status {
-    // SAFETY: the caller gives a live handle, `length` bytes, and null or a variable.
+    // SAFETY: the same promises.
+    unsafe { submit(Shard::submit, shard, partition, log, length, receipt) }
+}
+
+/// The same without waiting: returns MAKO_RAFT_QUEUE_FULL at once if the queue is full or leadership
+/// is being transferred. With `executes_before_submit`, that refusal diverges the database.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_try_submit(
+    shard: *const mako_raft_shard,
+    partition: u32,
+    log: *const c_void,
+    length: usize,
+    receipt: *mut *mut mako_raft_receipt,
+) -> mako_raft_status {
+    // SAFETY: the same promises.
+    unsafe { submit(Shard::try_submit, shard, partition, log, length, receipt) }
+}
+
+/// # Safety
+/// The caller gives a live handle, `length` bytes, and null or a variable.
+unsafe fn submit(
+    method: impl FnOnce(&Shard, u32, &[u8]) -> Result<Pending<Applied>, Error>,
+    shard: *const mako_raft_shard,
+    partition: u32,
+    log: *const c_void,
+    length: usize,
+    receipt: *mut *mut mako_raft_receipt,
+) -> mako_raft_status {
+    // SAFETY: by the caller's promise.
     checked(|| unsafe {
         let log = elements(log.cast(), length, "log")?;
-        let pending = required(shard, "shard")?.shard.submit(partition, log)?;
+        let pending = method(&required(shard, "shard")?.shard, partition, log)?;
+        let (applied, has_callback) = Default::default();
         store(receipt, || {
-            Box::into_raw(Box::new(mako_raft_receipt { pending, applied: OnceLock::new() }))
+            Box::into_raw(Box::new(mako_raft_receipt { pending, applied, has_callback }))
         });
+        Ok(())
+    })
+}
+
+/// A receipt has its outcome. It must not block, because it delays the partition's next log.
+pub type mako_raft_ready_callback = Option<unsafe extern "C" fn(context: *mut c_void)>;
+
+struct ReadyCallback(unsafe extern "C" fn(*mut c_void), Context);
+
+impl Wake for ReadyCallback {
+    fn wake(self: Arc<Self>) {
+        if !exiting::is_over() {
+            // SAFETY: the host gave the function for this context.
+            inside_callback(|| exiting::call_host(|| unsafe { (self.0)(self.1.pointer()) }));
+        }
+    }
+}
+
+/// For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
+/// would no longer block. That happens inside this call if the outcome is known, and otherwise on
+/// another thread, even if the receipt has been freed. The callback may read and free the receipt.
+///
+/// Errors: MAKO_RAFT_ORDER if the receipt already has a callback.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_receipt_notify(
+    receipt: *const mako_raft_receipt,
+    callback: mako_raft_ready_callback,
+    context: *mut c_void,
+) -> mako_raft_status {
+    checked(|| {
+        // SAFETY: null or a live receipt.
+        let receipt = unsafe { required(receipt, "receipt") }?;
+        let callback = callback.ok_or_else(|| Error::Invalid("callback is null".into()))?;
+        if receipt.has_callback.swap(true, Ordering::Relaxed) {
+            return Err(Error::Refused("the receipt already has a callback".into()));
+        }
+        // The callback may free the receipt before this call returns.
+        let pending = receipt.pending.share();
+        let waker = Waker::from(Arc::new(ReadyCallback(callback, Context::new(context, None))));
+        if pending.is_ready_or_wake(&waker) {
+            waker.wake();
+        }
         Ok(())
     })
 }
@@ -51,7 +127,7 @@ pub unsafe extern "C" fn mako_raft_shard_submit(
 /// receipt. `slot`, `response` and `length` may be null.
 /// Errors: MAKO_RAFT_LOST if the log is certainly not committed; MAKO_RAFT_OUTCOME_UNKNOWN if it may
 /// be committed, but this replica will never report its result; MAKO_RAFT_UNFINISHED after the
-/// timeout, when the wait may be repeated; MAKO_RAFT_ORDER if it would have to wait inside a callback.
+/// timeout, or at once inside a callback. The log is then undecided, and the wait may be repeated.
 /// Only MAKO_RAFT_LOST makes it safe to submit the log again.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_receipt_wait(
@@ -77,7 +153,7 @@ pub unsafe extern "C" fn mako_raft_receipt_wait(
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_receipt_free(receipt: *mut mako_raft_receipt) {
     if !receipt.is_null() {
-        // SAFETY: made by `Box::into_raw` in mako_raft_shard_submit, and given back once.
+        // SAFETY: made by `Box::into_raw` in `submit`, and given back once.
         drop(unsafe { Box::from_raw(receipt) });
     }
 }
@@ -93,6 +169,26 @@ pub unsafe extern "C" fn mako_raft_shard_read_barrier(
     shard: *const mako_raft_shard,
     timeout_ms: i64,
 ) -> mako_raft_status {
+    checked(|| {
+        // SAFETY: null or a live handle.
+        let shard = &unsafe { required(shard, "shard") }?.shard;
+        if in_callback() {
+            return Err(Error::Refused("a callback cannot wait for a read barrier".into()));
+        }
+        shard.read_barrier(timeout(timeout_ms)).wait()
+    })
+}
+
+/// For a host with its own files: they now hold all logs of `partition` up to `slot` durably, so the
+/// Raft log may be compacted that far. It may be called inside `apply`.
+///
+/// Errors: MAKO_RAFT_INVALID for an unknown partition, or a slot that this replica has not reached.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_set_persisted(
+    shard: *const mako_raft_shard,
+    partition: u32,
+    slot: u64,
+) -> mako_raft_status {
     // SAFETY: null or a live handle.
-    checked(|| unsafe { required(shard, "shard") }?.shard.read_barrier(timeout(timeout_ms)).wait())
+    checked(|| unsafe { required(shard, "shard") }?.shard.set_persisted(partition, slot))
 }

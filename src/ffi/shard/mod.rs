@@ -3,6 +3,7 @@
 //! - `host.rs`: the host's callbacks, and the streams that they read and write
 //! - `lifecycle.rs`: the handle, from its start to its end
 //! - `logs.rs`: submissions, receipts and the read barrier
+//! - `state.rs`: waits for changes of leader and state
 //! - `administration.rs`: status, leadership, members and snapshots
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
 
@@ -10,6 +11,7 @@
 pub mod host;
 pub mod lifecycle;
 pub mod logs;
+pub mod state;
 
 pub mod administration;
 pub(super) mod registry;

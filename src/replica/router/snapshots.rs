@@ -102,8 +102,12 @@ impl Replica {
 
     /// A snapshot is being installed, or the entries after it are being replayed.
     pub(super) fn is_loading(&self) -> bool {
-        let state = || self.snapshots.policy().database_state(&self.snapshot_view());
-        !self.has_database() && state() == DatabaseState::Loading
+        !self.has_database() && self.database_state() == DatabaseState::Loading
+    }
+
+    /// The state of the host's database.
+    pub fn database_state(&self) -> DatabaseState {
+        self.snapshots.policy().database_state(&self.snapshot_view())
     }
 
     /// If accepted logs have been lost, the database has diverged.

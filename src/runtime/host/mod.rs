@@ -1,7 +1,16 @@
-//! Everything that calls the host: a thread for each partition (`apply_worker.rs`) and one for elections (`election.rs`).
+//! The calls into the host.
+//!
+//! - `interface.rs`: the trait. Read this first
+//! - `notifier.rs`: the thread that reports leadership and failure, and pauses the host
+//! - `profile.rs`: keeps the replica informed about what the host can do
+//! - `log.rs`: the memory in which the host gets a log
 
-pub(super) mod apply_worker;
-pub(super) mod callbacks;
-pub(super) mod election;
-pub(super) mod host_log;
-pub(super) mod step_down;
+mod interface;
+mod log;
+mod notifier;
+mod profile;
+
+pub use self::log::{HostBuffer, HostLog};
+pub use interface::{Applier, CommittedLog, Loss, ProfileContext, Resume, RuntimeHost};
+pub use notifier::{Notification, Notifier};
+pub use profile::ProfileSource;

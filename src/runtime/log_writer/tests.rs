@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
-use super::super::watch::Watch;
+use super::super::event_loop::watch::Watch;
 use super::*;
 use crate::ids::{MemberId, ProcessId, RunId, Time};
 use crate::replica::config::Recovered;

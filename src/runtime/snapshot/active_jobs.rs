@@ -2,18 +2,18 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::ids::{PartitionId, Slot};
-use crate::runtime::host::callbacks::{locked, PartitionCallbacks};
+use crate::ids::PartitionId;
+use crate::runtime::threads::sync::locked;
 use crate::types::snapshot::Job;
 
-use super::load::Load;
-use super::save::Save;
+use super::load::{Load, StateReader};
+use super::save::{Save, StateWriter};
 
 pub(super) const SHUTTING_DOWN: &str = "this process is shutting down";
 
 /// Written by the event loop, and by a shutdown.
 #[derive(Default)]
-pub(in crate::runtime) struct ActiveJobs(Mutex<State>);
+pub struct ActiveJobs(Mutex<State>);
 
 #[derive(Default)]
 struct State {
@@ -50,33 +50,26 @@ impl ActiveJobs {
     }
 
     /// An apply worker has reached the work item of a save, which may have ended since.
-    pub(in crate::runtime) fn run_save(
-        &self,
-        job: Job,
-        partition: PartitionId,
-        slot: Slot,
-        callbacks: &PartitionCallbacks,
-    ) {
+    pub fn run_save(&self, job: Job, partition: PartitionId, call: impl FnOnce(StateWriter)) {
         if let Some(save) = self.save(job) {
-            save.run(partition, slot, callbacks);
+            save.run(partition, call);
         }
     }
 
     /// The same for a load.
-    pub(in crate::runtime) fn run_load(
+    pub fn run_load(
         &self,
         job: Job,
         partition: PartitionId,
-        slot: Slot,
-        callbacks: &PartitionCallbacks,
+        call: impl FnOnce(&mut StateReader) -> Result<(), String>,
     ) {
         if let Some(load) = self.load(job) {
-            load.run(partition, slot, callbacks);
+            load.run(partition, call);
         }
     }
 
     /// Fails the current jobs and all later ones.
-    pub(in crate::runtime) fn stop(&self) {
+    pub fn stop(&self) {
         let mut state = locked(&self.0);
         state.is_stopped = true;
         if let Some(save) = state.save.take() {

@@ -12,7 +12,7 @@ use super::store_thread::Work;
 use super::{ActiveJobs, Inbox, StoreThread};
 
 /// Starts one group's snapshot tasks and collects their results.
-pub(in crate::runtime) struct Executor {
+pub struct Executor {
     thread: Arc<StoreThread>,
     jobs: Arc<ActiveJobs>,
     inbox: Arc<Inbox>,
@@ -30,7 +30,7 @@ struct Progress {
 }
 
 impl Executor {
-    pub(in crate::runtime) fn new(
+    pub fn new(
         thread: Arc<StoreThread>,
         jobs: Arc<ActiveJobs>,
         inbox: Arc<Inbox>,
@@ -47,7 +47,7 @@ impl Executor {
         }
     }
 
-    pub(in crate::runtime) fn run(&mut self, task: StoreTask) {
+    pub fn run(&mut self, task: StoreTask) {
         if let StoreTask::End(job, reason) = &task {
             self.end_host_job(*job, reason);
         }
@@ -81,7 +81,7 @@ impl Executor {
         }
     }
 
-    pub(in crate::runtime) fn save(&mut self, job: Job, draft: Box<Draft>) {
+    pub fn save(&mut self, job: Job, draft: Box<Draft>) {
         let job = Arc::new(HostJob::new(job, self.workers, self.inbox.clone()));
         let thread = match self.thread.start() {
             Ok(thread) => thread,
@@ -93,12 +93,7 @@ impl Executor {
         self.thread.push(Work::BeginSave(save, draft));
     }
 
-    pub(in crate::runtime) fn load(
-        &mut self,
-        job: Job,
-        snapshot: SnapshotId,
-        partitions: Vec<PartitionId>,
-    ) {
+    pub fn load(&mut self, job: Job, snapshot: SnapshotId, partitions: Vec<PartitionId>) {
         let job = Arc::new(HostJob::new(job, self.workers, self.inbox.clone()));
         if let Err(reason) = self.thread.start() {
             return job.fail(&reason);
@@ -109,24 +104,24 @@ impl Executor {
         self.thread.push(Work::OpenLoad(load));
     }
 
-    pub(in crate::runtime) fn take_refusals(&self) -> impl Iterator<Item = RefusalKind> {
+    pub fn take_refusals(&self) -> impl Iterator<Item = RefusalKind> {
         self.inbox.take_refusals()
     }
 
-    pub(in crate::runtime) fn has_events(&self) -> bool {
+    pub fn has_events(&self) -> bool {
         self.inbox.has_events()
     }
 
     /// Keeps a `Paused` for the next [`Executor::take_events`].
-    pub(in crate::runtime) fn hold_pause(&mut self, job: Job) {
+    pub fn hold_pause(&mut self, job: Job) {
         self.held_pauses.push(SnapshotEvent::Paused(job));
     }
 
-    pub(in crate::runtime) fn holds_pause(&self) -> bool {
+    pub fn holds_pause(&self) -> bool {
         !self.held_pauses.is_empty()
     }
 
-    pub(in crate::runtime) fn take_events(&mut self) -> Vec<SnapshotEvent> {
+    pub fn take_events(&mut self) -> Vec<SnapshotEvent> {
         // Progress is read last and reported first, so a job's total precedes its result.
         let results = self.inbox.take_events();
         let mut events = std::mem::take(&mut self.held_pauses);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use crate::runtime::host::callbacks::{inside_callback, locked};
+use crate::runtime::threads::sync::locked;
 use crate::types::snapshot::{Job, SnapshotEvent};
 
 use super::Inbox;
@@ -95,7 +95,7 @@ impl HostJob {
         if !self.arrive() {
             return;
         }
-        inside_callback(callback);
+        callback();
         let mut state = locked(&self.state);
         match state.phase {
             Phase::Running(left @ 2..) => state.phase = Phase::Running(left - 1),

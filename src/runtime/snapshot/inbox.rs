@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::runtime::host::callbacks::locked;
+use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
 use crate::types::snapshot::{RefusalKind, SnapshotEvent};
 
@@ -11,7 +11,7 @@ const REFUSAL_KINDS: [RefusalKind; 3] =
     [RefusalKind::NotLeader, RefusalKind::Error, RefusalKind::Dropped];
 
 /// One group's inbox. Checking an empty one takes no lock.
-pub(in crate::runtime) struct Inbox {
+pub struct Inbox {
     events: Mutex<Vec<SnapshotEvent>>,
     has_events: AtomicBool,
     /// One bit for each kind.
@@ -20,11 +20,11 @@ pub(in crate::runtime) struct Inbox {
 }
 
 impl Inbox {
-    pub(in crate::runtime) fn new(wakeup: Arc<Wakeup>) -> Self {
+    pub fn new(wakeup: Arc<Wakeup>) -> Self {
         Self { events: Mutex::default(), has_events: false.into(), refusals: 0.into(), wakeup }
     }
 
-    pub(in crate::runtime) fn push(&self, event: SnapshotEvent) {
+    pub fn push(&self, event: SnapshotEvent) {
         let mut events = locked(&self.events);
         events.push(event);
         self.has_events.store(true, Ordering::Relaxed);
@@ -32,11 +32,11 @@ impl Inbox {
         self.wakeup.notify();
     }
 
-    pub(in crate::runtime) fn has_events(&self) -> bool {
+    pub fn has_events(&self) -> bool {
         self.has_events.load(Ordering::Relaxed)
     }
 
-    pub(in crate::runtime) fn take_events(&self) -> Vec<SnapshotEvent> {
+    pub fn take_events(&self) -> Vec<SnapshotEvent> {
         if !self.has_events() {
             return Vec::new();
         }
@@ -47,12 +47,12 @@ impl Inbox {
 
     /// Does not wake the event loop, which checks for refusals before it does anything else. A
     /// host that keeps submitting on a follower would otherwise keep it spinning.
-    pub(in crate::runtime) fn note_refusal(&self, kind: RefusalKind) {
+    pub fn note_refusal(&self, kind: RefusalKind) {
         self.refusals.fetch_or(1 << kind as u8, Ordering::SeqCst);
     }
 
     /// Each kind of refusal that has occurred since the last call.
-    pub(in crate::runtime) fn take_refusals(&self) -> impl Iterator<Item = RefusalKind> {
+    pub fn take_refusals(&self) -> impl Iterator<Item = RefusalKind> {
         let bits = match self.refusals.load(Ordering::SeqCst) {
             0 => 0,
             _ => self.refusals.swap(0, Ordering::SeqCst),

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::{Buf as _, Bytes};
 
-use crate::ids::{PartitionId, Slot};
-use crate::runtime::host::callbacks::{locked, PartitionCallbacks};
+use crate::ids::PartitionId;
+use crate::runtime::threads::sync::locked;
 use crate::storage::snapshot::{PartReader, ReadError, SnapshotStore};
 use crate::types::snapshot::{SnapshotEvent, SnapshotId};
 
@@ -63,9 +63,13 @@ impl Load {
     }
 
     /// Stops an apply worker at the barrier, and calls its load callback if it has a part.
-    pub(super) fn run(&self, partition: PartitionId, slot: Slot, callbacks: &PartitionCallbacks) {
+    pub(super) fn run(
+        &self,
+        partition: PartitionId,
+        call: impl FnOnce(&mut StateReader) -> Result<(), String>,
+    ) {
         self.job.run(|| {
-            if let Err(reason) = self.load_part(partition, slot, callbacks) {
+            if let Err(reason) = self.load_part(partition, call) {
                 self.job.fail(&reason);
             }
         });
@@ -75,16 +79,12 @@ impl Load {
     fn load_part(
         &self,
         partition: PartitionId,
-        slot: Slot,
-        callbacks: &PartitionCallbacks,
+        call: impl FnOnce(&mut StateReader) -> Result<(), String>,
     ) -> Result<(), String> {
         let Some(part) = locked(&self.parts).remove(&partition) else { return Ok(()) };
-        let Some(database) = callbacks.database() else {
-            return Err(format!("partition {partition} has no load callback"));
-        };
         let mut reader =
             StateReader { job: self.job.clone(), part, rest: Bytes::new(), is_at_end: false };
-        database.load(partition, slot, &mut reader)?;
+        call(&mut reader)?;
         // A host that knows the size need not read the end, where the checksum is verified.
         match reader.read(&mut [0])? {
             0 => Ok(()),

@@ -9,8 +9,8 @@ use std::thread::Thread;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::ids::{PartitionId, Slot};
-use crate::runtime::host::callbacks::{locked, PartitionCallbacks};
+use crate::ids::PartitionId;
+use crate::runtime::threads::sync::locked;
 
 use super::host_job::HostJob;
 
@@ -64,26 +64,18 @@ impl Save {
     }
 
     /// Stops an apply worker at the barrier, and calls its save callback if it has a part.
-    pub(super) fn run(
-        self: &Arc<Self>,
-        partition: PartitionId,
-        slot: Slot,
-        callbacks: &PartitionCallbacks,
-    ) {
+    pub(super) fn run(self: &Arc<Self>, partition: PartitionId, call: impl FnOnce(StateWriter)) {
         self.job.run(|| {
             if !locked(&self.queues).parts.contains_key(&partition) {
                 return;
             }
-            let Some(database) = callbacks.database() else {
-                return self.fail(&format!("partition {partition} has no save callback"));
-            };
             let writer = StateWriter {
                 save: self.clone(),
                 partition,
                 gathered: BytesMut::new(),
                 uncounted: 0,
             };
-            database.save(partition, slot, writer);
+            call(writer);
         });
         // The barrier may have timed out, which leaves a draft to remove.
         self.store_thread.unpark();

@@ -8,8 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle, Thread};
 
-use crate::runtime::host::callbacks::{locked, mark_own_thread};
+use crate::runtime::threads::context::mark_own_thread;
 use crate::runtime::threads::failure::{panic_text, Failure};
+use crate::runtime::threads::sync::locked;
 use crate::storage::snapshot::SnapshotStore;
 use crate::sys::cancel;
 use crate::types::snapshot::{Draft, Job, SnapshotEvent, StoreTask};

@@ -1,4 +1,4 @@
-//! The executor and the election thread against the task contract, without a replica.
+//! The executor against the task contract, without a replica.
 
 use std::collections::VecDeque;
 use std::sync::{mpsc, Arc};
@@ -7,10 +7,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 
-use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId, Term};
-use crate::runtime::host::election::{Announcement, Election};
+use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, RunId, Term};
 use crate::runtime::threads::{failure::Failure, wakeup::Wakeup};
-use crate::runtime::{ElectionCodes, PartitionCallbacks, PauseCallbacks, StepDownSlot};
 use crate::storage::snapshot::SnapshotStore;
 use crate::types::lineage::Member;
 use crate::types::log_start::LogStart;
@@ -22,29 +20,12 @@ use super::*;
 const SOON: Duration = Duration::from_secs(30);
 const PART: PartitionId = PartitionId(0);
 
-/// Passes its writers to the test, and loads one byte.
-struct Database(mpsc::Sender<StateWriter>);
-
-impl HostDatabase for Database {
-    fn save(&self, _: PartitionId, _: Slot, writer: StateWriter) {
-        self.0.send(writer).unwrap();
-    }
-
-    fn load(&self, _: PartitionId, _: Slot, reader: &mut StateReader) -> Result<(), String> {
-        reader.read(&mut [0]).map(drop)
-    }
-
-    fn saves_as_leader(&self) -> bool {
-        false
-    }
-}
-
 /// Two apply workers, of which the first has a part.
 struct Fixture {
     executor: Executor,
     thread: Arc<StoreThread>,
     jobs: Arc<ActiveJobs>,
-    callbacks: PartitionCallbacks,
+    sender: mpsc::Sender<StateWriter>,
     writers: mpsc::Receiver<StateWriter>,
     events: VecDeque<SnapshotEvent>,
     _poll: mio::Poll,
@@ -56,25 +37,24 @@ impl Fixture {
         let wakeup = Arc::new(Wakeup::new(_poll.registry(), mio::Token(0)).unwrap());
         let inbox = Arc::new(Inbox::new(wakeup.clone()));
         let thread = Arc::new(StoreThread::new(store, inbox.clone(), Failure::new(wakeup).into()));
-        let (jobs, callbacks) = (Arc::new(ActiveJobs::default()), PartitionCallbacks::default());
+        let jobs = Arc::new(ActiveJobs::default());
         let (sender, writers) = mpsc::channel();
-        callbacks.register_database(Arc::new(Database(sender)));
         let executor = Executor::new(thread.clone(), jobs.clone(), inbox, 2);
-        Self { executor, thread, jobs, callbacks, writers, events: VecDeque::new(), _poll }
+        Self { executor, thread, jobs, sender, writers, events: VecDeque::new(), _poll }
     }
 
     fn in_memory() -> Self {
         Self::new(SnapshotStore::temporary(None))
     }
 
-    /// Both workers reach the job's work item.
+    /// Both workers reach the job's work item. A save passes its writer on, and a load reads one byte.
     fn run_workers(&self, job: Job) {
-        let (jobs, callbacks) = (&self.jobs, &self.callbacks);
+        let (jobs, sender) = (&self.jobs, &self.sender);
         std::thread::scope(|scope| {
             for partition in [PART, PartitionId(1)] {
                 scope.spawn(move || {
-                    jobs.run_save(job, partition, Slot(0), callbacks);
-                    jobs.run_load(job, partition, Slot(0), callbacks);
+                    jobs.run_save(job, partition, |writer| sender.send(writer).unwrap());
+                    jobs.run_load(job, partition, |reader| reader.read(&mut [0]).map(drop));
                 });
             }
         });
@@ -235,61 +215,4 @@ fn a_load_succeeds_only_if_the_host_has_read_every_byte() {
     };
     assert_eq!(load(Job(2), b"a"), [Progress(Job(2), 1), Returned(Job(2))]);
     assert!(matches!(load(Job(4), b"ab")[..], [Progress(..), Failed(Job(4), _), Returned(Job(4))]));
-}
-
-struct Pauses(mpsc::Sender<&'static str>);
-
-impl PauseCallbacks for Pauses {
-    fn pause(&self) {
-        self.0.send("pause").unwrap();
-    }
-
-    fn resume(&self) {
-        self.0.send("resume").unwrap();
-    }
-}
-
-/// Runs an election thread until it has answered a final pause, and then stops it.
-fn announce(prepare: impl FnOnce(&Election)) -> (Vec<&'static str>, Vec<SnapshotEvent>) {
-    let ((call, calls), (report, events)) = (mpsc::channel(), mpsc::channel());
-    let slot = Arc::new(StepDownSlot::default());
-    slot.register_pause(Some(Arc::new(Pauses(call))));
-    let codes = ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) };
-    let election = Election::new(codes, Arc::default(), slot.clone());
-    prepare(&election);
-    election.push(Announcement::Pause(Job(1)));
-    let report = |event| {
-        if event != SteppedDown {
-            slot.register_pause(None);
-            election.stop();
-        }
-        report.send(event).unwrap();
-    };
-    election.run(|| (), report);
-    (calls.try_iter().collect(), events.try_iter().collect())
-}
-
-#[test]
-fn a_shutdown_resumes_a_paused_host_even_if_its_callbacks_were_removed() {
-    assert_eq!(announce(|_| ()), (vec!["pause", "resume"], vec![Paused(Job(1))]));
-}
-
-#[test]
-fn every_step_down_is_reported_although_announcements_are_coalesced() {
-    let (_, events) = announce(|election| {
-        for _ in 0..200 {
-            election.push(Announcement::Gained { first: false });
-            election.push(Announcement::Lost(1));
-        }
-    });
-    assert_eq!(events.iter().filter(|&event| *event == SteppedDown).count(), 200);
-}
-
-#[test]
-fn a_muted_host_steps_down_but_never_counts_as_paused() {
-    let (calls, events) = announce(|election| {
-        election.push(Announcement::Lost(1));
-        election.mute();
-    });
-    assert!(calls.is_empty() && matches!(events[..], [SteppedDown, Failed(Job(1), _)]));
 }

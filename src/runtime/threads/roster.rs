@@ -1,7 +1,6 @@
 //! The threads of a replica: named, caught when they panic, and joined with a deadline.
 
 use std::io;
-use std::panic::{catch_unwind, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, TryLockError};
 use std::thread::{Builder, JoinHandle};
@@ -11,8 +10,9 @@ use crate::types::names::Scope;
 use crate::sys::joining::{is_this, join_before, rest};
 use crate::sys::{affinity, cancel, limits};
 
-use crate::runtime::host::callbacks::{locked, mark_own_thread};
-use super::failure::{panic_text, Failure};
+use crate::runtime::threads::context::mark_own_thread;
+use crate::runtime::threads::sync::locked;
+use super::failure::Failure;
 
 /// What a thread of a C++ program has on the usual Linux, and what code that was written for one may count on.
 const HOST_STACK_BYTES: usize = 8 << 20;
@@ -75,7 +75,7 @@ impl Roster {
         if self.left.fetch_sub(1, Ordering::Relaxed) == 0 {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        let (failure, own_name) = (self.failure.clone(), name.clone());
+        let failure = self.failure.clone();
         let is_over = Arc::new(AtomicBool::new(false));
         let over = is_over.clone();
         let scope = Scope::current();
@@ -84,9 +84,7 @@ impl Roster {
             mark_own_thread();
             cancel::hold_off_for_good();
             affinity::inherit_from_process();
-            if let Err(panic) = catch_unwind(AssertUnwindSafe(body)) {
-                failure.report(format!("thread {own_name} panicked: {}", panic_text(&*panic)));
-            }
+            failure.catch_panic(body);
             over.store(true, Ordering::Release);
         });
         match thread {

@@ -138,7 +138,8 @@ struct Server {
 impl Server {
     fn run(mut self) {
         let mut events = Events::with_capacity(CLIENTS_MAX);
-        loop {
+        // The event for `STOP` is lost if the waker is closed first, as after `leave`.
+        while !self.stopping.load(Ordering::Acquire) {
             match self.poll.poll(&mut events, Some(self.patience())) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => {

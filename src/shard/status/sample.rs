@@ -3,7 +3,7 @@
 use crate::config::Topology;
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::{PeerView, Status};
-use crate::runtime::{NoAnswer, Port, Runtime};
+use crate::runtime::{LoopReport, NoAnswer, Port, Runtime};
 use crate::shard::report::{DiskLeft, Partition};
 use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
@@ -50,9 +50,8 @@ pub(crate) struct DiskSample {
 impl<'a> Sample<'a> {
     pub fn take(runtime: &Runtime, topology: &'a Topology) -> Self {
         let group = |(id, status)| GroupSample { id, status, unwritten: runtime.unwritten(id) };
-        let answer = runtime.status().and_then(|it| Ok((it, runtime.peers()?, runtime.traffic()?)));
-        let (groups, peers, traffic) = match answer {
-            Ok((groups, peers, traffic)) => {
+        let (groups, peers, traffic) = match runtime.report() {
+            Ok(LoopReport { groups, peers, traffic }) => {
                 (Ok(groups.into_iter().map(group).collect()), peers, Some(traffic))
             }
             Err(no_answer) => (Err(no_answer), Vec::new(), None),

@@ -1,0 +1,199 @@
+//! Translates the runtime's calls into the registered callbacks.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::partition::{CallbackApplier, HostDatabase, PartitionCallbacks};
+use super::slots::{ElectionSlot, Outcome, OutcomeSlot};
+use super::step_down::StepDownSlot;
+use crate::config::settings::ElectionCodes;
+use crate::helper::directory;
+use crate::ids::{PartitionId, Slot};
+use crate::replica::output::Leadership;
+use crate::runtime::{
+    Applier, Loss, ProfileContext, Resume, RuntimeHost, StateReader, StateWriter,
+};
+use crate::types::snapshot::{HostProfile, OnStepDown};
+
+/// The slots in which a host registers its callbacks, before or while the replica runs.
+#[derive(Clone)]
+pub struct Callbacks {
+    /// A partition that is missing here is never delivered.
+    pub partitions: BTreeMap<PartitionId, Arc<PartitionCallbacks>>,
+    /// The election callback.
+    pub election: Arc<ElectionSlot>,
+    /// Its arguments.
+    pub election_codes: ElectionCodes,
+    /// The outcome callback.
+    pub outcome: Arc<OutcomeSlot>,
+    /// The step-down declaration and the pause callbacks.
+    pub step_down: Arc<StepDownSlot>,
+}
+
+impl Default for Callbacks {
+    fn default() -> Self {
+        let (partitions, election, outcome, step_down) = Default::default();
+        let election_codes = ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) };
+        Self { partitions, election, election_codes, outcome, step_down }
+    }
+}
+
+impl From<&Callbacks> for Arc<dyn RuntimeHost> {
+    fn from(callbacks: &Callbacks) -> Self {
+        Arc::new(callbacks.clone())
+    }
+}
+
+impl Callbacks {
+    fn database(&self, partition: PartitionId) -> Option<Arc<dyn HostDatabase>> {
+        self.partitions.get(&partition)?.database()
+    }
+
+    fn code(&self, change: Leadership) -> Option<i32> {
+        match change {
+            Leadership::Gained { first: true } => self.election_codes.first,
+            Leadership::Gained { first: false } => self.election_codes.gained,
+            Leadership::Lost => self.election_codes.lost,
+        }
+    }
+}
+
+impl RuntimeHost for Callbacks {
+    fn profile_version(&self) -> u64 {
+        self.partitions.values().map(|it| it.database_version()).sum::<u64>()
+            + self.step_down.version()
+    }
+
+    fn profile(&self, context: &ProfileContext) -> HostProfile {
+        let (mut partitions, mut saves_as_leader) = (Vec::new(), true);
+        for &partition in &context.partitions {
+            if let Some(database) = self.database(partition) {
+                partitions.push(partition);
+                saves_as_leader &= database.saves_as_leader();
+            }
+        }
+        let mut on_step_down = if saves_as_leader && !partitions.is_empty() {
+            OnStepDown::SavesAsLeader
+        } else {
+            self.step_down.declaration().unwrap_or(context.on_step_down)
+        };
+        let mut can_pause = self.step_down.can_pause();
+        let has_declared = can_pause || on_step_down != OnStepDown::Unknown;
+        // A host that is not told of a step-down cannot have stopped its workers for a reload.
+        let reloads = matches!(
+            (on_step_down, can_pause),
+            (OnStepDown::Reload, _) | (OnStepDown::Unknown, true)
+        );
+        if reloads && self.election_codes.lost.is_none() && context.has_other_voters {
+            (on_step_down, can_pause) = (OnStepDown::Unknown, false);
+            self.step_down.warn_that_it_is_ignored();
+        }
+        HostProfile {
+            partitions,
+            on_step_down,
+            can_pause,
+            has_declared,
+            applies_after_commit: self.step_down.applies_after_commit(),
+            // Mako submits a fixed time after its start, and never checks the result.
+            follows_at_once: false,
+        }
+    }
+
+    fn persisted(&self, partition: PartitionId) -> Slot {
+        self.partitions.get(&partition).map_or(Slot(0), |it| it.persisted())
+    }
+
+    fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier> {
+        let registered = self.partitions.get(&partition).cloned().unwrap_or_default();
+        Box::new(CallbackApplier::new(partition, registered, self.outcome.clone()))
+    }
+
+    /// The outcome callback has one value for both kinds of loss.
+    fn lost(&self, partition: PartitionId, tickets: Range<u64>, _: Loss) {
+        self.outcome.call(partition, tickets, Outcome::Lost);
+    }
+
+    fn save(&self, partition: PartitionId, slot: Slot, writer: StateWriter) {
+        match self.database(partition) {
+            Some(database) => database.save(partition, slot, writer),
+            None => _ = writer.finish(Some(format!("partition {partition} has no save callback"))),
+        }
+    }
+
+    fn load(
+        &self,
+        partition: PartitionId,
+        slot: Slot,
+        reader: &mut StateReader,
+    ) -> Result<(), String> {
+        match self.database(partition) {
+            Some(database) => database.load(partition, slot, reader),
+            None => Err(format!("partition {partition} has no load callback")),
+        }
+    }
+
+    fn log_leadership(&self, change: Leadership, event: &str) {
+        if change != Leadership::Lost {
+            warn_of_unreplayed_logs();
+        }
+        let effect =
+            self.code(change).map_or("is not called".into(), |code| format!("gets {code}"));
+        log::info!("{event}; the election callback {effect} (raft.election_codes)");
+    }
+
+    fn leadership_changed(&self, change: Leadership) {
+        if let Some(code) = self.code(change) {
+            self.election.call(code);
+        }
+    }
+
+    fn pause(&self) -> Option<Resume> {
+        let callbacks = self.step_down.pause_callbacks()?;
+        callbacks.pause();
+        Some(Box::new(move || callbacks.resume()))
+    }
+}
+
+/// In Mako, only the follower callback works off these logs.
+fn warn_of_unreplayed_logs() {
+    for partition in directory::served_ports() {
+        let (id, logs) = (partition.id(), partition.counters().unreplayed);
+        if logs > 0 {
+            log::warn!(
+                "partition {id}: leadership is announced while {logs} logs are not replayed"
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn a_null_code_is_silent_and_the_first_leadership_has_its_own() {
+        let election_codes = ElectionCodes { first: None, gained: Some(7), lost: None };
+        let (host, (sender, codes)) =
+            (Callbacks { election_codes, ..Callbacks::default() }, mpsc::channel());
+        host.election.register(Some(Box::new(move |code| sender.send(code).unwrap())));
+        host.leadership_changed(Leadership::Gained { first: true });
+        host.leadership_changed(Leadership::Lost);
+        host.leadership_changed(Leadership::Gained { first: false });
+        assert_eq!(codes.try_iter().collect::<Vec<_>>(), [7]);
+    }
+
+    #[test]
+    fn the_outcome_callback_reports_an_unknown_outcome_as_lost() {
+        let (host, (sender, calls)) = (Callbacks::default(), mpsc::channel());
+        host.outcome.register(Some(Box::new(move |partition, first, count, outcome| {
+            sender.send((partition, first, count, outcome)).unwrap();
+        })));
+        for loss in [Loss::Certain, Loss::Unknown] {
+            host.lost(PartitionId(1), 4..7, loss);
+            assert_eq!(calls.try_recv(), Ok((1, 4, 3, Outcome::Lost)));
+        }
+    }
+}

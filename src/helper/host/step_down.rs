@@ -1,0 +1,78 @@
+//! What the host has registered for the end of its leadership: a declaration and a pause callback.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use crate::runtime::threads::sync::locked;
+use crate::types::snapshot::OnStepDown;
+
+/// Stops and restarts the host's workers. Both methods run on the election thread, in order with
+/// the election callback.
+pub trait PauseCallbacks: Send + Sync {
+    /// Returns once the workers have stopped and have submitted everything that they executed.
+    fn pause(&self);
+    /// Follows each `pause` once. The workers continue only if this process still leads.
+    fn resume(&self);
+}
+
+/// Holds the declaration and the pause callbacks.
+#[derive(Default)]
+pub struct StepDownSlot {
+    declaration: Mutex<Option<OnStepDown>>,
+    pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
+    version: AtomicU64,
+    applies_after_commit: bool,
+    has_warned: AtomicBool,
+}
+
+impl StepDownSlot {
+    /// For a host that changes its database only when a committed log is delivered.
+    pub fn after_commit() -> Self {
+        let declaration = Mutex::new(Some(OnStepDown::SavesAsLeader));
+        Self { declaration, applies_after_commit: true, ..Self::default() }
+    }
+
+    /// Overrides `raft.on_step_down`.
+    pub fn declare(&self, declaration: OnStepDown) {
+        *locked(&self.declaration) = Some(declaration);
+        self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Replaces or removes the callbacks. A pause in progress is resumed by those that began it.
+    pub fn register_pause(&self, callbacks: Option<Arc<dyn PauseCallbacks>>) {
+        let replaced = std::mem::replace(&mut *locked(&self.pause), callbacks);
+        self.version.fetch_add(1, Ordering::Release);
+        // The host's destructor runs here, outside the lock.
+        drop(replaced);
+    }
+
+    pub(super) fn declaration(&self) -> Option<OnStepDown> {
+        *locked(&self.declaration)
+    }
+
+    pub(super) fn pause_callbacks(&self) -> Option<Arc<dyn PauseCallbacks>> {
+        locked(&self.pause).clone()
+    }
+
+    pub(super) fn can_pause(&self) -> bool {
+        locked(&self.pause).is_some()
+    }
+
+    pub(super) fn applies_after_commit(&self) -> bool {
+        self.applies_after_commit
+    }
+
+    pub(super) fn warn_that_it_is_ignored(&self) {
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            log::warn!(
+                "ignoring on_step_down: reload and any pause callback, because the host is not \
+                 told when it steps down; set `lost` in raft.election_codes"
+            );
+        }
+    }
+
+    /// Grows with every change.
+    pub(super) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,25 @@
+//! The one thread that uses the sockets and the replica.
+//!
+//! - `turn.rs`: [`EventLoop`], and the order of its turn. Read this first
+//! - `poller.rs`: how it waits between two turns
+//! - `network.rs`: messages to and from the transport
+//! - `groups.rs`: the only type that knows that a learner can follow several Raft groups
+//! - `group.rs`, `reads.rs`: one replica, its inputs and outputs, and its read barriers
+//! - `partitions.rs`, `disk.rs`: that replica's exchange with the apply threads and the log writer
+//! - `watch.rs`, `connection_lines.rs`: log messages about stalls and connections
+
+mod connection_lines;
+mod disk;
+mod group;
+mod groups;
+mod network;
+mod partitions;
+mod poller;
+mod reads;
+mod turn;
+pub(super) mod watch;
+
+pub use group::{Group, GroupParts};
+pub use poller::{Poller, FIRST_TRANSPORT_TOKEN};
+pub use reads::{PendingRead, ReadEnd};
+pub use turn::{EventLoop, LoopHandle};

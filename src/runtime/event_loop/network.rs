@@ -1,0 +1,101 @@
+//! The transport, with the encoding of messages and the log messages about peers.
+
+use std::time::Duration;
+
+use raft::eraftpb::Entry;
+
+use super::connection_lines::ConnectionLines;
+use crate::ids::{GroupId, ProcessId};
+use crate::replica::message::PeerMessage;
+use crate::replica::{wire, Replica};
+use crate::runtime::threads::throttle::Throttle;
+use crate::transport::{NoticeLevel, SendOutcome, Transport, TransportEvent};
+
+pub struct Network {
+    transport: Transport,
+    encoder: wire::Encoder,
+    bad_frames: Throttle,
+    connection_lines: ConnectionLines,
+}
+
+impl Network {
+    pub fn new(transport: Transport) -> Self {
+        Self {
+            transport,
+            encoder: wire::Encoder::default(),
+            bad_frames: Throttle::every(Duration::from_secs(1)),
+            connection_lines: ConnectionLines::default(),
+        }
+    }
+
+    pub fn transport(&self) -> &Transport {
+        &self.transport
+    }
+
+    pub fn transport_mut(&mut self) -> &mut Transport {
+        &mut self.transport
+    }
+
+    pub fn handle(&mut self, events: &mio::Events) {
+        for event in events {
+            if self.transport.owns(event.token()) {
+                self.transport.handle(event);
+            }
+        }
+    }
+
+    /// Queues the messages, and tells `replica` about those that were dropped.
+    pub fn send(
+        &mut self,
+        group: GroupId,
+        replica: &mut Replica,
+        messages: &mut Vec<(ProcessId, PeerMessage)>,
+    ) {
+        for (to, message) in messages.drain(..) {
+            let checksum_of = |entry: &Entry| replica.checksum_of(entry);
+            let frame = self.encoder.encode(group, &message, &checksum_of);
+            if self.transport.send(to, frame) == SendOutcome::Dropped {
+                replica.not_sent(to, &message);
+            }
+        }
+        self.encoder.clear();
+    }
+
+    /// Disconnects a peer that has sent nonsense, because its other messages cannot be trusted.
+    pub fn reject(&mut self, from: ProcessId, what: &str) {
+        if let Some(held_back) = self.bad_frames.pass() {
+            log::warn!(
+                "{from} sent what can't be understood: {what} ({held_back} more like it before)"
+            );
+        }
+        self.transport.disconnect(from, format!("it sent what can't be understood: {what}"));
+    }
+
+    pub fn log_bad_introduction(&mut self, from: ProcessId, what: &str) {
+        if self.bad_frames.pass().is_some() {
+            log::warn!("cannot read the introduction of {from}: {what}");
+        }
+    }
+
+    pub fn log_event(&mut self, event: &TransportEvent) {
+        let (peer, change) = match event {
+            TransportEvent::Up { peer, run, .. } => {
+                (peer, format!("is connected (incarnation {run})"))
+            }
+            TransportEvent::Down { peer, reason } => (peer, format!("is disconnected: {reason}")),
+            TransportEvent::Notice(NoticeLevel::Info, text) => return log::info!("{text}"),
+            TransportEvent::Notice(NoticeLevel::Warning, text) => return log::warn!("{text}"),
+            _ => return,
+        };
+        if let Some(line) = self.connection_lines.changed(*peer, change) {
+            log::info!("{line}");
+        }
+    }
+
+    /// Logs the changes of connections that the rate limit has delayed.
+    pub fn log_delayed(&mut self) {
+        for line in self.connection_lines.look() {
+            log::info!("{line}");
+        }
+    }
+}

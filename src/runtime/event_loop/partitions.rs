@@ -1,0 +1,155 @@
+//! The event loop's end of one replica's partitions.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use crate::ids::{PartitionId, Slot};
+use crate::replica::output::{Gate, WorkItem};
+use crate::replica::Replica;
+use crate::runtime::host::RuntimeHost;
+use crate::runtime::partition::{Partition, WakeChain};
+
+struct Entry {
+    partition: Arc<Partition>,
+    /// The last delivered slot that the replica knows about.
+    delivered: Slot,
+    /// The same for the host's own files.
+    persisted: Slot,
+    /// The items of this turn.
+    staged: Vec<WorkItem>,
+}
+
+pub struct Partitions {
+    /// In ascending order.
+    entries: Vec<Entry>,
+    gate: Gate,
+    chain: Arc<WakeChain>,
+    to_wake: Vec<Arc<Partition>>,
+    cores: NonZeroUsize,
+}
+
+impl Partitions {
+    pub fn new(partitions: Vec<Arc<Partition>>, chain: Arc<WakeChain>) -> Self {
+        let entry = |partition| Entry {
+            partition,
+            delivered: Slot(0),
+            persisted: Slot(0),
+            staged: Vec::new(),
+        };
+        Self {
+            entries: partitions.into_iter().map(entry).collect(),
+            gate: Gate::Closed { leader: None },
+            chain,
+            to_wake: Vec::new(),
+            cores: std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
+        }
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Partition> {
+        self.entries.iter().map(|entry| &*entry.partition)
+    }
+
+    fn entry(&mut self, id: PartitionId) -> &mut Entry {
+        let index = self.entries.binary_search_by_key(&id, |entry| entry.partition.id());
+        &mut self.entries[index.unwrap_or_else(|_| panic!("an output for unknown partition {id}"))]
+    }
+
+    pub fn set_gate(&mut self, gate: Gate, replica: &mut Replica) {
+        self.gate = gate;
+        for partition in self.iter() {
+            partition.intake().set_gate(gate);
+        }
+        if matches!(gate, Gate::Closed { .. }) {
+            self.surrender_logs(replica);
+        }
+    }
+
+    /// This process leads, and that has been announced.
+    pub fn is_leading(&self) -> bool {
+        matches!(self.gate, Gate::Open | Gate::Hold)
+    }
+
+    pub fn has_queued_logs(&self) -> bool {
+        self.iter().any(|it| it.intake().is_filled())
+    }
+
+    pub fn has_wanted_logs(&self, replica: &Replica) -> bool {
+        self.iter().any(|it| it.intake().is_filled() && replica.wants(it.id()))
+    }
+
+    /// Gives the replica as many queued logs as it wants.
+    pub fn submit_logs(&self, replica: &mut Replica) {
+        for partition in self.iter() {
+            while partition.intake().is_filled() && replica.wants(partition.id()) {
+                let Some(chunk) = partition.intake().take() else { break };
+                replica.submit(chunk);
+            }
+        }
+        if self.gate == Gate::Hold && !self.has_queued_logs() {
+            replica.intakes_drained();
+        }
+    }
+
+    /// Gives the replica all queued logs, which it reports as lost.
+    pub fn surrender_logs(&self, replica: &mut Replica) {
+        for partition in self.iter() {
+            while let Some(chunk) = partition.intake().take() {
+                replica.surrender(chunk);
+            }
+        }
+    }
+
+    pub fn release(&mut self, partition: PartitionId, bytes: usize) {
+        self.entry(partition).partition.intake().release(bytes);
+    }
+
+    pub fn stage(&mut self, item: WorkItem) {
+        self.entry(item.partition()).staged.push(item);
+    }
+
+    /// Passes the staged items to the apply threads.
+    pub fn deliver(&mut self) {
+        for Entry { partition, staged, .. } in &mut self.entries {
+            if !staged.is_empty() && partition.apply_queue().push(staged) {
+                self.to_wake.push(partition.clone());
+            }
+        }
+        self.chain.wake(&mut self.to_wake, self.cores);
+    }
+
+    pub fn has_progress(&self) -> bool {
+        self.entries.iter().any(|entry| entry.partition.delivered() > entry.delivered)
+    }
+
+    pub fn report_progress(&mut self, replica: &mut Replica) {
+        for Entry { partition, delivered, .. } in &mut self.entries {
+            let now = partition.delivered();
+            if now > *delivered {
+                *delivered = now;
+                replica.delivered(partition.id(), now);
+            }
+        }
+    }
+
+    /// Tells the replica how far the host's own files reach. Returns whether that has changed.
+    pub fn report_persisted(&mut self, host: &dyn RuntimeHost, replica: &mut Replica) -> bool {
+        let mut has_changed = false;
+        for Entry { partition, persisted, .. } in &mut self.entries {
+            let now = host.persisted(partition.id());
+            if std::mem::replace(persisted, now) != now {
+                replica.set_persisted(partition.id(), now);
+                has_changed = true;
+            }
+        }
+        has_changed
+    }
+
+    /// The host has loaded a snapshot with these last slots. Other partitions have no log in it.
+    pub fn continue_after(&mut self, slots: &[(PartitionId, Slot)]) {
+        for Entry { partition, delivered, .. } in &mut self.entries {
+            let slot = slots.iter().find(|(id, _)| *id == partition.id());
+            *delivered = slot.map_or(Slot(0), |&(_, slot)| slot);
+            partition.apply_queue().continue_after(*delivered);
+        }
+    }
+}

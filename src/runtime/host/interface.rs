@@ -1,0 +1,125 @@
+//! Everything that the runtime asks of a host or tells it.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::log::HostLog;
+use crate::ids::{PartitionId, Slot};
+use crate::replica::output::Leadership;
+use crate::runtime::report::ReplicaState;
+use crate::runtime::snapshot::{StateReader, StateWriter};
+use crate::types::snapshot::{HostProfile, OnStepDown};
+
+/// The host as the runtime sees it. `shard/adapter.rs` implements it for the public `Host` trait,
+/// and `helper/host/` for Mako's global functions.
+///
+/// No lock of the runtime is held during a call, and a panic stops the replica. Only the threads
+/// keep the host, so it is released when they end.
+pub trait RuntimeHost: Send + Sync {
+    // Called on the event loop. These must not block or run the application's code.
+
+    /// Grows whenever [`Self::profile`] may have changed.
+    fn profile_version(&self) -> u64 {
+        0
+    }
+
+    /// What the host can do, and when it executes.
+    fn profile(&self, context: &ProfileContext) -> HostProfile;
+
+    /// The last slot in the host's own files, or 0.
+    fn persisted(&self, partition: PartitionId) -> Slot;
+
+    /// Called once before the threads start, and then after every change.
+    fn state_changed(&self, _state: ReplicaState) {}
+
+    /// The event loop has ended, and every log is refused from now on.
+    fn ended(&self, _failure: Option<String>) {}
+
+    // Called on the partition's apply thread.
+
+    /// Called once, when the thread starts.
+    fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier>;
+
+    /// The logs with these tickets will never be delivered here.
+    fn lost(&self, partition: PartitionId, tickets: Range<u64>, loss: Loss);
+
+    /// Saves the partition as it is after `slot`. No log of any partition is delivered meanwhile.
+    fn save(&self, partition: PartitionId, slot: Slot, writer: StateWriter);
+
+    /// Replaces the partition with its state after `slot`.
+    ///
+    /// # Errors
+    /// The reason why the snapshot was not loaded.
+    fn load(
+        &self,
+        partition: PartitionId,
+        slot: Slot,
+        reader: &mut StateReader,
+    ) -> Result<(), String>;
+
+    // Called in order on the notifier thread.
+
+    /// Logs a change before it is announced. A shutdown does not wait for a slow logger here.
+    fn log_leadership(&self, _change: Leadership, event: &str) {
+        log::info!("{event}");
+    }
+
+    /// This replica has become the leader, or no longer is.
+    fn leadership_changed(&self, change: Leadership);
+
+    /// Stops the host's workers. Returns `None` if the host cannot pause any more.
+    fn pause(&self) -> Option<Resume>;
+
+    /// The replica has stopped itself. This is the thread's last call.
+    fn failed(&self, _reason: &str) {}
+}
+
+/// The host's state for one apply thread. It is created, used and dropped on that thread.
+pub trait Applier {
+    /// Whether `slot` can be applied now. If not, the thread parks, and asks again when the host
+    /// unparks it or after some seconds.
+    fn is_ready(&mut self, _slot: Slot) -> bool {
+        true
+    }
+
+    /// Applies the next log.
+    ///
+    /// # Errors
+    /// The reason why the replica must stop.
+    fn apply(&mut self, log: CommittedLog<'_>) -> Result<(), String>;
+
+    /// The log that was just applied had been accepted here with `ticket`. The counters include it.
+    fn delivered(&mut self, ticket: u64);
+}
+
+/// One log for an [`Applier`].
+pub struct CommittedLog<'a> {
+    /// Its number in its partition.
+    pub slot: Slot,
+    /// This incarnation accepted it.
+    pub is_own: bool,
+    /// Its bytes.
+    pub log: HostLog<'a>,
+}
+
+/// What is known about an accepted log that will not be delivered here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// It is not committed and never will be.
+    Certain,
+    /// Other replicas may deliver it.
+    Unknown,
+}
+
+/// Ends a pause.
+pub type Resume = Box<dyn FnOnce()>;
+
+/// What a host's profile may depend on.
+pub struct ProfileContext {
+    /// The partitions of the group, in ascending order.
+    pub partitions: Vec<PartitionId>,
+    /// The setting `raft.on_step_down`.
+    pub on_step_down: OnStepDown,
+    /// Without other voters, this process never loses leadership.
+    pub has_other_voters: bool,
+}

@@ -1,0 +1,127 @@
+//! The memory in which the host gets a log.
+//!
+//! A host that only reads gets the bytes of the Raft entry. A host that writes, as Mako's replay
+//! does, gets a copy, because the entry may still be sent to a peer or written to disk.
+
+use std::fmt;
+
+use bytes::Bytes;
+
+/// A larger buffer is freed after its log.
+const KEPT_BYTES: usize = 4 << 20;
+
+/// An apply thread's memory for the logs that have to be copied.
+#[derive(Default)]
+pub struct HostBuffer(Vec<u8>);
+
+impl HostBuffer {
+    /// A log that is copied here only if the host asks to write to it.
+    pub fn lend<'a>(&'a mut self, with_nul: &'a [u8]) -> HostLog<'a> {
+        HostLog(Memory::Shared { with_nul, spare: &mut self.0 })
+    }
+
+    /// Joins the fragments of a log of `length` bytes.
+    pub fn join(&mut self, fragments: &[Bytes], length: usize) -> HostLog<'_> {
+        self.0.clear();
+        self.0.reserve_exact(length + 1);
+        for fragment in fragments {
+            self.0.extend_from_slice(fragment);
+        }
+        assert_eq!(self.0.len(), length, "a log is delivered whole");
+        self.0.push(0);
+        HostLog::new(&mut self.0)
+    }
+
+    /// Frees the memory that only a rare, long log needs.
+    pub fn trim(&mut self) {
+        if self.0.capacity() > KEPT_BYTES + 1 {
+            self.0 = Vec::new();
+        }
+    }
+}
+
+/// One log, as a callback gets it. Reading it is free, and the first write copies it.
+pub struct HostLog<'a>(Memory<'a>);
+
+enum Memory<'a> {
+    Shared { with_nul: &'a [u8], spare: &'a mut Vec<u8> },
+    Private(&'a mut [u8]),
+}
+
+impl<'a> HostLog<'a> {
+    /// `with_nul` must end in a NUL that is not part of the log.
+    pub fn new(with_nul: &'a mut [u8]) -> Self {
+        assert_eq!(with_nul.last(), Some(&0), "a delivered log is NUL-terminated");
+        Self(Memory::Private(with_nul))
+    }
+
+    /// The log itself.
+    pub fn bytes(&self) -> &[u8] {
+        let with_nul = self.with_nul();
+        &with_nul[..with_nul.len() - 1]
+    }
+
+    /// The log and its terminating NUL.
+    pub fn with_nul(&self) -> &[u8] {
+        match &self.0 {
+            Memory::Shared { with_nul, .. } => with_nul,
+            Memory::Private(with_nul) => with_nul,
+        }
+    }
+
+    /// The same in memory that nothing else reads, so that the host may write to it.
+    pub fn with_nul_mut(&mut self) -> &mut [u8] {
+        self.0 = match std::mem::replace(&mut self.0, Memory::Private(&mut [])) {
+            Memory::Shared { with_nul, spare } => {
+                spare.clear();
+                spare.reserve_exact(with_nul.len());
+                spare.extend_from_slice(with_nul);
+                Memory::Private(spare)
+            }
+            private => private,
+        };
+        let Memory::Private(with_nul) = &mut self.0 else { unreachable!("it was just copied") };
+        with_nul
+    }
+}
+
+impl fmt::Debug for HostLog<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HostLog").field("with_nul", &self.with_nul()).finish()
+    }
+}
+
+impl PartialEq for HostLog<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.with_nul() == other.with_nul()
+    }
+}
+
+impl Eq for HostLog<'_> {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_is_copied_only_for_its_first_write() {
+        let (mut buffer, entry) = (HostBuffer::default(), b"abc\0");
+        let mut log = buffer.lend(entry);
+        assert_eq!(log.bytes().as_ptr(), entry.as_ptr());
+        log.with_nul_mut()[0] = b'x';
+        log.with_nul_mut()[1] = b'y';
+        assert_eq!(log.with_nul(), b"xyc\0");
+        assert_eq!(buffer.lend(b"\0").with_nul_mut(), b"\0");
+        assert_eq!(buffer.join(&["ab", "", "c"].map(Bytes::from), 3).with_nul(), b"abc\0");
+    }
+
+    #[test]
+    fn only_a_log_of_a_usual_length_leaves_its_memory_with_the_thread() {
+        let mut buffer = HostBuffer::default();
+        for (length, is_kept) in [(KEPT_BYTES, true), (KEPT_BYTES + 1, false)] {
+            buffer.join(&[vec![1; length].into()], length);
+            buffer.trim();
+            assert_eq!(buffer.0.capacity() > 0, is_kept, "{length}");
+        }
+    }
+}

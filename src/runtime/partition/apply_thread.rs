@@ -1,0 +1,186 @@
+//! The thread that gives one partition's logs to the host, in slot order.
+
+use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::sync::Arc;
+
+use super::handle::Partition;
+use super::wake_chain::WakeChain;
+use crate::ids::Slot;
+use crate::replica::output::{Delivery, DeliveryBody, WorkItem};
+use crate::runtime::host::{Applier, CommittedLog, HostBuffer, Loss, RuntimeHost};
+use crate::runtime::threads::failure::panic_text;
+use crate::types::snapshot::Job;
+
+/// The event loop is woken after this many delivered bytes, even if it has not asked for progress.
+/// Flow control depends on them, and waiting for the next tick would cost bandwidth.
+const PROGRESS_BYTES: usize = 1 << 20;
+
+pub struct ApplyThread {
+    partition: Arc<Partition>,
+    host: Arc<dyn RuntimeHost>,
+    chain: Arc<WakeChain>,
+    buffer: HostBuffer,
+    unreported_bytes: usize,
+}
+
+impl ApplyThread {
+    pub fn new(
+        partition: Arc<Partition>,
+        host: Arc<dyn RuntimeHost>,
+        chain: Arc<WakeChain>,
+    ) -> Self {
+        Self { partition, host, chain, buffer: HostBuffer::default(), unreported_bytes: 0 }
+    }
+
+    /// The thread's body.
+    pub fn run(mut self) {
+        let name = format!("the apply worker of partition {}", self.partition.id());
+        let reason = match catch_unwind(AssertUnwindSafe(|| self.work())) {
+            Ok(result) => result.err().map(|reason| format!("{name}: {reason}")),
+            Err(panic) => {
+                let slot = self.partition.calling().map(|slot| format!("slot {slot}"));
+                let place = slot.as_deref().unwrap_or("between two callbacks");
+                Some(format!("{name} panicked at {place}: {}", panic_text(&*panic)))
+            }
+        };
+        if let Some(reason) = reason {
+            self.partition.group_state().failure().report(reason);
+        }
+        // Nothing is delivered after a failure. The queue is stopped once the intake is closed.
+        while self.wait_for_batch(&mut Vec::new()) {}
+        self.lose_outstanding();
+    }
+
+    fn wait_for_batch(&self, batch: &mut Vec<WorkItem>) -> bool {
+        let continues = self.partition.apply_queue().wait_for_batch(batch);
+        self.chain.pass_on();
+        continues
+    }
+
+    fn work(&mut self) -> Result<(), String> {
+        let mut applier = self.host.clone().applier(self.partition.id());
+        let mut batch = Vec::new();
+        while self.wait_for_batch(&mut batch) {
+            for item in batch.drain(..) {
+                if self.partition.apply_queue().is_stopping() {
+                    return Ok(());
+                }
+                self.process(item, &mut *applier)?;
+                self.partition.apply_queue().finish_item();
+            }
+            self.partition.group_state().wakeup().notify_progress();
+        }
+        Ok(())
+    }
+
+    fn process(&mut self, item: WorkItem, applier: &mut dyn Applier) -> Result<(), String> {
+        let (jobs, host) = (self.partition.group_state().jobs(), &self.host);
+        match item {
+            WorkItem::Deliver(delivery) => self.deliver(&delivery, applier)?,
+            WorkItem::Lost { logs, .. } => self.lose(logs.into(), Loss::Certain),
+            WorkItem::Unknown { logs, .. } => self.lose(logs.into(), Loss::Unknown),
+            WorkItem::Save { number, partition, slot } => {
+                jobs.run_save(Job(number), partition, |writer| host.save(partition, slot, writer));
+            }
+            WorkItem::Load { number, partition, slot } => {
+                // The host may report this slot as persisted while it loads.
+                self.partition.apply_queue().raise_highest(slot);
+                jobs.run_load(Job(number), partition, |reader| host.load(partition, slot, reader));
+            }
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, delivery: &Delivery, applier: &mut dyn Applier) -> Result<(), String> {
+        let Delivery { first_slot, executed_here: is_own, .. } = *delivery;
+        let (partition, last) = (&*self.partition, self.partition.delivered());
+        // The replica asserts the same when it numbers the slots.
+        assert!(
+            last == Slot(0) || first_slot.0 == last.0 + 1,
+            "partition {}: slot {first_slot} follows {last}",
+            partition.id()
+        );
+        match &delivery.body {
+            DeliveryBody::Logs(logs) => {
+                for (log, slot) in logs.iter().zip((first_slot.0..).map(Slot)) {
+                    let log = log.map_err(|error| format!("slot {slot}: {error}"))?;
+                    let log = self.buffer.lend(log.with_nul());
+                    apply(partition, applier, CommittedLog { slot, is_own, log })?;
+                }
+            }
+            DeliveryBody::Joined { fragments, length } => {
+                let log = self.buffer.join(fragments, *length);
+                apply(partition, applier, CommittedLog { slot: first_slot, is_own, log })?;
+            }
+        }
+        self.buffer.trim();
+        self.report_progress(delivery.body.byte_len());
+        Ok(())
+    }
+
+    fn report_progress(&mut self, bytes: usize) {
+        let wakeup = self.partition.group_state().wakeup();
+        self.unreported_bytes += bytes;
+        if self.unreported_bytes >= PROGRESS_BYTES {
+            self.unreported_bytes = 0;
+            wakeup.notify();
+        } else {
+            wakeup.notify_progress();
+        }
+    }
+
+    /// Any of these logs may have been proposed, so their outcome is unknown.
+    fn lose_outstanding(&self) {
+        let (id, logs) = (self.partition.id(), self.partition.outstanding());
+        if logs > 0 {
+            log::warn!(
+                "partition {id}: {logs} accepted logs were not delivered and are lost to this \
+                 replica; other replicas may still deliver them"
+            );
+            self.lose(logs, Loss::Unknown);
+        }
+    }
+
+    /// Ends the oldest outstanding logs without a delivery.
+    fn lose(&self, logs: u64, loss: Loss) {
+        let first = self.partition.settled() + 1;
+        self.partition.ledger().add_lost(logs);
+        self.host.lost(self.partition.id(), first..first + logs, loss);
+    }
+}
+
+/// Gives one log to the host, unless it has the log already or the thread is stopping.
+fn apply(
+    partition: &Partition,
+    applier: &mut dyn Applier,
+    log: CommittedLog<'_>,
+) -> Result<(), String> {
+    let (queue, ledger) = (partition.apply_queue(), partition.ledger());
+    let (slot, is_own, bytes) = (log.slot, log.is_own, log.log.bytes().len());
+    if queue.host_has(slot) {
+        queue.set_delivered(slot, 0);
+        return Ok(());
+    }
+    let is_ready = applier.is_ready(slot) || queue.wait_for_host(|| applier.is_ready(slot));
+    if !is_ready || queue.is_stopping() {
+        return Ok(());
+    }
+    if is_own {
+        ledger.begin_delivery();
+    }
+    queue.set_calling(Some(slot));
+    let applied = applier.apply(log);
+    queue.set_calling(None);
+    applied.map_err(|reason| format!("slot {slot}: {reason}"))?;
+    queue.set_delivered(slot, bytes);
+    if is_own {
+        // At once, because the next log may take long or may wait for this outcome.
+        applier.delivered(ledger.add_delivered());
+    } else {
+        ledger.add_replayed();
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,32 @@
+//! The memory for the logs that a process submits.
+
+use std::sync::Arc;
+
+use crate::memory::{Prefaulter, Slabs};
+use crate::replica::payload::CHUNK_HEAD_BYTES_MAX;
+
+/// Large compared with a chunk, and small enough for every partition to have one.
+const SHORT_SLAB_BYTES: usize = 256 << 10;
+/// A slab for long logs holds this many fragments.
+const FRAGMENTS_PER_SLAB: usize = 16;
+
+/// What the intakes of a replica share.
+pub struct Buffers {
+    /// For chunks of short logs. Each partition fills slabs of its own.
+    pub short: Arc<Slabs>,
+    /// For chunks that hold one long log, or a fragment of it.
+    pub long: Arc<Slabs>,
+}
+
+impl Buffers {
+    /// For logs that are fragmented beyond `fragment_bytes`.
+    pub fn new(fragment_bytes: usize, prefaulter: &Arc<Prefaulter>) -> Self {
+        let piece_bytes_max = fragment_bytes + CHUNK_HEAD_BYTES_MAX;
+        // The last byte of a slab is never handed out.
+        let long_slab_bytes = piece_bytes_max * FRAGMENTS_PER_SLAB + 1;
+        Self {
+            short: Slabs::new(SHORT_SLAB_BYTES, 0, prefaulter),
+            long: Slabs::new(long_slab_bytes, piece_bytes_max, prefaulter),
+        }
+    }
+}

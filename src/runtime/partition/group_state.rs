@@ -1,0 +1,66 @@
+//! What the partitions of one Raft group share with each other and with the event loop.
+
+use std::sync::atomic::{AtomicU32, AtomicU8, Ordering};
+use std::sync::Arc;
+
+use crate::ids::{GroupId, ProcessId};
+use crate::runtime::snapshot::{ActiveJobs, Inbox};
+use crate::runtime::threads::failure::Failure;
+use crate::runtime::threads::wakeup::Wakeup;
+
+/// Only the event loop calls the setters.
+pub struct GroupState {
+    id: GroupId,
+    /// The leader's process id plus one, or 0.
+    leader: AtomicU32,
+    /// 0 if unknown, 1 if logs are missing, 2 if complete.
+    database: AtomicU8,
+    inbox: Arc<Inbox>,
+    jobs: Arc<ActiveJobs>,
+    wakeup: Arc<Wakeup>,
+    failure: Arc<Failure>,
+}
+
+impl GroupState {
+    pub fn new(id: GroupId, wakeup: Arc<Wakeup>, failure: Arc<Failure>) -> Self {
+        let (inbox, jobs) = (Arc::new(Inbox::new(wakeup.clone())), Arc::default());
+        Self { id, leader: 0.into(), database: 0.into(), inbox, jobs, wakeup, failure }
+    }
+
+    pub fn id(&self) -> GroupId {
+        self.id
+    }
+
+    pub fn set_leader(&self, leader: Option<ProcessId>) {
+        self.leader.store(leader.map_or(0, |process| u32::from(process.0) + 1), Ordering::Relaxed);
+    }
+
+    pub fn leader(&self) -> Option<ProcessId> {
+        let raw = self.leader.load(Ordering::Relaxed).checked_sub(1)?;
+        u16::try_from(raw).ok().map(ProcessId)
+    }
+
+    pub fn set_database(&self, is_complete: bool) {
+        self.database.store(1 + u8::from(is_complete), Ordering::Relaxed);
+    }
+
+    pub fn has_complete_database(&self) -> Option<bool> {
+        self.database.load(Ordering::Relaxed).checked_sub(1).map(|is_complete| is_complete == 1)
+    }
+
+    pub fn inbox(&self) -> &Arc<Inbox> {
+        &self.inbox
+    }
+
+    pub fn jobs(&self) -> &Arc<ActiveJobs> {
+        &self.jobs
+    }
+
+    pub fn wakeup(&self) -> &Arc<Wakeup> {
+        &self.wakeup
+    }
+
+    pub fn failure(&self) -> &Failure {
+        &self.failure
+    }
+}

@@ -1,0 +1,549 @@
+//! The bounded queue from the submitters of one partition to the event loop.
+//!
+//! A submission copies its log once. Short logs are copied under the lock into a shared chunk, and
+//! long ones outside it. The loop takes whatever has gathered, so batches grow with the load.
+//!
+//! This code runs in C++ `thread_local` destructors, so it must not use a Rust thread-local that has
+//! a destructor. The standard locks use none.
+
+mod chunks;
+mod waiters;
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
+
+use super::buffers::Buffers;
+use super::ledger::Ledger;
+use crate::ids::{PartitionId, ProcessId};
+use crate::replica::output::Gate;
+use crate::replica::payload::{self, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
+use crate::runtime::threads::context::in_callback;
+use crate::runtime::threads::sync::locked;
+use crate::runtime::threads::wakeup::Wakeup;
+use crate::types::snapshot::RefusalKind;
+use chunks::Chunks;
+use waiters::{Waiter, Waiters};
+
+/// Longer logs get their own chunks. Copying this much costs as much as taking the lock again.
+const OWN_CHUNK_BYTES: usize = 16 << 10;
+/// A wait can be split into steps, between which a cancelled thread ends.
+pub const STEP: Duration = Duration::from_millis(100);
+
+/// Why a log was not accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// This process does not lead. The value is the leader, if it is known.
+    NotLeader(Option<ProcessId>),
+    /// A full queue or a leadership transfer outlasted the submitter's wait.
+    QueueFull {
+        /// How long it waited.
+        waited_ms: u64,
+        /// The size of the queue at the end.
+        queued_bytes: usize,
+        /// The limit.
+        queue_bytes: usize,
+    },
+    /// The log exceeds `raft.max_log_bytes`.
+    TooLong {
+        /// The log's length.
+        length: usize,
+        /// The limit.
+        max_log_bytes: usize,
+    },
+    /// The replica is shutting down, or has stopped.
+    Stopped,
+}
+
+impl Refusal {
+    pub(super) fn kind(self) -> RefusalKind {
+        match self {
+            Self::NotLeader(_) => RefusalKind::NotLeader,
+            Self::QueueFull { .. } | Self::TooLong { .. } | Self::Stopped => RefusalKind::Error,
+        }
+    }
+}
+
+/// The settings with these names.
+#[derive(Clone, Copy, Debug)]
+pub struct IntakeLimits {
+    pub queue_bytes: usize,
+    pub submit_wait: Duration,
+    pub max_log_bytes: usize,
+    pub fragment_bytes: usize,
+}
+
+/// The state of one submission between its steps.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Attempt {
+    /// How often the gate had closed at the start. A submission does not outlive its leadership,
+    /// even if the gate has opened again.
+    closings: Option<u64>,
+    /// The end of all its waits, once it has had to wait.
+    deadline: Option<Instant>,
+    is_stepwise: bool,
+}
+
+impl Attempt {
+    /// A submission that waits for at most 100 ms in each call.
+    pub fn in_steps() -> Self {
+        Self { is_stepwise: true, ..Self::default() }
+    }
+}
+
+/// What a submission does if its log cannot enter yet.
+#[derive(Clone, Copy)]
+enum Wait<'a> {
+    Block,
+    /// It returns. A task that is waiting passes its place.
+    Return(Option<&'a Arc<Waiter>>),
+}
+
+enum NotAdmitted {
+    Refused(Refusal),
+    NotYet,
+}
+
+impl From<Refusal> for NotAdmitted {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    /// `None` once stopped.
+    gate: Option<Gate>,
+    closings: u64,
+    chunks: Chunks,
+    waiters: Waiters,
+    /// The count of queued bytes has been reset for good.
+    is_discarded: bool,
+}
+
+impl Queue {
+    /// Why a submission that began after this many closings cannot succeed.
+    fn refusal(&self, closings: u64) -> Option<Refusal> {
+        match self.gate {
+            None => Some(Refusal::Stopped),
+            Some(Gate::Closed { leader }) => Some(Refusal::NotLeader(leader)),
+            Some(_) => (closings != self.closings).then_some(Refusal::NotLeader(None)),
+        }
+    }
+}
+
+pub struct Intake {
+    partition: PartitionId,
+    origin: Origin,
+    limits: IntakeLimits,
+    queue: Mutex<Queue>,
+    /// Written under the lock, and read without it.
+    is_filled: AtomicBool,
+    /// Logs count until they are committed. It grows under the lock, and shrinks without it.
+    queued_bytes: AtomicUsize,
+    /// A waiter counts itself before it reads `queued_bytes`, and [`Intake::release`] subtracts
+    /// before it reads this, so one of them sees the other.
+    waiting: AtomicUsize,
+    buffers: Arc<Buffers>,
+    ledger: Ledger,
+    wakeup: Arc<Wakeup>,
+}
+
+/// The submitters' side.
+impl Intake {
+    /// Its gate is closed.
+    pub(super) fn new(
+        partition: PartitionId,
+        origin: Origin,
+        limits: IntakeLimits,
+        buffers: Arc<Buffers>,
+        wakeup: Arc<Wakeup>,
+    ) -> Self {
+        let queue =
+            Mutex::new(Queue { gate: Some(Gate::Closed { leader: None }), ..Queue::default() });
+        let (is_filled, queued_bytes, waiting, ledger) = Default::default();
+        Self {
+            partition,
+            origin,
+            limits,
+            queue,
+            is_filled,
+            queued_bytes,
+            waiting,
+            buffers,
+            ledger,
+            wakeup,
+        }
+    }
+
+    pub(super) fn submit(&self, log: &[u8]) -> Result<u64, Refusal> {
+        self.submit_step(log, &mut Attempt::default()).expect("it is made in one step")
+    }
+
+    pub(super) fn submit_step(
+        &self,
+        log: &[u8],
+        attempt: &mut Attempt,
+    ) -> Option<Result<u64, Refusal>> {
+        let result = self.enqueue(log, attempt, Wait::Block);
+        if attempt.deadline.is_some() {
+            // The next waiter may be a task, which could not be woken under the lock.
+            self.wake_waiting();
+        }
+        result
+    }
+
+    pub(super) fn try_submit(&self, log: &[u8]) -> Result<u64, Refusal> {
+        self.enqueue(log, &mut Attempt::default(), Wait::Return(None)).unwrap_or_else(|| {
+            self.ledger.refuse(1);
+            Err(self.queue_full(Duration::ZERO))
+        })
+    }
+
+    pub(super) fn submission<'a>(&'a self, log: &'a [u8]) -> Submission<'a> {
+        Submission { intake: self, log, attempt: Attempt::default(), place: None }
+    }
+
+    /// Returns `None` if the log is neither accepted nor refused yet.
+    fn enqueue(
+        &self,
+        log: &[u8],
+        attempt: &mut Attempt,
+        wait: Wait<'_>,
+    ) -> Option<Result<u64, Refusal>> {
+        let (length, max_log_bytes) = (log.len(), self.limits.max_log_bytes);
+        let accepted = if length > max_log_bytes {
+            Err(Refusal::TooLong { length, max_log_bytes }.into())
+        } else if length <= OWN_CHUNK_BYTES {
+            self.enqueue_short(log, attempt, wait)
+        } else {
+            self.enqueue_long(log, attempt, wait)
+        };
+        match accepted {
+            Ok(ticket) => {
+                self.wakeup.notify();
+                Some(Ok(ticket))
+            }
+            Err(NotAdmitted::Refused(refusal)) => {
+                self.ledger.refuse(1);
+                Some(Err(refusal))
+            }
+            Err(NotAdmitted::NotYet) => None,
+        }
+    }
+
+    fn enqueue_short(
+        &self,
+        log: &[u8],
+        attempt: &mut Attempt,
+        wait: Wait<'_>,
+    ) -> Result<u64, NotAdmitted> {
+        let mut queue = self.admit(log, cost(log), attempt, wait)?;
+        self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
+        queue.chunks.push_short(log, self.origin, self.partition, &self.buffers.short);
+        self.is_filled.store(true, Ordering::Relaxed);
+        Ok(self.ledger.accept())
+    }
+
+    fn enqueue_long(
+        &self,
+        log: &[u8],
+        attempt: &mut Attempt,
+        wait: Wait<'_>,
+    ) -> Result<u64, NotAdmitted> {
+        // The space is reserved first, so that the limit also covers copies in progress.
+        let queue = self.admit(log, cost(log), attempt, wait)?;
+        self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
+        drop(queue);
+        let chunks = self.own_chunks(log);
+        // The gate may have changed meanwhile. Waiting in steps would repeat the copy.
+        let mut rest = Attempt { is_stepwise: false, ..*attempt };
+        let mut queue =
+            self.admit(log, 0, &mut rest, wait).inspect_err(|_| self.give_back(cost(log)))?;
+        attempt.deadline = rest.deadline;
+        queue.chunks.extend(chunks);
+        self.is_filled.store(true, Ordering::Relaxed);
+        Ok(self.ledger.accept())
+    }
+
+    /// The checksums are computed here, while the bytes are in the cache and off the event loop.
+    fn own_chunks(&self, log: &[u8]) -> Vec<Chunk> {
+        let (origin, partition, fragment_bytes) =
+            (self.origin, self.partition, self.limits.fragment_bytes);
+        let piece = |bytes| self.buffers.long.piece(bytes);
+        if log.len() > fragment_bytes {
+            let fragments =
+                payload::fragments_within(origin, partition, log, fragment_bytes, piece);
+            return fragments.map(Chunk::with_checksum).collect();
+        }
+        let mut writer = ChunkWriter::within(origin, partition, piece(ChunkWriter::bytes_for(log)));
+        writer.push(log);
+        vec![writer.seal().with_checksum()]
+    }
+
+    /// Returns the lock once `cost` more bytes may be queued. A cost of 0 only needs the gate.
+    fn admit(
+        &self,
+        log: &[u8],
+        cost: usize,
+        attempt: &mut Attempt,
+        wait: Wait<'_>,
+    ) -> Result<MutexGuard<'_, Queue>, NotAdmitted> {
+        let queue = locked(&self.queue);
+        let closings = *attempt.closings.get_or_insert(queue.closings);
+        if let Some(refusal) = queue.refusal(closings) {
+            return Err(refusal.into());
+        }
+        if let Some(Gate::NoOps { leader }) = queue.gate {
+            if !payload::is_no_op(log) {
+                return Err(Refusal::NotLeader(leader).into());
+            }
+        }
+        // A callback would wait for itself.
+        if self.may_pass(&queue, cost) || in_callback() {
+            return Ok(queue);
+        }
+        match wait {
+            Wait::Block => self.block(queue, cost, attempt),
+            Wait::Return(Some(place)) if self.has_turn(&queue, place) => Ok(queue),
+            Wait::Return(_) => Err(NotAdmitted::NotYet),
+        }
+    }
+
+    /// A log that exceeds the whole limit enters an empty queue.
+    fn may_enter(&self, queue: &Queue, cost: usize) -> bool {
+        let queued = self.queued_bytes.load(Ordering::SeqCst);
+        let has_space = cost == 0 || queued == 0 || queued + cost <= self.limits.queue_bytes;
+        has_space && queue.gate != Some(Gate::Hold)
+    }
+
+    /// A new log may overtake the waiters if it leaves space for the first of them, so long logs do
+    /// not starve. Strict order would cost a wake-up for every log at a full queue.
+    fn may_pass(&self, queue: &Queue, cost: usize) -> bool {
+        let reserved = queue.waiters.first().map_or(0, |first| first.cost);
+        if cost == 0 || reserved == 0 {
+            return self.may_enter(queue, cost);
+        }
+        let queued = self.queued_bytes.load(Ordering::SeqCst);
+        queued + reserved + cost <= self.limits.queue_bytes && queue.gate != Some(Gate::Hold)
+    }
+
+    fn has_turn(&self, queue: &Queue, waiter: &Arc<Waiter>) -> bool {
+        queue.waiters.is_first(waiter) && self.may_enter(queue, waiter.cost)
+    }
+
+    fn add_waiter(&self, queue: &mut Queue, cost: usize, attempt: &mut Attempt) -> Arc<Waiter> {
+        let deadline =
+            *attempt.deadline.get_or_insert_with(|| Instant::now() + self.limits.submit_wait);
+        let waiter = Waiter::new(deadline, cost, attempt.closings.unwrap_or(queue.closings));
+        self.waiting.fetch_add(1, Ordering::SeqCst);
+        queue.waiters.insert(waiter.clone());
+        waiter
+    }
+
+    fn remove_waiter(&self, queue: &mut Queue, waiter: &Arc<Waiter>) {
+        queue.waiters.remove(waiter);
+        self.waiting.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    #[cold]
+    fn block<'a>(
+        &'a self,
+        mut queue: MutexGuard<'a, Queue>,
+        cost: usize,
+        attempt: &mut Attempt,
+    ) -> Result<MutexGuard<'a, Queue>, NotAdmitted> {
+        let waiter = self.add_waiter(&mut queue, cost, attempt);
+        let step_end = attempt.is_stepwise.then(|| Instant::now() + STEP);
+        let end = step_end.map_or(waiter.deadline, |end| end.min(waiter.deadline));
+        let result = loop {
+            if let Some(refusal) = queue.refusal(waiter.closings) {
+                break Err(refusal.into());
+            }
+            if self.has_turn(&queue, &waiter) {
+                break Ok(());
+            }
+            let now = Instant::now();
+            if now >= waiter.deadline {
+                break Err(self.queue_full(self.limits.submit_wait).into());
+            }
+            if now >= end {
+                break Err(NotAdmitted::NotYet);
+            }
+            queue = waiter.sleep(queue, end - now);
+        };
+        self.remove_waiter(&mut queue, &waiter);
+        if let Some(next) = self.next_to_wake(&queue) {
+            next.wake_thread();
+        }
+        result.map(|()| queue)
+    }
+
+    fn queue_full(&self, waited: Duration) -> Refusal {
+        Refusal::QueueFull {
+            waited_ms: waited.as_millis() as u64,
+            queued_bytes: self.queued_bytes.load(Ordering::SeqCst),
+            queue_bytes: self.limits.queue_bytes,
+        }
+    }
+
+    /// Returns the space that a long log has reserved and not used.
+    fn give_back(&self, bytes: usize) {
+        let queue = locked(&self.queue);
+        if !queue.is_discarded {
+            self.queued_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        }
+        drop(queue);
+        self.wake_waiting();
+    }
+
+    /// Only the first waiter is woken. It wakes the next one when it leaves.
+    fn next_to_wake<'a>(&self, queue: &'a Queue) -> Option<&'a Arc<Waiter>> {
+        queue.waiters.first().filter(|first| self.may_enter(queue, first.cost))
+    }
+
+    fn wake_waiting(&self) {
+        if self.waiting.load(Ordering::SeqCst) > 0 {
+            let next = self.next_to_wake(&locked(&self.queue)).cloned();
+            if let Some(next) = next {
+                next.wake();
+            }
+        }
+    }
+
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        let queue = locked(&self.queue);
+        queue.refusal(queue.closings)
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        matches!(locked(&self.queue).gate, Some(Gate::Open | Gate::Hold))
+    }
+
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queued_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.ledger
+    }
+}
+
+/// The event loop's side.
+impl Intake {
+    /// Logs of this size have been committed or lost.
+    pub fn release(&self, bytes: usize) {
+        let before = self.queued_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        debug_assert!(
+            before >= bytes,
+            "partition {}: {bytes} of {before} released",
+            self.partition
+        );
+        self.wake_waiting();
+    }
+
+    /// No submission sees the former gate after this call.
+    pub fn set_gate(&self, gate: Gate) {
+        let mut queue = locked(&self.queue);
+        if queue.gate.is_none() {
+            return;
+        }
+        let is_closed = matches!(gate, Gate::Closed { .. });
+        queue.gate = Some(gate);
+        queue.closings += u64::from(is_closed);
+        drop(queue);
+        self.ledger.set_ended(is_closed);
+        if is_closed {
+            self.wake_all();
+        } else {
+            self.wake_waiting();
+        }
+    }
+
+    /// Refuses every log from now on. The accepted ones stay queued.
+    pub fn stop(&self) {
+        locked(&self.queue).gate = None;
+        self.wake_all();
+    }
+
+    /// A task that is not polled must not keep the waiters after it from seeing their refusal.
+    fn wake_all(&self) {
+        let waiters = locked(&self.queue).waiters.all();
+        for waiter in waiters {
+            waiter.wake();
+        }
+    }
+
+    /// After the fence in [`Wakeup::announce_sleep`], this sees every log that did not wake the loop.
+    pub fn is_filled(&self) -> bool {
+        self.is_filled.load(Ordering::Relaxed)
+    }
+
+    /// The oldest chunk. A long one gets its checksum now, instead of once for each peer.
+    pub fn take(&self) -> Option<Chunk> {
+        let mut queue = locked(&self.queue);
+        let chunk = queue.chunks.pop()?;
+        self.is_filled.store(!queue.chunks.is_empty(), Ordering::Relaxed);
+        drop(queue);
+        let needs_checksum = chunk.checksum.is_none() && chunk.bytes.len() >= OWN_CHUNK_BYTES;
+        Some(if needs_checksum { chunk.with_checksum() } else { chunk })
+    }
+
+    /// Frees the queued logs, because nothing will take or release them any more.
+    pub(super) fn discard(&self) {
+        let mut queue = locked(&self.queue);
+        queue.is_discarded = true;
+        self.queued_bytes.store(0, Ordering::SeqCst);
+        let chunks = std::mem::take(&mut queue.chunks);
+        self.is_filled.store(false, Ordering::Relaxed);
+        drop(queue);
+        drop(chunks);
+    }
+
+    /// The number of waiting submitters, the queued bytes, and their limit.
+    pub fn waiting(&self) -> (usize, usize, usize) {
+        (self.waiting.load(Ordering::Relaxed), self.queued_bytes(), self.limits.queue_bytes)
+    }
+}
+
+fn cost(log: &[u8]) -> usize {
+    log.len() + PER_LOG_BYTES
+}
+
+/// A task's submission. It keeps its place among the waiters until it is dropped.
+pub(super) struct Submission<'a> {
+    intake: &'a Intake,
+    log: &'a [u8],
+    attempt: Attempt,
+    place: Option<Arc<Waiter>>,
+}
+
+impl Submission<'_> {
+    pub fn poll(&mut self, waker: &Waker) -> Poll<Result<u64, Refusal>> {
+        let Self { intake, log, attempt, place } = self;
+        if place.is_none() {
+            if let Some(result) = intake.enqueue(log, attempt, Wait::Return(None)) {
+                return Poll::Ready(result);
+            }
+        }
+        let place = place.get_or_insert_with(|| {
+            intake.add_waiter(&mut locked(&intake.queue), cost(log), attempt)
+        });
+        // Before the attempt, so that space which is freed after it wakes the task.
+        place.set_waker(waker.clone());
+        intake.enqueue(log, attempt, Wait::Return(Some(place))).map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Drop for Submission<'_> {
+    fn drop(&mut self) {
+        if let Some(place) = &self.place {
+            self.intake.remove_waiter(&mut locked(&self.intake.queue), place);
+            self.intake.wake_waiting();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

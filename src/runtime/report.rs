@@ -1,0 +1,32 @@
+//! What the event loop reports about itself.
+
+use crate::ids::{GroupId, ProcessId};
+use crate::replica::output::{PeerView, Status};
+use crate::transport::TransportCounters;
+use crate::types::snapshot::DatabaseState;
+use crate::types::status::Role;
+
+/// The status of a replica, taken in one turn of the event loop.
+pub struct LoopReport {
+    /// The status of each group.
+    pub groups: Vec<(GroupId, Status)>,
+    /// What this process knows about the others.
+    pub peers: Vec<PeerView>,
+    /// What it has sent and received.
+    pub traffic: TransportCounters,
+}
+
+/// The part of the status that changes rarely, and that the host is told about when it does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaState {
+    /// The role in Raft.
+    pub role: Role,
+    /// This replica leads, and that has been announced.
+    pub is_leader: bool,
+    /// The leader, if it is known.
+    pub leader: Option<ProcessId>,
+    /// This replica follows a leader, or reaches a majority of the voters.
+    pub has_quorum: bool,
+    /// The state of the host's database.
+    pub database: DatabaseState,
+}

@@ -1,0 +1,261 @@
+//! The order in which a runtime starts: the port, then the replica and its queues, then the threads.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use super::config::{GroupConfig, RuntimeConfig};
+use super::error::StartError;
+use super::event_loop::{EventLoop, Group, GroupParts, LoopHandle, Poller, FIRST_TRANSPORT_TOKEN};
+use super::host::{Notifier, ProfileContext, ProfileSource, RuntimeHost};
+use super::log_writer::LogWriter;
+use super::offload::OffloadThreads;
+use super::partition::{ApplyThread, Buffers, GroupState, Partition, WakeChain};
+use super::shutdown::{Shutdown, Teardown, QUICK_END};
+use super::snapshot::{Executor, StoreThread};
+use super::storage::{GroupStorage, Storage};
+use super::threads::roster::Roster;
+use super::threads::wakeup::Wakeup;
+use super::tls_threads::TlsThreads;
+use crate::ids::{PartitionId, Slot};
+use crate::replica::payload::Origin;
+use crate::replica::{Replica, ReplicaConfig};
+use crate::storage::disk::DiskLog;
+use crate::storage::snapshot::{SnapshotStore, SpillFile};
+use crate::sys::signals::HostMask;
+use crate::transport::Transport;
+use crate::types::snapshot::Spill;
+
+/// The first turn waits for nothing, so only a machine in trouble exceeds this.
+const FIRST_TURN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the owner of a runtime keeps. None of it refers to the host.
+pub(super) struct Handles {
+    pub event_loop: Arc<LoopHandle>,
+    /// In ascending order.
+    pub partitions: Vec<Arc<Partition>>,
+    pub writers: Vec<Arc<LogWriter>>,
+    /// The store ends with the event loop, because it keeps the snapshot's files open.
+    pub store: Weak<StoreThread>,
+    pub shutdown: Shutdown,
+    pub addresses: Vec<SocketAddr>,
+}
+
+/// What the threads of a runtime will own.
+pub struct Threads {
+    event_loop: EventLoop,
+    poller: Poller,
+    parts: Parts,
+}
+
+/// What the event loop shares with the other threads.
+struct Parts {
+    host: Arc<dyn RuntimeHost>,
+    handle: Arc<LoopHandle>,
+    wakeup: Arc<Wakeup>,
+    notifier: Arc<Notifier>,
+    chain: Arc<WakeChain>,
+    offload: OffloadThreads,
+    partitions: Vec<Arc<Partition>>,
+    writers: Vec<Arc<LogWriter>>,
+    stores: Vec<Arc<StoreThread>>,
+}
+
+/// Does everything except starting threads. After an error nothing is left open.
+pub(super) fn bind(
+    config: &RuntimeConfig,
+    storage: Storage,
+    host: Arc<dyn RuntimeHost>,
+) -> Result<(Handles, Threads), StartError> {
+    let origin = Instant::now();
+    let poller = Poller::new(config.busy_poll).map_err(StartError::System)?;
+    let (transport, offload) = listen(config, &poller)?;
+    let mut parts = Parts {
+        host,
+        handle: Arc::new(LoopHandle::new(poller.wakeup().clone())),
+        wakeup: poller.wakeup().clone(),
+        notifier: Arc::default(),
+        chain: Arc::default(),
+        offload,
+        partitions: Vec::new(),
+        writers: Vec::new(),
+        stores: Vec::new(),
+    };
+    let mut groups = Vec::new();
+    for (layout, storage) in config.groups.iter().zip(storage.into_groups()) {
+        groups.push(parts.add_group(config, layout, storage)?);
+    }
+    parts.partitions.sort_by_key(|partition| partition.id());
+
+    let Parts { handle, partitions, notifier, .. } = &parts;
+    let handles = Handles {
+        event_loop: handle.clone(),
+        partitions: partitions.clone(),
+        writers: parts.writers.clone(),
+        store: parts.stores.first().map_or_else(Weak::new, Arc::downgrade),
+        shutdown: Shutdown::new(
+            handle.clone(),
+            partitions.clone(),
+            notifier.clone(),
+            config.drain_wait,
+        ),
+        addresses: transport.addresses(),
+    };
+    let tick = Duration::from_millis(config.timing.tick_ms.max(1));
+    let prefaulter = parts.offload.prefaulter().clone();
+    let event_loop = EventLoop::new(handle.clone(), transport, groups, prefaulter, origin, tick);
+    Ok((handles, Threads { event_loop, poller, parts }))
+}
+
+fn listen(
+    config: &RuntimeConfig,
+    poller: &Poller,
+) -> Result<(Transport, OffloadThreads), StartError> {
+    let registry = poller.registry().map_err(StartError::System)?;
+    let mut transport = Transport::bind(config.transport(), registry, FIRST_TRANSPORT_TOKEN)
+        .map_err(StartError::Transport)?;
+    let tls = config.tls.as_ref().map(|tls| TlsThreads::new(tls, &mut transport, poller.wakeup()));
+    let tls = tls.transpose().map_err(StartError::System)?;
+    let offload = OffloadThreads::new(config.compression, config.limits.log_memory_bytes, tls);
+    transport.set_offload(offload.offload());
+    Ok((transport, offload))
+}
+
+impl Parts {
+    fn add_group(
+        &mut self,
+        config: &RuntimeConfig,
+        layout: &GroupConfig,
+        mut storage: GroupStorage,
+    ) -> Result<Group, StartError> {
+        let mut ids = layout.partitions.clone();
+        ids.sort();
+        let persisted: Vec<_> = ids.iter().map(|&id| (id, self.host.persisted(id))).collect();
+        let replica = open_replica(config, layout, &mut storage, &persisted)?;
+
+        let failure = self.handle.failure();
+        let state = Arc::new(GroupState::new(layout.id, self.wakeup.clone(), failure.clone()));
+        let buffers = Arc::new(Buffers::new(config.fragment_bytes, self.offload.prefaulter()));
+        let origin = Origin { process: config.me, run: config.run };
+        let partition = |(id, slot)| {
+            Arc::new(Partition::new(
+                id,
+                origin,
+                config.intake(),
+                buffers.clone(),
+                slot,
+                state.clone(),
+            ))
+        };
+        let partitions: Vec<_> = persisted.into_iter().map(partition).collect();
+        self.partitions.extend_from_slice(&partitions);
+
+        let GroupStorage { log, spill_dir, spill_problem, .. } = storage;
+        let store = log
+            .as_ref()
+            .map_or_else(|| SnapshotStore::temporary(spill_dir), DiskLog::snapshot_store);
+        let store = Arc::new(StoreThread::new(store, state.inbox().clone(), failure.clone()));
+        self.stores.push(store.clone());
+        let writer = log.map(|log| Arc::new(LogWriter::new(layout.id, log)));
+        self.writers.extend(writer.clone());
+
+        let context = ProfileContext {
+            partitions: ids,
+            on_step_down: config.snapshots.on_step_down,
+            has_other_voters: layout.voters.len() > 1 || layout.former.is_some(),
+        };
+        let parts = GroupParts {
+            snapshots: Executor::new(
+                store,
+                state.jobs().clone(),
+                state.inbox().clone(),
+                partitions.len(),
+            ),
+            profile: ProfileSource::new(context, spill_problem),
+            chain: self.chain.clone(),
+            host: self.host.clone(),
+            notifier: self.notifier.clone(),
+            replica,
+            state,
+            partitions,
+            writer,
+        };
+        Ok(Group::new(config, layout, parts))
+    }
+}
+
+fn open_replica(
+    config: &RuntimeConfig,
+    layout: &GroupConfig,
+    storage: &mut GroupStorage,
+    persisted: &[(PartitionId, Slot)],
+) -> Result<Replica, StartError> {
+    let mut host_has = persisted.iter().copied().filter(|&(_, slot)| slot > Slot(0));
+    if let Some(recovered) = &mut storage.recovered {
+        recovered.host_has = host_has.collect();
+    } else if let Some((partition, slot)) = host_has.next() {
+        return Err(StartError::Replica(format!(
+            "the host's own files have logs through slot {slot} of partition {partition} \
+             (mako_raft_set_persisted), and this process has no log on disk that they could be of: \
+             start it with the data directory (raft.data_dir) that it had then, or with empty files \
+             and slot 0"
+        )));
+    }
+    let spill_bytes = config.snapshots.spill_bytes / config.groups.len() as u64;
+    let spill = |directory| Box::new(SpillFile::new(directory, spill_bytes)) as Box<dyn Spill>;
+    let config = ReplicaConfig {
+        older: storage.log.as_ref().map(DiskLog::reader),
+        spill: storage.spill_dir.clone().map(spill),
+        ..config.replica(layout)
+    };
+    Replica::new(config, storage.recovered.take()).map_err(StartError::of_replica)
+}
+
+impl Threads {
+    /// Returns after the first turn of the event loop. After an error, the threads have ended.
+    pub(super) fn start(self, roster: &Roster, shutdown: Shutdown) -> Result<(), StartError> {
+        let handle = self.parts.handle.clone();
+        if let Err(error) = self.spawn(roster, shutdown) {
+            // The next attempt may need the same directory.
+            roster.join(Instant::now() + QUICK_END);
+            return Err(StartError::System(error));
+        }
+        if !handle.wait_for_first_turn(Instant::now() + FIRST_TURN_TIMEOUT) {
+            log::warn!("the event loop has not made its first turn after {FIRST_TURN_TIMEOUT:?}");
+        }
+        Ok(())
+    }
+
+    /// The event loop is last, so the host is called for nothing unless every thread has started.
+    fn spawn(self, roster: &Roster, shutdown: Shutdown) -> io::Result<()> {
+        let Self { event_loop, poller, parts } = self;
+        let Parts { host, handle, wakeup, notifier, chain, offload, partitions, writers, stores } =
+            parts;
+        let teardown =
+            Teardown::new(shutdown, host.clone(), offload.clone(), stores, writers.clone());
+        let (signals, failure) = (HostMask::of_the_caller(), handle.failure().clone());
+        for partition in &partitions {
+            let thread = ApplyThread::new(partition.clone(), host.clone(), chain.clone());
+            roster.spawn_for_host(partition.thread_name(), move || {
+                signals.take_on();
+                thread.run();
+            })?;
+        }
+        for (index, writer) in writers.into_iter().enumerate() {
+            let (wakeup, failure) = (wakeup.clone(), failure.clone());
+            roster.spawn(format!("mako-raft-log{index}"), move || writer.run(&wakeup, &failure))?;
+        }
+        offload.start(roster, &wakeup, &failure)?;
+        // Only a voter is notified, and all its partitions share one inbox.
+        let inbox = partitions[0].group_state().inbox().clone();
+        roster.spawn_for_host("mako-raft-elect".into(), move || {
+            signals.take_on();
+            notifier.run(&*host, &failure, |event| inbox.push(event));
+        })?;
+        roster.spawn("mako-raft-loop".into(), move || {
+            let _teardown = teardown;
+            event_loop.run(poller);
+        })
+    }
+}

@@ -1,0 +1,192 @@
+//! Connects a [`Host`] to the runtime.
+
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Arc;
+
+use super::error::Error;
+use super::host::{Execution, Host, Log};
+use super::receipts::{Applied, Receipts};
+use super::state::StateWatch;
+use crate::ids::{PartitionId, Slot};
+use crate::replica::output::Leadership;
+use crate::runtime::{Applier, CommittedLog, Loss, ProfileContext, ReplicaState, Resume};
+use crate::runtime::{RuntimeHost, StateReader, StateWriter};
+use crate::types::snapshot::{HostProfile, OnStepDown};
+
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// What the handle shares with the apply thread of one partition.
+pub(super) struct PartitionLink {
+    pub receipts: Receipts,
+    /// The last slot in the host's own files.
+    pub persisted: AtomicU64,
+}
+
+pub(super) struct Adapter {
+    host: Arc<dyn Host>,
+    execution: Execution,
+    has_snapshots: bool,
+    links: Arc<[PartitionLink]>,
+    state: Arc<StateWatch>,
+}
+
+impl Adapter {
+    /// Asks the host everything that it is asked only once.
+    pub fn new(host: Arc<dyn Host>, partitions: u32, state: Arc<StateWatch>) -> Self {
+        let link = |partition| PartitionLink {
+            receipts: Receipts::default(),
+            persisted: host.persisted(partition).into(),
+        };
+        let links = (0..partitions).map(link).collect();
+        Self {
+            execution: host.execution(),
+            has_snapshots: host.has_snapshots(),
+            host,
+            links,
+            state,
+        }
+    }
+
+    /// One for each partition of the shard.
+    pub fn links(&self) -> Arc<[PartitionLink]> {
+        self.links.clone()
+    }
+
+    fn link(&self, partition: PartitionId) -> &PartitionLink {
+        &self.links[partition.0 as usize]
+    }
+}
+
+impl RuntimeHost for Adapter {
+    fn profile(&self, context: &ProfileContext) -> HostProfile {
+        HostProfile {
+            partitions: if self.has_snapshots { context.partitions.clone() } else { Vec::new() },
+            on_step_down: match self.execution {
+                Execution::AfterCommit => OnStepDown::SavesAsLeader,
+                Execution::BeforeSubmit(declaration) => declaration,
+                Execution::BeforeSubmitWithPause => OnStepDown::Reload,
+            },
+            can_pause: self.execution == Execution::BeforeSubmitWithPause,
+            applies_after_commit: self.execution == Execution::AfterCommit,
+            has_declared: true,
+            follows_at_once: true,
+        }
+    }
+
+    fn persisted(&self, partition: PartitionId) -> Slot {
+        Slot(self.link(partition).persisted.load(Ordering::Acquire))
+    }
+
+    fn state_changed(&self, state: ReplicaState) {
+        self.state.publish(state);
+    }
+
+    fn ended(&self, failure: Option<String>) {
+        self.state.close(Error::ended(failure));
+    }
+
+    fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier> {
+        Box::new(HostApplier { adapter: self, partition, last_own: Applied::default() })
+    }
+
+    fn lost(&self, partition: PartitionId, tickets: Range<u64>, loss: Loss) {
+        let error = match loss {
+            Loss::Certain => Error::Lost,
+            Loss::Unknown => Error::OutcomeUnknown,
+        };
+        for ticket in tickets {
+            self.link(partition).receipts.decide(ticket, Err(error.clone()));
+        }
+    }
+
+    fn save(&self, partition: PartitionId, _: Slot, mut writer: StateWriter) {
+        let mut output = BufWriter::with_capacity(BUFFER_BYTES, Output(&mut writer));
+        let saved = self.host.save(partition.0, &mut output).and_then(|()| output.flush());
+        drop(output);
+        // If the save has been cancelled, the replica already knows.
+        let _ = writer.finish(saved.err().map(|error| error.to_string()));
+    }
+
+    fn load(
+        &self,
+        partition: PartitionId,
+        _: Slot,
+        reader: &mut StateReader,
+    ) -> Result<(), String> {
+        let mut input = BufReader::with_capacity(BUFFER_BYTES, Input(reader));
+        // The checksum is verified at the end, which a host that knows its length never reads.
+        let loaded = self.host.load(partition.0, &mut input);
+        match loaded.and_then(|()| io::copy(&mut input, &mut io::sink())) {
+            Ok(0) => Ok(()),
+            Ok(left) => Err(format!("the host did not read the last {left} bytes of the snapshot")),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    fn leadership_changed(&self, change: Leadership) {
+        self.host.leadership_changed(change != Leadership::Lost);
+    }
+
+    fn pause(&self) -> Option<Resume> {
+        let host = self.host.clone();
+        host.pause();
+        Some(Box::new(move || host.resume()))
+    }
+
+    fn failed(&self, reason: &str) {
+        self.host.replica_failed(reason);
+    }
+}
+
+struct HostApplier {
+    adapter: Arc<Adapter>,
+    partition: PartitionId,
+    /// The result for the next receipt.
+    last_own: Applied,
+}
+
+impl Applier for HostApplier {
+    fn apply(&mut self, committed: CommittedLog<'_>) -> Result<(), String> {
+        let CommittedLog { slot: Slot(slot), is_own, log } = committed;
+        let persisted = Some(&self.adapter.link(self.partition).persisted);
+        let log = Log { partition: self.partition.0, slot, bytes: log.bytes(), is_own, persisted };
+        let response = self.adapter.host.try_apply(log).map_err(|error| describe(&*error))?;
+        if is_own {
+            self.last_own = Applied { slot, response };
+        }
+        Ok(())
+    }
+
+    fn delivered(&mut self, ticket: u64) {
+        let applied = std::mem::take(&mut self.last_own);
+        self.adapter.link(self.partition).receipts.decide(ticket, Ok(applied));
+    }
+}
+
+/// The host's error with all its causes.
+fn describe(error: &(dyn std::error::Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    chain.fold("the host cannot apply the log".to_owned(), |text, error| format!("{text}: {error}"))
+}
+
+struct Output<'a>(&'a mut StateWriter);
+
+struct Input<'a>(&'a mut StateReader);
+
+impl Write for Output<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes).map(|()| bytes.len()).map_err(io::Error::other)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Read for Input<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).map_err(io::Error::other)
+    }
+}
