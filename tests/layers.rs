@@ -20,6 +20,7 @@ const LAYERS: [(&str, &[&str]); 14] = [
         &[
             "types",
             "sys",
+            "memory",
             "tls",
             "storage",
             "transport",

@@ -2,7 +2,9 @@
 //!
 //! - `slabs.rs`: large allocations that are cut into pieces and reused. Read this first
 //! - `prefault.rs`: the thread that takes their page faults while the log grows
+//! - `budget.rs`: how the shards of a process divide its memory
 
+pub mod budget;
 mod prefault;
 mod slabs;
 

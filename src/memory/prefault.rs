@@ -19,6 +19,7 @@ pub struct Prefaulter {
 #[derive(Debug, Default)]
 struct State {
     pools: Vec<Weak<Slabs>>,
+    idle_bytes_max: Option<usize>,
     has_work: bool,
     is_stopped: bool,
 }
@@ -31,6 +32,15 @@ impl Prefaulter {
     pub(super) fn wake(&self) {
         self.state.lock().has_work = true;
         self.changed.notify_one();
+    }
+
+    /// Limits the empty slabs of each pool, and the size of the slabs of pools that are made later.
+    pub fn set_idle_bytes_max(&self, bytes: Option<usize>) {
+        self.state.lock().idle_bytes_max = bytes;
+    }
+
+    pub(super) fn idle_bytes_max(&self) -> usize {
+        self.state.lock().idle_bytes_max.unwrap_or(usize::MAX)
     }
 
     /// The pools that were made with it and still exist.

@@ -17,6 +17,9 @@ use crate::sys::pages::{self, FaultMode};
 
 /// The limit of the reserve. It lasts 50 ms at Mako's highest rate.
 const RESERVE_BYTES: usize = 32 << 20;
+/// A small share of the memory does not reduce a slab below these.
+const SLAB_BYTES_MIN: usize = 256 << 10;
+const PIECES_PER_SLAB_MIN: usize = 4;
 /// Below this rate of growth, commit latency matters more than the CPU time for page faults.
 const FAST_BYTES_PER_S: f64 = 100e6;
 
@@ -54,6 +57,8 @@ impl Slabs {
         piece_bytes_max: usize,
         prefaulter: &Arc<Prefaulter>,
     ) -> Arc<Self> {
+        let least = (PIECES_PER_SLAB_MIN * piece_bytes_max + 1).max(SLAB_BYTES_MIN);
+        let slab_bytes = slab_bytes.min(prefaulter.idle_bytes_max().max(least));
         let shelf = Mutex::default();
         let slabs =
             Arc::new(Self { slab_bytes, piece_bytes_max, shelf, prefaulter: prefaulter.clone() });
@@ -107,7 +112,12 @@ impl Slabs {
     /// The reserve follows the recent growth, so an idle replica has none.
     fn lacks_reserve(&self, shelf: &Shelf) -> bool {
         let growth = (shelf.grown + shelf.grown_before).saturating_sub(1);
-        shelf.reserve.len() < growth.min(RESERVE_BYTES.div_ceil(self.slab_bytes))
+        shelf.reserve.len()
+            < growth.min(RESERVE_BYTES.div_ceil(self.slab_bytes)).min(self.idle_max())
+    }
+
+    fn idle_max(&self) -> usize {
+        self.prefaulter.idle_bytes_max() / self.slab_bytes
     }
 
     /// Adds one slab to the reserve. Returns false if none is needed.
@@ -134,11 +144,13 @@ impl Slabs {
     /// Frees the slabs that are not needed at the present rate. Call it about once a second.
     pub fn trim(&self) {
         let mut shelf = self.shelf.lock();
-        let wanted = std::mem::take(&mut shelf.wanted);
+        let wanted = std::mem::take(&mut shelf.wanted).min(self.idle_max().max(1));
         shelf.grown_before = std::mem::take(&mut shelf.grown);
         let mut surplus = VecDeque::new();
         if shelf.grown_before > 0 {
             shelf.put_free_first(self.slab_bytes);
+            let kept = shelf.reserve.len().min(self.idle_max());
+            surplus = shelf.reserve.split_off(kept);
         } else {
             surplus.append(&mut shelf.reserve);
         }
@@ -316,6 +328,18 @@ mod tests {
         slabs.trim();
         assert_eq!(fill_reserve(), 0);
         assert!(slabs.shelf.lock().reserve.is_empty());
+    }
+
+    #[test]
+    fn a_smaller_share_of_the_memory_limits_the_reserve_and_the_free_slabs() {
+        let slabs = new_slabs();
+        let log: Vec<Bytes> = (0..20).map(|_| filled(&slabs)).collect();
+        while slabs.extend_reserve() {}
+        slabs.prefaulter.set_idle_bytes_max(Some(2 * SLAB));
+        drop(log);
+        slabs.trim();
+        assert!(!slabs.extend_reserve());
+        assert_eq!((retired(&slabs), slabs.shelf.lock().reserve.len()), (2, 2));
     }
 
     #[test]

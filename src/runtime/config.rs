@@ -1,12 +1,14 @@
 //! What a runtime is started with, and the configurations of its parts.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::members::MembersConfig;
 use super::partition::IntakeLimits;
 use super::tls_threads::TlsConfig;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
+use crate::memory::budget::Share;
 use crate::replica::{FormerMembers, Limits, ReplicaConfig, RestoreOrder, StartConfig, Timing};
 use crate::storage::disk::{Durability, MovedFrom};
 use crate::transport::{FormerFiles, PeerAddress, TransportConfig, TransportLimits};
@@ -86,6 +88,8 @@ pub struct RuntimeConfig {
     pub limits: Limits,
     /// The limit for a partition's logs that are accepted and not committed.
     pub queue_bytes: usize,
+    /// Reduces `queue_bytes` and `limits.log_memory_bytes` while the process has other shards.
+    pub memory_share: Option<Arc<Share>>,
     /// How long a submitter waits at a full queue.
     pub submit_wait: Duration,
     /// How long a drain may take.
@@ -109,6 +113,14 @@ pub struct RuntimeConfig {
 }
 
 impl RuntimeConfig {
+    /// The present limit for each group's Raft log in memory.
+    pub(super) fn log_memory_bytes(&self) -> usize {
+        match &self.memory_share {
+            Some(share) => share.allowance().log_bytes as usize / self.groups.len().max(1),
+            None => self.limits.log_memory_bytes,
+        }
+    }
+
     pub(super) fn transport(&self) -> TransportConfig {
         // A window may be exceeded by a message or two, and a dropped message costs a second or
         // more. Queued messages share the memory of the Raft log, so the margin is free.

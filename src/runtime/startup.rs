@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use super::config::{GroupConfig, RuntimeConfig};
 use super::error::StartError;
-use super::event_loop::{EventLoop, Group, GroupParts, LoopHandle, Poller, FIRST_TRANSPORT_TOKEN};
+use super::event_loop::{
+    EventLoop, Group, GroupParts, LoopHandle, Memory, Poller, FIRST_TRANSPORT_TOKEN,
+};
 use super::host::{Notifier, ProfileContext, ProfileSource, RuntimeHost};
 use super::log_writer::LogWriter;
 use super::offload::OffloadThreads;
@@ -103,8 +105,8 @@ pub(super) fn bind(
         addresses: transport.addresses(),
     };
     let tick = Duration::from_millis(config.timing.tick_ms.max(1));
-    let prefaulter = parts.offload.prefaulter().clone();
-    let event_loop = EventLoop::new(handle.clone(), transport, groups, prefaulter, origin, tick);
+    let memory = Memory::new(parts.offload.prefaulter().clone(), config.memory_share.clone());
+    let event_loop = EventLoop::new(handle.clone(), transport, groups, memory, origin, tick);
     Ok((handles, Threads { event_loop, poller, parts }))
 }
 
@@ -117,7 +119,10 @@ fn listen(
         .map_err(StartError::Transport)?;
     let tls = config.tls.as_ref().map(|tls| TlsThreads::new(tls, &mut transport, poller.wakeup()));
     let tls = tls.transpose().map_err(StartError::System)?;
-    let offload = OffloadThreads::new(config.compression, config.limits.log_memory_bytes, tls);
+    let offload = OffloadThreads::new(config.compression, config.log_memory_bytes(), tls);
+    if let Some(share) = &config.memory_share {
+        offload.prefaulter().set_idle_bytes_max(share.allowance().idle_slab_bytes());
+    }
     transport.set_offload(offload.offload());
     Ok((transport, offload))
 }

@@ -48,7 +48,7 @@ impl Storage {
             durability: *durability,
             prepare: Prepare::InBackground,
             // The other half is for the entries that a replay reads.
-            memory_tail_bytes: config.limits.log_memory_bytes as u64 / 2,
+            memory_tail_bytes: config.log_memory_bytes() as u64 / 2,
             shard_fingerprint: config.shard_fingerprint,
             addressed_fingerprint: config.addressed_fingerprint,
             moved_from: config.moved_from,

@@ -58,6 +58,7 @@ fn config(data: &Path) -> RuntimeConfig {
         compression: Default::default(),
         tls: None,
         members: None,
+        memory_share: None,
         snapshots: SnapshotConfig::default(),
     }
 }

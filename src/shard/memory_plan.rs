@@ -1,21 +1,22 @@
-//! How much memory the log and the queues may take: what the settings say, or a part of what the process may use, so that
-//! room for the host is left.
+//! What a shard asks of the memory budget of its process, and what it logs about that at its start.
 
 use crate::config::settings::{Settings, LOG_MEMORY_BYTES, QUEUE_BYTES};
+use crate::memory::budget::{Allowance, Demand, Share, PART, PROCESS_BUDGET};
+use crate::sys::limits;
 
-use super::usable_memory::UsableMemory;
+use super::usable_memory::{counts_untouched_pages, UsableMemory};
 
-/// The log may take this part of what the process may use, and all queues together as much again.
-const PART: u64 = 8;
 /// Below these a shard hardly moves, however little memory there is.
 const LOG_BYTES_MIN: u64 = 8 << 20;
 const QUEUE_BYTES_MIN: u64 = 1 << 20;
 
+/// The limits are those of a shard that is alone in its process.
 pub(super) struct MemoryPlan {
     /// `raft.log_memory_bytes`.
     pub log_bytes: u64,
     /// `raft.queue_bytes`, for each partition.
     pub queue_bytes: u64,
+    demand: Demand,
     partitions: u64,
     usable: Option<UsableMemory>,
     log_is_set: bool,
@@ -26,16 +27,39 @@ fn mib(bytes: u64) -> u64 {
     bytes >> 20
 }
 
+/// An estimate of what a shard takes beside its log and its queues.
+fn overhead_bytes(settings: &Settings, partitions: u64, counts_stacks: bool) -> u64 {
+    const MIB: u64 = 1 << 20;
+    // Partly filled slabs, and the buffers of the connections and the disk.
+    let buffers = 16 * settings.fragment_bytes + partitions * MIB / 2 + 4 * MIB;
+    // A thread for each partition and one more call the host. About six others have small stacks.
+    let stacks =
+        (partitions + 1) * limits::stack_bytes().unwrap_or(0).clamp(8 * MIB, 1 << 40) + 12 * MIB;
+    buffers + if counts_stacks { stacks } else { 0 }
+}
+
 impl MemoryPlan {
     /// For a process with so many partitions that may use `usable`.
     pub fn new(settings: &Settings, partitions: usize, usable: Option<UsableMemory>) -> Self {
         let partitions = partitions.max(1) as u64;
-        let part = usable.map_or(u64::MAX, |usable| usable.bytes / PART);
-        let log_bytes = part.clamp(LOG_BYTES_MIN.max(settings.fragment_bytes), LOG_MEMORY_BYTES);
-        let queue_bytes = (part / partitions).clamp(QUEUE_BYTES_MIN, QUEUE_BYTES);
+        let range = |set: Option<u64>, least, most| set.unwrap_or(least)..=set.unwrap_or(most);
+        let log_bytes_min = LOG_BYTES_MIN.max(settings.fragment_bytes);
+        let demand = Demand {
+            usable_bytes: usable.map_or(u64::MAX, |usable| usable.bytes),
+            log_bytes: range(settings.log_memory_bytes, log_bytes_min, LOG_MEMORY_BYTES),
+            queue_bytes: range(settings.queue_bytes, QUEUE_BYTES_MIN, QUEUE_BYTES),
+            partitions,
+            overhead_bytes: overhead_bytes(
+                settings,
+                partitions,
+                usable.is_some_and(counts_untouched_pages),
+            ),
+        };
+        let Allowance { log_bytes, queue_bytes, .. } = demand.alone();
         Self {
-            log_bytes: settings.log_memory_bytes.unwrap_or(log_bytes),
-            queue_bytes: settings.queue_bytes.unwrap_or(queue_bytes),
+            log_bytes,
+            queue_bytes,
+            demand,
             partitions,
             usable,
             log_is_set: settings.log_memory_bytes.is_some(),
@@ -43,8 +67,42 @@ impl MemoryPlan {
         }
     }
 
+    /// Takes a share of the process's budget, and logs its size.
+    pub fn join(&self) -> Share {
+        let share = PROCESS_BUDGET.join(self.demand.clone());
+        let Allowance { log_bytes, queue_bytes, shards } = share.allowance();
+        if shards == 1 {
+            log::info!("{}", self.line());
+        } else {
+            log::info!(
+                "log in memory: at most {} MiB; accepted and not committed: at most {} MiB for each of \
+                 {} partitions; {shards} shards share the memory of this process",
+                mib(log_bytes),
+                mib(queue_bytes),
+                self.partitions
+            );
+        }
+        if let Some(warning) = self.warning().or_else(|| self.crowding_warning(shards)) {
+            log::warn!("{warning}");
+        }
+        share
+    }
+
+    fn crowding_warning(&self, shards: usize) -> Option<String> {
+        let UsableMemory { bytes: usable, source } = self.usable?;
+        let total = PROCESS_BUDGET.total_bytes();
+        (shards > 1 && total > usable - usable / 4).then(|| {
+            format!(
+                "the {shards} shards of this process may take {} MiB, and it may use {} MiB ({source}); \
+                 raise that limit, or run fewer shards in it",
+                mib(total),
+                mib(usable)
+            )
+        })
+    }
+
     /// What the start says.
-    pub fn line(&self) -> String {
+    fn line(&self) -> String {
         let why = match self.usable {
             _ if self.log_is_set => " (raft.log_memory_bytes)".to_owned(),
             Some(UsableMemory { bytes, source }) if self.log_bytes == bytes / PART => {
@@ -65,7 +123,7 @@ impl MemoryPlan {
     }
 
     /// Where what is set leaves next to nothing for the host.
-    pub fn warning(&self) -> Option<String> {
+    fn warning(&self) -> Option<String> {
         let UsableMemory { bytes: usable, source } = self.usable?;
         let allowed =
             self.log_bytes.saturating_add(self.queue_bytes.saturating_mul(self.partitions));

@@ -29,8 +29,6 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         .collect();
     let partitions = groups.iter().map(|group| group.own_partitions.len()).sum();
     let memory = MemoryPlan::new(settings, partitions, usable_memory());
-    log::info!("{}", memory.line());
-    memory.warning().iter().for_each(|warning| log::warn!("{warning}"));
     // `-r` wins over the file and its variable.
     let data_dir = arguments.data_dir.as_ref().or(settings.data_dir.as_ref());
     RuntimeConfig {
@@ -59,6 +57,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         campaign_at_start: true,
         timing: timing(settings),
         queue_bytes: size(memory.queue_bytes),
+        memory_share: Some(memory.join().into()),
         submit_wait: Duration::from_millis(settings.submit_wait_ms),
         drain_wait: Duration::from_millis(settings.drain_ms),
         max_log_bytes: size(settings.max_log_bytes),

@@ -18,6 +18,11 @@ pub(super) fn usable_memory() -> Option<UsableMemory> {
     least(&|path| std::fs::read_to_string(path).ok(), limits)
 }
 
+/// Whether this limit is a `ulimit`, which counts a whole stack however little of it is used.
+pub(super) fn counts_untouched_pages(usable: UsableMemory) -> bool {
+    [Resource::As, Resource::Data].into_iter().any(|it| getrlimit(it).current == Some(usable.bytes))
+}
+
 /// `limits`: of the process's address space and of its data.
 fn least(read: &dyn Fn(&Path) -> Option<String>, limits: [Option<u64>; 2]) -> Option<UsableMemory> {
     let [address_space, data] = limits;

@@ -214,6 +214,7 @@ impl Shard {
             compression: Default::default(),
             tls: None,
             members: None,
+            memory_share: None,
             snapshots: SnapshotConfig::default(),
         };
         (self.adjust)(&mut config);

@@ -6,6 +6,7 @@ mod harness;
 mod descriptors;
 mod disk_space;
 mod hot_path;
+mod many_shards;
 mod memory;
 mod threads;
 

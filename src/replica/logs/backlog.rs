@@ -36,6 +36,10 @@ impl Backlog {
         Self { lag: None, excess_bytes_max, reloaded_through: LogIndex(0) }
     }
 
+    pub fn set_excess_bytes_max(&mut self, bytes: usize) {
+        self.excess_bytes_max = bytes;
+    }
+
     pub fn is_active(&self) -> bool {
         self.lag.is_some()
     }

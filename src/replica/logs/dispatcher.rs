@@ -68,6 +68,11 @@ impl Dispatcher {
         }
     }
 
+    pub fn set_memory_limit(&mut self, bytes: usize) {
+        self.memory_limit = bytes;
+        self.backlog.set_excess_bytes_max(bytes);
+    }
+
     /// The streams at the last entry that was handed to the apply workers.
     pub fn streams(&self) -> &Streams {
         &self.streams

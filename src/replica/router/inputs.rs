@@ -197,6 +197,12 @@ impl Replica {
         }
     }
 
+    /// Changes the limit for the Raft log in memory. A log above it is compacted as a full one is.
+    pub fn set_log_memory_bytes(&mut self, bytes: usize) {
+        self.config.limits.log_memory_bytes = bytes;
+        self.dispatcher.set_memory_limit(bytes);
+    }
+
     /// Takes what the transport has measured on the link to `peer`. Call it regularly, and before
     /// each heartbeat response, which is handled differently while the link has a backlog.
     pub fn set_link(&mut self, peer: ProcessId, link: LinkStatus) {

@@ -102,6 +102,13 @@ impl Group {
         self.prefix = format!("{}: ", self.id());
     }
 
+    pub(super) fn set_memory_limits(&mut self, log_bytes: usize, queue_bytes: usize) {
+        self.replica.set_log_memory_bytes(log_bytes);
+        for partition in self.partitions.iter() {
+            partition.intake().set_capacity(queue_bytes);
+        }
+    }
+
     pub fn start_read(&mut self, timeout_ms: u64, read: PendingRead) {
         self.reads.insert(self.replica.start_read(timeout_ms), read);
     }

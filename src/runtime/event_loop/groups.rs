@@ -46,6 +46,11 @@ impl Groups {
         self.groups.iter().filter_map(|group| due(group.replica())).min()
     }
 
+    pub(super) fn set_memory_limits(&mut self, log_bytes: usize, queue_bytes: usize) {
+        let log_bytes = log_bytes / self.groups.len();
+        self.each(|group| group.set_memory_limits(log_bytes, queue_bytes));
+    }
+
     pub fn status(&self) -> Vec<(GroupId, Status)> {
         self.groups.iter().map(|group| (group.id(), group.replica().status())).collect()
     }

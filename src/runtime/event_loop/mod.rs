@@ -6,12 +6,14 @@
 //! - `groups.rs`: the only type that knows that a learner can follow several Raft groups
 //! - `group.rs`, `reads.rs`: one replica, its inputs and outputs, and its read barriers
 //! - `partitions.rs`, `disk.rs`: that replica's exchange with the apply threads and the log writer
+//! - `memory.rs`: its share of the process's memory
 //! - `watch.rs`, `connection_lines.rs`: log messages about stalls and connections
 
 mod connection_lines;
 mod disk;
 mod group;
 mod groups;
+mod memory;
 mod network;
 mod partitions;
 mod poller;
@@ -20,6 +22,7 @@ mod turn;
 pub(super) mod watch;
 
 pub use group::{Group, GroupParts};
+pub use memory::Memory;
 pub use poller::{Poller, FIRST_TRANSPORT_TOKEN};
 pub use reads::{PendingRead, ReadEnd};
 pub use turn::{EventLoop, LoopHandle};

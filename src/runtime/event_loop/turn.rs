@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use super::group::Group;
 use super::groups::Groups;
+use super::memory::Memory;
 use super::network::Network;
 use super::poller::{Poller, Work};
 use crate::ids::Time;
-use crate::memory::Prefaulter;
 use crate::replica::Replica;
 use crate::runtime::report::LoopReport;
 use crate::runtime::requests::{Reply, Requests};
@@ -78,7 +78,7 @@ pub struct EventLoop {
     handle: Arc<LoopHandle>,
     network: Network,
     groups: Groups,
-    prefaulter: Arc<Prefaulter>,
+    memory: Memory,
     phase: Phase,
     /// The instant of `Time(0)`.
     origin: Instant,
@@ -91,15 +91,17 @@ impl EventLoop {
         handle: Arc<LoopHandle>,
         transport: Transport,
         groups: Vec<Group>,
-        prefaulter: Arc<Prefaulter>,
+        mut memory: Memory,
         origin: Instant,
         tick: Duration,
     ) -> Self {
+        let mut groups = Groups::new(groups);
+        memory.follow_share(&mut groups);
         Self {
             handle,
             network: Network::new(transport),
-            groups: Groups::new(groups),
-            prefaulter,
+            groups,
+            memory,
             phase: Phase::Serving,
             origin,
             ticks: Ticks::every(tick),
@@ -176,6 +178,7 @@ impl EventLoop {
             }
         }
         if ticks > 0 {
+            self.memory.follow_share(&mut self.groups);
             self.groups.each(|group| group.replica_mut().pass_ticks(time, ticks));
             if now >= self.next_housekeeping {
                 self.next_housekeeping = now + HOUSEKEEPING_INTERVAL;
@@ -187,9 +190,7 @@ impl EventLoop {
 
     #[cold]
     fn keep_house(&mut self, time: Time) {
-        for slabs in self.prefaulter.pools() {
-            slabs.trim();
-        }
+        self.memory.trim();
         self.network.log_delayed();
         if !self.is_draining() {
             self.groups.each(|group| group.log_stalls(time));

@@ -137,6 +137,8 @@ pub struct Intake {
     partition: PartitionId,
     origin: Origin,
     limits: IntakeLimits,
+    /// Starts as `limits.queue_bytes`, and follows the shard's share of the memory.
+    capacity: AtomicUsize,
     queue: Mutex<Queue>,
     /// Written under the lock, and read without it.
     is_filled: AtomicBool,
@@ -167,6 +169,7 @@ impl Intake {
             partition,
             origin,
             limits,
+            capacity: limits.queue_bytes.into(),
             queue,
             is_filled,
             queued_bytes,
@@ -314,7 +317,7 @@ impl Intake {
     /// A log that exceeds the whole limit enters an empty queue.
     fn may_enter(&self, queue: &Queue, cost: usize) -> bool {
         let queued = self.queued_bytes.load(Ordering::SeqCst);
-        let has_space = cost == 0 || queued == 0 || queued + cost <= self.limits.queue_bytes;
+        let has_space = cost == 0 || queued == 0 || queued + cost <= self.capacity();
         has_space && queue.gate != Some(Gate::Hold)
     }
 
@@ -326,7 +329,7 @@ impl Intake {
             return self.may_enter(queue, cost);
         }
         let queued = self.queued_bytes.load(Ordering::SeqCst);
-        queued + reserved + cost <= self.limits.queue_bytes && queue.gate != Some(Gate::Hold)
+        queued + reserved + cost <= self.capacity() && queue.gate != Some(Gate::Hold)
     }
 
     fn has_turn(&self, queue: &Queue, waiter: &Arc<Waiter>) -> bool {
@@ -380,11 +383,15 @@ impl Intake {
         result.map(|()| queue)
     }
 
+    fn capacity(&self) -> usize {
+        self.capacity.load(Ordering::Relaxed)
+    }
+
     fn queue_full(&self, waited: Duration) -> Refusal {
         Refusal::QueueFull {
             waited_ms: waited.as_millis() as u64,
             queued_bytes: self.queued_bytes.load(Ordering::SeqCst),
-            queue_bytes: self.limits.queue_bytes,
+            queue_bytes: self.capacity(),
         }
     }
 
@@ -441,6 +448,11 @@ impl Intake {
             self.partition
         );
         self.wake_waiting();
+    }
+
+    /// Accepted logs stay, even if they exceed it. Waiters see it at the next release.
+    pub fn set_capacity(&self, bytes: usize) {
+        self.capacity.store(bytes, Ordering::Relaxed);
     }
 
     /// No submission sees the former gate after this call.
@@ -503,7 +515,7 @@ impl Intake {
 
     /// The number of waiting submitters, the queued bytes, and their limit.
     pub fn waiting(&self) -> (usize, usize, usize) {
-        (self.waiting.load(Ordering::Relaxed), self.queued_bytes(), self.limits.queue_bytes)
+        (self.waiting.load(Ordering::Relaxed), self.queued_bytes(), self.capacity())
     }
 }
 
