@@ -128,6 +128,11 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         |path| path.display().to_string(),
     );
     let mut text = report(&request.change, &former, &table, &file, &after);
+    if replicas.origin().is_some() && !matches!(request.change, MemberChange::Remove(_)) {
+        text +=
+            "A program that uses the Builder must pass the member table to Builder::members. An \
+                 edited list of members would describe another shard.\n";
+    }
     let voters = table.staying().filter(|member| member.is_voter()).count();
     if voters % 2 == 0 && !matches!(request.change, MemberChange::Update(..)) {
         let fewer = voters - 1;

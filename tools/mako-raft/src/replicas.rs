@@ -236,6 +236,10 @@ impl Replicas {
         let at_port = move || {
             let asked = match this.status_port(&target) {
                 Some(port) => this.status_at(&target, (&target.host, port), timeout),
+                None if this.origin().is_some() => {
+                    let reason = "it was not found on this machine, and has no known status port";
+                    Err(Failure::Unreached(reason.to_owned()))
+                }
                 None => Err(Failure::Unreached("it has no status port".to_owned())),
             };
             asked.or_else(|why| this.status_before_its_move(&target, timeout).ok_or(why))

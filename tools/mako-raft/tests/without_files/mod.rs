@@ -103,7 +103,7 @@ fn a_data_directory_stands_in_for_the_files() {
 
     drop((a, b));
     machine.until(0, "force-new-cluster -f c -P c --yes", "c goes on alone");
-    machine.until(3, "status -f a", "The shard accepts logs");
+    machine.until(3, "status -f a", "not found on this machine");
     drop(c);
     machine.until(2, "status -f .", "give its files or its control socket");
     machine.until(2, "status -f missing", "cannot find");
