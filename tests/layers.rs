@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// From the ground up, each with what it may import. Names that `lib.rs` passes on stand for `types`.
+/// From the ground up, each with what it may import.
 const LAYERS: [(&str, &[&str]); 14] = [
     ("types", &[]),
     ("sys", &[]),
@@ -55,26 +55,147 @@ fn is_of_tests(file: &Path) -> bool {
     file.components().any(|part| part.as_os_str().to_string_lossy().contains("tests"))
 }
 
-#[test]
-fn no_import_points_up() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let layers: BTreeMap<&str, &[&str]> = LAYERS.into_iter().collect();
-    let mut seen = BTreeSet::new();
-    for (layer, below) in LAYERS {
-        for file in rust_files(&source.join(layer)).into_iter().filter(|file| !is_of_tests(file)) {
-            let code = code_of(&file);
-            for rest in code.split("crate::").skip(1) {
-                let name = rest.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap();
-                let target = if name == "ids" { "types" } else { name };
-                let is_allowed =
-                    target == layer || below.contains(&target) || !layers.contains_key(target);
-                assert!(is_allowed, "{}: {layer} may not import {target}", file.display());
-                seen.insert((layer, target.to_owned()));
+/// The segments of a path from the root of the crate.
+type ItemPath = Vec<String>;
+
+fn source() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src")
+}
+
+fn is_word(letter: char) -> bool {
+    letter.is_alphanumeric() || letter == '_'
+}
+
+/// Adds each path of a tree such as `a::{b, c::d as e}` to `paths`, and returns the text after it.
+fn expand<'a>(text: &'a str, mut path: ItemPath, paths: &mut Vec<ItemPath>) -> &'a str {
+    let mut text = text.trim_start();
+    if text.starts_with('{') {
+        while !text.starts_with('}') {
+            text = expand(&text[1..], path.clone(), paths)
+                .trim_start_matches(|it| it != ',' && it != '}');
+        }
+        return &text[1..];
+    }
+    let (name, rest) = text.split_at(text.find(|it| !is_word(it)).unwrap_or(text.len()));
+    match name {
+        "" if text.starts_with('}') => return text,
+        "crate" => path.clear(),
+        "super" => drop(path.pop()),
+        "self" | "" => {}
+        name => path.push(name.to_owned()),
+    }
+    if let Some(rest) = rest.strip_prefix("::") {
+        return expand(rest, path, paths);
+    }
+    paths.push(path);
+    rest
+}
+
+/// The paths in the `use` items of `module`, and its other paths from `crate` or `super`.
+fn paths_in(code: &str, module: &[String]) -> Vec<ItemPath> {
+    let mut paths = Vec::new();
+    for (start, skipped) in [("use ", 4), ("crate::", 0), ("super::", 0)] {
+        for (at, _) in code.match_indices(start) {
+            let before = &code[..at];
+            let is_visibility = before.ends_with("pub(in ");
+            if !is_visibility && !before.ends_with(|it| is_word(it) || it == ':') {
+                expand(&code[at + skipped..], module.to_vec(), &mut paths);
             }
         }
     }
-    assert!(seen.contains(&("replica", "storage".to_owned())), "it finds imports: {seen:?}");
-    let folders = std::fs::read_dir(&source).unwrap().map(|entry| entry.unwrap().path());
+    paths
+}
+
+/// The paths that each module names.
+struct Modules(BTreeMap<ItemPath, Vec<ItemPath>>);
+
+impl Modules {
+    /// Takes file names below `src`, with their code.
+    fn new<C: AsRef<str>>(files: impl IntoIterator<Item = (PathBuf, C)>) -> Self {
+        let module = |(file, code): (PathBuf, C)| {
+            let mut module: ItemPath =
+                file.with_extension("").iter().map(|it| it.to_str().unwrap().to_owned()).collect();
+            module.retain(|name| name != "mod" && name != "lib");
+            let paths = paths_in(code.as_ref(), &module);
+            (module, paths)
+        };
+        Self(files.into_iter().map(module).collect())
+    }
+
+    fn of_the_library() -> Self {
+        let file =
+            |path: PathBuf| (path.strip_prefix(source()).unwrap().to_owned(), code_of(&path));
+        Self::new(
+            rust_files(&source()).into_iter().map(file).filter(|(name, _)| !is_of_tests(name)),
+        )
+    }
+
+    /// The child of `parent` that `path` leads into, directly or through a re-export.
+    fn child<'a>(&'a self, parent: &[String], path: &'a [String]) -> Option<&'a str> {
+        let direct = |path: &'a [String]| {
+            let name = path.strip_prefix(parent)?.first()?;
+            self.0.contains_key(&path[..=parent.len()]).then_some(name.as_str())
+        };
+        let name = path.strip_prefix(parent)?.first()?;
+        let mut exports = self.0[parent].iter().filter(|export| export.last() == Some(name));
+        direct(path).or_else(|| exports.find_map(|export| direct(export)))
+    }
+
+    /// Which child of `parent` imports which other one, and a module in which it does so.
+    fn imports(&self, parent: &[String]) -> BTreeMap<(&str, &str), String> {
+        let mut imports = BTreeMap::new();
+        for (module, paths) in &self.0 {
+            let Some(from) = self.child(parent, module) else { continue };
+            for to in
+                paths.iter().filter_map(|path| self.child(parent, path)).filter(|&to| to != from)
+            {
+                imports.insert((from, to), module.join("::"));
+            }
+        }
+        imports
+    }
+
+    /// The imports that remain after repeatedly removing the children that import nothing.
+    fn cycles(&self, parent: &[String]) -> Vec<(&str, &str)> {
+        let mut imports: Vec<_> = self.imports(parent).into_keys().collect();
+        while let Some(at) =
+            imports.iter().position(|(_, to)| imports.iter().all(|(from, _)| from != to))
+        {
+            imports.remove(at);
+        }
+        imports
+    }
+}
+
+#[test]
+fn imports_are_found_through_re_exports_groups_and_relative_paths() {
+    for import in [
+        "use crate::Shard;",
+        "use crate::{\n    runtime::{self as own},\n    Shard as Handle,\n};",
+        "fn start() { super::super::shard::Shard::start() }",
+        "use crate::shard::*;",
+    ] {
+        let files = [
+            ("lib.rs", "pub use shard::{Error, Shard};"),
+            ("shard/mod.rs", "use crate::runtime::Runtime;"),
+            ("runtime/mod.rs", ""),
+            ("runtime/handle.rs", import),
+        ];
+        let modules = Modules::new(files.map(|(name, code)| (name.into(), code)));
+        assert_eq!(modules.cycles(&[]), [("runtime", "shard"), ("shard", "runtime")], "{import}");
+    }
+}
+
+#[test]
+fn no_import_points_up() {
+    let layers: BTreeMap<&str, &[&str]> = LAYERS.into_iter().collect();
+    let modules = Modules::of_the_library();
+    let seen = modules.imports(&[]);
+    for ((layer, target), module) in &seen {
+        assert!(layers[layer].contains(target), "{module}: {layer} may not import {target}");
+    }
+    assert!(seen.contains_key(&("replica", "storage")), "it finds imports: {seen:?}");
+    let folders = std::fs::read_dir(source()).unwrap().map(|entry| entry.unwrap().path());
     let folders = folders.filter(|path| path.is_dir());
     let names = folders.map(|path| path.file_name().unwrap().to_string_lossy().into_owned());
     assert_eq!(
@@ -93,12 +214,12 @@ fn no_folder_has_more_than_twenty_files() {
         assert!(files <= 20, "{}: {files} files", folder.display());
         entries.iter().filter(|path| path.is_dir()).for_each(|path| check(path));
     }
-    check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
+    check(&source());
 }
 
 #[test]
 fn only_two_folders_have_unsafe_code() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let source = source();
     for file in rust_files(&source) {
         let is_allowed = ["ffi", "sys"].iter().any(|folder| file.starts_with(source.join(folder)));
         let code = code_of(&file);
@@ -108,40 +229,22 @@ fn only_two_folders_have_unsafe_code() {
     }
 }
 
-/// The modules of `src/replica` that each of them imports.
-fn imports_in_replica() -> BTreeMap<String, BTreeSet<String>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/replica");
-    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for file in rust_files(&folder) {
-        let path = file.strip_prefix(&folder).unwrap().with_extension("");
-        let parts: Vec<&str> =
-            path.iter().filter_map(|it| it.to_str()).filter(|&it| it != "mod").collect();
-        let Some(&module) = parts.first().filter(|_| !is_of_tests(&path)) else { continue };
-        let code = code_of(&file).replace(&"super::".repeat(parts.len()), "crate::replica::");
-        let paths =
-            code.split("crate::replica::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
-                Some(list) => list.split(';').next().unwrap().split(',').collect(),
-                None => vec![rest],
-            });
-        let names = paths
-            .map(|it| it.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap());
-        imports
-            .entry(module.to_owned())
-            .or_default()
-            .extend(names.filter(|&it| it != module).map(str::to_owned));
-    }
-    imports
-}
-
 #[test]
-fn the_modules_of_the_replica_have_no_import_cycle() {
-    let mut imports = imports_in_replica();
-    assert!(imports["router"].contains("bootstrap"), "it finds imports: {imports:?}");
-    // Removes modules that import none of the remaining ones. Those on a cycle stay.
-    while let Some(leaf) =
-        imports.keys().find(|it| imports[*it].iter().all(|it| !imports.contains_key(it)))
+fn the_replica_the_runtime_and_its_hosts_have_no_import_cycle() {
+    let modules = Modules::of_the_library();
+    for (folder, import) in
+        [("replica", ("router", "bootstrap")), ("runtime", ("handle", "startup"))]
     {
-        imports.remove(&leaf.clone());
+        assert!(modules.imports(&[folder.into()]).contains_key(&import), "it finds imports");
     }
-    assert!(imports.is_empty(), "{imports:#?}");
+    let folders = ["replica", "shard", "shard/commands", "shard/report", "helper", "helper/host"];
+    let mut cycles = BTreeMap::new();
+    for module in modules.0.keys() {
+        let name = module.join("/");
+        if name.starts_with("runtime") || folders.contains(&&*name) {
+            cycles.insert(name, modules.cycles(module));
+        }
+    }
+    cycles.retain(|_, imports| !imports.is_empty());
+    assert!(cycles.is_empty(), "{cycles:?}");
 }
