@@ -163,6 +163,11 @@ set_tests_properties(surface.two_shards_in_one_process PROPERTIES TIMEOUT 120)
 mako_raft_surface_program(receipt_outcomes surface/receipt_outcomes.c MakoRaft::mako_raft)
 add_test(NAME surface.a_receipt_has_three_outcomes COMMAND receipt_outcomes)
 
+mako_raft_surface_program(extended_host surface/extended_host.c MakoRaft::mako_raft Threads::Threads)
+add_test(NAME surface.an_extended_host_fails_and_resumes
+  COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:extended_host>)
+set_tests_properties(surface.an_extended_host_fails_and_resumes PROPERTIES TIMEOUT 120)
+
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)
 set_tests_properties(surface.info_and_above_go_to_standard_error PROPERTIES

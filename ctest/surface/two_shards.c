@@ -121,7 +121,7 @@ static void wrong_hosts_are_refused(void) {
   CHECK(strstr(mako_raft_last_error(), "host.load") != NULL && replica.destructions == 2);
   host.size = 0;
   CHECK(mako_raft_shard_start("a", &file, 1, &host, &replica.shard) == MAKO_RAFT_INVALID);
-  CHECK(strstr(mako_raft_last_error(), "host.size") != NULL);
+  CHECK(strstr(mako_raft_last_error(), "host.size") != NULL && replica.destructions == 3);
   CHECK(mako_raft_shard_submit(NULL, 0, "", 0, NULL) == MAKO_RAFT_INVALID &&
         !mako_raft_shard_is_leader(NULL));
 }

@@ -209,6 +209,21 @@ mod tests {
     }
 
     #[test]
+    fn a_callback_gets_a_copy_unless_the_host_has_declared_that_it_only_reads() {
+        unsafe extern "C" fn is_at_context(context: *mut c_void, log: *const c_char, _: usize, _: u32, _: u64) -> u32 {
+            u32::from(std::ptr::addr_eq(context, log))
+        }
+        let (entry, mut buffer) = (b"abc\0", crate::runtime::HostBuffer::default());
+        let mut callback = log_callback(Some(is_at_context), Context::new(entry.as_ptr().cast_mut().cast(), None)).unwrap();
+        let mut is_in_place = || callback(LogCall { log: buffer.lend(entry), partition: 0, slot: 1 }) == 1;
+        assert!(!is_in_place());
+        crate::ffi::registration::mako_raft_set_read_only_logs(true);
+        assert!(is_in_place());
+        helper::shutdown_and_forget().unwrap();
+        assert!(!is_in_place());
+    }
+
+    #[test]
     fn a_null_function_destroys_the_context_at_once() {
         let destroyed = AtomicU32::new(0);
         assert!(log_callback(None, counted(&destroyed)).is_none());

@@ -44,6 +44,8 @@ pub use config::{GroupConfig, RuntimeConfig, SnapshotConfig};
 pub use error::{NoAnswer, NotRestored, NotSought, StartError, Unfinished};
 pub use event_loop::ReadEnd;
 pub use handle::{Bound, Runtime};
+#[cfg(test)]
+pub(crate) use host::HostBuffer;
 pub use host::{Applier, CommittedLog, HostLog, Loss, ProfileContext, Resume, RuntimeHost};
 pub use members::{MemberObserver, MembersConfig};
 pub use partition::{Attempt, Partition, PartitionCounters, Refusal, Waited};
