@@ -2,9 +2,9 @@
 //
 //   mako-raft-bench run --node BUILD_DIR/ctest/bench_node [OPTION]...
 //
-// It speaks the lines that tools/mako-raft-bench/src/node/mod.rs describes, so settings, checks and output
-// are those of the Rust program; only the calls go through raft_main_helper.h. `standby`, `timeline` and
-// `intervals` are not offered: fail-over and creep do not depend on the surface.
+// It speaks the lines that tools/mako-raft-bench/src/node/mod.rs describes, so settings, checks and
+// output are those of the Rust program; only the calls go through raft_main_helper.h. `standby`,
+// `timeline` and `intervals` are not offered: fail-over and creep do not depend on the surface.
 
 #include <linux/futex.h>
 #include <stdint.h>
@@ -30,6 +30,7 @@
 #include <thread>
 #include <vector>
 
+#include "mako_raft.h"
 #include "mako_raft/raft_main_helper.h"
 
 namespace {
@@ -88,7 +89,9 @@ class Words {
   std::map<std::string, std::string> values_;
 };
 
-uint64_t read_sizes(const std::string &text) { return text == "mix" ? kMix : strtoull(text.c_str(), nullptr, 10); }
+uint64_t read_sizes(const std::string &text) {
+  return text == "mix" ? kMix : strtoull(text.c_str(), nullptr, 10);
+}
 
 // The length of a log; the mix is that of payload.rs.
 size_t size_of(uint64_t sizes, uint64_t sequence) {
@@ -108,7 +111,8 @@ bool filling_is_own(const char *log, size_t length, uint64_t sequence) {
   return true;
 }
 
-// Counts of nanoseconds in buckets of at most 1.6 % of the value. As histogram.rs; read when all is done.
+// Counts of nanoseconds in buckets of at most 1.6 % of the value. As histogram.rs; read when all is
+// done.
 class Histogram {
  public:
   void record(uint64_t ns) {
@@ -162,11 +166,13 @@ class Stream {
     if (length >= kBytesWithTail) memcpy(&tail, log + length - 8, 8);
     bool right = sequence == expected && uint32_t(slot) == uint32_t(expected) &&
                  (length < kBytesWithTail || tail == sequence);
-    bool whole = (sizes == kUnknown || length == size_of(sizes, sequence)) && filling_is_own(log, length, sequence);
+    bool whole = (sizes == kUnknown || length == size_of(sizes, sequence)) &&
+                 filling_is_own(log, length, sequence);
     if (!(right && whole) && !failed.exchange(true)) {
-      say("failed partition " + std::to_string(partition) + ": expected log " + std::to_string(expected) +
-          ", got log " + std::to_string(sequence) + " in slot " + std::to_string(slot) + " with " +
-          std::to_string(length) + " bytes, " + (whole ? "its own" : "not all its own"));
+      say("failed partition " + std::to_string(partition) + ": expected log " +
+          std::to_string(expected) + ", got log " + std::to_string(sequence) + " in slot " +
+          std::to_string(slot) + " with " + std::to_string(length) + " bytes, " +
+          (whole ? "its own" : "not all its own"));
     }
     if (own && stamp > 0 && stamp >= time_from) latencies.record(now_ns() - stamp);
     bytes.store(bytes.load(std::memory_order_relaxed) + length, std::memory_order_relaxed);
@@ -264,7 +270,8 @@ struct Submitter {
 
   // One at a time, and no sooner than so long behind the last.
   void spaced(uint64_t every_ns) {
-    for (uint64_t due = now_ns(); due < end && !stream.failed; due = std::max(now_ns(), due + every_ns)) {
+    for (uint64_t due = now_ns(); due < end && !stream.failed;
+         due = std::max(now_ns(), due + every_ns)) {
       sleep_until(due);
       submit_one(0);
       if (!stream.wait_delivered(last, now_ns() + kDoneWithinNs)) return;
@@ -277,8 +284,9 @@ std::string percentiles(const Streams &streams) {
   for (const auto &stream : streams)
     if (stream->counted) all.merge(stream->latencies);
   std::ostringstream out;
-  out << " count=" << all.count() << " p50=" << all.percentile(500) << " p90=" << all.percentile(900)
-      << " p99=" << all.percentile(990) << " p999=" << all.percentile(999) << " max=" << all.longest();
+  out << " count=" << all.count() << " p50=" << all.percentile(500)
+      << " p90=" << all.percentile(900) << " p99=" << all.percentile(990)
+      << " p999=" << all.percentile(999) << " max=" << all.longest();
   return out.str();
 }
 
@@ -290,18 +298,25 @@ void load(const Words &words, const Streams &streams) {
     bool big = i == counted;
     Stream &stream = *streams[i];
     uint64_t end = words.number("end");
-    submitters.emplace_back(new Submitter{stream, read_sizes(words.text(big ? "big" : "size")), end, stream.delivered()});
+    submitters.emplace_back(new Submitter{stream, read_sizes(words.text(big ? "big" : "size")), end,
+                                          stream.delivered()});
     Submitter *submitter = submitters.back().get();
     bool apart = words.has("apart") && i == words.number("apart");
-    if (big || apart) stream.counted = false;
-    else stream.time_from = words.number("begin");
-    double every = words.has("rate") ? 1e9 * double(counted) / strtod(words.text("rate").c_str(), nullptr) : 0;
+    if (big || apart)
+      stream.counted = false;
+    else
+      stream.time_from = words.number("begin");
+    double every =
+        words.has("rate") ? 1e9 * double(counted) / strtod(words.text("rate").c_str(), nullptr) : 0;
     uint64_t outstanding = big ? 1 : words.number("outstanding");
     uint64_t spacing_ns = big ? words.number("big_every_ms") * 1000000 : 0;
     threads.emplace_back([submitter, big, every, outstanding, spacing_ns] {
-      if (spacing_ns > 0) submitter->spaced(spacing_ns);
-      else if (every > 0 && !big) submitter->open(every);
-      else submitter->closed(outstanding);
+      if (spacing_ns > 0)
+        submitter->spaced(spacing_ns);
+      else if (every > 0 && !big)
+        submitter->open(every);
+      else
+        submitter->closed(outstanding);
       submitter->stream.wait_delivered(submitter->last, now_ns() + kDoneWithinNs);
     });
   }
@@ -312,8 +327,10 @@ void load(const Words &words, const Streams &streams) {
     missing += submitters[i]->last - streams[i]->delivered();
   }
   // The functions of this surface return nothing: a refused log shows as one that never comes.
-  if (missing > 0) say("failed " + std::to_string(missing) + " logs were not delivered");
-  else say("loaded submitted=" + std::to_string(submitted) + percentiles(streams));
+  if (missing > 0)
+    say("failed " + std::to_string(missing) + " logs were not delivered");
+  else
+    say("loaded submitted=" + std::to_string(submitted) + percentiles(streams));
 }
 
 // What the streams have delivered: those in the figures, logs of the others, bytes of all.
@@ -329,7 +346,8 @@ struct Done {
   uint64_t logs = 0, bytes = 0, apart = 0, all_bytes = 0;
 };
 
-// The most memory of this process that was ever resident. Not getrusage's: that begins with what the starting process had.
+// The most memory of this process that was ever resident. Not getrusage's: that begins with what
+// the starting process had.
 uint64_t peak_kib() {
   std::ifstream status("/proc/self/status");
   for (std::string line; std::getline(status, line);) {
@@ -355,11 +373,11 @@ void window(const Words &words, const Streams &streams) {
   uint64_t took = now_ns() - start;
   getrusage(RUSAGE_SELF, &after);
   std::ostringstream out;
-  out << "window took_ns=" << took << " cpu_ns=" << cpu_ns(after) - cpu_ns(before) << " peak_kib=" << peak_kib()
-      << " voluntary=" << after.ru_nvcsw - before.ru_nvcsw << " involuntary=" << after.ru_nivcsw - before.ru_nivcsw
-      << " done=" << last.logs - first.logs << " bytes=" << last.bytes - first.bytes
-      << " apart=" << last.apart - first.apart << " all_before=" << first.all_bytes
-      << " all_bytes=" << last.all_bytes - first.all_bytes;
+  out << "window took_ns=" << took << " cpu_ns=" << cpu_ns(after) - cpu_ns(before)
+      << " peak_kib=" << peak_kib() << " voluntary=" << after.ru_nvcsw - before.ru_nvcsw
+      << " involuntary=" << after.ru_nivcsw - before.ru_nivcsw << " done=" << last.logs - first.logs
+      << " bytes=" << last.bytes - first.bytes << " apart=" << last.apart - first.apart
+      << " all_before=" << first.all_bytes << " all_bytes=" << last.all_bytes - first.all_bytes;
   say(out.str());
 }
 
@@ -412,6 +430,7 @@ int start(int argc, char **argv, Streams *streams) {
     register_for_leader_par_id_return(callback(true), partition);
     register_for_follower_par_id_return(callback(false), partition);
   }
+  mako_raft_set_read_only_logs(true);
   return setup2(0, 0);
 }
 

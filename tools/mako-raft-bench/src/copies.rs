@@ -6,7 +6,7 @@
 //! | leader: entry into the frame, for two followers | 2 | entries below `wire::SHARE_BYTES` |
 //! | leader: frame into the send queue, for two followers | 2 | the same: shorter parts are joined |
 //! | follower: receive buffer into the frame's body | 1 | bodies up to 8 KiB (`transport/frame.rs`) |
-//! | every replica: into the callback's own memory, which joins fragments too | 1 | always |
+//! | every replica: joining fragments for the callback, which only reads | 1 | logs above `raft.fragment_bytes` |
 //!
 //! An entry holds all the logs that had gathered, at most 64 KiB of them: with many outstanding the small
 //! logs travel in shared entries as well. The kernel's copies come on top, the same for every program.
@@ -16,12 +16,14 @@ use mako_raft::types::wire::SHARE_BYTES;
 use crate::cell::{Cell, Pace};
 use crate::payload::Sizes;
 
-/// Chunks of short logs are closed at this length (`runtime/submissions/intake.rs`).
+/// Chunks of short logs are closed at this length (`runtime/partition/intake/chunks.rs`).
 const CHUNK_BYTES: usize = 64 << 10;
 /// Longer logs do not share an entry.
 const OWN_CHUNK_BYTES: usize = 16 << 10;
 /// Longer bodies are received into buffers of their own (`transport/frame.rs`).
 const SMALL_BODY_BYTES: usize = 8 << 10;
+/// The default of `raft.fragment_bytes`.
+const FRAGMENT_BYTES: usize = 512 << 10;
 /// The mix is dominated, in bytes, by logs of this length.
 const MIX_BYTES: usize = 286_208;
 
@@ -38,7 +40,7 @@ pub fn per_byte(cell: &Cell) -> (f64, f64) {
     };
     let entry =
         if log <= OWN_CHUNK_BYTES { (gathered * log).min(CHUNK_BYTES).max(log) } else { log };
-    let (mut leader, mut follower) = (2.0, 1.0);
+    let (mut leader, mut follower) = if log > FRAGMENT_BYTES { (2.0, 1.0) } else { (1.0, 0.0) };
     if entry < SHARE_BYTES {
         leader += 4.0;
     }
@@ -53,11 +55,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_log_is_copied_on_submission_and_for_each_callback() {
+    fn a_long_log_is_copied_on_submission_and_to_join_its_fragments() {
         let cell = |bytes| Cell { sizes: Sizes::Fixed(bytes), ..Cell::default() };
-        assert_eq!(per_byte(&cell(286_208)), (2.0, 1.0));
+        assert_eq!(per_byte(&cell(286_208)), (1.0, 0.0));
         assert_eq!(per_byte(&cell(50_000_000)), (2.0, 1.0));
         let many = Cell { pace: Pace::Closed { outstanding: 1024 }, ..cell(1024) };
-        assert_eq!(per_byte(&many), (2.0, 1.0), "small logs share long entries");
+        assert_eq!(per_byte(&many), (1.0, 0.0), "small logs share long entries");
     }
 }
