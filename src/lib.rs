@@ -37,6 +37,7 @@ pub mod transport;
 #[doc(hidden)]
 pub mod types;
 
+#[doc(inline)]
 pub use shard::{Applied, Error, Execution, Host, HostError, Log, Pending, Shard, State};
 #[doc(hidden)]
 pub use sys::termination;

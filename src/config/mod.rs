@@ -1,10 +1,6 @@
-//! Arguments, YAML and environment to a checked topology and settings.
-//!
-//! Owns what the configuration of a shard means and which mistakes in it are refused. Its only side
-//! effect is reading the files that it is given. Open `topology.rs` first, then `shard.rs`.
-//!
-//! YAML comes in as saphyr-parser's events: serde_yaml knows lines only while it parses, but most mistakes show when
-//! two values are compared (a port that is taken, a site in no process), and then their lines must be known still.
+//! The [`Configuration`] of a replica. Make one in code with [`Builder`], or read it with [`from_files`].
+
+// This module decides what a configuration means and which mistakes are refused. Read `topology.rs` first, then `shard.rs`.
 
 pub mod arguments;
 mod builder;
@@ -133,6 +129,7 @@ pub fn from_files(files: &[impl AsRef<str>], process: &str) -> Result<Configurat
 ///
 /// # Errors
 /// As [`load`].
+#[doc(hidden)]
 pub fn load_shard(
     files: &[String],
     environment: &dyn Fn(&str) -> Option<OsString>,

@@ -1,8 +1,9 @@
-//! What Mako's contract means: life cycle, which callback, epochs, status codes, waiting.
+//! Mako's global functions, which act on one default replica. A new host should use [`crate::Shard`] instead.
 //!
-//! These functions act on one default replica, and are what `ffi` exposes one to one. None of them panics
-//! or exits; each failure is a [`HelperError`] whose text names what was wrong and what would be right.
-//! No `unsafe` and no raw pointers here. Open `lifecycle.rs` first.
+//! Call [`setup`], register callbacks with [`register_log`], and start with [`setup2`]. Then [`submit`] logs, and end with
+//! [`shutdown`]. No function panics or exits: each failure is a [`HelperError`] that names its cause.
+
+// Read `lifecycle.rs` first. `host/` implements the runtime's host trait for the registered callbacks.
 
 mod directory;
 mod epoch;
@@ -11,6 +12,7 @@ pub mod host;
 mod leadership;
 mod lifecycle;
 mod microbench;
+#[doc(hidden)]
 pub mod network_client;
 mod noops;
 mod registration;
@@ -18,18 +20,21 @@ mod stats;
 mod callback_value;
 mod submission;
 
+#[doc(hidden)]
 pub use crate::compat::status_endpoint;
 pub(crate) use crate::runtime::{inside_callback, mark_own_thread};
 #[doc(inline)]
-pub use crate::runtime::{in_callback, Attempt, HostLog, PartitionCounters, StateReader, StateWriter};
+pub use crate::runtime::{in_callback, HostLog, PartitionCounters, StateReader, StateWriter};
 #[doc(inline)]
 pub use host::{CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback, PauseCallbacks};
+#[doc(inline)]
 pub use crate::types::snapshot::OnStepDown;
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
 pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};
 pub(crate) use lifecycle::EXIT_PATIENCE;
-pub use lifecycle::{end_callbacks, hosts, pre_shutdown_step, setup, setup2, shutdown, shutdown_and_forget};
+pub use lifecycle::{hosts, pre_shutdown_step, setup, setup2, shutdown};
+#[doc(hidden)]
 pub use microbench::microbench;
 pub use noops::{send_no_ops_for_mark, send_no_ops_to_all_workers};
 pub(crate) use registration::{has_read_only_logs, set_read_only_logs};
@@ -37,12 +42,21 @@ pub use registration::{
     register_database, register_election, register_log, register_outcome, register_pause, set_on_step_down, set_persisted,
 };
 pub(crate) use crate::shard::status::text::count_dropped_message;
+#[doc(hidden)]
 pub use crate::shard::status::{self, text::report};
 #[doc(hidden)]
 pub use crate::shard::certificates;
-pub use stats::{counters, has_complete_database, outstanding, partitions, set_unreplayed, worker_info_stats};
+pub use stats::{counters, has_complete_database, outstanding, partitions, worker_info_stats};
 pub use callback_value::decode_value;
-pub use submission::{refuse, report_dropped, submit, submit_step, wait_for_submit, wait_for_submit_step};
+pub use submission::{submit, wait_for_submit};
+// What only the C and C++ bindings need.
+#[doc(hidden)]
+pub use {
+    crate::runtime::Attempt,
+    lifecycle::{end_callbacks, shutdown_and_forget},
+    stats::set_unreplayed,
+    submission::{refuse, report_dropped, submit_step, wait_for_submit_step},
+};
 
 use std::fmt;
 

@@ -1,15 +1,15 @@
 //! One replica of one shard, as an owned value. A program may hold any number of them.
-//!
-//! - `handle.rs`: [`Shard`], and everything that a host can ask of it. Read this first
-//! - `host.rs`, `adapter.rs`: the trait that the host implements, and its connection to the runtime
-//! - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
-//! - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
-//! - `commands/`: the commands of the host and the operator
-//! - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
-//! - `local_backup.rs`: the backup that a host takes of its own replica
-//! - `live_configuration.rs`: the configuration as membership changes leave it
-//! - `report/`: the types of the full status
-//! - `status/`, `backup.rs`: the status endpoint and the control socket
+
+// - `handle.rs`: `Shard`, and everything that a host can ask of it. Read this first
+// - `host.rs`, `adapter.rs`: the trait that the host implements, and its connection to the runtime
+// - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
+// - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
+// - `commands/`: the commands of the host and the operator
+// - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
+// - `local_backup.rs`: the backup that a host takes of its own replica
+// - `live_configuration.rs`: the configuration as membership changes leave it
+// - `report/`: the types of the full status
+// - `status/`, `backup.rs`: the status endpoint and the control socket
 
 mod adapter;
 mod backup;
@@ -35,8 +35,11 @@ mod state;
 pub mod status;
 mod usable_memory;
 
+#[doc(inline)]
 pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
+#[doc(inline)]
 pub use crate::types::snapshot::{DatabaseState, OnStepDown};
+#[doc(inline)]
 pub use crate::types::status::Role;
 pub use error::Error;
 pub use handle::{Shard, Status};

@@ -13,11 +13,15 @@ mod tests;
 mod topology;
 
 pub(super) use render::quote;
-pub use render::{render, rewrite, Rewritten};
+pub use render::render;
+#[doc(hidden)]
+pub use render::{rewrite, Rewritten};
 pub(super) use resolve::{drop_removed_preference, embedded, resolve};
+#[doc(hidden)]
 pub use saved::save;
 pub(crate) use saved::{read_lineage, remove_others, replace_file};
 
+#[doc(inline)]
 pub use crate::types::members::{
     Address, MemberChange, MemberRecord, MemberRequest, MemberTable, ShardId, SiteRecord, Version,
 };
@@ -26,6 +30,7 @@ pub use crate::types::members::{
 ///
 /// # Errors
 /// The first mistake in those sections.
+#[doc(hidden)]
 pub fn written_in(files: &[String]) -> Result<std::sync::Arc<MemberTable>, super::ConfigError> {
     let (topology, _) = super::shard::topology(&super::sections::Sections::read(files)?, None)?;
     Ok(topology.member_table())

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+#[doc(hidden)]
 pub use keys::{markdown_table, Key, KEYS};
 pub use tls::TlsSettings;
 pub(super) use values::NO_TILDE;
@@ -24,9 +25,12 @@ use super::{Arguments, ConfigError, Place};
 #[allow(deprecated)]
 pub use crate::compat::config::Grouping;
 use crate::ids::{Level, ProcessId, SiteId};
+#[doc(inline)]
 pub use crate::types::introduction::BootstrapMode;
+#[doc(inline)]
 pub use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
+#[doc(inline)]
 pub use crate::types::tls::{StatusTls, TlsFiles, TlsMode};
 use keys::Kind;
 
@@ -262,6 +266,7 @@ impl Default for Settings {
 
 /// A warning for each of a process's environment variables that is no setting and was most likely meant as one. Others with
 /// the prefix may be the host's own.
+#[doc(hidden)]
 pub fn mistyped_variables(names: impl Iterator<Item = String>) -> impl Iterator<Item = String> {
     let known: Vec<String> = KEYS.iter().map(Key::variable).collect();
     names.filter(|name| name.to_ascii_uppercase().starts_with("MAKO_RAFT_")).filter_map(move |name| {

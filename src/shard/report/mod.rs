@@ -14,10 +14,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::status::words;
 
+#[doc(inline)]
 pub use crate::replica::output::{FlowLimit, WaitsFor};
+#[doc(inline)]
 pub use crate::types::introduction::BootstrapMode;
+#[doc(inline)]
 pub use crate::types::snapshot::{Activity, DatabaseState};
+#[doc(inline)]
 pub use crate::types::status::{Role, Word};
+#[doc(inline)]
 pub use crate::types::tls::TlsMode;
 pub use assessment::{Assessment, Stall, Voter, VoterProblem};
 pub use network::{Link, Network, Peer, Tls};
