@@ -214,3 +214,27 @@ impl Applier for CallbackApplier {
         self.outcome.call(self.partition, ticket..ticket + 1, Outcome::Delivered);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_one_role_is_registered_it_serves_both() {
+        let (callbacks, (sender, calls)) =
+            (Arc::<PartitionCallbacks>::default(), std::sync::mpsc::channel());
+        let mut applier = CallbackApplier::new(PartitionId(0), callbacks.clone(), Arc::default());
+        assert!(!applier.is_ready(Slot(1)));
+        for role in [CallbackRole::Follower, CallbackRole::Leader] {
+            let sender = sender.clone();
+            callbacks.register(role, Box::new(move |_| sender.send(role).map_or(1, |()| 0)));
+            for is_own in [true, false] {
+                assert!(applier.is_ready(Slot(1)));
+                applier
+                    .apply(CommittedLog { slot: Slot(1), is_own, log: HostLog::new(&mut [0]) })
+                    .unwrap();
+            }
+            assert_eq!(calls.try_iter().collect::<Vec<_>>(), [role, CallbackRole::Follower]);
+        }
+    }
+}

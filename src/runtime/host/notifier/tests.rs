@@ -96,7 +96,7 @@ fn a_full_queue_drops_pairs_but_every_step_down_is_reported() {
 }
 
 #[test]
-fn a_muted_host_steps_down_but_never_counts_as_paused() {
+fn after_muting_nothing_is_announced_and_the_host_never_counts_as_paused() {
     let notifier = queued(&[GAINED, Leadership::Lost]);
     notifier.mute();
     let (calls, events) = run(&notifier, |_, _| ());
