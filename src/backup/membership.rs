@@ -4,19 +4,20 @@ use std::path::Path;
 
 use crate::config::{self, members::MemberTable};
 use crate::ids::ProcessId;
+use crate::types::status::Role;
 
 const CONSEQUENCE: &str = "so it lacks the logs committed since then; back up a current member";
 
 /// Fails if the running replica `name` has the role of a former member.
-pub fn check_role(name: &str, role: Option<&str>) -> Result<(), String> {
+pub fn check_role(name: &str, role: Option<Role>) -> Result<(), String> {
     exclusion(role).map_or(Ok(()), |reason| Err(format!("{name} {reason}, {CONSEQUENCE}")))
 }
 
-fn exclusion(role: Option<&str>) -> Option<&'static str> {
+fn exclusion(role: Option<Role>) -> Option<&'static str> {
     match role? {
-        "removed" => Some("was removed from the shard"),
-        "replaced" => Some("was replaced by another machine"),
-        "superseded" => Some("was superseded by a later generation of the shard"),
+        Role::Removed => Some("was removed from the shard"),
+        Role::Replaced => Some("was replaced by another machine"),
+        Role::Superseded => Some("was superseded by a later generation of the shard"),
         _ => None,
     }
 }
@@ -47,10 +48,17 @@ mod tests {
 
     #[test]
     fn only_the_roles_of_former_members_are_refused() {
-        for role in ["removed", "replaced", "superseded"] {
-            assert!(exclusion(Some(role)).unwrap().contains(role));
+        for role in [Role::Removed, Role::Replaced, Role::Superseded] {
+            assert!(exclusion(Some(role)).unwrap().contains(role.as_str()));
         }
-        for role in ["leader", "follower", "learner", "witness", "candidate", "suspended"] {
+        for role in [
+            Role::Leader,
+            Role::Follower,
+            Role::Learner,
+            Role::Witness,
+            Role::Candidate,
+            Role::Suspended,
+        ] {
             assert_eq!(exclusion(Some(role)), None);
         }
     }

@@ -24,7 +24,7 @@ pub(super) fn write(
 ) -> Result<u64, Error> {
     let configuration = instance.live.get();
     let name = configuration.topology.name_of(configuration.topology.me);
-    backup::check_role(name, Some(status.role)).map_err(Error::Refused)?;
+    backup::check_role(name, Some(status.role_kind)).map_err(Error::Refused)?;
     let replica = Local { instance, sessions: RefCell::default(), snapshot };
     let summary = backup::from_replica(&replica, &configuration.settings, output).map_err(error)?;
     output.commit().map_err(|cause| error(cause.into()))?;

@@ -14,8 +14,8 @@ use mako_raft::helper::status::identity::Identity;
 use mako_raft::tls::StatusClient;
 use mako_raft::types::members::Verdict;
 use mako_raft::types::tls::Subject;
-use serde_json::Value;
 
+use crate::reported::Reported;
 use crate::status::printable;
 
 /// A machine that is up answers sooner.
@@ -53,7 +53,7 @@ pub fn status_at(
     (host, port): (&str, u16),
     https: Option<(&StatusClient, &Subject)>,
     timeout: Duration,
-) -> Result<Value, Failure> {
+) -> Result<Reported, Failure> {
     let peer =
         Peer { replica, address: format!("{host}:{port}"), setting: "control_port", timeout };
     let request = peer.request("GET", "/status");
@@ -65,12 +65,12 @@ pub fn status_at(
 }
 
 /// The status that a replica shows at its control socket.
-pub fn status_over(socket: &Socket) -> Result<Value, String> {
+pub fn status_over(socket: &Socket) -> Result<Reported, String> {
     Ok(status_within(socket, ANSWER)?)
 }
 
 /// The same with a timeout of the caller's.
-pub fn status_within(socket: &Socket, timeout: Duration) -> Result<Value, Failure> {
+pub fn status_within(socket: &Socket, timeout: Duration) -> Result<Reported, Failure> {
     let peer = Peer::at(socket, timeout);
     peer.status(&peer.answer(over(socket, &peer.request("GET", "/status"), timeout))?)
 }
@@ -159,19 +159,18 @@ impl<'a> Peer<'a> {
         Ok(Answer { status, body: body.to_owned() })
     }
 
-    fn status(&self, answer: &Answer) -> Result<Value, Failure> {
+    fn status(&self, answer: &Answer) -> Result<Reported, Failure> {
         if answer.status >= 400 {
             let reason = printable(answer.body.trim_end());
             return Err(self.unreached(format!("HTTP status {} {reason:.200}", answer.status)));
         }
-        let status: Value = serde_json::from_str(&answer.body).unwrap_or_default();
         let expected = self.replica.process();
-        match status["process"].as_str() {
-            Some(process) if process == expected => Ok(status),
-            Some(process) => Err(self.wrong_replica(&format!("{process:.255}, not to {expected}"))),
-            None => {
-                Err(self.unreached("it shows no status: an earlier version, or another program"))
+        match Reported::parse(&answer.body) {
+            Ok(status) if status.process == expected => Ok(status),
+            Ok(status) if !status.process.is_empty() => {
+                Err(self.wrong_replica(&format!("{:.255}, not to {expected}", status.process)))
             }
+            _ => Err(self.unreached("it shows no status: an earlier version, or another program")),
         }
     }
 

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use mako_raft::config::settings::BootstrapMode;
+use mako_raft::shard::report::{Report, Role, Word};
 use mako_raft::types::members::{is_learner, Verdict};
-use serde_json::Value;
 
 use crate::arguments::{Init, Resume};
 use crate::replicas::{Replicas, STATUS_TIMEOUT};
@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn init(arguments: &Init) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
-    let is_voter = |status: &Value| !status["process"].as_str().is_some_and(is_learner);
+    let is_voter = |status: &Report| !is_learner(&status.process);
     let (socket, status) = match &arguments.process {
         Some(name) => replicas.control_socket(replicas.voter(name)?)?,
         None => replicas.first_socket((is_voter, "a learner does not vote"), STATUS_TIMEOUT)?,
@@ -44,7 +44,7 @@ pub fn init(arguments: &Init) -> Result<String, Unfinished> {
 
 pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
-    let is_halted = |status: &Value| status["replica"]["role"] == "halted";
+    let is_halted = |status: &Report| status.role() == Some(Role::Halted);
     let (socket, status) = match &arguments.process {
         Some(name) => replicas.control_socket(replicas.process(name)?)?,
         // If none is halted, any replica will say so.
@@ -59,11 +59,11 @@ pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {
     Ok(format!("Resumed the shard of {name}. Check it with mako-raft status.\n"))
 }
 
-fn check_version(status: &Value) -> Result<(), String> {
-    if status.get("bootstrap").is_some() {
+fn check_version(status: &Report) -> Result<(), String> {
+    if status.bootstrap != Word::Absent {
         return Ok(());
     }
-    let name = printable(status["process"].as_str().unwrap_or_default());
+    let name = printable(&status.process);
     Err(format!("{name} runs a version without this command. Upgrade it first."))
 }
 

@@ -12,12 +12,7 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let (socket, status) = replicas.control_socket(survivor)?;
     let name = &survivor.name;
     if !wish.yes {
-        let connected = |process: &str| {
-            let others = status["processes"].as_array().into_iter().flatten();
-            others
-                .into_iter()
-                .any(|other| other["process"] == process && other["connected"] == true)
-        };
+        let connected = |name: &str| status.peer(name).is_some_and(|peer| peer.connected);
         let replicas = replicas.updated_by(&status);
         let others = replicas.processes().iter().filter(|process| process.id != survivor.id);
         let missing = others.filter(|process| !connected(&process.name));
@@ -26,13 +21,12 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
             "Nothing is changed yet. {name} would begin a new generation of the shard from its log, alone. Its database is {}. \
              Not connected to it: {}. Logs that only they had will be lost, and if they still run with their data, \
              there will be two shards. Confirm that they are permanently stopped, then repeat with --yes.",
-            status["database"].as_str().unwrap_or("unknown"),
+            status.database,
             if missing.is_empty() { "nobody".to_owned() } else { missing.join(", ") }
         )));
     }
     ask::order(&socket, "/force-new-cluster")?;
-    let is_manual = status["bootstrap"] == "manual";
-    let mode = if is_manual { BootstrapMode::Manual } else { BootstrapMode::Auto };
+    let mode = status.bootstrap.known().unwrap_or(BootstrapMode::Auto);
     Ok(format!(
         "{name} goes on alone. Start the others with their data directories moved away.\n{}",
         bootstrap::start_order(mode, name)

@@ -16,6 +16,7 @@ mod generate;
 mod log_files;
 mod member;
 mod replicas;
+mod reported;
 mod shard_source;
 mod snapshot;
 mod status;

@@ -7,11 +7,12 @@ use std::{fs, io};
 
 use mako_raft::config::members::{self, MemberChange, MemberRecord, MemberTable};
 use mako_raft::shard::commands::membership;
+use mako_raft::shard::report::{Replica, Report};
 use mako_raft::types::members::{MemberRequest, Verdict};
-use serde_json::Value;
 
 use crate::arguments::{ChangeOptions, Member, MemberList};
 use crate::replicas::{authority, is_in_live_shard, Replicas, STATUS_TIMEOUT};
+use crate::reported::has_snapshots_and_members;
 use crate::status::printable;
 use crate::{ask, complain, table, Unfinished};
 
@@ -34,7 +35,7 @@ fn list(arguments: &MemberList) -> Result<String, Unfinished> {
             let answers = replicas.statuses(STATUS_TIMEOUT).into_iter().flat_map(|(_, it)| it);
             let answers = answers.chain(local.map(|(_, status)| status));
             let unreached = "No replica was reached; see mako-raft status.";
-            answers.max_by_key(authority).ok_or_else(|| unreached.to_owned())?
+            answers.max_by_key(|it| authority(it)).ok_or_else(|| unreached.to_owned())?
         }
     };
     let table = current_table(&replicas, &status);
@@ -50,31 +51,31 @@ fn list(arguments: &MemberList) -> Result<String, Unfinished> {
     Ok(table::format(&[heads].into_iter().chain(rows).collect::<Vec<_>>(), 1))
 }
 
-fn current_table(replicas: &Replicas, status: &Value) -> MemberTable {
+fn current_table(replicas: &Replicas, status: &Report) -> MemberTable {
     (*replicas.updated_by(status).configuration.topology.member_table()).clone()
 }
 
-fn is_listed(status: &Value, list: &str, name: &str) -> bool {
-    status["replica"][list].as_array().is_some_and(|names| names.iter().any(|it| it == name))
+fn is_listed(status: &Report, list: fn(&Replica) -> &[String], name: &str) -> bool {
+    status.replica.as_ref().is_some_and(|replica| list(replica).iter().any(|it| it == name))
 }
 
 /// `member` as the replica with this status sees it.
-fn row(member: &MemberRecord, table: &MemberTable, status: &Value) -> [String; 5] {
+fn row(member: &MemberRecord, table: &MemberTable, status: &Report) -> [String; 5] {
     let name = member.name.as_str();
     let membership = match () {
         _ if member.is_leaving => "leaving",
-        _ if status["replica"]["leader"] == name => "voter, leader",
-        _ if is_listed(status, "learners", name) && member.is_voter() => "catching up",
-        _ if is_listed(status, "learners", name) => "learner",
-        _ if is_listed(status, "voters", name) => "voter",
-        _ if status["replica"]["lineage"].is_null() => "unknown",
+        _ if status.leader() == Some(name) => "voter, leader",
+        _ if is_listed(status, |it| &it.learners, name) && member.is_voter() => "catching up",
+        _ if is_listed(status, |it| &it.learners, name) => "learner",
+        _ if is_listed(status, |it| &it.voters, name) => "voter",
+        _ if status.lineage().is_none() => "unknown",
         _ => "not joined",
     };
     let moving = if table.unfinished_move(member.id) { ", moving" } else { "" };
     let membership = &format!("{membership}{moving}");
     let link = match () {
-        _ if status["process"] == name => "answered",
-        _ if is_listed(status, "connected", name) => "connected",
+        _ if status.process == name => "answered",
+        _ if is_listed(status, |it| &it.connected, name) => "connected",
         _ => "not connected",
     };
     [name, &member.id.0.to_string(), &member.address.to_string(), membership, link].map(printable)
@@ -83,7 +84,7 @@ fn row(member: &MemberRecord, table: &MemberTable, status: &Value) -> [String; 5
 fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&options.shard)?;
     let (socket, before) = replicas.any_control_socket()?;
-    if before.get("membership").is_none() {
+    if !has_snapshots_and_members(&before) {
         let name = socket.replica.process();
         return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
     }
@@ -153,10 +154,10 @@ fn report(
     former: &MemberTable,
     table: &MemberTable,
     file: &str,
-    status: &Value,
+    status: &Report,
 ) -> String {
     let (name, is_unchanged) = (change.name(), change.is_done(former));
-    let is_running = status["process"] == name || is_listed(status, "connected", name);
+    let is_running = status.process == name || is_listed(status, |it| &it.connected, name);
     // If the new machine has already started, the way back is a move like any other.
     let is_moving = table.named(name).is_some_and(|member| table.unfinished_move(member.id));
     let text = match change {
@@ -170,7 +171,7 @@ fn report(
             format!("Added {name} at {address}. Start it there with {file}.")
         }
         MemberChange::Update(_, address) if is_running => {
-            let leads = status["replica"]["leader"] == name;
+            let leads = status.leader() == Some(name);
             let first = if leads { "Transfer leadership, stop it" } else { "Stop it" };
             format!(
                 "Moved {name} to {address}. It is still running at its old address. {first}, and \

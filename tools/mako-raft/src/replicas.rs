@@ -10,12 +10,13 @@ use mako_raft::config::{self, Configuration};
 use mako_raft::helper::certificates;
 use mako_raft::helper::status::control_socket::location;
 use mako_raft::helper::status::identity::Identity;
+use mako_raft::shard::report::Report;
 use mako_raft::tls::StatusClient;
 use mako_raft::types::tls::StatusTls;
-use serde_json::Value;
 
 use crate::arguments::Shard;
 use crate::ask::{self, Failure, Socket};
+use crate::reported::Reported;
 use crate::Unfinished;
 
 /// In the paths of `raft.tls`, this name selects the certificate for clients of the status port.
@@ -72,10 +73,9 @@ impl Replicas {
 
     /// The same shard with the members that a replica reports, if those are newer. The members of a
     /// live shard also replace those of another lineage, whose version says nothing about them.
-    pub fn updated_by(&self, status: &Value) -> Self {
+    pub fn updated_by(&self, status: &Report) -> Self {
         let own = self.table();
-        let lineage = status["replica"]["lineage"]["id"].as_str();
-        let lineage = lineage.and_then(|id| u64::from_str_radix(id, 16).ok());
+        let lineage = status.lineage().and_then(|it| u64::from_str_radix(&it.id, 16).ok());
         let is_foreign = is_in_live_shard(status)
             && own.owner().zip(lineage).is_some_and(|(owner, lineage)| owner != lineage as u32);
         match reported_table(status) {
@@ -130,7 +130,7 @@ impl Replicas {
         process: &Process,
         address: (&str, u16),
         timeout: Duration,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Reported, Failure> {
         let client = self.https.get_or_init(|| self.load_https()).as_ref();
         let client = client.map_err(|why| Failure::Unreached(why.clone()))?;
         let subject = certificates::subject(&self.configuration, process);
@@ -165,7 +165,7 @@ impl Replicas {
     }
 
     /// The control socket of `process` on this machine, and the status that it shows there.
-    pub fn control_socket(&self, process: &Process) -> Result<(Socket, Value), Unfinished> {
+    pub fn control_socket(&self, process: &Process) -> Result<(Socket, Reported), Unfinished> {
         self.find_socket(process, STATUS_TIMEOUT).map_err(|failure| match failure {
             Failure::WrongReplica(why) => Unfinished::Failed(format!("{why}.")),
             Failure::Unreached(why) => not_here(&format!("{} accepts no", process.name), &why),
@@ -174,7 +174,7 @@ impl Replicas {
 
     /// The same for any replica on this machine. The first in the files that knows a leader is
     /// preferred, but a frozen one does not hold up the search.
-    pub fn any_control_socket(&self) -> Result<(Socket, Value), Unfinished> {
+    pub fn any_control_socket(&self) -> Result<(Socket, Reported), Unfinished> {
         let first = self.first_socket((|_| true, ""), STATUS_TIMEOUT)?;
         if is_in_live_shard(&first.1) {
             return Ok(first);
@@ -191,9 +191,9 @@ impl Replicas {
     /// The first suitable replica on this machine. `objection` says what is wrong with the others.
     pub fn first_socket(
         &self,
-        (is_suitable, objection): (fn(&Value) -> bool, &'static str),
+        (is_suitable, objection): (fn(&Report) -> bool, &'static str),
         timeout: Duration,
-    ) -> Result<(Socket, Value), Unfinished> {
+    ) -> Result<(Socket, Reported), Unfinished> {
         let attempt = |process: &Process| -> Attempt<_> {
             let (this, process) = (self.clone(), process.clone());
             // Replicas may share a path, and then its owner will do.
@@ -215,7 +215,7 @@ impl Replicas {
         &self,
         process: &Process,
         timeout: Duration,
-    ) -> Result<(Socket, Value), Failure> {
+    ) -> Result<(Socket, Reported), Failure> {
         let paths = location::candidates(&self.configuration_of(process), process.id)
             .map_err(Failure::Unreached)?;
         let mut first_failure = None;
@@ -231,7 +231,7 @@ impl Replicas {
     }
 
     /// What `process` says of itself, or why that is not known. Returns within `timeout`.
-    pub fn status(&self, process: &Process, timeout: Duration) -> Result<Value, String> {
+    pub fn status(&self, process: &Process, timeout: Duration) -> Result<Reported, String> {
         let (this, target) = (self.clone(), process.clone());
         let at_port = move || {
             let asked = match this.status_port(&target) {
@@ -256,7 +256,7 @@ impl Replicas {
     }
 
     /// Where the former files have `process`, if that is elsewhere. It may have been started there with the present ones.
-    fn status_before_its_move(&self, process: &Process, timeout: Duration) -> Option<Value> {
+    fn status_before_its_move(&self, process: &Process, timeout: Duration) -> Option<Reported> {
         let former = self.configuration.former.as_ref()?;
         let former = former.processes.iter().find(|former| former.id == process.id)?;
         let has_moved = (&former.host, former.listen_port) != (&process.host, process.listen_port);
@@ -274,7 +274,7 @@ impl Replicas {
     }
 
     /// What each process says, all asked at the same time.
-    pub fn statuses(&self, timeout: Duration) -> Vec<(&Process, Result<Value, String>)> {
+    pub fn statuses(&self, timeout: Duration) -> Vec<(&Process, Result<Reported, String>)> {
         std::thread::scope(|scope| {
             let ask = |process| (process, scope.spawn(move || self.status(process, timeout)));
             let asked: Vec<_> = self.processes().iter().map(ask).collect();
@@ -288,22 +288,23 @@ impl Replicas {
 }
 
 /// The member table in a replica's status. There is none before the first membership change.
-pub fn reported_table(status: &Value) -> Option<MemberTable> {
-    MemberTable::from_text(status["membership"]["table"].as_str()?).ok()
+pub fn reported_table(status: &Report) -> Option<MemberTable> {
+    MemberTable::from_text(&status.membership.as_ref()?.table).ok()
 }
 
 /// The replica with this status belongs to a shard that has a leader.
-pub fn is_in_live_shard(status: &Value) -> bool {
-    is_member(status) && status["replica"]["leader"].is_string()
+pub fn is_in_live_shard(status: &Report) -> bool {
+    is_member(status) && status.leader().is_some()
 }
 
-fn is_member(status: &Value) -> bool {
-    let role = status["replica"]["role"].as_str().unwrap_or("unformed");
-    !["unformed", "removed", "replaced", "superseded", "halted"].contains(&role)
+fn is_member(status: &Report) -> bool {
+    use mako_raft::shard::Role::{Halted, Removed, Replaced, Superseded, Unformed};
+    status.replica.is_some()
+        && !matches!(status.role(), Some(Unformed | Removed | Replaced | Superseded | Halted))
 }
 
 /// Ranks a replica's report of the members. The highest is the most reliable.
-pub fn authority(status: &Value) -> (bool, Option<Version>, bool) {
+pub fn authority(status: &Report) -> (bool, Option<Version>, bool) {
     (is_in_live_shard(status), reported_table(status).map(|it| it.version), is_member(status))
 }
 

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mako_raft::helper::status::human_size;
-use serde_json::Value;
+use mako_raft::shard::report::{Activity, Report, RequestPhase, Role};
 
 use crate::arguments::Snapshot;
 use crate::ask::{self, Socket};
 use crate::replicas::{Replicas, STATUS_TIMEOUT};
+use crate::reported::{has_snapshots_and_members, Reported};
 use crate::status::{printable, snapshot_notes};
 use crate::Unfinished;
 
@@ -21,7 +22,7 @@ pub fn run(arguments: &Snapshot) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
     let target = Target::find(&replicas, arguments.process.as_deref())?;
     let name = &target.name;
-    if target.status.get("snapshot").is_none() {
+    if !has_snapshots_and_members(&target.status) {
         return Err(format!("{name} runs a version without this command. Upgrade it first.").into());
     }
     if arguments.adopt && !arguments.yes {
@@ -41,7 +42,7 @@ pub struct Target {
     name: String,
     socket: Socket,
     /// Its status before the command.
-    status: Value,
+    status: Reported,
 }
 
 impl Target {
@@ -58,12 +59,12 @@ impl Target {
         &self.name
     }
 
-    pub fn role(&self) -> Option<&str> {
-        self.status["replica"]["role"].as_str()
+    pub fn role(&self) -> Option<Role> {
+        self.status.role()
     }
 
     pub fn has_leader(&self) -> bool {
-        !self.status["replica"]["leader"].is_null()
+        self.status.leader().is_some()
     }
 
     /// See [`ask::fetch`].
@@ -123,8 +124,8 @@ fn watch_savers(replicas: Replicas) -> Receiver<Option<String>> {
         std::thread::sleep(PROGRESS_INTERVAL / 2);
         let saver = replicas.statuses(STATUS_TIMEOUT).into_iter().find_map(|(process, status)| {
             let status = status.ok()?;
-            let operations = status["snapshot"]["progress"].as_array()?;
-            let is_saving = operations.iter().any(|operation| operation["activity"] == "saving");
+            let operations = &status.snapshot.as_ref()?.progress;
+            let is_saving = operations.iter().any(|it| it.activity == Activity::Saving);
             is_saving.then(|| format!("{}: {}", printable(&process.name), progress(&status)))
         });
         if sender.send(saver).is_err() {
@@ -135,42 +136,43 @@ fn watch_savers(replicas: Replicas) -> Receiver<Option<String>> {
 }
 
 /// `None` while the request is running, or while the replica's event loop does not answer.
-fn outcome(name: &str, status: &Value) -> Option<Result<String, String>> {
-    let request = &status["snapshot"]["request"];
-    match request["state"].as_str()? {
-        "done" => Some(Ok(format!(
+fn outcome(name: &str, status: &Report) -> Option<Result<String, String>> {
+    let request = &status.snapshot.as_ref()?.request;
+    match request.state.known()? {
+        RequestPhase::Done => Some(Ok(format!(
             "{name} has stored a snapshot through entry {} ({}).\n",
-            request["index"],
-            human_size(request["bytes"].as_u64().unwrap_or(0))
+            request.index.unwrap_or(0),
+            human_size(request.bytes.unwrap_or(0))
         ))),
-        "failed" => {
-            let reason = printable(request["reason"].as_str().unwrap_or("see its log"));
+        RequestPhase::Failed => {
+            let reason = printable(request.reason.as_deref().unwrap_or("see its log"));
             Some(Err(format!("The snapshot failed on {name}: {reason}")))
         }
-        "none" => Some(Err(format!("{name} restarted before the snapshot was complete."))),
+        RequestPhase::None => {
+            Some(Err(format!("{name} restarted before the snapshot was complete.")))
+        }
         _ => None,
     }
 }
 
-fn progress(status: &Value) -> String {
+fn progress(status: &Report) -> String {
     let notes = snapshot_notes(status);
     if notes.is_empty() {
-        return printable(status["reason"].as_str().unwrap_or("waiting for a replica to save"));
+        return printable(status.reason.as_deref().unwrap_or("waiting for a replica to save"));
     }
     notes.join("; ")
 }
 
-fn adoption_warning(name: &str, status: &Value) -> String {
-    let state = printable(status["database_state"].as_str().unwrap_or("in an unknown state"));
+fn adoption_warning(name: &str, status: &Report) -> String {
+    let state = status.database_state.known().map_or("in an unknown state", |it| it.as_str());
     let mut text = format!(
         "Nothing is changed yet. The database of {name}, which is {state}, would replace every \
          other database and snapshot of the shard, including any transactions in it that were \
          never committed. This cannot be undone, and versions without this command can no longer \
          join the shard.\n"
     );
-    let peers = status["processes"].as_array().into_iter().flatten();
-    let absent = peers.filter(|peer| peer["connected"] == false);
-    let absent: Vec<&str> = absent.filter_map(|peer| peer["process"].as_str()).collect();
+    let absent = status.processes.iter().filter(|peer| !peer.connected);
+    let absent: Vec<&str> = absent.map(|peer| peer.process.as_str()).collect();
     if !absent.is_empty() {
         text += &format!(
             "Not connected: {}. If one of them has a clean database or a snapshot, bring it back \
@@ -178,7 +180,7 @@ fn adoption_warning(name: &str, status: &Value) -> String {
             printable(&absent.join(", "))
         );
     }
-    text + match status["snapshot"]["sources"].as_u64() {
+    text + match status.snapshot.as_ref().map(|snapshot| snapshot.sources) {
         Some(1..) => "The shard still has a snapshot source, so --yes would be refused.",
         _ => "To go ahead, repeat the command with --yes.",
     }
@@ -190,11 +192,15 @@ mod tests {
 
     use super::*;
 
+    fn report(json: serde_json::Value) -> Report {
+        serde_json::from_value(json).unwrap()
+    }
+
     #[test]
     fn waiting_ends_with_a_failure_or_a_restart_but_not_with_a_busy_event_loop() {
-        let of = |request| outcome("p1", &json!({ "snapshot": { "request": request } }));
+        let of = |request| outcome("p1", &report(json!({ "snapshot": { "request": request } })));
         assert_eq!(of(json!({ "state": "running" })), None);
-        assert_eq!(outcome("p1", &json!({ "snapshot": null })), None);
+        assert_eq!(outcome("p1", &report(json!({ "snapshot": null }))), None);
         let failed = of(json!({ "state": "failed", "reason": "no free space" }));
         assert!(failed.unwrap().unwrap_err().ends_with("no free space"));
         assert!(of(json!({ "state": "none" })).unwrap().unwrap_err().contains("restarted"));
@@ -206,6 +212,6 @@ mod tests {
             { "process": "localhost", "connected": true },
             { "process": "p2", "connected": false },
         ] });
-        assert!(adoption_warning("p1", &status).contains("Not connected: p2."));
+        assert!(adoption_warning("p1", &report(status)).contains("Not connected: p2."));
     }
 }

@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use mako_raft::helper::status::assessment::word;
-use mako_raft::types::assessment::Shortfall;
-use serde_json::Value;
+use mako_raft::shard::report::{Report, Voter, VoterProblem};
 
 use crate::arguments::Transfer;
 use crate::replicas::Replicas;
+use crate::reported::Reported;
 use crate::status::printable;
 use crate::{ask, Unfinished};
 
@@ -33,10 +32,10 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     loop {
         let left = until.saturating_duration_since(Instant::now()).max(AGAIN);
         let reason = match ask::status_within(&socket, left) {
-            Ok(status) if status["replica"]["leader"] == name.as_str() => {
+            Ok(status) if status.leader() == Some(name) => {
                 return Ok(format!("{name} leads, and is preferred from now on.\n"));
             }
-            Ok(status) => status["reason"].as_str().map(str::to_owned),
+            Ok(status) => status.reason.clone(),
             Err(why) => Some(why.into()),
         };
         if Instant::now() >= until {
@@ -52,9 +51,9 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
 }
 
 /// The status of the leader that a replica names in its own `status`.
-fn leader_status(replicas: &Replicas, status: Value) -> Option<Value> {
-    let leader = replicas.process(status["replica"]["leader"].as_str()?).ok()?;
-    if status["process"] == leader.name.as_str() {
+fn leader_status(replicas: &Replicas, status: Reported) -> Option<Reported> {
+    let leader = replicas.process(status.leader()?).ok()?;
+    if status.is_leader() {
         return Some(status);
     }
     replicas.status(leader, LEADER_TIMEOUT).ok()
@@ -62,14 +61,16 @@ fn leader_status(replicas: &Replicas, status: Value) -> Option<Value> {
 
 /// Refuses a voter that is sick. One that is only absent or catching up may be preferred, and takes
 /// over when it is ready.
-fn check_successor(name: &str, leader: &Value) -> Result<(), String> {
-    let sick = [Shortfall::StuckCallbacks, Shortfall::NoProgress, Shortfall::NotRecoverable];
-    let is_sick = |voter: &&Value| sick.iter().any(|&it| voter["reason"] == word(it));
-    let mut voters = leader["assessment"]["voters"].as_array().into_iter().flatten();
-    match voters.find(|voter| voter["process"] == name).filter(is_sick) {
+fn check_successor(name: &str, leader: &Report) -> Result<(), String> {
+    use VoterProblem::{NoProgress, NotRecoverable, StuckCallbacks};
+    let is_sick = |voter: &&Voter| {
+        matches!(voter.reason.known(), Some(StuckCallbacks | NoProgress | NotRecoverable))
+    };
+    let mut voters = leader.assessment.iter().flat_map(|assessment| &assessment.voters);
+    match voters.find(|voter| voter.process == name).filter(is_sick) {
         Some(voter) => Err(format!(
             "Leadership was not transferred: {}",
-            printable(voter["explanation"].as_str().unwrap_or(name))
+            printable(voter.explanation.as_deref().unwrap_or(name))
         )),
         None => Ok(()),
     }

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use mako_raft::helper::{self, CallbackRole};
-use serde_json::Value;
+use mako_raft::shard::report::{Health, Report, Role};
 
 use process::Process;
 
@@ -80,23 +80,22 @@ impl Shard {
     /// leader has so many voters.
     fn wait_until_whole(&self, file: &str, voters: usize) {
         let has_voters =
-            |leader: &Value| leader["replica"]["voters"].as_array().map(Vec::len) == Some(voters);
+            |leader: &Report| leader.replica.as_ref().is_some_and(|it| it.voters.len() == voters);
         self.wait_for_leader(file, &format!("{voters} voters"), has_voters);
     }
 
-    fn wait_for_leader(&self, file: &str, what: &str, condition: impl Fn(&Value) -> bool) {
+    fn wait_for_leader(&self, file: &str, what: &str, condition: impl Fn(&Report) -> bool) {
         let deadline = Instant::now() + SOON;
         loop {
             let file = self.path(file).display().to_string();
             let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
             let output = command.args(["status", "--json", "-f", &file]).output().unwrap();
-            let answers: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            let mut replicas = answers.as_array().into_iter().flatten();
-            let leader = replicas.find(|answer| answer["replica"]["role"] == "leader");
+            let answers: Vec<Report> = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let leader = answers.iter().find(|answer| answer.role() == Some(Role::Leader));
             if output.status.success() && leader.is_some_and(&condition) {
                 return;
             }
-            assert!(Instant::now() < deadline, "{file}: not {what}: {answers:#}");
+            assert!(Instant::now() < deadline, "{file}: not {what}: {answers:#?}");
             std::thread::yield_now();
         }
     }
@@ -217,7 +216,7 @@ fn a_process_moves_and_the_shard_grows_and_shrinks_under_load_without_a_lost_log
     shard.wait_until_whole("shrunk.yml", 3);
     running.drain(3..).for_each(|mut replica| replica.end());
     shard.wait_until_whole("shrunk.yml", 3);
-    shard.wait_for_leader("shrunk.yml", "healthy", |leader| leader["health"] == "healthy");
+    shard.wait_for_leader("shrunk.yml", "healthy", |leader| leader.health == Health::Healthy);
 
     File::create(shard.path("quiet")).unwrap();
     let accepted = shard.accepted();

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use serde_json::Value;
+use mako_raft::shard::report::Report;
 
 use replicas::database::{SAVE_FAILURE, SAVE_LOCK};
 use replicas::{said, Replica, Shard, PROCESSES, SOON};
@@ -35,19 +35,19 @@ fn snapshot(shard: &Shard, status: i32, options: &[&str], part: &str) {
 
 /// Waits until the host of `process` has noticed that it leads.
 fn wait_for_submission(shard: &Shard, process: &str) {
-    wait_for_status(shard, process, |it| it["partitions"][0]["submitted"].as_u64() > Some(0));
+    wait_for_status(shard, process, |it| it.partitions.first().is_some_and(|it| it.submitted > 0));
 }
 
-fn wait_for_status(shard: &Shard, process: &str, holds: impl Fn(&Value) -> bool) {
+fn wait_for_status(shard: &Shard, process: &str, holds: impl Fn(&Report) -> bool) {
     let deadline = Instant::now() + SOON;
     loop {
         let output = shard.command(&["status", "--json", "-f", &shard.file()]);
-        let answers: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
-        let answer = answers.iter().find(|answer| answer["process"] == process).unwrap();
+        let answers: Vec<Report> = serde_json::from_slice(&output.stdout).unwrap();
+        let answer = answers.iter().find(|answer| answer.process == process).unwrap();
         if holds(answer) {
             return;
         }
-        assert!(Instant::now() < deadline, "{answer}");
+        assert!(Instant::now() < deadline, "{answer:?}");
     }
 }
 
@@ -118,7 +118,9 @@ fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_le
     // One at a time: without a majority, p2 could be replaced and lose the logs that it accepts.
     drop(first);
     let _first = shard.start("localhost");
-    wait_for_status(&shard, "localhost", |answer| answer["snapshot"]["counters"]["loads"] == 1);
+    wait_for_status(&shard, "localhost", |answer| {
+        answer.snapshot.as_ref().is_some_and(|it| it.counters.loads == 1)
+    });
     drop(second);
     let _second = shard.start("p1");
     shard.until(0, &["status", "--json"], &[r#""loads":1"#]);

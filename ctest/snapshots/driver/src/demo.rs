@@ -33,11 +33,11 @@ pub fn run(plan: Plan) -> Duration {
     shard.start(0);
     shard.say("localhost is started again");
     shard.wait("the recovery", || {
-        shard[0].number("/snapshot/counters/fetches") > 0 && shard[0].get("complete") == 1
+        shard[0].part(|it| it.snapshot).counters.fetches > 0 && shard[0].get("complete") == 1
     });
     let recovery = restarted.elapsed();
     assert!(shard[0].get("loads") > 0);
-    let bytes = shard[0].number("/snapshot/stored/bytes");
+    let bytes = shard[0].part(|it| it.snapshot?.stored).bytes;
     shard.say(&format!("localhost has fetched and loaded a snapshot of {bytes} bytes"));
     shard.say(&format!("its recovery took {} ms", recovery.as_millis()));
     shard.wait("the transfer back", || shard[0].get("leads") == 1);

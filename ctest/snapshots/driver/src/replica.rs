@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use mako_raft::shard::report::{Lineage, Report};
 use rustix::process::{kill_process, Pid, Signal};
 use serde_json::Value;
 
@@ -163,17 +164,18 @@ impl Replica {
         self.tell("")[field].as_u64().expect(field)
     }
 
-    /// The value at a JSON pointer into `/status`, or null if there is no answer.
-    pub fn status(&self, pointer: &str) -> Value {
-        let status =
-            self.page("/status").and_then(|text| serde_json::from_str::<Value>(&text).ok());
-        status.and_then(|status| status.pointer(pointer).cloned()).unwrap_or_default()
+    /// `/status`, or an empty report if there is no complete answer.
+    pub fn report(&self) -> Report {
+        match serde_json::from_str(&self.page("/status").unwrap_or_default()) {
+            Err(error) if error.is_data() => panic!("the status of {}: {error}", self.name),
+            report => report.unwrap_or_default(),
+        }
     }
 
-    /// Null if it belongs to no shard. Asks again if the event loop was too busy to answer.
+    /// `None` if it belongs to no shard.
     #[track_caller]
-    pub fn lineage(&self) -> Value {
-        (0..20).find_map(|_| self.status("/replica").get("lineage").cloned()).expect("a status")
+    pub fn lineage(&self) -> Option<Lineage> {
+        self.part(|it| it.replica).lineage
     }
 
     /// The body of a page on the status port.
@@ -189,10 +191,10 @@ impl Replica {
         Some(response.split_once("\r\n\r\n")?.1.to_owned())
     }
 
-    /// A number from `/status`. Asks again if the event loop was too busy to answer.
+    /// A part of `/status`. Asks again if the event loop was too busy to answer.
     #[track_caller]
-    pub fn number(&self, pointer: &str) -> u64 {
-        (0..20).find_map(|_| self.status(pointer).as_u64()).expect(pointer)
+    pub fn part<T>(&self, select: impl Fn(Report) -> Option<T>) -> T {
+        (0..20).find_map(|_| select(self.report())).expect("this part of the status")
     }
 
     /// The standard error of all its incarnations.
@@ -255,10 +257,8 @@ impl Replica {
         log.lines().skip(skipped).for_each(|line| eprintln!("{line}"));
         if self.is_up() {
             eprintln!("host: {}", self.try_tell("").unwrap_or_default());
-            let status = self.status("");
-            for field in ["database_state", "replica", "snapshot", "stalls"] {
-                eprintln!("{field}: {}", status[field]);
-            }
+            let Report { database_state, replica, snapshot, stalls, .. } = self.report();
+            eprintln!("database: {database_state}\n{replica:?}\n{snapshot:?}\nstalls: {stalls:?}");
         }
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
+use mako_raft::shard::report::{DatabaseState, Role};
 use serde_json::Value;
 
 use crate::network::Network;
@@ -487,9 +488,9 @@ impl Shard {
     }
 
     #[track_caller]
-    pub fn await_state(&self, i: usize, state: &str) {
+    pub fn await_state(&self, i: usize, state: DatabaseState) {
         let what = format!("the database of {} to be {state}", self[i].name());
-        self.wait(&what, || self[i].status("/database_state") == state);
+        self.wait(&what, || self[i].report().database_state == state);
     }
 
     #[track_caller]
@@ -498,15 +499,15 @@ impl Shard {
     }
 
     #[track_caller]
-    pub fn await_role(&self, i: usize, role: &str) {
+    pub fn await_role(&self, i: usize, role: Role) {
         let what = format!("{} to have the role {role}", self[i].name());
-        self.wait(&what, || self[i].status("/replica/role") == role);
+        self.wait(&what, || self[i].report().role() == Some(role));
     }
 
     #[track_caller]
     pub fn await_advice(&self, i: usize, text: &str) {
         self.wait(&format!("advice from {} with {text:?}", self[i].name()), || {
-            self[i].status("/replica/advice").as_str().is_some_and(|it| it.contains(text))
+            self[i].report().replica.and_then(|it| it.advice).is_some_and(|it| it.contains(text))
         });
     }
 
@@ -524,7 +525,7 @@ impl Shard {
     /// Checks that these replicas neither bootstrap a shard nor join one.
     #[track_caller]
     pub fn assert_stay_empty(&self, replicas: &[usize]) {
-        let is_empty = |&i: &usize| self[i].lineage().is_null() && self[i].get("logs") == 0;
+        let is_empty = |&i: &usize| self[i].lineage().is_none() && self[i].get("logs") == 0;
         self.assert_stays("the empty processes wait", || replicas.iter().all(is_empty));
     }
 
@@ -533,10 +534,10 @@ impl Shard {
     pub fn await_voters(&self) {
         let tolerated = (self.replicas.len() - 1) / 2;
         let votes = |replica: &Replica| {
-            let status = replica.status("/replica");
-            let count = |field: &str| status[field].as_array().map(Vec::len);
-            (count("voters"), count("learners")) == (Some(self.replicas.len()), Some(0))
-                && (status["role"] != "leader" || status["survives"]["log"] == tolerated)
+            let Some(status) = replica.report().replica else { return false };
+            (status.voters.len(), status.learners.len()) == (self.replicas.len(), 0)
+                && (status.role != Role::Leader
+                    || status.survives.is_some_and(|it| it.log == tolerated))
         };
         self.wait("all replicas to vote", || self.total("leads") == 1 && self.up().all(votes));
     }
@@ -552,11 +553,11 @@ impl Shard {
     /// Waits until every replica that is up has dropped all entries that it has now.
     #[track_caller]
     pub fn await_compaction(&self) {
-        let end = |it: &Replica| (it.number("/replica/last_index"), it.files("segment-").pop());
+        let end = |it: &Replica| (it.part(|it| it.replica).last_index, it.files("segment-").pop());
         let ends: Vec<_> = self.up().map(end).collect();
         for (replica, (index, segment)) in self.up().zip(ends) {
             self.wait(&format!("{} to compact", replica.name()), || {
-                replica.number("/replica/first_in_memory") > index + 1
+                replica.part(|it| it.replica).first_in_memory > index + 1
                     && (self.plan.storage == Storage::Memory
                         || replica.files("segment-").first() > segment.as_ref())
             });

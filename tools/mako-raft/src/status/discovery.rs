@@ -1,11 +1,12 @@
 //! Finds the present members of a shard, starting from files that may be stale.
 
-use serde_json::Value;
+use mako_raft::shard::report::{Report, Role};
 
 use crate::replicas::{authority, is_in_live_shard, Replicas};
+use crate::reported::Reported;
 
 /// The name of each process, with its status or the reason why it was not reached.
-pub type Survey = Vec<(String, Result<Value, String>)>;
+pub type Survey = Vec<(String, Result<Reported, String>)>;
 
 /// Follows the member tables that the replicas report, and returns the members with their answers.
 ///
@@ -39,18 +40,17 @@ pub fn discover(
 fn successor(replicas: &Replicas, survey: &Survey) -> Option<Replicas> {
     let best = reached(survey).max_by_key(|answer| authority(answer))?;
     let next = replicas.updated_by(best);
-    let shows_split = |answer: &&Value| {
-        let replica = &answer["replica"];
-        replica["role"] == "halted"
-            || is_in_live_shard(answer) && replica["lineage"] != best["replica"]["lineage"]
+    let shows_split = |answer: &&Report| {
+        answer.role() == Some(Role::Halted)
+            || is_in_live_shard(answer) && answer.lineage() != best.lineage()
     };
-    let address = |replicas: &Replicas, answer: &Value| {
-        Some(replicas.table().named(answer["process"].as_str()?)?.address.clone())
+    let address = |replicas: &Replicas, answer: &Report| {
+        Some(replicas.table().named(&answer.process)?.address.clone())
     };
     let is_kept = |answer| address(&next, answer) == address(replicas, answer);
     reached(survey).filter(shows_split).all(is_kept).then_some(next)
 }
 
-fn reached(survey: &Survey) -> impl Iterator<Item = &Value> {
-    survey.iter().flat_map(|(_, answer)| answer)
+fn reached(survey: &Survey) -> impl Iterator<Item = &Report> {
+    survey.iter().flat_map(|(_, answer)| answer.as_deref())
 }

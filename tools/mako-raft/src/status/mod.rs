@@ -5,15 +5,18 @@ mod discovery;
 mod voters;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
-use serde_json::{json, Value};
+use mako_raft::shard::report::{Completeness, DatabaseState, Report, Role, TlsMode};
+use serde_json::json;
 
 use crate::arguments::Status;
 use crate::replicas::Replicas;
+use crate::reported::Reported;
 use crate::Unfinished;
 use discovery::{discover, Survey};
 use voters::Voters;
@@ -27,7 +30,7 @@ const ANSWER_AGE_MAX: Duration = Duration::from_millis(500);
 const SEE_MANUAL: &str = "The manual's page on troubleshooting says what to do.";
 
 /// The name of each process, with its status or the reason why it was not reached.
-type Answers<'a> = [(&'a str, Result<Value, String>)];
+type Answers<'a> = [(&'a str, Result<Reported, String>)];
 
 pub fn run(arguments: &Status) -> Result<String, Unfinished> {
     let mut replicas = Replicas::of(&arguments.shard)?;
@@ -113,22 +116,22 @@ fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
     let unknown = || "the leader was not reached. Check its status port.".to_owned();
     let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(name));
     checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {name}: {reason}")))?;
-    let leads = leader(answers).is_some_and(|leader| word(&leader["process"]) == name);
+    let leads = leader(answers).is_some_and(|leader| word(&leader.process) == name);
     let advice = if leads { " It leads, so transfer leadership first." } else { "" };
     Ok(format!("{name} can be stopped.{advice}\n"))
 }
 
 /// The most serious problem, which decides the exit status.
 fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
-    let is_complete = |answer: &Value| answer["database"] == "complete" && answer["live"] == true;
-    let has_seat = |answer: &Value| {
-        let role = answer["replica"]["role"].as_str().unwrap_or_default();
-        ["leader", "follower", "learner"].contains(&role)
+    let is_complete = |answer: &Report| answer.database == Completeness::Complete && answer.live;
+    let has_seat = |answer: &Report| {
+        matches!(answer.role(), Some(Role::Leader | Role::Follower | Role::Learner))
     };
-    let is_well = |answer: &Result<Value, String>| {
+    let is_well = |answer: &Result<Reported, String>| {
         answer.as_ref().is_ok_and(|answer| is_complete(answer) && has_seat(answer))
     };
-    let diverged = reached(answers).filter(|(_, answer)| answer["database_state"] == "diverged");
+    let diverged =
+        reached(answers).filter(|(_, answer)| answer.database_state == DatabaseState::Diverged);
     let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
     check_service(answers)?;
     if !diverged.is_empty() {
@@ -152,22 +155,21 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
 /// The processes of each lineage, if more than one lineage is active.
 fn split(answers: &Answers<'_>) -> Option<String> {
     let mut lineages: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for (name, answer) in reached(answers) {
-        let (replica, lineage) = (&answer["replica"], &answer["replica"]["lineage"]);
-        // A superseded replica knows that the shard continues without it.
-        if let Some(id) = lineage["id"].as_str().filter(|_| replica["role"] != "superseded") {
-            let generation = lineage["generation"].as_u64().unwrap_or(0);
-            lineages.entry((generation, printable(id))).or_default().push(name);
+    // A superseded replica knows that the shard continues without it.
+    let active = || reached(answers).filter(|(_, it)| it.role() != Some(Role::Superseded));
+    for (name, answer) in active() {
+        if let Some(lineage) = answer.lineage() {
+            lineages.entry((lineage.generation, printable(&lineage.id))).or_default().push(name);
         }
     }
-    let group = |((generation, id), names): (&(u64, String), &Vec<String>)| {
+    let group = |((generation, id), names): (&(u32, String), &Vec<String>)| {
         format!("lineage {id} (generation {generation}: {})", names.join(", "))
     };
     let mut groups: Vec<String> = lineages.iter().map(group).collect();
     // A replica may reach a lineage whose processes are not among those that were asked.
     let mut rivals: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for (name, answer) in reached(answers).filter(|(_, it)| it["replica"]["role"] != "superseded") {
-        let rival = answer["replica"]["rival"].as_str().map(printable);
+    for (name, answer) in active() {
+        let rival = answer.replica.as_ref().and_then(|it| it.rival.as_deref()).map(printable);
         if let Some(id) = rival.filter(|id| !lineages.keys().any(|(_, known)| known == id)) {
             rivals.entry(id).or_default().push(name);
         }
@@ -179,39 +181,39 @@ fn split(answers: &Answers<'_>) -> Option<String> {
 }
 
 /// The replicas that answered, with their printable names.
-fn reached<'a>(answers: &'a Answers<'_>) -> impl Iterator<Item = (String, &'a Value)> {
-    answers.iter().filter_map(|(process, answer)| Some((printable(process), answer.as_ref().ok()?)))
+fn reached<'a>(answers: &'a Answers<'_>) -> impl Iterator<Item = (String, &'a Report)> {
+    answers
+        .iter()
+        .filter_map(|(process, answer)| Some((printable(process), answer.as_deref().ok()?)))
 }
 
 fn document(answers: &Answers<'_>) -> String {
     let each = answers.iter().map(|(process, answer)| match answer {
-        Ok(answer) => answer.clone(),
-        Err(why) => json!({ "process": process, "error": why }),
+        Ok(answer) => answer.compact_json(),
+        Err(why) => format!(r#"{{"process":{},"error":{}}}"#, json!(process), json!(why)),
     });
-    format!("{}\n", Value::Array(each.collect()))
+    format!("[{}]\n", each.collect::<Vec<_>>().join(","))
 }
 
 /// What the leader says of itself. A deposed one may not know of its successor yet.
-fn leader<'a>(answers: &'a Answers<'_>) -> Option<&'a Value> {
-    let reached = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
-    let leaders = reached.filter(|answer| answer["replica"]["role"] == "leader");
-    leaders.max_by_key(|answer| answer["replica"]["term"].as_u64())
+fn leader<'a>(answers: &'a Answers<'_>) -> Option<&'a Report> {
+    let reached = answers.iter().filter_map(|(_, answer)| answer.as_deref().ok());
+    let leaders = reached.filter(|answer| answer.role() == Some(Role::Leader));
+    leaders.max_by_key(|answer| answer.replica.as_ref().map(|it| it.term))
 }
 
 fn accepts(answers: &Answers<'_>) -> bool {
     match leader(answers) {
-        Some(leader) => leader["shard_accepts_logs"] == true,
+        Some(leader) => leader.shard_accepts_logs,
         // It may be the one that can't be reached.
-        None => {
-            answers.iter().flat_map(|(_, answer)| answer).any(|it| it["shard_accepts_logs"] == true)
-        }
+        None => answers.iter().flat_map(|(_, answer)| answer).any(|it| it.shard_accepts_logs),
     }
 }
 
 fn described(answers: &Answers<'_>) -> String {
     let heads = ["PROCESS", "ROLE", "BEHIND", "DATABASE", "STATE", "SNAPSHOT", "WAITS FOR"]
         .map(str::to_owned);
-    let commit = leader(answers).and_then(|leader| leader["replica"]["commit_index"].as_u64());
+    let commit = leader(answers).and_then(|leader| Some(leader.replica.as_ref()?.commit_index));
     let mut rows = vec![heads];
     rows.extend(answers.iter().map(|(process, answer)| row(process, answer, commit)));
     crate::table::format(&rows, 2) + "\n" + &verdict(answers) + "\n" + &notes(answers)
@@ -224,11 +226,11 @@ fn notes(answers: &Answers<'_>) -> String {
         text.extend(voters.problems().map(|problem| format!("{problem}\n")));
     }
     for (name, answer) in reached(answers) {
-        for stall in answer["stalls"].as_array().into_iter().flatten() {
-            let (process, reason) = (word(&stall["process"]), word(&stall["reason"]));
+        for stall in answer.stalls.iter().flatten() {
+            let (process, reason) = (word(&stall.process), word(&stall.reason));
             text += &format!("Commits have stalled: {process} {reason}.\n");
         }
-        let advice = answer["replica"]["advice"].as_str().map(printable);
+        let advice = answer.replica.as_ref().and_then(|it| it.advice.as_deref()).map(printable);
         let notes = advice.into_iter().chain(snapshot_notes(answer)).chain(tls_notes(answer));
         text.extend(notes.map(|note| format!("{name}: {note}\n")));
     }
@@ -236,44 +238,42 @@ fn notes(answers: &Answers<'_>) -> String {
 }
 
 /// One replica's certificate problems, and the links that have not migrated to TLS yet.
-fn tls_notes(answer: &Value) -> Vec<String> {
-    let tls = &answer["tls"];
-    let mut notes: Vec<String> =
-        tls["warnings"].as_array().into_iter().flatten().map(word).collect();
-    let error = tls["reload_error"].as_str();
+fn tls_notes(answer: &Report) -> Vec<String> {
+    let Some(tls) = &answer.tls else { return Vec::new() };
+    let mut notes: Vec<String> = tls.warnings.iter().map(word).collect();
+    let error = tls.reload_error.as_deref();
     notes.extend(error.map(|error| format!("keeps its previous TLS files: {}", printable(error))));
-    let peers = answer["processes"].as_array().into_iter().flatten();
-    let plain = peers.filter(|it| tls["mode"] == "optional" && it["link"]["encrypted"] == false);
-    notes.extend(plain.map(|peer| format!("the link to {} is plaintext", word(&peer["process"]))));
+    let peers = answer.processes.iter().filter(|_| tls.mode == TlsMode::Optional);
+    let plain = peers.filter(|peer| peer.link.as_ref().is_some_and(|link| !link.encrypted));
+    notes.extend(plain.map(|peer| format!("the link to {} is plaintext", word(&peer.process))));
     notes
 }
 
 /// One replica's snapshot operations, backlog and advice.
-pub fn snapshot_notes(answer: &Value) -> Vec<String> {
-    let snapshot = &answer["snapshot"];
-    let operations = snapshot["progress"].as_array().into_iter().flatten();
-    let mut notes: Vec<String> = operations.map(|it| word(&it["description"])).collect();
-    if let Some(entries @ 1..) = snapshot["backlog_entries"].as_u64() {
+pub fn snapshot_notes(answer: &Report) -> Vec<String> {
+    let Some(snapshot) = &answer.snapshot else { return Vec::new() };
+    let mut notes: Vec<String> = snapshot.progress.iter().map(|it| word(&it.description)).collect();
+    if let entries @ 1.. = snapshot.backlog_entries {
         notes.push(format!("{entries} entries in the backlog"));
     }
-    notes.extend(snapshot["advice"].as_str().map(printable));
+    notes.extend(snapshot.advice.as_deref().map(printable));
     notes
 }
 
 /// Earlier versions do not report their snapshot, which differs from having none.
-fn stored_snapshot(answer: &Value) -> String {
-    let Some(stored) = answer["snapshot"].get("stored") else { return "unknown".to_owned() };
-    match stored["bytes"].as_u64().zip(stored["age_seconds"].as_f64()) {
-        Some((bytes, age)) => format!("{}, {} old", human_size(bytes), human_age(age as u64)),
+fn stored_snapshot(answer: &Report) -> String {
+    let Some(snapshot) = &answer.snapshot else { return "unknown".to_owned() };
+    match &snapshot.stored {
+        Some(it) => format!("{}, {} old", human_size(it.bytes), human_age(it.age_seconds as u64)),
         None => "none".to_owned(),
     }
 }
 
-fn word(value: &Value) -> String {
-    printable(value.as_str().unwrap_or("unknown"))
+fn word(value: impl Display) -> String {
+    printable(&value.to_string())
 }
 
-fn row(process: &str, answer: &Result<Value, String>, commit: Option<u64>) -> [String; 7] {
+fn row(process: &str, answer: &Result<Reported, String>, commit: Option<u64>) -> [String; 7] {
     let name = printable(process);
     let answer = match answer {
         Ok(answer) => answer,
@@ -281,14 +281,17 @@ fn row(process: &str, answer: &Result<Value, String>, commit: Option<u64>) -> [S
             return [process, "not reached", "", "", "", "", why].map(printable);
         }
     };
-    let replica = &answer["replica"];
-    let delivered = replica["delivered_index"].as_u64();
+    let replica = answer.replica.as_ref();
+    let delivered = replica.map(|it| it.delivered_index);
     let behind = commit.zip(delivered).map(|(commit, delivered)| commit.saturating_sub(delivered));
     let behind = behind.map_or_else(String::new, |behind| behind.to_string());
     // Of one that has stopped there is nothing but the reason.
-    let waits = if replica.is_null() { &answer["reason"] } else { &replica["waits_for"] };
-    let (database, state) = (word(&answer["database"]), word(&answer["database_state"]));
-    [name, word(&replica["role"]), behind, database, state, stored_snapshot(answer), word(waits)]
+    let (role, waits) = match replica {
+        Some(replica) => (word(&replica.role), word(&replica.waits_for)),
+        None => ("unknown".to_owned(), word(answer.reason.as_deref().unwrap_or("unknown"))),
+    };
+    let (database, state) = (word(&answer.database), word(&answer.database_state));
+    [name, role, behind, database, state, stored_snapshot(answer), waits]
 }
 
 fn verdict(answers: &Answers<'_>) -> String {
@@ -297,7 +300,7 @@ fn verdict(answers: &Answers<'_>) -> String {
     }
     if !accepts(answers) {
         let reasons = answers.iter().flat_map(|(_, answer)| answer);
-        let reason = reasons.filter_map(|answer| answer["reason"].as_str()).next();
+        let reason = reasons.filter_map(|answer| answer.reason.as_deref()).next();
         return format!(
             "The shard accepts no logs: {}.",
             printable(reason.unwrap_or("no replica is reached"))
@@ -307,7 +310,7 @@ fn verdict(answers: &Answers<'_>) -> String {
         Some(it) => format!("The shard accepts logs. {}", tolerance_sentence(it.tolerance())),
         None => "The shard accepts logs.".to_owned(),
     };
-    match leader(answers).and_then(|leader| leader["snapshot"]["sources"].as_u64()) {
+    match leader(answers).and_then(|leader| Some(leader.snapshot.as_ref()?.sources)) {
         // A host without snapshots never has a source. For other hosts the advice reports that.
         Some(sources @ 1..) => format!("{text} Snapshot sources: {sources}."),
         _ => text,

@@ -1,6 +1,28 @@
 //! The judgements of `status`, with made-up answers.
 
-use super::*;
+use serde_json::{json, Value};
+
+use super::{printable, Reported, Unfinished};
+
+/// The answers are JSON, so that a test can omit what an earlier release does not send.
+type Answers<'a> = [(&'a str, Result<Value, String>)];
+
+fn parsed<'a>(answers: &Answers<'a>) -> Box<super::Answers<'a>> {
+    let parse = |json: Value| Reported::parse(&json.to_string()).unwrap();
+    answers.iter().cloned().map(|(name, answer)| (name, answer.map(parse))).collect()
+}
+
+fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
+    super::health(&parsed(answers))
+}
+
+fn described(answers: &Answers<'_>) -> String {
+    super::described(&parsed(answers))
+}
+
+fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
+    super::can_stop(&parsed(answers), name)
+}
 
 /// A healthy replica of a version that reports neither a database state nor snapshots.
 fn earlier_version(role: &str) -> Value {
@@ -81,6 +103,21 @@ fn a_stall_names_the_replica_that_causes_it() {
     let mut leader = in_state("leader", "clean");
     leader["stalls"] = json!([{ "process": "p2", "reason": "is not connected" }]);
     assert!(described(&[("p1", Ok(leader))]).ends_with("stalled: p2 is not connected.\n"));
+}
+
+#[test]
+fn the_words_of_a_later_release_are_shown_but_not_taken_for_healthy() {
+    let answers = [("p1", Ok(in_state("leader", "clean"))), ("p2", Ok(in_state("spare", "cold")))];
+    let text = described(&answers);
+    assert!(text.contains("spare") && text.contains("cold"), "{text}");
+    assert!(matches!(health(&answers), Err(Unfinished::NotYet(_))));
+}
+
+#[test]
+fn the_json_of_an_unreached_replica_begins_with_its_name() {
+    let answers = [("p1", Ok(json!({ "process": "p1" }))), ("p2", Err("down".to_owned()))];
+    let expected = concat!(r#"[{"process":"p1"},{"process":"p2","error":"down"}]"#, "\n");
+    assert_eq!(super::document(&parsed(&answers)), expected);
 }
 
 #[test]

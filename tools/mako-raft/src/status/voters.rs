@@ -5,9 +5,11 @@
 
 use mako_raft::helper::status::assessment::explanation;
 use mako_raft::ids::ProcessId;
+use mako_raft::shard::report::{self, Completeness, Report, Role};
 use mako_raft::types::assessment::{Assessment, Shortfall, Voter};
 use mako_raft::types::snapshot::DatabaseState;
-use serde_json::Value;
+
+use crate::reported::Reported;
 
 use super::{printable, word, Answers};
 
@@ -28,15 +30,14 @@ pub struct Voters {
 }
 
 impl Voters {
-    pub fn new(leader: &Value, answers: &Answers<'_>) -> Self {
+    pub fn new(leader: &Report, answers: &Answers<'_>) -> Self {
         let mut voters =
-            Self::reported(&leader["assessment"]).unwrap_or_else(|| Self::listed(leader));
+            leader.assessment.as_ref().map_or_else(|| Self::listed(leader), Self::reported);
         let answer_of = |name: &str| answers.iter().find(|(it, _)| printable(it) == name);
         // During a change of the files, the leader may expect a voter that these files lack. That
         // one matters only once it votes.
-        let votes = |name: &str| {
-            leader["replica"]["voters"].as_array().into_iter().flatten().any(|it| word(it) == name)
-        };
+        let votes =
+            |name: &str| leader.replica.iter().flat_map(|it| &it.voters).any(|it| word(it) == name);
         voters.entries.retain(|entry| answer_of(&entry.name).is_some() || votes(&entry.name));
         for entry in voters.entries.iter_mut().filter(|entry| entry.problem.is_none()) {
             let answer = answer_of(&entry.name);
@@ -45,27 +46,25 @@ impl Voters {
         voters
     }
 
-    fn reported(assessment: &Value) -> Option<Self> {
-        let entry = |voter: &Value| Entry {
-            name: word(&voter["process"]),
-            is_configured: voter["configured"] == true,
-            problem: (voter["counts"] != true).then(|| word(&voter["explanation"])),
+    fn reported(assessment: &report::Assessment) -> Self {
+        let entry = |voter: &report::Voter| Entry {
+            name: printable(&voter.process),
+            is_configured: voter.configured,
+            problem: (!voter.counts)
+                .then(|| printable(voter.explanation.as_deref().unwrap_or("unknown"))),
         };
-        let entries = assessment["voters"].as_array()?.iter().map(entry).collect();
-        Some(Self {
-            entries,
-            quorum: assessment["quorum"].as_u64()? as usize,
-            spare_max: usize::MAX,
-        })
+        let entries = assessment.voters.iter().map(entry).collect();
+        Self { entries, quorum: assessment.quorum, spare_max: usize::MAX }
     }
 
     /// A leader of an earlier release only names its voters, so their own answers decide. It also
     /// reports how many of them keep up with the log, but not which.
-    fn listed(leader: &Value) -> Self {
-        let names = leader["replica"]["voters"].as_array().into_iter().flatten();
+    fn listed(leader: &Report) -> Self {
+        let names = leader.replica.iter().flat_map(|it| &it.voters);
         let entry = |name| Entry { name: word(name), is_configured: true, problem: None };
         let entries: Vec<Entry> = names.map(entry).collect();
-        let spare = leader["replica"]["survives"]["log"].as_u64().unwrap_or(0) as usize;
+        let survives = leader.replica.as_ref().and_then(|it| it.survives.as_ref());
+        let spare = survives.map_or(0, |it| it.log);
         Self { quorum: entries.len() / 2 + 1, entries, spare_max: spare }
     }
 
@@ -116,30 +115,33 @@ impl Voters {
 }
 
 /// What speaks against counting on a voter, judging by its own answer.
-fn objection(name: &str, answer: &Result<Value, String>, leader: &Value) -> Option<String> {
-    let Some(answer) = answer.as_ref().ok().filter(|answer| answer["live"] == true) else {
+fn objection(name: &str, answer: &Result<Reported, String>, leader: &Report) -> Option<String> {
+    let live = answer.as_ref().ok().filter(|answer| answer.live);
+    let Some((answer, replica)) = live.and_then(|it| Some((it, it.replica.as_ref()?))) else {
         return Some(format!(
             "{name} does not answer, or is out of service. Start it, or check its status port."
         ));
     };
-    let (replica, role) = (&answer["replica"], answer["replica"]["role"].as_str());
-    let follows =
-        replica["term"] == leader["replica"]["term"] && replica["leader"] == leader["process"];
-    let shortfall = match answer["database_state"].as_str() {
-        _ if matches!(role, Some("unformed" | "learner")) => Shortfall::NotVoting,
-        _ if matches!(role, Some("halted" | "replaced" | "removed")) => {
-            return Some(format!("{name} has been {}.", word(&replica["role"])));
+    let follows = leader.replica.as_ref().is_some_and(|it| it.term == replica.term)
+        && answer.leader() == Some(&leader.process);
+    let shortfall = match (answer.role(), answer.database_state.known()) {
+        (Some(Role::Unformed | Role::Learner), _) => Shortfall::NotVoting,
+        (Some(role @ (Role::Halted | Role::Replaced | Role::Removed)), _) => {
+            return Some(format!("{name} has been {role}."));
         }
         _ if !follows => {
             return Some(format!(
                 "{name} does not follow the leader. Wait; if this persists, check the network."
             ));
         }
-        _ if replica["shutting_down"] == true => Shortfall::ShuttingDown,
-        Some("diverged") => Shortfall::Database(DatabaseState::Diverged),
-        Some("loading") => Shortfall::Database(DatabaseState::Loading),
-        _ if answer["database"] != "complete" => Shortfall::Database(DatabaseState::Missing),
-        _ if replica["recoverable"] == false => Shortfall::NotRecoverable,
+        _ if replica.shutting_down => Shortfall::ShuttingDown,
+        (_, Some(state @ (DatabaseState::Diverged | DatabaseState::Loading))) => {
+            Shortfall::Database(state)
+        }
+        _ if answer.database != Completeness::Complete => {
+            Shortfall::Database(DatabaseState::Missing)
+        }
+        _ if replica.recoverable == Some(false) => Shortfall::NotRecoverable,
         _ => return None,
     };
     Some(explanation(name, shortfall))

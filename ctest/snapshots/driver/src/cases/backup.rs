@@ -56,7 +56,7 @@ fn a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_sh
     shard.start(1);
     shard.await_log(1, "the lineages are unrelated");
     shard.wait("the restored database", || shard[0].tell("")["tables"] == tables);
-    assert_eq!(shard[0].status("/replica/voters"), serde_json::json!(["localhost"]));
+    assert_eq!(shard[0].part(|it| it.replica).voters, ["localhost"]);
 }
 
 fn a_replica_starts_during_its_backup_but_not_during_a_restore(plan: Plan) {

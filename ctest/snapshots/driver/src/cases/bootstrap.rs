@@ -2,6 +2,8 @@
 
 use std::net::TcpListener;
 
+use mako_raft::shard::report::Role;
+
 use super::membership::{join, member};
 use crate::shard::{Plan, Shard, Storage};
 
@@ -50,7 +52,7 @@ fn only_init_creates_a_manual_shard_with_tls(plan: Plan) {
     (0..2).for_each(|i| shard[i].wipe());
     (0..2).for_each(|i| shard.start(i));
     shard.tool(0, "init -f shard.yml", 1);
-    assert!(shard[0].lineage().is_null() && shard[1].lineage().is_null());
+    assert!(shard[0].lineage().is_none() && shard[1].lineage().is_none());
 }
 
 fn two_of_three_bootstrap_behind_a_proxy(plan: Plan) {
@@ -93,7 +95,7 @@ fn removed_processes_that_start_empty_wait(plan: Plan) {
     shrink_to_the_first(&mut shard);
     (1..3).for_each(|i| shard.start(i));
     for i in 1..3 {
-        shard.await_role(i, "removed");
+        shard.await_role(i, Role::Removed);
         shard.await_advice(i, "removed");
     }
     shard.assert_stay_empty(&[1, 2]);

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use mako_raft::shard::report::DatabaseState;
+
 use crate::replica::Replica;
 use crate::shard::{Plan, Shard, MIB};
 
@@ -51,7 +53,7 @@ fn a_zeroed_truncated_or_missing_snapshot_is_replaced_without_new_logs(plan: Pla
         fault(&shard[victim]);
         shard.start(victim);
         assert_eq!(shard.converge(), logs);
-        assert!(shard[victim].number("/snapshot/counters/fetches") > 0);
+        assert!(shard[victim].part(|it| it.snapshot).counters.fetches > 0);
         shard[victim].kill();
         verify(&shard, victim, 0);
     }
@@ -101,7 +103,7 @@ fn a_persisted_slot_past_the_end_of_the_log_is_an_error(plan: Plan) {
     shard[follower].kill();
     shard.start_with(follower, &format!("persisted={past_the_end}"));
     shard.await_log(follower, "mako_raft_set_persisted");
-    shard.await_state(follower, "missing");
+    shard.await_state(follower, DatabaseState::Missing);
 
     // The claim stays wrong when the log has grown past that slot.
     shard[leader].tell("log_bytes=100 rate=5000");

@@ -1,6 +1,8 @@
 //! Mako's designated process executes transactions right after `setup2`, before it is told that it
 //! leads. After a restart its database is then still empty.
 
+use mako_raft::shard::report::DatabaseState;
+
 use crate::shard::{Plan, Shard, MIB};
 
 cases! {
@@ -32,7 +34,7 @@ fn early_logs_of_a_host_that_can_undo_do_not_commit_after_a_restart(plan: Plan) 
     let logs = restart_eagerly(&mut shard, "undo=1");
     // A log that was accepted can no longer be undone, so its loss calls for a restart.
     if shard[0].get("lost") > 0 {
-        shard.await_state(0, "diverged");
+        shard.await_state(0, DatabaseState::Diverged);
         assert!(!shard.status().is_ok());
         shard.restart(0);
     }

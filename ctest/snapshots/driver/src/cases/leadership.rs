@@ -1,5 +1,7 @@
 //! A former leader has executed transactions that are not in the log, unless it was paused.
 
+use mako_raft::shard::report::DatabaseState;
+
 use crate::shard::{Plan, Shard, Storage, MIB};
 
 cases! {
@@ -28,7 +30,7 @@ fn a_diverged_stand_in_does_not_spread_its_database(plan: Plan) {
     let mut shard = plan.start_compacted();
     let stand_in = lead_and_transfer_back(&mut shard);
     shard.await_compaction();
-    shard.await_state(stand_in, "diverged");
+    shard.await_state(stand_in, DatabaseState::Diverged);
     assert!(shard[stand_in].get("differing") > 0);
     assert_eq!(shard[stand_in].get("loads"), 0);
     assert!(shard.tool(0, "status -f shard.yml", 4).contains("diverged"));
@@ -43,7 +45,7 @@ fn a_stand_in_that_dropped_its_batches_reloads(plan: Plan) {
     let stand_in = lead_and_transfer_back(&mut shard);
     shard.await_compaction();
     shard.converge();
-    shard.await_state(stand_in, "clean");
+    shard.await_state(stand_in, DatabaseState::Clean);
     assert_eq!(shard[stand_in].get("loads"), 1);
 }
 
@@ -67,7 +69,7 @@ fn a_transfer_to_the_last_clean_replica_keeps_a_source(plan: Plan) {
     shard[third].set_frozen(true);
     shard.await_commits(10 * MIB);
     shard.transfer(last_clean);
-    shard.await_state(former, "clean");
+    shard.await_state(former, DatabaseState::Clean);
     shard[third].set_frozen(false);
     shard.converge();
 }
@@ -79,7 +81,7 @@ fn a_transfer_with_pause_refuses_and_reloads_nothing(plan: Plan) {
     for (from, to) in [(first, second), (second, third), (third, first)] {
         shard.await_commits(MIB);
         shard.transfer(to);
-        shard.await_state(from, "clean");
+        shard.await_state(from, DatabaseState::Clean);
     }
     shard.converge();
     assert_eq!(["refused", "lost", "loads"].map(|field| shard.total(field)), [0; 3]);

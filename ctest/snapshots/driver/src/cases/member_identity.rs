@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use mako_raft::shard::report::Role;
+
 use super::membership::{join, member, remove, replace};
 use crate::shard::{Plan, Storage};
 
@@ -51,16 +53,16 @@ fn a_replaced_machine_cannot_take_its_seat_back(plan: Plan) {
     fs::write(shard.path("shard.yml"), original).unwrap();
     let old = shard.push_replica(old);
     shard.start(old);
-    shard.await_role(old, "replaced");
+    shard.await_role(old, Role::Replaced);
     assert!(shard[old].page("/health").unwrap().contains("replaced"));
     shard[old].wipe();
     shard.start(old);
-    shard.await_role(old, "replaced");
+    shard.await_role(old, Role::Replaced);
     shard.assert_stay_empty(&[old]);
 
     shard.start(2);
     shard.await_status();
-    assert_eq!(shard[old].status("/replica/role"), "replaced");
+    assert_eq!(shard[old].report().role(), Some(Role::Replaced));
     shard.drop_replica(old);
     shard.converge();
 }

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use mako_raft::shard::report::{DatabaseState, Role};
+
 use crate::shard::{Plan, Shard, Storage, MIB};
 
 cases! {
@@ -35,7 +37,7 @@ fn await_health(shard: &Shard) -> String {
 pub fn join(shard: &mut Shard, i: usize) {
     shard.start(i);
     shard.await_voters();
-    shard.await_state(i, "clean");
+    shard.await_state(i, DatabaseState::Clean);
 }
 
 /// Starts the stopped replica `i` on an empty machine with another address.
@@ -54,7 +56,8 @@ pub fn add(shard: &mut Shard, name: &str) {
 
 pub fn remove(shard: &mut Shard, i: usize, via: usize) {
     member(shard, via, &format!("remove {} -o shard.yml", shard[i].name()), 0);
-    shard.wait("the removed process to know it", || shard[i].status("/replica/role") == "removed");
+    shard
+        .wait("the removed process to know it", || shard[i].report().role() == Some(Role::Removed));
     assert_nothing_lost(shard);
     shard.drop_replica(i);
     shard.await_voters();
@@ -127,7 +130,7 @@ fn replicas_with_stale_files_do_not_bootstrap_a_second_shard(plan: Plan) {
     add(&mut shard, "p3");
     add(&mut shard, "p4");
     shard.transfer(4);
-    let lineage = shard[4].status("/replica/lineage");
+    let lineage = shard[4].lineage();
     fs::write(shard.path("shard.yml"), original).unwrap();
     assert!(await_health(&shard).contains("p4"));
 
@@ -137,10 +140,10 @@ fn replicas_with_stale_files_do_not_bootstrap_a_second_shard(plan: Plan) {
     (0..2).for_each(|i| shard.start(i));
     shard.await_log(0, "takes precedence");
     shard.await_log(0, "2 of 5 voter processes are connected");
-    assert!(shard[0].status("/replica/lineage").is_null());
+    assert!(shard[0].lineage().is_none());
     (2..5).for_each(|i| shard[i].set_frozen(false));
     shard.await_voters();
-    assert_eq!(shard[0].status("/replica/lineage"), lineage);
+    assert_eq!(shard[0].lineage(), lineage);
     shard.converge();
 }
 
@@ -154,7 +157,7 @@ fn replaced_machines_that_come_back_do_not_bootstrap_a_second_shard(plan: Plan) 
         old_machines.push((shard[i].set_aside(), fs::read(shard.path("shard.yml")).unwrap()));
         replace(&mut shard, i);
     }
-    let lineage = shard[0].status("/replica/lineage");
+    let lineage = shard[0].lineage();
     let mut returned = Vec::new();
     for (machine, file) in old_machines {
         fs::write(shard.path("shard.yml"), file).unwrap();
@@ -166,8 +169,8 @@ fn replaced_machines_that_come_back_do_not_bootstrap_a_second_shard(plan: Plan) 
     shard.await_log(returned[0], "this process now belongs at");
     shard.await_log(returned[0], "voter processes are connected");
     shard.await_commits(MIB);
-    assert!(returned.iter().all(|&i| shard[i].status("/replica/lineage").is_null()));
-    assert_eq!(shard[0].status("/replica/lineage"), lineage);
+    assert!(returned.iter().all(|&i| shard[i].lineage().is_none()));
+    assert_eq!(shard[0].lineage(), lineage);
 }
 
 fn a_replica_that_missed_changes_rejoins_with_its_stale_file(plan: Plan) {
@@ -178,7 +181,7 @@ fn a_replica_that_missed_changes_rejoins_with_its_stale_file(plan: Plan) {
     let (new, address) = shard.add_replica("p3");
     member(&shard, 1, &format!("add p3 {address} -o shard.yml"), 0);
     shard.start(new);
-    shard.await_state(new, "clean");
+    shard.await_state(new, DatabaseState::Clean);
     shard.transfer(new);
     shard.await_compaction();
     fs::write(shard.path("shard.yml"), original).unwrap();

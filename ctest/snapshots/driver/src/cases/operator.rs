@@ -16,9 +16,9 @@ fn the_snapshot_command_stores_a_current_snapshot(plan: Plan) {
     assert_eq!(shard.total("saves"), 0);
     let [leader, follower, _] = shard.roles();
     for i in [leader, follower] {
-        let delivered = shard[i].number("/replica/delivered_index");
+        let delivered = shard[i].part(|it| it.replica).delivered_index;
         shard.tool(i, &format!("snapshot -f shard.yml -P {}", shard[i].name()), 0);
-        assert!(shard[i].number("/snapshot/stored/index") >= delivered);
+        assert!(shard[i].part(|it| it.snapshot?.stored).index >= delivered);
     }
     assert_eq!(shard[leader].get("saves"), 0);
     shard.converge();
@@ -39,8 +39,8 @@ fn an_adopted_database_replaces_all_others(plan: Plan) {
     shard.restart(second);
     shard.await_voters();
     shard.wait("the advice to adopt", || {
-        let snapshot = shard[leader].status("/snapshot");
-        snapshot["sources"] == 0 && snapshot["advice"].to_string().contains("--adopt")
+        let snapshot = shard[leader].report().snapshot.unwrap_or_default();
+        snapshot.sources == 0 && snapshot.advice.is_some_and(|it| it.contains("--adopt"))
     });
 
     let adopted = shard[leader].tell("execute_unlogged=7 declare_true=1")["tables"].clone();
@@ -63,14 +63,16 @@ fn an_adopted_database_replaces_another_snapshot_of_the_same_entry(plan: Plan) {
     shard.await_commits(MIB / 16);
     shard.converge();
     shard.tool(absent, &format!("snapshot -f shard.yml -P {}", shard[absent].name()), 0);
-    let index = shard[absent].number("/snapshot/stored/index");
+    let index = shard[absent].part(|it| it.snapshot?.stored).index;
     shard[absent].kill();
 
-    shard.wait("the loss of the source", || shard[leader].status("/snapshot/sources") == 0);
+    shard.wait("the loss of the source", || {
+        shard[leader].report().snapshot.is_some_and(|it| it.sources == 0)
+    });
     let adopted = shard[leader].tell("execute_unlogged=7 declare_true=1")["tables"].clone();
     let adopt = format!("snapshot -f shard.yml --adopt -P {} --yes", shard[leader].name());
     shard.tool(leader, &adopt, 0);
-    assert_eq!(shard[leader].number("/snapshot/stored/index"), index);
+    assert_eq!(shard[leader].part(|it| it.snapshot?.stored).index, index);
 
     shard.start(absent);
     shard.await_voters();

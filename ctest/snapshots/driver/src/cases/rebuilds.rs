@@ -102,7 +102,7 @@ fn recover(shard: &mut Shard, i: usize) -> Duration {
     shard.start(i);
     shard.wait("the recovery", || shard[i].get("logs") >= committed);
     let took = began.elapsed();
-    assert!(shard[i].number("/snapshot/counters/fetches") > 0, "it needed no snapshot");
+    assert!(shard[i].part(|it| it.snapshot).counters.fetches > 0, "it needed no snapshot");
     took
 }
 

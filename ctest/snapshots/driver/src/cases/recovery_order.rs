@@ -1,5 +1,7 @@
 //! `restore` and `force-new-cluster` with starts in any order, and beside remains of the old shard.
 
+use mako_raft::shard::report::Role;
+
 use super::membership::{add, member};
 use crate::shard::{Plan, Shard, Storage};
 
@@ -46,7 +48,7 @@ fn a_restored_replica_may_start_last_despite_saved_tables(plan: Plan) {
     shard.transfer(0);
     let logs = back_up(&mut shard);
     member(&shard, 0, "remove p2", 0);
-    shard.await_role(2, "removed");
+    shard.await_role(2, Role::Removed);
     shard.all().rev().for_each(|i| shard[i].kill());
 
     let mut command = shard.tool_command(0, "restore -f shard.yml -P localhost -r new backup");
@@ -125,18 +127,18 @@ fn a_leftover_replica_does_not_remove_a_restored_leader(plan: Plan) {
     member(&shard, 0, "remove p2", 0);
     (1..3).for_each(|i| shard[i].wipe());
     shard.restart(0);
-    let old = ["/replica/lineage", "/membership"].map(|field| shard[0].status(field));
+    let old = (shard[0].lineage(), shard[0].report().membership);
 
     restore(&shard, 2);
     shard.start(2);
-    shard.await_role(2, "leader");
+    shard.await_role(2, Role::Leader);
     shard.start(1);
     shard.wait("p1 to get the restored logs", || shard[1].get("logs") == logs);
     shard.start_load();
     shard.wait("new logs", || shard[1].get("logs") > logs + 30);
     assert_eq!(shard[1].lineage(), shard[2].lineage());
-    assert!(shard[2].status("/membership").is_null());
-    assert_eq!(["/replica/lineage", "/membership"].map(|field| shard[0].status(field)), old);
+    assert!(shard[2].report().membership.is_none());
+    assert_eq!((shard[0].lineage(), shard[0].report().membership), old);
     assert!(shard.tool(0, "status -f shard.yml", 5).contains("\np2 "));
     assert!(member(&shard, 0, "list", 0).contains("\np2 "));
 }

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use mako_raft::shard::report::{Health, Role, WaitsFor};
+
 use crate::shard::{Plan, MIB};
 
 cases! {
@@ -20,8 +22,8 @@ fn a_shard_with_slow_callbacks_that_keep_up_is_never_degraded(plan: Plan) {
     let last = shard[leader].get("logs") + 5;
     let mut samples = 0;
     while shard[leader].get("logs") < last {
-        let status = shard[leader].status("");
-        assert_eq!(status["health"], "healthy", "sample {samples}: {}", status["problems"]);
+        let status = shard[leader].report();
+        assert_eq!(status.health, Health::Healthy, "sample {samples}: {:?}", status.problems);
         if samples % 10 == 0 {
             let status = shard.status();
             assert!(status.is_ok(), "sample {samples}: {}", status.verdict());
@@ -47,7 +49,7 @@ fn an_elected_replica_with_a_hung_callback_passes_leadership_on(plan: Plan) {
     shard.start(healthy);
 
     shard.wait("the election", || {
-        shard[hung].status("/replica/role") == "leader" || shard[healthy].get("leads") == 1
+        shard[hung].report().role() == Some(Role::Leader) || shard[healthy].get("leads") == 1
     });
     let elected = Instant::now();
     assert_eq!(shard.leader(), healthy);
@@ -88,16 +90,16 @@ fn a_follower_without_credit_is_sent_no_entries(plan: Plan) {
     let [leader, _, hung] = shard.roles();
     shard[hung].tell("hold_apply=1");
     shard.wait("the end of the credit", || {
-        shard[hung].status("/replica/waits_for") == "its callbacks"
+        shard[hung].report().replica.is_some_and(|it| it.waits_for == WaitsFor::Callbacks)
     });
     shard.await_commits(2 * MIB);
     shard.stop_load();
     shard.wait("an idle leader", || shard[leader].get("running") == 0);
 
     // The leader takes a second without acknowledgements for a loss, so this is well over that.
-    let before = shard[hung].number("/network/received_bytes");
+    let before = shard[hung].part(|it| it.network).received_bytes;
     std::thread::sleep(Duration::from_secs(3));
-    let received = shard[hung].number("/network/received_bytes") - before;
+    let received = shard[hung].part(|it| it.network).received_bytes - before;
     shard.say(&format!("the follower has received {received} bytes in 3 s"));
     assert!(received < 4 * MIB);
     shard[hung].tell("hold_apply=0");

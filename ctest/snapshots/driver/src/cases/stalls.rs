@@ -1,5 +1,7 @@
 //! The shard keeps committing while a host saves or loads.
 
+use mako_raft::shard::report::DatabaseState;
+
 use crate::shard::{Plan, Shard, Storage, MIB};
 
 cases! {
@@ -59,7 +61,7 @@ fn commits_continue_during_a_rebuild_in_memory(plan: Plan) {
     shard[source].tell("hold_save=0");
     recovers_with_one_slow_load(&mut shard, receiver);
     shard.wait("empty spill files", || {
-        shard.up().all(|replica| replica.number("/snapshot/spilled_bytes") == 0)
+        shard.up().all(|replica| replica.part(|it| it.snapshot).spilled_bytes == 0)
     });
 }
 
@@ -74,9 +76,9 @@ fn commits_continue_during_a_load_on_disk(plan: Plan) {
 fn recovers_with_one_slow_load(shard: &mut Shard, receiver: usize) {
     assert_eq!(shard.await_any("loading"), receiver);
     shard.await_commits(PAST_THE_MEMORY_BOUND);
-    shard.await_state(receiver, "loading");
+    shard.await_state(receiver, DatabaseState::Loading);
     shard[receiver].tell("hold_load=0");
-    shard.await_state(receiver, "clean");
+    shard.await_state(receiver, DatabaseState::Clean);
     shard.converge();
     assert_eq!(shard.total("loads"), 1);
 }
@@ -98,5 +100,5 @@ fn a_backlog_that_does_not_fit_names_the_limit(plan: Plan) {
 
     shard[receiver].tell("hold_load=0");
     shard.converge();
-    assert!(shard[receiver].number("/snapshot/counters/failed_loads") > 0);
+    assert!(shard[receiver].part(|it| it.snapshot).counters.failed_loads > 0);
 }

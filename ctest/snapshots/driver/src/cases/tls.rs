@@ -3,6 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use mako_raft::shard::report::DatabaseState;
+
 use crate::shard::{Plan, Shard, Storage, MIB};
 
 cases! {
@@ -22,13 +24,16 @@ fn install(shard: &Shard, from: &str, authorities: &[&str], reloads: u64) {
     fs::write(version.join("ca.pem"), authorities.iter().map(read).collect::<String>()).unwrap();
     symlink(version, shard.path("next")).unwrap();
     fs::rename(shard.path("next"), shard.path("tls")).unwrap();
-    shard.wait("the reload", || shard.up().all(|it| it.status("/tls/reloads") == reloads));
+    shard.wait("the reload", || {
+        shard.up().all(|it| it.report().tls.is_some_and(|tls| tls.reloads == reloads))
+    });
     shard.await_commits(MIB);
 }
 
 fn await_links(shard: &Shard, is_encrypted: bool) {
     let has_links = |replica: &crate::replica::Replica| {
-        (0..2).all(|i| replica.status(&format!("/processes/{i}/link/encrypted")) == is_encrypted)
+        let links = replica.report().processes.into_iter().filter_map(|peer| peer.link);
+        links.filter(|link| link.encrypted == is_encrypted).count() == 2
     };
     shard.wait("all links", || shard.up().all(has_links));
 }
@@ -36,7 +41,7 @@ fn await_links(shard: &Shard, is_encrypted: bool) {
 pub fn rotating_certificates_and_their_ca_causes_no_election(plan: Plan) {
     let mut shard = plan.tls().storage(Storage::Memory).set("log_memory_bytes", "64MiB").start();
     let leader = shard.leader();
-    let term = shard[leader].number("/replica/term");
+    let term = shard[leader].part(|it| it.replica).term;
     shard.tool(0, "certs -f shard.yml --out new --days 20", 0);
     install(&shard, "certs", &["certs", "new"], 1);
 
@@ -46,10 +51,10 @@ pub fn rotating_certificates_and_their_ca_causes_no_election(plan: Plan) {
     assert!(shard[1].page("/metrics").unwrap().contains("mako_raft_tls_reload_failed 1"));
     assert!(shard.tool(0, "status -f shard.yml", 0).contains("p1.key: is empty"));
 
-    let expiry = || shard[1].number("/tls/certificate_expires_at");
+    let expiry = || shard[1].part(|it| it.tls).certificate_expires_at;
     let before = expiry();
     install(&shard, "new", &["certs", "new"], 2);
-    assert!(expiry() < before && shard[1].status("/tls/reload_error").is_null());
+    assert!(expiry() < before && shard[1].part(|it| it.tls).reload_error.is_none());
     let metric = format!("expiry_timestamp_seconds{{certificate=\"own\"}} {}", expiry());
     assert!(shard[1].page("/metrics").unwrap().contains(&metric));
 
@@ -59,7 +64,7 @@ pub fn rotating_certificates_and_their_ca_causes_no_election(plan: Plan) {
     assert!(shard.up().any(|it| it.log().contains("the CA of this link is no longer")));
     shard.await_commits(MIB);
     shard.converge();
-    assert_eq!(shard[leader].number("/replica/term"), term);
+    assert_eq!(shard[leader].part(|it| it.replica).term, term);
     assert_eq!(["refused", "lost", "step_downs", "loads"].map(|it| shard.total(it)), [0; 4]);
 }
 
@@ -78,7 +83,7 @@ fn a_shard_migrates_to_tls_and_back_under_load(plan: Plan) {
             shard[i].shut_down();
             shard.start(i);
             shard.await_voters();
-            shard.await_state(i, "clean");
+            shard.await_state(i, DatabaseState::Clean);
         }
         await_links(&shard, mode != "off");
         shard.await_commits(MIB);

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use mako_raft::shard::DatabaseState;
+
 use crate::shard::{Plan, Storage, MIB};
 
 const MB: u64 = 1_000_000;
@@ -41,7 +43,7 @@ pub fn run(plan: Plan) {
     let restarted = Instant::now();
     let (mut disk, mut memory, mut last_line) = (0, 0, String::new());
     shard.wait("the recovery", || {
-        let state = shard[receiver].status("/database_state");
+        let state = shard[receiver].report().database_state;
         let (saving, loading) = (shard.total("saving"), shard.total("loading"));
         let gap = shard[leader].get("longest_gap_ms");
         let line = format!("{state}, {saving} saving, {loading} loading, longest gap {gap} ms");
@@ -51,7 +53,7 @@ pub fn run(plan: Plan) {
         }
         disk = disk.max(shard[receiver].disk_bytes());
         memory = shard[receiver].peak_memory_bytes();
-        state == "clean" && shard[receiver].get("loads") > 0
+        state == DatabaseState::Clean && shard[receiver].get("loads") > 0
     });
     let seconds = restarted.elapsed().as_secs();
     shard.await_commits(256 * MIB);

@@ -136,14 +136,14 @@ fn resets_do_not_depose_a_leader_without_fast_failover(plan: Plan) {
     let mut shard = plan.storage(Storage::Memory).set("log_memory_bytes", "64MiB").start();
     shard.await_commits(MIB);
     let leader = shard.leader();
-    let term = shard[leader].number("/replica/term");
+    let term = shard[leader].part(|it| it.replica).term;
     for verdict in [Verdict::Drop, Verdict::Reset] {
         shard.say(&format!("{verdict:?}: isolating the leader for 500 ms"));
         let watch = LeaderWatch::begin(&shard);
         firewall.isolate(leader, verdict, Duration::from_millis(500));
         shard.await_commits(8 * MIB);
         watch.end(&shard);
-        assert_eq!(shard[leader].number("/replica/term"), term, "there was an election");
+        assert_eq!(shard[leader].part(|it| it.replica).term, term, "there was an election");
     }
     shard.converge();
 }
@@ -167,8 +167,7 @@ fn a_process_rejoins_from_a_new_address(plan: Plan) {
         shard.start(moved);
         let restarted = Instant::now();
         shard.wait("the process to rejoin", || {
-            let connected = shard[moved].status("/replica/connected");
-            connected.as_array().is_some_and(|peers| peers.len() == 2)
+            shard[moved].report().replica.is_some_and(|it| it.connected.len() == 2)
                 && shard[moved].get("logs") > logs
         });
         let took = restarted.elapsed();

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::Value;
+use mako_raft::shard::report::{Lineage, Role};
 
 use super::network;
 use crate::cases::bootstrap::shrink_to_the_first;
@@ -48,9 +48,9 @@ fn an_accidental_shard_halts_until_it_is_resumed(plan: Plan) {
 
     shard.say("the partition heals");
     firewall.clear();
-    (1..3).for_each(|i| shard.await_role(i, "halted"));
+    (1..3).for_each(|i| shard.await_role(i, Role::Halted));
     assert!(shard[1].page("/health").unwrap().contains("halted"));
-    assert_eq!(shard[1].status("/live"), true, "a liveness probe must not restart it");
+    assert!(shard[1].report().live, "a liveness probe must not restart it");
     assert!(shard[1].page("/metrics").unwrap().contains("mako_raft_halted 1"));
     assert!(shard.tool(0, "status -f shard.yml", 5).contains("mako-raft resume"));
     assert!(shard.tool(1, "resume -f shard.yml", 1).contains("still alive"));
@@ -61,7 +61,7 @@ fn an_accidental_shard_halts_until_it_is_resumed(plan: Plan) {
     shard[0].kill();
     (1..3).for_each(|i| shard[i].shut_down());
     (1..3).for_each(|i| shard.start(i));
-    (1..3).for_each(|i| shard.await_role(i, "halted"));
+    (1..3).for_each(|i| shard.await_role(i, Role::Halted));
     shard.tool(1, "status -f shard.yml", 1);
     shard.tool(1, "resume -f shard.yml", 0);
     shard.leader();
@@ -92,7 +92,7 @@ fn one_manual_file_never_gives_a_second_lineage(plan: Plan) {
     shard.assert_stay_empty(&[1, 2]);
     shard.await_commits(1);
     firewall.clear();
-    (1..3).for_each(|i| shard.await_role(i, "removed"));
+    (1..3).for_each(|i| shard.await_role(i, Role::Removed));
 
     shard.say("the shard grows");
     for i in 1..3 {
@@ -101,7 +101,7 @@ fn one_manual_file_never_gives_a_second_lineage(plan: Plan) {
         shard.await_advice(i, "added again");
         shard[i].shut_down();
         shard.start(i);
-        shard.await_role(i, "follower");
+        shard.await_role(i, Role::Follower);
     }
     await_whole(&shard, &lineage);
     let logs = back_up(&mut shard);
@@ -129,15 +129,15 @@ fn one_manual_file_never_gives_a_second_lineage(plan: Plan) {
 }
 
 /// Every process belongs to `lineage`, or has neither a lineage nor a log.
-fn has_only(shard: &Shard, lineage: &Value) -> bool {
+fn has_only(shard: &Shard, lineage: &Option<Lineage>) -> bool {
     shard.up().all(|replica| {
         let (logs, own) = (replica.get("logs"), replica.lineage());
-        own == *lineage || own.is_null() && logs == 0
+        own == *lineage || own.is_none() && logs == 0
     })
 }
 
 #[track_caller]
-fn await_whole(shard: &Shard, lineage: &Value) {
+fn await_whole(shard: &Shard, lineage: &Option<Lineage>) {
     shard.wait("a healthy shard", || {
         assert!(has_only(shard, lineage), "there is a second lineage");
         shard.status().is_ok()

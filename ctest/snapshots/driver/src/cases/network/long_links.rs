@@ -3,6 +3,8 @@
 use std::thread::sleep;
 use std::time::Duration;
 
+use mako_raft::shard::report::DatabaseState;
+
 use super::{network, LeaderWatch};
 use crate::shard::{Plan, Storage, MIB};
 
@@ -29,7 +31,7 @@ fn a_transfer_with_pause_refuses_nothing_on_a_saturated_link(plan: Plan) {
         shard.say(&format!("transferring leadership to {}", shard[to].name()));
         shard.transfer(to);
         shard.say("transferred");
-        shard.await_state(from, "clean");
+        shard.await_state(from, DatabaseState::Clean);
     }
     shard.await_commits(MIB);
     shard.converge();
@@ -56,7 +58,7 @@ fn overload_on_a_lossy_link_keeps_the_leader(plan: Plan) {
     let plan = saturating(plan).storage(Storage::Memory).set("queue_bytes", "8MiB");
     let mut shard = plan.unset(&["election_ms"]).start();
     let leader = shard.leader();
-    let term = shard[leader].number("/replica/term");
+    let term = shard[leader].part(|it| it.replica).term;
     let watch = LeaderWatch::begin(&shard);
     network.set_links(80, 1);
     let before = shard[leader].get("log_bytes");
@@ -68,7 +70,7 @@ fn overload_on_a_lossy_link_keeps_the_leader(plan: Plan) {
     network.set_links(80, 0);
     shard.await_commits(MIB);
     watch.end(&shard);
-    assert_eq!(shard[leader].number("/replica/term"), term, "there was an election");
+    assert_eq!(shard[leader].part(|it| it.replica).term, term, "there was an election");
     assert!(committed > 0, "nothing was committed while packets were lost");
     shard.converge();
 }
@@ -80,12 +82,11 @@ fn the_status_shows_a_compressed_link_and_what_limits_it(plan: Plan) {
     shard.await_commits(64 * MIB);
     let [leader, follower, _] = shard.roles();
     let link = shard.wait_for("the rate of a link", || {
-        let link = shard[leader].status("/processes/0/link");
-        (link["bytes_per_second"].as_u64() > Some(0)).then_some(link)
+        let link = shard[leader].report().processes.into_iter().next()?.link?;
+        (link.bytes_per_second > 0).then_some(link)
     });
-    let number = |field: &str| link[field].as_f64().expect(field);
-    assert!(number("round_trip_seconds") >= 0.05 && number("connections") >= 3.0, "{link}");
-    assert!(number("sent_bytes") < shard[leader].get("log_bytes") as f64 / 10.0, "{link}");
+    assert!(link.round_trip_seconds >= 0.05 && link.connections >= 3, "{link:?}");
+    assert!(link.sent_bytes * 10 < shard[leader].get("log_bytes"), "{link:?}");
 
     shard.say("blocking the log callbacks of a follower");
     shard[follower].tell("hold_apply=1");

@@ -1,0 +1,54 @@
+//! A status as a replica has sent it.
+
+use std::ops::Deref;
+
+use mako_raft::shard::report::{Report, Word};
+
+/// A report with its JSON, which may have other keys than this release would write.
+pub struct Reported {
+    report: Report,
+    json: String,
+}
+
+impl Reported {
+    pub fn parse(json: &str) -> serde_json::Result<Self> {
+        Ok(Self { report: serde_json::from_str(json)?, json: json.to_owned() })
+    }
+
+    /// The replica's own keys, in its own order, on one line.
+    pub fn compact_json(&self) -> String {
+        let (mut json, mut in_string, mut is_escaped) = (self.json.clone(), false, false);
+        json.retain(|letter| {
+            in_string ^= letter == '"' && !is_escaped;
+            is_escaped = letter == '\\' && !is_escaped;
+            in_string || !letter.is_ascii_whitespace()
+        });
+        json
+    }
+}
+
+impl Deref for Reported {
+    type Target = Report;
+
+    fn deref(&self) -> &Report {
+        &self.report
+    }
+}
+
+/// Whether the replica's release has the commands `snapshot` and `member`. They were released
+/// together with `health`, which unlike their own fields is never null.
+pub fn has_snapshots_and_members(report: &Report) -> bool {
+    report.health != Word::Absent
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_json_keeps_its_order_its_unknown_keys_and_its_strings() {
+        let json = concat!(r#"{ "process": "a \" b\\","#, "\n", r#" "later": [ 1.0, "c d" ] }"#);
+        let compact = r#"{"process":"a \" b\\","later":[1.0,"c d"]}"#;
+        assert_eq!(Reported::parse(json).unwrap().compact_json(), compact);
+    }
+}
