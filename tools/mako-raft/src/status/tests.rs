@@ -30,7 +30,7 @@ fn earlier_version(role: &str) -> Value {
         "live": true,
         "shard_accepts_logs": true,
         "database": "complete",
-        "replica": { "role": role, "waits_for": "nothing" },
+        "replica": { "role": role, "waits_for": "nothing", "commit_index": 9, "delivered_index": 7 },
     })
 }
 
@@ -47,7 +47,7 @@ fn a_speculative_leader_and_an_earlier_version_are_healthy() {
     health(&answers).unwrap();
     let text = described(&answers);
     let row: Vec<&str> = text.lines().nth(2).unwrap().split_whitespace().collect();
-    assert_eq!(row, ["p2", "follower", "complete", "unknown", "unknown", "nothing"]);
+    assert_eq!(row, ["p2", "follower", "2", "complete", "unknown", "unknown", "nothing"]);
 }
 
 #[test]
