@@ -59,13 +59,14 @@ fn a_fetched_snapshot_is_durable_before_the_host_loads_it() {
 
 #[test]
 fn a_short_log_on_disk_has_short_segments() {
-    for (log_mib, segment_mib) in [(1, 1), (20, 2), (64, 8), (4096, 64)] {
+    for (log_mib, first_mib, full_mib) in [(1, 1, 1), (20, 1, 2), (64, 1, 8), (4096, 2, 64)] {
+        assert_eq!(mako_raft::storage::disk::segment_bytes(log_mib << 20), full_mib << 20);
         let place = tempfile::tempdir().unwrap();
         let mut config = Shard { disk: Some(place.path().into()), ..Shard::new(1, 1) }.config(0);
         config.limits.log_disk_bytes = log_mib << 20;
         drop(Storage::open(&config).unwrap());
         let segment = place.path().join("0/group-0/segment-0000000001.log");
-        assert_eq!(segment.metadata().unwrap().len(), segment_mib << 20, "of {log_mib} MiB");
+        assert_eq!(segment.metadata().unwrap().len(), first_mib << 20, "of {log_mib} MiB");
     }
 }
 
