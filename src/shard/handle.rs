@@ -169,8 +169,8 @@ impl Shard {
     /// # Ok(()) }
     /// ```
     ///
-    /// It has no timeout of its own. If the future is dropped before it completes, the log is not
-    /// accepted, and counts as refused.
+    /// It has no timeout of its own. A waiting future holds its place in the queue, so poll it or
+    /// drop it. If it is dropped before it completes, the log is not accepted, and counts as refused.
     ///
     /// # Errors
     /// As [`Shard::submit`], except for [`Error::QueueFull`].

@@ -314,7 +314,9 @@ impl Group {
         // A leader is suspended when its heartbeats go unanswered, even if its links are still up.
         let has_quorum = leader.is_some_and(|leader| leader != self.me)
             || (role != Role::Suspended && self.replica.sees_a_majority());
-        let (is_leader, database) = (self.partitions.is_leading(), self.replica.database_state());
+        // A drain closes the intakes without changing the gate.
+        let is_leader = self.partitions.iter().next().is_some_and(Partition::is_leading);
+        let database = self.replica.database_state();
         ReplicaState { role, is_leader, leader, has_quorum, database }
     }
 

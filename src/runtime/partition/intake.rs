@@ -16,13 +16,13 @@ use std::time::{Duration, Instant};
 
 use super::buffers::Buffers;
 use super::ledger::Ledger;
-use crate::ids::{PartitionId, ProcessId};
+use super::refusal::Refusal;
+use crate::ids::PartitionId;
 use crate::replica::output::Gate;
 use crate::replica::payload::{self, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
 use crate::runtime::threads::context::in_callback;
 use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
-use crate::types::snapshot::RefusalKind;
 use chunks::Chunks;
 use waiters::{Waiter, Waiters};
 
@@ -30,40 +30,6 @@ use waiters::{Waiter, Waiters};
 const OWN_CHUNK_BYTES: usize = 16 << 10;
 /// A wait can be split into steps, between which a cancelled thread ends.
 pub const STEP: Duration = Duration::from_millis(100);
-
-/// Why a log was not accepted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// This process does not lead. The value is the leader, if it is known.
-    NotLeader(Option<ProcessId>),
-    /// A full queue or a leadership transfer outlasted the submitter's wait.
-    QueueFull {
-        /// How long it waited.
-        waited_ms: u64,
-        /// The size of the queue at the end.
-        queued_bytes: usize,
-        /// The limit.
-        queue_bytes: usize,
-    },
-    /// The log exceeds `raft.max_log_bytes`.
-    TooLong {
-        /// The log's length.
-        length: usize,
-        /// The limit.
-        max_log_bytes: usize,
-    },
-    /// The replica is shutting down, or has stopped.
-    Stopped,
-}
-
-impl Refusal {
-    pub(super) fn kind(self) -> RefusalKind {
-        match self {
-            Self::NotLeader(_) => RefusalKind::NotLeader,
-            Self::QueueFull { .. } | Self::TooLong { .. } | Self::Stopped => RefusalKind::Error,
-        }
-    }
-}
 
 /// The settings with these names.
 #[derive(Clone, Copy, Debug)]
@@ -192,7 +158,7 @@ impl Intake {
         let result = self.enqueue(log, attempt, Wait::Block);
         if attempt.deadline.is_some() {
             // The next waiter may be a task, which could not be woken under the lock.
-            self.wake_waiting();
+            self.wake_after_leaving(matches!(result, Some(Ok(_))));
         }
         result
     }
@@ -205,7 +171,13 @@ impl Intake {
     }
 
     pub(super) fn submission<'a>(&'a self, log: &'a [u8]) -> Submission<'a> {
-        Submission { intake: self, log, attempt: Attempt::default(), place: None }
+        Submission {
+            intake: self,
+            log,
+            attempt: Attempt::default(),
+            place: None,
+            is_accepted: false,
+        }
     }
 
     /// Returns `None` if the log is neither accepted nor refused yet.
@@ -333,7 +305,11 @@ impl Intake {
     }
 
     fn has_turn(&self, queue: &Queue, waiter: &Arc<Waiter>) -> bool {
-        queue.waiters.is_first(waiter) && self.may_enter(queue, waiter.cost)
+        if queue.waiters.is_first(waiter) {
+            self.may_enter(queue, waiter.cost)
+        } else {
+            self.may_pass(queue, waiter.cost)
+        }
     }
 
     fn add_waiter(&self, queue: &mut Queue, cost: usize, attempt: &mut Attempt) -> Arc<Waiter> {
@@ -405,17 +381,33 @@ impl Intake {
         self.wake_waiting();
     }
 
-    /// Only the first waiter is woken. It wakes the next one when it leaves.
+    /// The first waiter wakes the next one when it leaves.
     fn next_to_wake<'a>(&self, queue: &'a Queue) -> Option<&'a Arc<Waiter>> {
         queue.waiters.first().filter(|first| self.may_enter(queue, first.cost))
     }
 
+    /// An accepted log is followed by a release, which wakes the others.
+    fn wake_after_leaving(&self, is_accepted: bool) {
+        self.wake_at_most(if is_accepted { 1 } else { usize::MAX });
+    }
+
     fn wake_waiting(&self) {
-        if self.waiting.load(Ordering::SeqCst) > 0 {
-            let next = self.next_to_wake(&locked(&self.queue)).cloned();
-            if let Some(next) = next {
-                next.wake();
-            }
+        self.wake_at_most(usize::MAX);
+    }
+
+    fn wake_at_most(&self, count: usize) {
+        if self.waiting.load(Ordering::SeqCst) == 0 {
+            return;
+        }
+        let queue = locked(&self.queue);
+        let Some(first) = self.next_to_wake(&queue).cloned() else { return };
+        // A task may not be polled for a long time, so the waiters that fit beside it go too.
+        let others = if first.is_task() { count - 1 } else { 0 };
+        let space = self.capacity().saturating_sub(self.queued_bytes.load(Ordering::SeqCst));
+        let others: Vec<_> = queue.waiters.fitting(space).skip(1).take(others).cloned().collect();
+        drop(queue);
+        for waiter in [first].into_iter().chain(others) {
+            waiter.wake();
         }
     }
 
@@ -481,7 +473,7 @@ impl Intake {
 
     /// A task that is not polled must not keep the waiters after it from seeing their refusal.
     fn wake_all(&self) {
-        let waiters = locked(&self.queue).waiters.all();
+        let waiters = locked(&self.queue).waiters.fitting(usize::MAX).cloned().collect::<Vec<_>>();
         for waiter in waiters {
             waiter.wake();
         }
@@ -529,11 +521,12 @@ pub(super) struct Submission<'a> {
     log: &'a [u8],
     attempt: Attempt,
     place: Option<Arc<Waiter>>,
+    is_accepted: bool,
 }
 
 impl Submission<'_> {
     pub fn poll(&mut self, waker: &Waker) -> Poll<Result<u64, Refusal>> {
-        let Self { intake, log, attempt, place } = self;
+        let Self { intake, log, attempt, place, is_accepted } = self;
         if place.is_none() {
             if let Some(result) = intake.enqueue(log, attempt, Wait::Return(None)) {
                 return Poll::Ready(result);
@@ -544,7 +537,9 @@ impl Submission<'_> {
         });
         // Before the attempt, so that space which is freed after it wakes the task.
         place.set_waker(waker.clone());
-        intake.enqueue(log, attempt, Wait::Return(Some(place))).map_or(Poll::Pending, Poll::Ready)
+        let result = intake.enqueue(log, attempt, Wait::Return(Some(place)));
+        *is_accepted = matches!(result, Some(Ok(_)));
+        result.map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -552,7 +547,7 @@ impl Drop for Submission<'_> {
     fn drop(&mut self) {
         if let Some(place) = &self.place {
             self.intake.remove_waiter(&mut locked(&self.intake.queue), place);
-            self.intake.wake_waiting();
+            self.intake.wake_after_leaving(self.is_accepted);
         }
     }
 }

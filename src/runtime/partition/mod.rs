@@ -15,12 +15,14 @@ mod group_state;
 mod handle;
 mod intake;
 mod ledger;
+mod refusal;
 mod wake_chain;
 
 pub use apply_thread::ApplyThread;
 pub use buffers::Buffers;
 pub use group_state::GroupState;
 pub use handle::Partition;
-pub use intake::{Attempt, IntakeLimits, Refusal};
+pub use intake::{Attempt, IntakeLimits};
 pub use ledger::{PartitionCounters, Waited};
+pub use refusal::Refusal;
 pub use wake_chain::WakeChain;

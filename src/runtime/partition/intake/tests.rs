@@ -1,6 +1,6 @@
 use super::chunks::CHUNK_BYTES;
 use super::*;
-use crate::ids::RunId;
+use crate::ids::{ProcessId, RunId};
 use crate::replica::payload::{ChunkPart, Payload};
 use crate::runtime::threads::context::inside_callback;
 use std::sync::mpsc;
@@ -475,4 +475,15 @@ fn the_end_of_a_leadership_reaches_the_waiters_after_a_task_that_is_not_polled()
     let refused = Err(Refusal::NotLeader(None));
     assert_eq!(thread.recv_timeout(SOON / 2), Ok(refused));
     assert_eq!((wakes(&tasks), task.poll(&wakers[0])), ([1, 0], Poll::Ready(refused)));
+}
+
+#[test]
+fn a_task_that_is_not_polled_holds_up_no_waiter_that_fits_beside_it() {
+    let (intake, tasks, wakers) = full_with_tasks();
+    let [mut idle, mut task] = [(); 2].map(|()| intake.submission(b"task"));
+    assert!(idle.poll(&wakers[0]).is_pending() && task.poll(&wakers[1]).is_pending());
+    let thread = blocked_submit(&intake, 6);
+    intake.release(100_000);
+    assert_eq!(thread.recv_timeout(SOON / 2), Ok(Ok(2)));
+    assert_eq!((wakes(&tasks)[1], task.poll(&wakers[1])), (1, Poll::Ready(Ok(3))));
 }

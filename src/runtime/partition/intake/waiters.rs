@@ -32,9 +32,13 @@ impl Waiter {
         drop(replaced);
     }
 
+    pub fn is_task(&self) -> bool {
+        locked(&self.task).is_some()
+    }
+
     /// A waker is the host's code, so the caller must hold no lock.
     pub fn wake(&self) {
-        let task = locked(&self.task).take();
+        let task = locked(&self.task).clone();
         match task {
             Some(waker) => waker.wake(),
             None => self.wake_thread(),
@@ -75,7 +79,11 @@ impl Waiters {
         self.first().is_some_and(|first| Arc::ptr_eq(first, waiter))
     }
 
-    pub fn all(&self) -> Vec<Arc<Waiter>> {
-        self.0.iter().cloned().collect()
+    /// The first waiters that together need at most `space`.
+    pub fn fitting(&self, space: usize) -> impl Iterator<Item = &Arc<Waiter>> {
+        self.0.iter().scan(space, |space, waiter| {
+            *space = space.checked_sub(waiter.cost)?;
+            Some(waiter)
+        })
     }
 }
