@@ -1,16 +1,15 @@
 //! Submitting logs, refusing them, and waiting for their end.
 
-use std::time::Duration;
-
-use crate::runtime::threads::throttle::Throttle;
+use crate::runtime::threads::clock;
 use crate::runtime::{Attempt, Port, Refusal, Waited};
 use crate::sys::cancel;
+use crate::types::rate_limiter::RateLimiter;
 use crate::types::snapshot::RefusalKind;
 
 use super::{directory, refuse_in_callback, HelperError};
 
 /// A refused log is worth a line, thousands of them are not. The first few may each have another reason.
-static REFUSALS: Throttle = Throttle::burst(10, Duration::from_secs(1));
+static REFUSALS: RateLimiter = RateLimiter::with_burst(10, 1_000);
 
 /// Copies and queues a log, whose length may be 0; its ticket: 1, 2, 3, ... per partition in acceptance
 /// order. Waits at a full queue for at most `raft.submit_wait_ms`, and never inside a callback. Any
@@ -80,11 +79,10 @@ pub fn report_dropped(partition: u32) {
 fn warn(partition: u32, reason: &str) {
     // To write is a cancellation point.
     let _held_off = cancel::hold_off();
-    if let Some(held_back) = REFUSALS.pass() {
+    if let Some(suppressed) = REFUSALS.admit(clock::now()) {
         let place = format!("partition {partition}: ");
         let reason = reason.strip_prefix(&place).unwrap_or(reason);
-        let more = if held_back == 0 { String::new() } else { format!(" ({held_back} more were since the last such line)") };
-        log::warn!("partition {partition}: a log was refused: {reason}{more}");
+        log::warn!("partition {partition}: a log was refused: {reason}{suppressed}");
     }
 }
 

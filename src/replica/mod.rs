@@ -24,7 +24,6 @@ mod router;
 mod snapshot;
 mod status;
 mod submission_gate;
-mod throttle;
 mod timing;
 mod transfer;
 

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use crate::ids::{ProcessId, Time};
+use crate::types::rate_limiter::RateLimiter;
 
 use super::{NoticeLevel, TransportEvent};
 
@@ -44,15 +45,7 @@ impl Kind {
 #[derive(Default)]
 pub struct Notices {
     /// Bounded by kinds times peers: strangers share one.
-    said: HashMap<Kind, Said>,
-}
-
-/// A kind's last line.
-struct Said {
-    at: Time,
-    /// Lines that were swallowed since.
-    swallowed: u64,
-    pause_ms: u64,
+    limiters: HashMap<Kind, RateLimiter>,
 }
 
 impl Notices {
@@ -65,26 +58,16 @@ impl Notices {
         level: NoticeLevel,
         line: impl FnOnce() -> String,
     ) {
-        let swallowed = match self.said.get_mut(&kind) {
-            Some(said) if now.millis_since(said.at) < said.pause_ms => {
-                said.swallowed += 1;
-                return;
-            }
-            Some(said) => said.swallowed,
-            None => 0,
-        };
-        self.said.insert(kind, Said { at: now, swallowed: 0, pause_ms: kind.pause_ms() });
-        let mut line = line();
-        if swallowed > 0 {
-            line.push_str(&format!(" ({swallowed} similar lines left out)"));
+        let limiter = self.limiters.entry(kind).or_insert_with(|| RateLimiter::every(kind.pause_ms()));
+        if let Some(suppressed) = limiter.admit(now) {
+            events.push(TransportEvent::Notice(level, format!("{}{suppressed}", line())));
         }
-        events.push(TransportEvent::Notice(level, line));
     }
 
     /// The state behind `kind` is over: its next line is news again, once a second: a peer may end it as often as it likes.
     pub fn forget(&mut self, kind: Kind) {
-        if let Some(said) = self.said.get_mut(&kind) {
-            (said.swallowed, said.pause_ms) = (0, NEWS_PAUSE_MS);
+        if let Some(limiter) = self.limiters.get_mut(&kind) {
+            limiter.reset(NEWS_PAUSE_MS);
         }
     }
 }

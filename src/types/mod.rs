@@ -15,7 +15,8 @@
 //! - [`backup`]: what a replica offers to a backup
 //! - [`histogram`]: how long things took
 //! - `names.rs`: the names by which messages call processes
-//! - `checksum.rs`, `reader.rs`, `repeats.rs`: checksums; reading bytes; when a line about something that lasts is due again
+//! - `checksum.rs`, `reader.rs`: checksums; reading bytes
+//! - `rate_limiter.rs`: how often a log message is written
 
 pub mod assessment;
 pub mod backup;
@@ -32,9 +33,9 @@ pub mod members;
 pub mod message;
 pub(crate) mod names;
 pub mod payload;
+pub(crate) mod rate_limiter;
 pub mod read;
 pub(crate) mod reader;
-pub(crate) mod repeats;
 pub mod snapshot;
 pub mod status;
 pub mod tls;

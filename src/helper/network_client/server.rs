@@ -14,9 +14,10 @@ use mio::event::Event;
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token, Waker};
 
-use crate::runtime::threads::throttle::Throttle;
+use crate::runtime::threads::clock;
 use crate::sys::{affinity, descriptors};
 use crate::transport::{listen, own_addresses, TransportError};
+use crate::types::rate_limiter::RateLimiter;
 
 use super::waiting::{Admission, Waiting};
 use super::wire::{self, Content};
@@ -34,15 +35,11 @@ const ANSWER_BYTES_MAX: usize = 64 << 10;
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
 /// The first few may each have another reason.
-static WARNINGS: Throttle = Throttle::burst(10, Duration::from_secs(1));
+static WARNINGS: RateLimiter = RateLimiter::with_burst(10, 1_000);
 
 fn warn(line: &str) {
-    if let Some(held_back) = WARNINGS.pass() {
-        let more = match held_back {
-            0 => String::new(),
-            _ => format!(" ({held_back} more were since the last such line)"),
-        };
-        log::warn!("{line}{more}");
+    if let Some(suppressed) = WARNINGS.admit(clock::now()) {
+        log::warn!("{line}{suppressed}");
     }
 }
 
@@ -303,7 +300,7 @@ impl Client {
                 match self.waiting.put(kind, values) {
                     Admission::Queued => return wire::OK,
                     Admission::BeganDropping => {
-                        // This happens once per queue, so the throttle must not swallow it.
+                        // This happens once per queue, so the rate limit must not swallow it.
                         log::warn!(
                             "network clients: dropping the oldest {name} requests from now on: \
                              a request from {} found the queue full, and the host has never \

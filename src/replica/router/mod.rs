@@ -23,6 +23,7 @@ use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
 
 use crate::ids::{ProcessId, Time};
+use crate::types::rate_limiter::Reminders;
 
 use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
@@ -45,7 +46,6 @@ use super::replication::{reports, Reporter};
 use super::snapshot::{Compactor, Snapshots};
 use super::status::{self, WaitLog};
 use super::submission_gate::Leadership;
-use super::throttle::Throttle;
 use super::timing::callback_monitor::CallbackMonitor;
 use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
@@ -116,7 +116,7 @@ pub struct Replica {
     compactor: Compactor,
 
     waits: WaitLog,
-    throttle: Throttle,
+    reminders: Reminders,
     out: Outputs,
 }
 
@@ -159,7 +159,7 @@ impl Replica {
             snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
             compactor: Compactor::new(&config),
             waits: WaitLog::default(),
-            throttle: Throttle::default(),
+            reminders: Reminders::default(),
             out: Outputs::default(),
             config,
         };
@@ -366,7 +366,7 @@ impl Replica {
     /// Logs a lasting condition at growing intervals. `what` distinguishes conditions with the same
     /// `subject`.
     fn remind(&mut self, subject: &'static str, what: &str, severity: Severity, text: String) {
-        if self.throttle.allows(subject, what.to_owned(), self.now()) {
+        if self.reminders.admit(subject, what.to_owned(), self.now()) {
             self.log(severity, text);
         }
     }

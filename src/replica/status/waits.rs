@@ -6,7 +6,7 @@ use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::{Severity, WaitsFor};
 use crate::replica::phase::Phase;
-use crate::replica::throttle::Throttle;
+use crate::types::rate_limiter::Reminders;
 
 use super::explanations::{explain, patience_ms};
 use super::view::View;
@@ -81,7 +81,7 @@ pub struct WaitLog {
     what: WaitsFor,
     since: Time,
     is_logged: bool,
-    throttle: Throttle,
+    reminders: Reminders,
 }
 
 impl WaitLog {
@@ -98,7 +98,7 @@ impl WaitLog {
 
     /// The next warning names another lineage, so it is not held back as a repetition.
     pub fn lineage_changed(&mut self) {
-        self.throttle = Throttle::default();
+        self.reminders = Reminders::default();
     }
 
     /// Returns the message for the end of a wait that was logged.
@@ -121,7 +121,7 @@ impl WaitLog {
     fn due_warning(&mut self, patience_ms: u64, now: Time) -> Option<u64> {
         let lasted_ms = now.millis_since(self.since);
         let is_due =
-            lasted_ms >= patience_ms && self.throttle.allows("wait", self.what.to_string(), now);
+            lasted_ms >= patience_ms && self.reminders.admit("wait", self.what.to_string(), now);
         self.is_logged |= is_due;
         is_due.then_some(lasted_ms)
     }

@@ -7,9 +7,9 @@
 //! - `group.rs`, `reads.rs`: one replica, its inputs and outputs, and its read barriers
 //! - `partitions.rs`, `disk.rs`: that replica's exchange with the apply threads and the log writer
 //! - `memory.rs`: its share of the process's memory
-//! - `watch.rs`, `connection_lines.rs`: log messages about stalls and connections
+//! - `watch.rs`, `connection_log.rs`: log messages about stalls and connections
 
-mod connection_lines;
+mod connection_log;
 mod disk;
 mod group;
 mod groups;

@@ -1,21 +1,20 @@
 //! The transport, with the encoding of messages and the log messages about peers.
 
-use std::time::Duration;
-
 use raft::eraftpb::Entry;
 
-use super::connection_lines::ConnectionLines;
+use super::connection_log::ConnectionLog;
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::message::PeerMessage;
 use crate::replica::{wire, Replica};
-use crate::runtime::threads::throttle::Throttle;
+use crate::runtime::threads::clock;
 use crate::transport::{NoticeLevel, SendOutcome, Transport, TransportEvent};
+use crate::types::rate_limiter::RateLimiter;
 
 pub struct Network {
     transport: Transport,
     encoder: wire::Encoder,
-    bad_frames: Throttle,
-    connection_lines: ConnectionLines,
+    bad_frames: RateLimiter,
+    connection_log: ConnectionLog,
 }
 
 impl Network {
@@ -23,8 +22,8 @@ impl Network {
         Self {
             transport,
             encoder: wire::Encoder::default(),
-            bad_frames: Throttle::every(Duration::from_secs(1)),
-            connection_lines: ConnectionLines::default(),
+            bad_frames: RateLimiter::every(1_000),
+            connection_log: ConnectionLog::default(),
         }
     }
 
@@ -63,16 +62,14 @@ impl Network {
 
     /// Disconnects a peer that has sent nonsense, because its other messages cannot be trusted.
     pub fn reject(&mut self, from: ProcessId, what: &str) {
-        if let Some(held_back) = self.bad_frames.pass() {
-            log::warn!(
-                "{from} sent what can't be understood: {what} ({held_back} more like it before)"
-            );
+        if let Some(suppressed) = self.bad_frames.admit(clock::now()) {
+            log::warn!("{from} sent what can't be understood: {what}{suppressed}");
         }
         self.transport.disconnect(from, format!("it sent what can't be understood: {what}"));
     }
 
     pub fn log_bad_introduction(&mut self, from: ProcessId, what: &str) {
-        if self.bad_frames.pass().is_some() {
+        if self.bad_frames.admit(clock::now()).is_some() {
             log::warn!("cannot read the introduction of {from}: {what}");
         }
     }
@@ -87,14 +84,14 @@ impl Network {
             TransportEvent::Notice(NoticeLevel::Warning, text) => return log::warn!("{text}"),
             _ => return,
         };
-        if let Some(line) = self.connection_lines.changed(*peer, change) {
+        if let Some(line) = self.connection_log.changed(*peer, change, clock::now()) {
             log::info!("{line}");
         }
     }
 
     /// Logs the changes of connections that the rate limit has delayed.
     pub fn log_delayed(&mut self) {
-        for line in self.connection_lines.look() {
+        for line in self.connection_log.take_due(clock::now()) {
             log::info!("{line}");
         }
     }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use crate::ids::Time;
-use crate::types::repeats::Repeats;
+use crate::types::rate_limiter::RateLimiter;
 use crate::replica::output::WaitsFor;
 
 use crate::runtime::log_writer::LogWriter;
@@ -40,14 +40,20 @@ impl Line {
 }
 
 /// One thing that may stand still.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Stand {
     /// At which number it stands, and since when.
     at: Option<(u64, Time)>,
     /// A line was written about this one.
     said: bool,
     /// How often one was written lately, about this one and those before.
-    repeats: Repeats,
+    limiter: RateLimiter,
+}
+
+impl Default for Stand {
+    fn default() -> Self {
+        Self { at: None, said: false, limiter: RateLimiter::with_backoff() }
+    }
 }
 
 impl Stand {
@@ -62,7 +68,7 @@ impl Stand {
             }
         };
         let lasts_ms = now.millis_since(since);
-        if lasts_ms < patience_ms || !self.repeats.take_turn(now) {
+        if lasts_ms < patience_ms || self.limiter.admit(now).is_none() {
             return None;
         }
         self.said = true;

@@ -1,10 +1,10 @@
 //! Threads and how they wait: `roster.rs` starts and joins them, `wakeup.rs` wakes the event loop.
 
 pub(super) mod busy_poll;
+pub(crate) mod clock;
 pub(super) mod context;
 pub(crate) mod failure;
 pub(super) mod roster;
 pub(crate) mod sync;
-pub(crate) mod throttle;
 pub(super) mod ticks;
 pub(super) mod wakeup;
