@@ -464,8 +464,8 @@ typedef struct mako_raft_extended_host {
     // Called once if the disk or `try_apply` fails. Calls then return MAKO_RAFT_INTERNAL.
     mako_raft_failure_callback replica_failed;
     // For a host with its own files. The start calls it for each partition, on the caller's thread
-    // and before the handle exists. Delivery continues after that slot. See
-    // mako_raft_shard_set_persisted.
+    // and before the handle exists. Delivery continues after that slot. It is called again after
+    // each `load`, on that thread. See mako_raft_shard_set_persisted.
     mako_raft_persisted_callback persisted;
 } mako_raft_extended_host;
 

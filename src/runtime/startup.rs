@@ -202,9 +202,9 @@ fn open_replica(
     } else if let Some((partition, slot)) = host_has.next() {
         return Err(StartError::Replica(format!(
             "the host's own files have logs through slot {slot} of partition {partition} \
-             (mako_raft_set_persisted), and this process has no log on disk that they could be of: \
-             start it with the data directory (raft.data_dir) that it had then, or with empty files \
-             and slot 0"
+             (Host::persisted or mako_raft_set_persisted), but this replica has no Raft log on disk; \
+             start it with the data directory (raft.data_dir) that belongs to those files, or with \
+             empty files and slot 0"
         )));
     }
     let spill_bytes = config.snapshots.spill_bytes / config.groups.len() as u64;

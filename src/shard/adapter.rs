@@ -54,6 +54,19 @@ impl Adapter {
         self.links.clone()
     }
 
+    /// A load moves the host's files, and an idle partition has no later log to report that with.
+    fn update_persisted(&self, partition: PartitionId, Slot(loaded): Slot) -> Result<(), String> {
+        let persisted = self.host.persisted(partition.0);
+        if persisted > loaded {
+            return Err(format!(
+                "the host reports slot {persisted} of partition {partition} as persisted after it \
+                 has loaded a snapshot at slot {loaded}; save and load the slot with the data"
+            ));
+        }
+        self.link(partition).persisted.store(persisted, Ordering::Release);
+        Ok(())
+    }
+
     fn link(&self, partition: PartitionId) -> &PartitionLink {
         &self.links[partition.0 as usize]
     }
@@ -112,14 +125,14 @@ impl RuntimeHost for Adapter {
     fn load(
         &self,
         partition: PartitionId,
-        _: Slot,
+        slot: Slot,
         reader: &mut StateReader,
     ) -> Result<(), String> {
         let mut input = BufReader::with_capacity(BUFFER_BYTES, Input(reader));
         // The checksum is verified at the end, which a host that knows its length never reads.
         let loaded = self.host.load(partition.0, &mut input);
         match loaded.and_then(|()| io::copy(&mut input, &mut io::sink())) {
-            Ok(0) => Ok(()),
+            Ok(0) => self.update_persisted(partition, slot),
             Ok(left) => Err(format!("the host did not read the last {left} bytes of the snapshot")),
             Err(error) => Err(error.to_string()),
         }

@@ -94,8 +94,9 @@ pub trait Host: Send + Sync + 'static {
     /// recover, shut the shard down on another thread and start a new one, or restart the process.
     fn replica_failed(&self, _reason: &str) {}
 
-    /// Asked once for each partition, at the start: the last slot that the host's own files hold.
-    /// Delivery continues after it. A host that starts empty returns 0.
+    /// The last slot that the host's own files hold, or 0 for a host without files. It is asked at
+    /// the start, and delivery continues after that slot. It is asked again after each `load`, which
+    /// must therefore restore the slot together with the data.
     fn persisted(&self, _partition: u32) -> u64 {
         0
     }

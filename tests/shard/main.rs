@@ -14,6 +14,7 @@ mod lifecycle;
 mod linearizability;
 mod network;
 mod outcomes;
+mod own_files;
 mod recovery;
 mod report;
 mod several_groups;

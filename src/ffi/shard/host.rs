@@ -126,8 +126,8 @@ pub struct mako_raft_extended_host {
     /// Called once if the disk or `try_apply` fails. Calls then return MAKO_RAFT_INTERNAL.
     pub replica_failed: mako_raft_failure_callback,
     /// For a host with its own files. The start calls it for each partition, on the caller's thread
-    /// and before the handle exists. Delivery continues after that slot. See
-    /// mako_raft_shard_set_persisted.
+    /// and before the handle exists. Delivery continues after that slot. It is called again after
+    /// each `load`, on that thread. See mako_raft_shard_set_persisted.
     pub persisted: mako_raft_persisted_callback,
 }
 

@@ -127,6 +127,9 @@ impl RuntimeHost for Callbacks {
         slot: Slot,
         reader: &mut StateReader,
     ) -> Result<(), String> {
+        if let Some(callbacks) = self.partitions.get(&partition) {
+            callbacks.limit_persisted(slot);
+        }
         match self.database(partition) {
             Some(database) => database.load(partition, slot, reader),
             None => Err(format!("partition {partition} has no load callback")),

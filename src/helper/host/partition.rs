@@ -127,6 +127,11 @@ impl PartitionCallbacks {
         Slot(self.persisted.load(Ordering::Acquire))
     }
 
+    /// A load may take the files back to `slot`, so the later logs must not be compacted.
+    pub(super) fn limit_persisted(&self, slot: Slot) {
+        self.persisted.fetch_min(slot.0, Ordering::Release);
+    }
+
     /// The next registration unparks `waiting`.
     fn take_arrivals(&self, waiting: Option<Thread>) -> Arrivals {
         let mut arrivals = locked(&self.arrivals);

@@ -15,6 +15,8 @@ struct Entry {
     delivered: Slot,
     /// The same for the host's own files.
     persisted: Slot,
+    /// Set by a load, because the replica forgets the slots of files that it has rejected.
+    repeats_persisted: bool,
     /// The items of this turn.
     staged: Vec<WorkItem>,
 }
@@ -34,6 +36,7 @@ impl Partitions {
             partition,
             delivered: Slot(0),
             persisted: Slot(0),
+            repeats_persisted: false,
             staged: Vec::new(),
         };
         Self {
@@ -134,9 +137,10 @@ impl Partitions {
     /// Tells the replica how far the host's own files reach. Returns whether that has changed.
     pub fn report_persisted(&mut self, host: &dyn RuntimeHost, replica: &mut Replica) -> bool {
         let mut has_changed = false;
-        for Entry { partition, persisted, .. } in &mut self.entries {
+        for Entry { partition, persisted, repeats_persisted, .. } in &mut self.entries {
             let now = host.persisted(partition.id());
-            if std::mem::replace(persisted, now) != now {
+            let is_repeated = std::mem::take(repeats_persisted) && now > Slot(0);
+            if std::mem::replace(persisted, now) != now || is_repeated {
                 replica.set_persisted(partition.id(), now);
                 has_changed = true;
             }
@@ -146,7 +150,8 @@ impl Partitions {
 
     /// The host has loaded a snapshot with these last slots. Other partitions have no log in it.
     pub fn continue_after(&mut self, slots: &[(PartitionId, Slot)]) {
-        for Entry { partition, delivered, .. } in &mut self.entries {
+        for Entry { partition, delivered, repeats_persisted, .. } in &mut self.entries {
+            *repeats_persisted = true;
             let slot = slots.iter().find(|(id, _)| *id == partition.id());
             *delivered = slot.map_or(Slot(0), |&(_, slot)| slot);
             partition.apply_queue().continue_after(*delivered);

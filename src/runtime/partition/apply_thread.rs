@@ -94,9 +94,12 @@ impl ApplyThread {
     fn deliver(&mut self, delivery: &Delivery, applier: &mut dyn Applier) -> Result<(), String> {
         let Delivery { first_slot, executed_here: is_own, .. } = *delivery;
         let (partition, last) = (&*self.partition, self.partition.delivered());
-        // The replica asserts the same when it numbers the slots.
+        // The replica asserts the same when it numbers the slots. A log start may skip logs that the
+        // host's own files hold.
+        let previous = Slot(first_slot.0 - 1);
+        let is_skip = previous > last && partition.apply_queue().host_has(previous);
         assert!(
-            last == Slot(0) || first_slot.0 == last.0 + 1,
+            last == Slot(0) || previous == last || is_skip,
             "partition {}: slot {first_slot} follows {last}",
             partition.id()
         );
