@@ -87,7 +87,7 @@ impl Host for Journal {
     }
 
     fn try_apply(&self, log: Log<'_>) -> Result<Vec<u8>, HostError> {
-        let is_durable = log.slot % self.options.sync_interval == 0;
+        let is_durable = log.slot.is_multiple_of(self.options.sync_interval);
         let mut transaction = self.database.begin_write()?;
         if !is_durable {
             transaction.set_durability(Durability::None)?;

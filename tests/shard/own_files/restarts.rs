@@ -156,6 +156,8 @@ fn files_ahead_of_the_raft_log_continue_after_the_leaders_log_start() {
     std::fs::rename(older, directory).unwrap();
 
     let c = start(&layout, "c", options);
+    // The log start is at the leader's last applied entry, so a write would move it past the files.
+    assert_equal(&c, &a);
     write(&a, 0, 8);
     assert_equal(&c, &a);
     shut_down([&a.shard, &b.shard, &c.shard]);
