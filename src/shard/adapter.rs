@@ -128,6 +128,8 @@ impl RuntimeHost for Adapter {
         slot: Slot,
         reader: &mut StateReader,
     ) -> Result<(), String> {
+        // The load may take the files back, so the later logs must not be compacted meanwhile.
+        self.link(partition).persisted.fetch_min(slot.0, Ordering::Release);
         let mut input = BufReader::with_capacity(BUFFER_BYTES, Input(reader));
         // The checksum is verified at the end, which a host that knows its length never reads.
         let loaded = self.host.load(partition.0, &mut input);
