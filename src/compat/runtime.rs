@@ -13,10 +13,12 @@ pub use crate::helper::host::{
 };
 
 /// The former name of `Partition`.
+#[deprecated(note = "renamed to `Partition`")]
 pub type Port = Partition;
 
 impl Partition {
     /// The former name of `id`.
+    #[deprecated(note = "renamed to `id`")]
     pub fn partition(&self) -> PartitionId {
         self.id()
     }
@@ -24,11 +26,13 @@ impl Partition {
 
 impl Runtime {
     /// The former name of `partitions`.
+    #[deprecated(note = "renamed to `partitions`")]
     pub fn ports(&self) -> &[Arc<Partition>] {
         self.partitions()
     }
 
     /// The former name of `partition`.
+    #[deprecated(note = "renamed to `partition`")]
     pub fn port(&self, id: PartitionId) -> Option<&Arc<Partition>> {
         self.partition(id)
     }

@@ -34,7 +34,7 @@ pub type mako_raft_log_callback = Option<
 
 /// Called on one thread of the library, in order: `code` is 1 when this process has become the
 /// leader, after every log of earlier leaders has been delivered here, and 0 when another run has
-/// taken over. raft.election_codes changes or silences the values.
+/// taken over or this replica has failed. raft.election_codes changes or silences the values.
 pub type mako_raft_election_callback = Option<unsafe extern "C" fn(context: *mut c_void, code: i32)>;
 
 /// Called on the partition's thread, in ticket order per partition: the `count` logs with the

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, Rw
 use crate::config::Configuration;
 use crate::shard::LiveConfiguration;
 use crate::ids::{PartitionId, ProcessId, SiteId};
-use crate::runtime::Port;
+use crate::runtime::Partition;
 use crate::types::snapshot::RefusalKind;
 
 use super::{network_client, HelperError};
@@ -20,7 +20,7 @@ const SHARDS: usize = 64;
 
 /// A line of its own per shard: neighbours' reader counts would share it otherwise.
 #[repr(align(64))]
-struct Shard(RwLock<Vec<Option<Arc<Port>>>>);
+struct Shard(RwLock<Vec<Option<Arc<Partition>>>>);
 
 /// Partition p is at `[p % SHARDS][p / SHARDS]`. The ports of a shut-down life stay until the next
 /// `setup`: they refuse and count.
@@ -64,13 +64,13 @@ fn place(partition: PartitionId) -> (usize, usize) {
 }
 
 /// A partition that this process replicates, from `setup2` on.
-pub(super) fn port(partition: u32) -> Option<Arc<Port>> {
+pub(super) fn port(partition: u32) -> Option<Arc<Partition>> {
     let (shard, index) = place(PartitionId(partition));
     read(&PORTS[shard].0).get(index).cloned().flatten()
 }
 
 /// The same, except for the ports that remain after a shutdown.
-pub(super) fn running_port(partition: u32) -> Option<Arc<Port>> {
+pub(super) fn running_port(partition: u32) -> Option<Arc<Partition>> {
     port(partition).filter(|_| STAGE.load(Ordering::SeqCst) == Stage::Running as u8)
 }
 
@@ -96,28 +96,28 @@ pub(crate) fn is_set_up() -> bool {
 /// `setup` succeeded: a new life begins. The ports of the former one: a registration that came too late for it may
 /// still be in them, so they are dropped where the host's destructors may run.
 #[must_use]
-pub(super) fn publish_configuration(live: Arc<LiveConfiguration>) -> Vec<Option<Arc<Port>>> {
+pub(super) fn publish_configuration(live: Arc<LiveConfiguration>) -> Vec<Option<Arc<Partition>>> {
     let former = take_ports();
     *write(&CONFIGURATION) = Some(live);
     STAGE.store(Stage::SetUp as u8, Ordering::SeqCst);
     former
 }
 
-fn take_ports() -> Vec<Option<Arc<Port>>> {
+fn take_ports() -> Vec<Option<Arc<Partition>>> {
     PORTS.iter().flat_map(|shard| std::mem::take(&mut *write(&shard.0))).collect()
 }
 
 /// `setup2` is about to start the threads.
-pub(super) fn publish_ports(ports: &[Arc<Port>]) {
+pub(super) fn publish_ports(ports: &[Arc<Partition>]) {
     let mut early = early();
     for port in ports {
-        port.count_refused(early.remove(&port.partition().0).unwrap_or(0));
+        port.count_refused(early.remove(&port.id().0).unwrap_or(0));
         if HAS_EARLY_DROP.load(Ordering::Relaxed) {
             port.report_refusal(RefusalKind::Dropped);
         } else if HAS_EARLY_REFUSAL.load(Ordering::Relaxed) {
             port.report_refusal(RefusalKind::Error);
         }
-        let (shard, index) = place(port.partition());
+        let (shard, index) = place(port.id());
         let mut shard = write(&PORTS[shard].0);
         if shard.len() <= index {
             shard.resize(index + 1, None);
@@ -132,7 +132,7 @@ pub(super) fn withdraw_ports() {
     let mut early = early();
     // No callback goes with them: they are still registered.
     for port in take_ports().into_iter().flatten() {
-        early.insert(port.partition().0, port.counters().refused);
+        early.insert(port.id().0, port.counters().refused);
     }
     STAGE.store(Stage::SetUp as u8, Ordering::SeqCst);
 }
@@ -149,13 +149,13 @@ pub(super) fn note_shutdown() {
 
 /// The partitions that this process replicates, ascending; empty before `setup2`.
 pub(super) fn served_partitions() -> Vec<PartitionId> {
-    let mut partitions: Vec<PartitionId> = served_ports().iter().map(|port| port.partition()).collect();
+    let mut partitions: Vec<PartitionId> = served_ports().iter().map(|port| port.id()).collect();
     partitions.sort();
     partitions
 }
 
 /// Their ports, in no particular order.
-pub(super) fn served_ports() -> Vec<Arc<Port>> {
+pub(super) fn served_ports() -> Vec<Arc<Partition>> {
     PORTS.iter().flat_map(|shard| read(&shard.0).iter().flatten().cloned().collect::<Vec<_>>()).collect()
 }
 

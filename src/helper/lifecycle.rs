@@ -202,7 +202,7 @@ fn start(prepared: &mut Prepared, action: i32, transition: &Transition) -> Resul
     let callbacks = registration::callbacks(&prepared.live.get());
     let (shard, threads) = Lifecycle::bind(prepared, Arc::new(callbacks))?;
     // Before the threads start: the election callback may submit, or ask for leadership, at once.
-    directory::publish_ports(shard.instance().runtime.ports());
+    directory::publish_ports(shard.instance().runtime.partitions());
     transition.meanwhile(Life::Starting(shard.clone()));
     if EXITING.load(Ordering::SeqCst) {
         // The exit may have looked before there was anything to end.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::runtime::{Port, Refusal, Waited};
+use crate::runtime::{Partition, Refusal, Waited};
 
 use super::submission::explain;
 use super::{directory, lifecycle, refuse_in_callback, HelperError};
@@ -30,9 +30,9 @@ pub fn microbench() -> Result<(), HelperError> {
     let arguments = &instance.live.get().arguments;
     let outstanding = arguments.outstanding.unwrap_or(OUTSTANDING_DEFAULT).max(1);
     let total = arguments.total.unwrap_or(TOTAL_DEFAULT);
-    let led: Vec<Arc<Port>> = directory::served_ports().into_iter().filter(|port| port.is_leading()).collect();
+    let led: Vec<Arc<Partition>> = directory::served_ports().into_iter().filter(|port| port.is_leading()).collect();
     if led.is_empty() {
-        return Err(instance.runtime.ports().first().map_or(HelperError::NotLeader { leader: None }, |port| why_not(port)));
+        return Err(instance.runtime.partitions().first().map_or(HelperError::NotLeader { leader: None }, |port| why_not(port)));
     }
     let started = Instant::now();
     let results: Vec<Result<Latencies, HelperError>> = std::thread::scope(|scope| {
@@ -61,7 +61,7 @@ pub fn microbench() -> Result<(), HelperError> {
 }
 
 /// Why the partition's logs are not taken.
-fn why_not(port: &Port) -> HelperError {
+fn why_not(port: &Partition) -> HelperError {
     explain(port.refusal().unwrap_or(Refusal::NotLeader(port.leader())), port)
 }
 
@@ -76,9 +76,9 @@ trait Target {
     fn why_not(&self) -> HelperError;
 }
 
-impl Target for Port {
+impl Target for Partition {
     fn submit(&self) -> Result<u64, HelperError> {
-        Port::submit(self, LOG).map_err(|refusal| explain(refusal, self))
+        Partition::submit(self, LOG).map_err(|refusal| explain(refusal, self))
     }
 
     fn wait(&self, ticket: u64) -> Result<(), HelperError> {
@@ -87,14 +87,14 @@ impl Target for Port {
             // Where it leads again by now, that is another leadership.
             Waited::Ended => Err(why_not(self)),
             Waited::TimedOut => {
-                let text = format!("microbench: partition {}: nothing was committed for {STALL:?}", self.partition());
+                let text = format!("microbench: partition {}: nothing was committed for {STALL:?}", self.id());
                 Err(HelperError::Unfinished(text))
             }
         }
     }
 
     fn settled(&self) -> u64 {
-        Port::settled(self)
+        Partition::settled(self)
     }
 
     fn lost(&self) -> u64 {

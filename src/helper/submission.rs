@@ -1,7 +1,7 @@
 //! Submitting logs, refusing them, and waiting for their end.
 
 use crate::runtime::threads::clock;
-use crate::runtime::{Attempt, Port, Refusal, Waited};
+use crate::runtime::{Attempt, Partition, Refusal, Waited};
 use crate::sys::cancel;
 use crate::types::rate_limiter::RateLimiter;
 use crate::types::snapshot::RefusalKind;
@@ -40,8 +40,8 @@ pub fn submit_step(log: &[u8], partition: u32, attempt: &mut Attempt) -> Option<
 }
 
 #[cold]
-pub(super) fn explain(refusal: Refusal, port: &Port) -> HelperError {
-    let partition = port.partition().0;
+pub(super) fn explain(refusal: Refusal, port: &Partition) -> HelperError {
+    let partition = port.id().0;
     match refusal {
         Refusal::NotLeader(leader) => HelperError::NotLeader {
             leader: leader.and_then(|process| directory::site_of(partition, process)),

@@ -4,7 +4,7 @@
 //! [`RuntimeHost`].
 //!
 //! ```text
-//! submitters --> intake --> event loop --> apply queue --> apply thread --> host
+//! submitters --> intake --> event loop --> apply queue --> apply worker --> host
 //!                            |    |------> notifier ----------------------> host
 //!                            |    '------> log writer, snapshot store
 //!                            '-- sockets
@@ -14,7 +14,7 @@
 //! - `startup.rs`, `shutdown.rs`: the order in which things start and stop
 //! - `requests.rs`, `report.rs`: how other threads ask the event loop, and its status
 //! - `event_loop/`: the sockets and the replica
-//! - `partition/`: one partition's queues, counters and apply thread
+//! - `partition/`: one partition's queues, counters and apply worker
 //! - `host/`: the calls into the host
 //! - `snapshot/`, `log_writer.rs`, `offload.rs`: work that must not block the event loop
 //! - `threads/`: how threads start, wait and fail

@@ -116,7 +116,7 @@ impl Shutdown {
         let deadline = Instant::now() + timeout;
         self.notifier.mute_for_exit();
         self.stop_notifier();
-        self.stop_apply_threads();
+        self.stop_apply_workers();
         for line in self.describe(roster.join_callers_of_host(deadline)) {
             log::warn!(
                 "exit: still running after {timeout:?}, beside the end of static objects: {line}; \
@@ -144,7 +144,7 @@ impl Shutdown {
     }
 
     /// They report every outstanding log as lost, so nothing may be accepted afterwards.
-    fn stop_apply_threads(&self) {
+    fn stop_apply_workers(&self) {
         self.stop_intakes();
         self.stop_snapshot_jobs();
         for partition in &self.partitions {
@@ -195,7 +195,7 @@ impl Teardown {
 
 impl Drop for Teardown {
     fn drop(&mut self) {
-        self.shutdown.stop_apply_threads();
+        self.shutdown.stop_apply_workers();
         for partition in &self.shutdown.partitions {
             partition.close();
         }

@@ -13,7 +13,7 @@ use super::event_loop::{
 use super::host::{Notifier, ProfileContext, ProfileSource, RuntimeHost};
 use super::log_writer::LogWriter;
 use super::offload::OffloadThreads;
-use super::partition::{ApplyThread, Buffers, GroupState, Partition, WakeChain};
+use super::partition::{ApplyWorker, Buffers, GroupState, Partition, WakeChain};
 use super::shutdown::{Shutdown, Teardown, QUICK_END};
 use super::snapshot::{Executor, StoreThread};
 use super::storage::{GroupStorage, Storage};
@@ -241,7 +241,7 @@ impl Threads {
             Teardown::new(shutdown, host.clone(), offload.clone(), stores, writers.clone());
         let (signals, failure) = (HostMask::of_the_caller(), handle.failure().clone());
         for partition in &partitions {
-            let thread = ApplyThread::new(partition.clone(), host.clone(), chain.clone());
+            let thread = ApplyWorker::new(partition.clone(), host.clone(), chain.clone());
             roster.spawn_for_host(partition.thread_name(), move || {
                 signals.take_on();
                 thread.run();

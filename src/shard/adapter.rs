@@ -17,7 +17,7 @@ use crate::types::snapshot::{HostProfile, OnStepDown};
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// What the handle shares with the apply thread of one partition.
+/// What the handle shares with the apply worker of one partition.
 pub(super) struct PartitionLink {
     pub receipts: Receipts,
     /// The last slot in the host's own files.

@@ -277,7 +277,7 @@ impl Shard {
     /// Whether this replica leads and accepts logs. Another may have taken over without its
     /// knowledge, so this does not replace [`Shard::read_barrier`].
     pub fn is_leader(&self) -> bool {
-        self.instance.runtime.ports().iter().any(|port| port.is_leading())
+        self.instance.runtime.partitions().iter().any(|it| it.is_leading())
     }
 
     /// The leader, the role and whether there is a quorum. Unlike [`Shard::status`], it never blocks.

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{mpsc, Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use mako_raft::helper::host::{CallbackRole, Callbacks, LogCall, Outcome, PartitionCallbacks};
 use mako_raft::ids::{GroupId, Levels, PartitionId, ProcessId, RunId};
 use mako_raft::replica::{Limits, Timing};
 use mako_raft::runtime::{
-    Bound, CallbackRole, Callbacks, GroupConfig, LogCall, Outcome, PartitionCallbacks, Port,
-    Runtime, RuntimeConfig, SnapshotConfig, Storage,
+    Bound, GroupConfig, Partition, Runtime, RuntimeConfig, SnapshotConfig, Storage,
 };
 use mako_raft::storage::disk::{Durability, FileSystem};
 use mako_raft::transport::PeerAddress;
@@ -272,8 +272,8 @@ impl Node {
         Self { runtime, witness, callbacks }
     }
 
-    pub fn port(&self, partition: u32) -> &Port {
-        self.runtime.port(PartitionId(partition)).expect("of this process")
+    pub fn port(&self, partition: u32) -> &Partition {
+        self.runtime.partition(PartitionId(partition)).expect("of this process")
     }
 
     pub fn submit(&self, partition: u32, log: &[u8]) -> u64 {

@@ -1,10 +1,11 @@
 //! Who is elected, when, and what becomes of logs that were accepted before.
 
+use mako_raft::helper::host::CallbackRole;
 use mako_raft::ids::{ProcessId, Time};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Gate, Leadership};
 use mako_raft::replica::{wire, Timing};
-use mako_raft::runtime::{CallbackRole, Refusal, Waited};
+use mako_raft::runtime::{Refusal, Waited};
 use raft::eraftpb::MessageType;
 
 use crate::harness::cluster::{

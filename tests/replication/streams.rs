@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use mako_raft::helper::host::CallbackRole;
 use mako_raft::ids::PartitionId;
 use mako_raft::replica::Timing;
-use mako_raft::runtime::{CallbackRole, Refusal, Waited};
+use mako_raft::runtime::{Refusal, Waited};
 
 use crate::harness::cluster::{assert_same_streams, end_all, numbered, wait_for_a_leader, Shard};
 use crate::harness::SOON;

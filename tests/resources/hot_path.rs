@@ -10,8 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
+use mako_raft::helper::host::{CallbackRole, Callbacks, LogCall, PartitionCallbacks};
 use mako_raft::ids::PartitionId;
-use mako_raft::runtime::{CallbackRole, Callbacks, LogCall, PartitionCallbacks, Runtime};
+use mako_raft::runtime::Runtime;
 
 use super::alone;
 use crate::harness::cluster::{run, Shard};
@@ -107,7 +108,7 @@ impl Replicas {
         };
         let replicas = Self { processes: (0..3).map(start).collect(), submitted: 0 };
         let deadline = Instant::now() + SOON;
-        while !replicas.leader().port(P).unwrap().is_leading() {
+        while !replicas.leader().partition(P).unwrap().is_leading() {
             assert!(Instant::now() < deadline, "nobody leads after {SOON:?}");
             std::thread::yield_now();
         }
@@ -131,7 +132,7 @@ impl Replicas {
         let log = vec![0x5a; bytes];
         for _ in 0..batches {
             for _ in 0..batch {
-                self.leader().port(P).unwrap().submit(&log).unwrap();
+                self.leader().partition(P).unwrap().submit(&log).unwrap();
             }
             self.submitted += batch;
             self.processes[..replicas]

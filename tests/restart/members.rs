@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use mako_raft::runtime::{Bound, CallbackRole, Storage};
+use mako_raft::helper::host::CallbackRole;
+use mako_raft::runtime::{Bound, Storage};
 
 use crate::harness::cluster::{assert_same_streams, end_all, numbered, Node, Shard, Witness};
 use crate::harness::replicas::{Cluster, Disk, P0};

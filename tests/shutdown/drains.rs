@@ -3,8 +3,9 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use mako_raft::helper::host::Callbacks;
 use mako_raft::replica::Timing;
-use mako_raft::runtime::{Callbacks, Refusal, Waited};
+use mako_raft::runtime::{Refusal, Waited};
 
 use crate::harness::cluster::{numbered, run, Node, Shard};
 use crate::harness::SOON;

@@ -123,7 +123,7 @@ impl Cluster {
         let prepared = prepare(&host);
         let storage = open_storage(&config, self.disk(process));
         let (runtime, threads) = Bound::new(config, storage, &callbacks).unwrap().split();
-        host.connect(runtime.ports());
+        host.connect(runtime.partitions());
         runtime.start(threads).unwrap();
         self.running.insert(process, (runtime, host));
         prepared
@@ -187,7 +187,7 @@ impl Cluster {
     pub fn work_until(&self, mut holds: impl FnMut() -> bool) {
         self.wait_until(|| {
             for (runtime, host) in self.running.values() {
-                if runtime.ports().iter().all(|port| port.outstanding() < 4) {
+                if runtime.partitions().iter().all(|port| port.outstanding() < 4) {
                     host.execute(BATCH + 1);
                 }
             }
@@ -199,7 +199,8 @@ impl Cluster {
     #[track_caller]
     pub fn commit(&self, logs: u64) {
         let last_slot = || {
-            let slots = self.running.values().map(|(runtime, _)| runtime.ports()[0].delivered().0);
+            let slots =
+                self.running.values().map(|(runtime, _)| runtime.partitions()[0].delivered().0);
             slots.max().unwrap()
         };
         let target = last_slot() + logs;

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{mpsc, Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use mako_raft::ids::{PartitionId, Slot};
-use mako_raft::runtime::{
-    CallbackRole, Callbacks, HostDatabase, LogCall, PartitionCallbacks, PauseCallbacks, Port,
-    StateReader, StateWriter,
+use mako_raft::helper::host::{
+    CallbackRole, Callbacks, HostDatabase, LogCall, PartitionCallbacks, PauseCallbacks,
 };
+use mako_raft::ids::{PartitionId, Slot};
+use mako_raft::runtime::{Partition, StateReader, StateWriter};
 
 use crate::harness::SOON;
 
@@ -84,7 +84,7 @@ pub struct Host {
     ballast: usize,
     tables: Mutex<[Table; PARTITIONS]>,
     workers: Mutex<Workers>,
-    ports: OnceLock<Vec<Arc<Port>>>,
+    ports: OnceLock<Vec<Arc<Partition>>>,
     calls: Mutex<Vec<Call>>,
     hooks: Mutex<BTreeMap<Call, Hook>>,
     wrong_saves: AtomicUsize,
@@ -111,7 +111,7 @@ impl Host {
         callbacks
     }
 
-    pub fn connect(&self, ports: &[Arc<Port>]) {
+    pub fn connect(&self, ports: &[Arc<Partition>]) {
         self.ports.get_or_init(|| ports.to_vec());
     }
 

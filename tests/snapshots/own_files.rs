@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use mako_raft::helper::host::{Callbacks, PartitionCallbacks};
 use mako_raft::ids::{PartitionId, Slot};
-use mako_raft::runtime::{Bound, Callbacks, PartitionCallbacks, RuntimeConfig};
+use mako_raft::runtime::{Bound, RuntimeConfig};
 use mako_raft::storage::disk::simulated::SimulatedFiles;
 
 use crate::cluster::{eventually, is_compacted, open_storage};

@@ -20,7 +20,7 @@ fn a_transfer_under_load_refuses_no_log_and_needs_no_reload() {
     cluster.assert_converges();
     assert_eq!(cluster.host(0).calls(), [Gained, Pause, Lost, Resume]);
     assert_eq!(cluster.status(0).snapshot.database, DatabaseState::Clean);
-    for port in cluster.runtime(0).ports() {
+    for port in cluster.runtime(0).partitions() {
         assert_eq!((port.counters().refused, port.counters().lost), (0, 0));
     }
     cluster.finish();

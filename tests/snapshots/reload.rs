@@ -13,7 +13,7 @@ fn a_former_leader_reloads_after_its_step_down_callback_and_sees_slots_again() {
     cluster.snapshot(0);
     cluster.commit(5);
     cluster.assert_converges();
-    let (host, port) = (cluster.host(0), &cluster.runtime(0).ports()[0]);
+    let (host, port) = (cluster.host(0), &cluster.runtime(0).partitions()[0]);
     cluster.wait_until(|| port.outstanding() == 0);
     let before = port.counters();
 
@@ -38,7 +38,7 @@ fn a_former_leader_reloads_after_its_step_down_callback_and_sees_slots_again() {
 #[test]
 fn a_refusal_on_a_follower_is_divergence_only_if_the_host_was_not_told() {
     let mut cluster = Cluster::new(Options { on_step_down: OnStepDown::Unknown, ..IN_MEMORY });
-    let port = &cluster.runtime(1).ports()[2];
+    let port = &cluster.runtime(1).partitions()[2];
     assert_eq!(cluster.status(1).snapshot.database, DatabaseState::Clean);
     port.submit(b"refused").unwrap_err();
     assert_eq!(cluster.status(1).snapshot.database, DatabaseState::Speculative);

@@ -1,6 +1,6 @@
 //! The callbacks of one partition.
 //!
-//! The apply thread owns the log callbacks that it calls, and picks up new ones between two logs.
+//! The apply worker owns the log callbacks that it calls, and picks up new ones between two logs.
 //! No lock is therefore held during a call, and a callback may register its own successor.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -70,7 +70,7 @@ pub struct PartitionCallbacks {
     persisted: AtomicU64,
 }
 
-/// The callbacks that the apply thread has not picked up yet.
+/// The callbacks that the apply worker has not picked up yet.
 #[derive(Default)]
 struct Arrivals {
     leader: Option<LogCallback>,
@@ -107,7 +107,7 @@ impl PartitionCallbacks {
         self.persisted.store(slot.0, Ordering::Release);
     }
 
-    /// Drops everything that no apply thread has picked up.
+    /// Drops everything that no apply worker has picked up.
     pub fn forget(&self) {
         self.set_persisted(Slot(0));
         let arrivals = self.take_arrivals(None);
@@ -140,7 +140,7 @@ impl PartitionCallbacks {
     }
 }
 
-/// The log callbacks that one apply thread owns.
+/// The log callbacks that one apply worker owns.
 pub(super) struct CallbackApplier {
     partition: PartitionId,
     registered: Arc<PartitionCallbacks>,

@@ -349,7 +349,7 @@ impl Group {
 
     // Waiting.
 
-    /// The progress of an apply thread would let the replica continue.
+    /// The progress of an apply worker would let the replica continue.
     pub(super) fn wants_progress(&self) -> bool {
         let is_to_be_announced =
             self.state.leader() == Some(self.me) && !self.partitions.is_leading();

@@ -5,7 +5,7 @@
 //! - `network.rs`: messages to and from the transport
 //! - `groups.rs`: the only type that knows that a learner can follow several Raft groups
 //! - `group.rs`, `reads.rs`: one replica, its inputs and outputs, and its read barriers
-//! - `partitions.rs`, `disk.rs`: that replica's exchange with the apply threads and the log writer
+//! - `partitions.rs`, `disk.rs`: that replica's exchange with the apply workers and the log writer
 //! - `memory.rs`: its share of the process's memory
 //! - `watch.rs`, `connection_log.rs`: log messages about stalls and connections
 

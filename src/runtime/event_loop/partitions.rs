@@ -110,7 +110,7 @@ impl Partitions {
         self.entry(item.partition()).staged.push(item);
     }
 
-    /// Passes the staged items to the apply threads.
+    /// Passes the staged items to the apply workers.
     pub fn deliver(&mut self) {
         for Entry { partition, staged, .. } in &mut self.entries {
             if !staged.is_empty() && partition.apply_queue().push(staged) {

@@ -15,7 +15,7 @@ pub const FIRST_TRANSPORT_TOKEN: usize = 1;
 
 /// What a wait needs to know about the loop.
 pub trait Work {
-    /// The progress of an apply thread would let the loop continue.
+    /// The progress of an apply worker would let the loop continue.
     fn wants_progress(&self) -> bool;
     /// Another thread has produced something for which it would wake a sleeping loop.
     fn has_arrived(&self, wants_progress: bool) -> bool;

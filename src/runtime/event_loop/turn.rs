@@ -146,7 +146,7 @@ impl EventLoop {
         if self.handle.failure.is_set() {
             return false;
         }
-        // Sending comes first, because the apply threads would take the core that it needs.
+        // Sending comes first, because the apply workers would take the core that it needs.
         let has_more_to_send = self.network.transport_mut().flush();
         self.groups.each(Group::deliver);
         for reply in replies {

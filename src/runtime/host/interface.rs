@@ -35,7 +35,7 @@ pub trait RuntimeHost: Send + Sync {
     /// The event loop has ended, and every log is refused from now on.
     fn ended(&self, _failure: Option<String>) {}
 
-    // Called on the partition's apply thread.
+    // Called on the partition's apply worker.
 
     /// Called once, when the thread starts.
     fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier>;
@@ -74,7 +74,7 @@ pub trait RuntimeHost: Send + Sync {
     fn failed(&self, _reason: &str) {}
 }
 
-/// The host's state for one apply thread. It is created, used and dropped on that thread.
+/// The host's state for one apply worker. It is created, used and dropped on that thread.
 pub trait Applier {
     /// Whether `slot` can be applied now. If not, the thread parks, and asks again when the host
     /// unparks it or after some seconds.

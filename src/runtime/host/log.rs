@@ -10,7 +10,7 @@ use bytes::Bytes;
 /// A larger buffer is freed after its log.
 const KEPT_BYTES: usize = 4 << 20;
 
-/// An apply thread's memory for the logs that have to be copied.
+/// An apply worker's memory for the logs that have to be copied.
 #[derive(Default)]
 pub struct HostBuffer(Vec<u8>);
 

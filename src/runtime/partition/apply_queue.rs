@@ -1,4 +1,4 @@
-//! The work for one apply thread, and how far that thread has come.
+//! The work for one apply worker, and how far that thread has come.
 //!
 //! The event loop never waits for it. The queue needs no limit of its own, because the replica
 //! stops taking entries when too much is undelivered.
@@ -24,7 +24,7 @@ pub struct ApplyQueue {
     is_stopping: AtomicBool,
     /// The host has the logs up to this slot from its own files or from a snapshot.
     host_has: AtomicU64,
-    /// Written by the event loop, and by the apply thread before a load.
+    /// Written by the event loop, and by the apply worker before a load.
     highest: AtomicU64,
     committed: AtomicU64,
     pushed_items: AtomicU64,
@@ -43,7 +43,7 @@ struct State {
     parked: Option<Thread>,
 }
 
-/// Written by the apply thread.
+/// Written by the apply worker.
 #[derive(Default)]
 struct Progress {
     delivered: AtomicU64,
@@ -138,7 +138,7 @@ impl ApplyQueue {
         Slot(committed.max(self.highest.load(Ordering::Relaxed)))
     }
 
-    // The rest is for the apply thread.
+    // The rest is for the apply worker.
 
     /// Waits for items, and swaps them into the empty `batch`. Returns `false` once stopped.
     pub(super) fn wait_for_batch(&self, batch: &mut Vec<WorkItem>) -> bool {

@@ -141,7 +141,7 @@ impl Partition {
         self.apply_queue.highest_slot()
     }
 
-    /// The last slot that has been queued for the apply thread.
+    /// The last slot that has been queued for the apply worker.
     pub fn committed(&self) -> Slot {
         self.apply_queue.committed()
     }

@@ -2,13 +2,13 @@
 //!
 //! - `handle.rs`: [`Partition`], which owns the rest. Read this first
 //! - `intake.rs`: the queue from the submitters to the event loop, with its memory in `buffers.rs`
-//! - `apply_queue.rs`, `wake_chain.rs`: the queue from the event loop to the apply thread
-//! - `apply_thread.rs`: delivers the logs to the host
+//! - `apply_queue.rs`, `wake_chain.rs`: the queue from the event loop to the apply worker
+//! - `apply_worker.rs`: delivers the logs to the host
 //! - `ledger.rs`, `delivery_times.rs`: the counters
 //! - `group_state.rs`: what the partitions of one Raft group share
 
 mod apply_queue;
-mod apply_thread;
+mod apply_worker;
 mod buffers;
 mod delivery_times;
 mod group_state;
@@ -18,7 +18,7 @@ mod ledger;
 mod refusal;
 mod wake_chain;
 
-pub use apply_thread::ApplyThread;
+pub use apply_worker::ApplyWorker;
 pub use buffers::Buffers;
 pub use group_state::GroupState;
 pub use handle::Partition;

@@ -1,4 +1,4 @@
-//! Wakes many apply threads without delaying the event loop.
+//! Wakes many apply workers without delaying the event loop.
 //!
 //! Waking a thread on another core costs microseconds. The loop therefore wakes only as many
 //! threads as there are cores, and each of them wakes the next before it calls the host.
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use super::handle::Partition;
 use crate::runtime::threads::sync::locked;
 
-/// The partitions whose apply threads have work and have not been woken yet.
+/// The partitions whose apply workers have work and have not been woken yet.
 #[derive(Default)]
 pub struct WakeChain {
     waiting: Mutex<VecDeque<Arc<Partition>>>,

@@ -23,11 +23,11 @@ struct Look {
 impl Look {
     fn at(runtime: &Runtime) -> Self {
         let mut look = Self { at: Instant::now(), logs: 0, bytes: 0, times: Durations::default() };
-        for port in runtime.ports() {
-            let counters = port.counters();
+        for partition in runtime.partitions() {
+            let counters = partition.counters();
             look.logs += counters.delivered_own + counters.delivered_replayed;
-            look.bytes += port.delivered_bytes();
-            look.times = look.times.with(&port.delivery_times());
+            look.bytes += partition.delivered_bytes();
+            look.times = look.times.with(&partition.delivery_times());
         }
         look
     }

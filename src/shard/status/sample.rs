@@ -3,7 +3,7 @@
 use crate::config::Topology;
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::{PeerView, Status};
-use crate::runtime::{LoopReport, NoAnswer, Port, Runtime};
+use crate::runtime::{self, LoopReport, NoAnswer, Runtime};
 use crate::shard::report::{DiskLeft, Partition};
 use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
@@ -62,7 +62,7 @@ impl<'a> Sample<'a> {
             groups,
             peers: Vec::new(),
             traffic,
-            partitions: runtime.ports().iter().map(|port| partition(port)).collect(),
+            partitions: runtime.partitions().iter().map(|live| partition(live)).collect(),
             disk: runtime.room_left().map(|disk| DiskSample {
                 left: DiskLeft { bytes: disk.bytes(), seconds: disk.seconds() },
                 log_bytes: disk.log_bytes(),
@@ -123,28 +123,28 @@ impl<'a> Sample<'a> {
     }
 }
 
-fn partition(port: &Port) -> PartitionSample {
-    let counters = port.counters();
+fn partition(live: &runtime::Partition) -> PartitionSample {
+    let counters = live.counters();
     PartitionSample {
         counters: Partition {
-            partition: port.partition().0,
-            committed_slot: port.committed().0,
-            delivered_slot: port.delivered().0,
+            partition: live.id().0,
+            committed_slot: live.committed().0,
+            delivered_slot: live.delivered().0,
             submitted: counters.submitted,
             refused: counters.refused,
             lost: counters.lost,
-            delivered_bytes: port.delivered_bytes(),
+            delivered_bytes: live.delivered_bytes(),
             outstanding: counters.outstanding,
             queued_bytes: counters.queued_bytes,
-            waiting_submitters: port.waiting_submitters(),
-            callback_in_slot: port.calling().map(|slot| slot.0),
+            waiting_submitters: live.waiting_submitters(),
+            callback_in_slot: live.calling().map(|slot| slot.0),
         },
-        group: port.group(),
-        leader: port.leader(),
-        has_complete_database: port.has_complete_database(),
-        lacks_callback: port.lacks_callback(),
+        group: live.group(),
+        leader: live.leader(),
+        has_complete_database: live.has_complete_database(),
+        lacks_callback: live.lacks_callback(),
         delivered_logs: counters.delivered_own + counters.delivered_replayed,
         unreplayed_logs: counters.unreplayed,
-        delivery_times: port.delivery_times(),
+        delivery_times: live.delivery_times(),
     }
 }

@@ -15,7 +15,7 @@ use crate::types::snapshot::Job;
 /// Flow control depends on them, and waiting for the next tick would cost bandwidth.
 const PROGRESS_BYTES: usize = 1 << 20;
 
-pub struct ApplyThread {
+pub struct ApplyWorker {
     partition: Arc<Partition>,
     host: Arc<dyn RuntimeHost>,
     chain: Arc<WakeChain>,
@@ -23,7 +23,7 @@ pub struct ApplyThread {
     unreported_bytes: usize,
 }
 
-impl ApplyThread {
+impl ApplyWorker {
     pub fn new(
         partition: Arc<Partition>,
         host: Arc<dyn RuntimeHost>,

@@ -1,4 +1,4 @@
-//! An apply thread with Mako's callbacks as its host.
+//! An apply worker with Mako's callbacks as its host.
 
 use std::num::NonZeroUsize;
 use std::sync::mpsc::{self, Receiver};
@@ -47,7 +47,7 @@ impl Running {
             // The test may have ended.
             let _ = sender.send((first, count, outcome));
         })));
-        let thread = ApplyThread::new(partition.clone(), Arc::new(host), chain.clone());
+        let thread = ApplyWorker::new(partition.clone(), Arc::new(host), chain.clone());
         let thread = Some(std::thread::spawn(move || thread.run()));
         Self { partition, callbacks, outcomes, thread, _poll: poll }
     }
