@@ -33,6 +33,12 @@ struct State {
 }
 
 impl State {
+    /// Stores `KEY VALUE`.
+    fn insert(&mut self, pair: &str) {
+        let (key, value) = split(pair);
+        self.values.insert(key.to_owned(), value.to_owned());
+    }
+
     /// Runs `CLIENT SEQUENCE COMMAND` unless it has been run before. `None` if it is malformed.
     fn run_once(&mut self, request: &str) -> Option<String> {
         let (client, sequence, command) = split_request(request)?;
@@ -79,7 +85,13 @@ impl Store {
 impl Host for Store {
     /// Every replica applies the same logs in the same order.
     fn apply(&self, log: Log<'_>) -> Vec<u8> {
-        let response = self.state().run_once(&String::from_utf8_lossy(log.bytes));
+        let text = String::from_utf8_lossy(log.bytes);
+        // A request is one line. Version 0.2.0 wrote `KEY VALUE` without a newline.
+        let Some(request) = text.strip_suffix('\n') else {
+            self.state().insert(&text);
+            return Vec::new();
+        };
+        let response = self.state().run_once(request);
         response.unwrap_or_else(|| "malformed request".to_owned()).into_bytes()
     }
 
@@ -87,27 +99,26 @@ impl Host for Store {
     fn save(&self, _partition: u32, output: &mut dyn Write) -> io::Result<()> {
         let state = self.state();
         for (key, value) in &state.values {
-            writeln!(output, "value {key} {value}")?;
+            writeln!(output, "{key} {value}")?;
         }
+        writeln!(output)?;
         for (client, (sequence, response)) in &state.clients {
-            writeln!(output, "client {client} {sequence} {response}")?;
+            writeln!(output, "{client} {sequence} {response}")?;
         }
         Ok(())
     }
 
     /// It loads one after a restart with a compacted log, and when this replica has fallen too far behind.
     fn load(&self, _partition: u32, input: &mut dyn Read) -> io::Result<()> {
-        let mut state = State::default();
-        for line in io::read_to_string(input)?.split_terminator('\n') {
-            let (kind, rest) = split(line);
-            if kind == "value" {
-                let (key, value) = split(rest);
-                state.values.insert(key.to_owned(), value.to_owned());
-            } else {
-                let (client, sequence, response) =
-                    split_request(rest).ok_or(io::ErrorKind::InvalidData)?;
-                state.clients.insert(client.to_owned(), (sequence, response.to_owned()));
-            }
+        let (mut state, text) = (State::default(), io::read_to_string(input)?);
+        let mut lines = text.split_terminator('\n');
+        for line in lines.by_ref().take_while(|line| !line.is_empty()) {
+            state.insert(line);
+        }
+        for line in lines {
+            let (client, sequence, response) =
+                split_request(line).ok_or(io::ErrorKind::InvalidData)?;
+            state.clients.insert(client.to_owned(), (sequence, response.to_owned()));
         }
         *self.state() = state;
         Ok(())
@@ -175,7 +186,7 @@ impl Server {
     /// because it has the same client id and sequence number.
     fn write(&self, request: &str) -> Result<String, Box<dyn Error>> {
         let failed = |what, error| format!("{what}: {error}; retry with: request {request}");
-        let receipt = self.shard.submit(0, request.as_bytes());
+        let receipt = self.shard.submit(0, format!("{request}\n").as_bytes());
         match receipt.map_err(|error| failed("not written", error))?.wait_timeout(TIMEOUT) {
             Ok(applied) => Ok(String::from_utf8(applied.response)?),
             Err(error @ mako_raft::Error::Lost) => Err(failed("not written", error).into()),

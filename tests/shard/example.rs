@@ -13,7 +13,7 @@ fn write(servers: &[kv::Server], command: &str) -> String {
 }
 
 fn apply(store: &kv::Store, request: &str) -> String {
-    String::from_utf8(store.apply(Log::new(0, 1, request.as_bytes()))).unwrap()
+    String::from_utf8(store.apply(Log::new(0, 1, format!("{request}\n").as_bytes()))).unwrap()
 }
 
 fn copy(source: &kv::Store, target: &kv::Store) {
@@ -100,4 +100,13 @@ fn a_repeated_request_gets_its_first_response_even_after_a_load() {
         assert_eq!(apply(store, "ann three append word d"), "malformed request");
         assert_eq!(apply(store, "ann 3 append word d"), r#"ok, was "abc""#);
     }
+}
+
+#[test]
+fn the_snapshots_and_logs_of_version_0_2_0_are_read() {
+    let store = kv::Store::default();
+    store.load(0, &mut &b"colour dark blue\n"[..]).unwrap();
+    store.apply(Log::new(0, 1, b"tools 1 set of keys"));
+    assert_eq!(apply(&store, "ann 1 set colour red"), r#"ok, was "dark blue""#);
+    assert_eq!(apply(&store, "ann 2 set tools none"), r#"ok, was "1 set of keys""#);
 }
