@@ -81,7 +81,10 @@ fn a_data_directory_that_is_deleted_or_replaced_stops_the_replica() {
     let place = tempfile::tempdir().unwrap();
     let directory = place.path().join("data");
     let shard = lead_durably(&directory);
-    std::fs::remove_dir_all(&directory).unwrap();
+    // A replica that has just started creates its spare segment and its lineage file meanwhile.
+    while let Err(error) = std::fs::remove_dir_all(&directory) {
+        assert_eq!(error.kind(), std::io::ErrorKind::DirectoryNotEmpty);
+    }
     assert_stopped_for_its_directory(&shard, "META is gone");
     LINES.begin();
     // A copy in its place has everything of now and nothing of what comes: from then on it is an
