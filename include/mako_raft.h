@@ -266,7 +266,7 @@ typedef void (*mako_raft_destructor)(void *context);
 
 // Called on one thread of the library, in order: `code` is 1 when this process has become the
 // leader, after every log of earlier leaders has been delivered here, and 0 when another run has
-// taken over. raft.election_codes changes or silences the values.
+// taken over or this replica has failed. raft.election_codes changes or silences the values.
 typedef void (*mako_raft_election_callback)(void *context, int32_t code);
 
 // Called on the partition's thread, in ticket order per partition: the `count` logs with the
