@@ -354,7 +354,8 @@ typedef struct mako_raft_host {
     mako_raft_destructor destructor;
     // Required, unless the host has `try_apply`.
     mako_raft_apply_callback apply;
-    // Give both `save` and `load`, or neither. Without them the log on disk is never compacted.
+    // Give both `save` and `load`, or neither. Without them the log on disk is compacted only up to
+    // the host's own files, if it has any.
     mako_raft_write_state_callback save;
     // See `save`.
     mako_raft_read_state_callback load;

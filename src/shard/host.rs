@@ -107,7 +107,7 @@ pub trait Host: Send + Sync + 'static {
     }
 
     /// Asked once, at the start. With `false`, `save` and `load` are never called, and the Raft log
-    /// on disk is never compacted.
+    /// on disk is compacted only up to the host's own files, if it has any.
     fn has_snapshots(&self) -> bool {
         true
     }

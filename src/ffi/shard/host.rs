@@ -96,7 +96,8 @@ pub struct mako_raft_host {
     pub destructor: mako_raft_destructor,
     /// Required, unless the host has `try_apply`.
     pub apply: mako_raft_apply_callback,
-    /// Give both `save` and `load`, or neither. Without them the log on disk is never compacted.
+    /// Give both `save` and `load`, or neither. Without them the log on disk is compacted only up to
+    /// the host's own files, if it has any.
     pub save: mako_raft_write_state_callback,
     /// See `save`.
     pub load: mako_raft_read_state_callback,
