@@ -39,6 +39,8 @@ pub mod types;
 
 #[doc(inline)]
 pub use shard::{Applied, Error, Execution, Host, HostError, Log, Pending, Shard, State};
+#[doc(inline)]
+pub use shard::{ExecutionStart, Worker, WorkerGate};
 #[doc(hidden)]
 pub use sys::termination;
 #[doc(inline)]
@@ -47,3 +49,7 @@ pub use types::ids;
 #[allow(unsafe_code)]
 #[doc(hidden)]
 pub mod ffi;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/failover.md")]
+mod failover_page {}

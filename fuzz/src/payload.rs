@@ -26,7 +26,8 @@ fn parse(bytes: &[u8]) {
     match Payload::parse(&Bytes::copy_from_slice(bytes)) {
         Ok(Payload::Logs { logs: run, .. }) => match run.iter().collect::<Result<Vec<_>, _>>() {
             Ok(logs) => {
-                let held: usize = logs.iter().map(|log| log.bytes().len() + 5).sum();
+                let per_log = if mako_raft::replica::payload::needs_watermark_level(bytes) { 13 } else { 5 };
+                let held: usize = logs.iter().map(|log| log.bytes().len() + per_log).sum();
                 assert_eq!((logs.len(), held), (run.count() as usize, run.byte_len()));
                 assert!(logs.iter().all(|log| log.with_nul().last() == Some(&0)));
             }
@@ -35,6 +36,7 @@ fn parse(bytes: &[u8]) {
         Ok(Payload::Fragment { fragment, .. }) => {
             assert!(fragment.offset + fragment.bytes.len() as u64 <= fragment.total);
         }
+        Ok(Payload::Promise { timestamp, .. }) => assert!(bytes.ends_with(&timestamp.to_le_bytes())),
         Ok(Payload::Control(body)) => {
             if let Ok(wish) = Preference::decode(&body) {
                 assert_eq!(wish.encode()[..], body[..]);

@@ -156,6 +156,6 @@ pub fn control(entry: &Entry) -> Result<Option<Control>, String> {
     let malformed = |error| format!("entry {} is malformed: {error}", entry.index);
     match Payload::parse(&entry.data).map_err(malformed)? {
         Payload::Control(body) => Control::decode(&body).map(Some).map_err(malformed),
-        Payload::Logs { .. } | Payload::Fragment { .. } => Ok(None),
+        Payload::Logs { .. } | Payload::Fragment { .. } | Payload::Promise { .. } => Ok(None),
     }
 }

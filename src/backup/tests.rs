@@ -42,6 +42,8 @@ fn source() -> Mock {
         table: None,
         epoch: Default::default(),
         provenance: Default::default(),
+        timestamps: Default::default(),
+        complete_at: LogIndex(0),
     };
     let checksum = twox_hash::XxHash3_64::oneshot(b"database");
     let parts = vec![Part { partition: PART, length: 8, checksum }];

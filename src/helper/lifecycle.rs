@@ -110,6 +110,18 @@ pub(super) fn running(call: &str) -> Result<Arc<Instance>, HelperError> {
     }
 }
 
+/// Runs `action`, and keeps `setup2` from starting meanwhile.
+///
+/// # Errors
+/// `Order` if the replica has been started; the text names `call`.
+pub(super) fn before_start<T>(call: &str, action: impl FnOnce() -> T) -> Result<T, HelperError> {
+    refuse_in_callback(call)?;
+    match *settled_life() {
+        Life::Down | Life::Ready(_) => Ok(action()),
+        _ => Err(HelperError::Order(format!("{call} must be called before setup2"))),
+    }
+}
+
 /// The library that runs, or that a shutdown is ending: to be looked at.
 pub(super) fn instance() -> Option<Arc<Instance>> {
     match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {

@@ -7,6 +7,7 @@
 
 mod directory;
 mod epoch;
+mod failover;
 #[doc(hidden)]
 pub mod host;
 mod leadership;
@@ -29,6 +30,9 @@ pub use crate::runtime::{in_callback, HostLog, PartitionCounters, StateReader, S
 pub use host::{CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback, PauseCallbacks};
 #[doc(inline)]
 pub use crate::types::snapshot::OnStepDown;
+#[doc(inline)]
+pub use host::{FailoverHost, FailoverLog};
+pub use failover::{promise, register_failover, watermark};
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
 pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};

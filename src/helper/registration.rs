@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use crate::config::Configuration;
 use crate::ids::{PartitionId, Slot};
 use super::host::{
-    CallbackRole, Callbacks, ElectionCallback, ElectionSlot, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
+    CallbackRole, Callbacks, ElectionCallback, ElectionSlot, FailoverHost, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
     PartitionCallbacks, PauseCallbacks, StepDownSlot,
 };
 use crate::types::snapshot::OnStepDown;
@@ -23,6 +23,8 @@ static ELECTION: LazyLock<Arc<ElectionSlot>> = LazyLock::new(Arc::default);
 static OUTCOME: LazyLock<Arc<OutcomeSlot>> = LazyLock::new(Arc::default);
 /// Forgotten at shutdown, with the partition callbacks.
 static STEP_DOWN: Mutex<Option<Arc<StepDownSlot>>> = Mutex::new(None);
+/// Forgotten at shutdown too.
+static FAILOVER: Mutex<Option<Arc<dyn FailoverHost>>> = Mutex::new(None);
 static HAS_READ_ONLY_LOGS: AtomicBool = AtomicBool::new(false);
 
 /// Declares, until the shutdown, whether a C host's callbacks only read their logs. Rust's types show that by themselves.
@@ -69,12 +71,8 @@ pub fn register_database(partition: u32, database: Arc<dyn HostDatabase>) -> Res
 /// # Errors
 /// `Invalid` for a partition that the shard does not have, and after `setup2` for a slot that this process has not reached.
 pub fn set_persisted(partition: u32, slot: u64) -> Result<(), HelperError> {
-    let highest = directory::running_port(partition).map(|port| port.highest_slot());
-    if let Some(highest) = highest.filter(|highest| slot > highest.0) {
-        return Err(HelperError::Invalid(format!(
-            "mako_raft_set_persisted: partition {partition} has only reached slot {highest} in this process, not {slot}; \
-             report only logs that were delivered or loaded"
-        )));
+    if let Some(Err(reason)) = directory::running_port(partition).map(|port| port.check_persisted(Slot(slot))) {
+        return Err(HelperError::Invalid(format!("mako_raft_set_persisted: {reason}")));
     }
     slot_of(partition)?.set_persisted(Slot(slot));
     Ok(())
@@ -89,6 +87,11 @@ pub fn set_on_step_down(declaration: OnStepDown) {
 /// Registers the pause and resume callbacks until the shutdown, or removes them. Any thread, also inside a callback.
 pub fn register_pause(callbacks: Option<Arc<dyn PauseCallbacks>>) {
     step_down().register_pause(callbacks);
+}
+
+/// Returns the host that was registered before.
+pub(super) fn replace_failover(host: Option<Arc<dyn FailoverHost>>) -> Option<Arc<dyn FailoverHost>> {
+    std::mem::replace(&mut *FAILOVER.lock().unwrap_or_else(PoisonError::into_inner), host)
 }
 
 fn slot_of(partition: u32) -> Result<Arc<PartitionCallbacks>, HelperError> {
@@ -123,13 +126,14 @@ pub fn register_outcome(callback: Option<OutcomeCallback>) -> Result<(), HelperE
 /// Callbacks that nobody will call any more. Dropping it runs the host's destructors, which may wait for another
 /// thread's call: not while the library's life is changing.
 #[must_use]
-pub(super) struct Forgotten(Vec<Arc<PartitionCallbacks>>, Option<Arc<StepDownSlot>>);
+pub(super) struct Forgotten(Vec<Arc<PartitionCallbacks>>, Option<Arc<StepDownSlot>>, Option<Arc<dyn FailoverHost>>);
 
 impl Drop for Forgotten {
     fn drop(&mut self) {
         // An apply worker that was left alone may hold the slot as well.
         self.0.iter().for_each(|slot| slot.forget());
         self.1.iter().for_each(|slot| slot.register_pause(None));
+        drop(self.2.take());
     }
 }
 
@@ -143,7 +147,7 @@ pub(super) fn keep_below(partitions: u32) -> Forgotten {
             numbers.join(", ")
         );
     }
-    Forgotten(beyond.into_values().collect(), None)
+    Forgotten(beyond.into_values().collect(), None, None)
 }
 
 /// The slots that a new life's apply workers read, one per partition, so that later registrations reach them.
@@ -156,6 +160,7 @@ pub(super) fn callbacks(configuration: &Configuration) -> Callbacks {
         election_codes: configuration.settings.election_codes,
         outcome: OUTCOME.clone(),
         step_down: step_down(),
+        failover: FAILOVER.lock().unwrap_or_else(PoisonError::into_inner).clone(),
     }
 }
 
@@ -163,5 +168,5 @@ pub(super) fn callbacks(configuration: &Configuration) -> Callbacks {
 pub(super) fn forget_partitions() -> Forgotten {
     set_read_only_logs(false);
     let step_down = STEP_DOWN.lock().unwrap_or_else(PoisonError::into_inner).take();
-    Forgotten(std::mem::take(&mut *registered()).into_values().collect(), step_down)
+    Forgotten(std::mem::take(&mut *registered()).into_values().collect(), step_down, replace_failover(None))
 }

@@ -12,6 +12,7 @@ pub mod output;
 
 mod bootstrap;
 mod election;
+mod execution;
 mod flow;
 mod leader;
 mod logs;

@@ -21,7 +21,7 @@ pub use super::flow::{FlowLimit, FlowStatus};
 use crate::types::read::ReadError;
 use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
 use crate::types::status::words;
-pub use crate::types::status::Role;
+pub use crate::types::status::{Role, WatermarkStatus};
 
 pub use crate::types::durable::Write;
 
@@ -103,6 +103,8 @@ pub struct Delivery {
     /// True: this run of this process executed them, so the leader callback gets them; the follower
     /// callback otherwise (contract section 5, "Which callback").
     pub executed_here: bool,
+    /// A takeover has dropped the transactions above this timestamp, and some of them are in these logs.
+    pub cut: Option<u64>,
     /// The logs.
     pub body: DeliveryBody,
 }
@@ -118,10 +120,27 @@ pub enum DeliveryBody {
         fragments: Vec<Bytes>,
         /// The log's length.
         length: usize,
+        /// Its timestamp, or 0.
+        timestamp: u64,
     },
 }
 
 impl DeliveryBody {
+    /// The newest timestamp of the logs, or 0.
+    pub fn timestamp(&self) -> u64 {
+        match self {
+            DeliveryBody::Logs(run) => run.timestamp(),
+            DeliveryBody::Joined { timestamp, .. } => *timestamp,
+        }
+    }
+
+    pub(super) fn buffers_mut(&mut self) -> &mut [Bytes] {
+        match self {
+            DeliveryBody::Logs(run) => std::slice::from_mut(run.region_mut()),
+            DeliveryBody::Joined { fragments, .. } => fragments,
+        }
+    }
+
     /// How many logs, and so how many slots.
     pub fn logs(&self) -> u32 {
         match self {
@@ -377,6 +396,8 @@ pub struct Status {
     pub transfer: StateTransfer,
     /// The state of the host's database, and this replica's snapshots.
     pub snapshot: SnapshotStatus,
+    /// `None` unless the host uses the watermark.
+    pub watermark: Option<WatermarkStatus>,
     /// On a leader whose commits have stalled: the replicas that cause it.
     pub stalls: Vec<Stall>,
     /// It has said goodbye: what it accepted is drained, or was.

@@ -42,12 +42,20 @@ impl Shutdown {
 
     pub fn drain(&self) {
         self.notifier.mute();
+        let (began, timeout) = (Instant::now(), self.drain_wait.min(QUIET_TIMEOUT));
+        // The stop callback submits the last batches, so the intakes are still open.
+        if self.notifier.retire_host(timeout) {
+            self.event_loop.requests().tell(EventLoop::host_retired);
+        } else {
+            log::warn!(
+                "drain: the host has not stopped executing, so its transactions above the \
+                 watermark will be dropped"
+            );
+        }
         self.stop_intakes();
-        let began = Instant::now();
         if !self.event_loop.failure().is_set() {
             self.drain_accepted(began);
         }
-        let timeout = self.drain_wait.min(QUIET_TIMEOUT);
         if !self.notifier.wait_quiet(began + timeout) {
             log::warn!("drain: the election callback is still running after {timeout:?}");
         }

@@ -137,6 +137,9 @@ impl Parts {
         let mut ids = layout.partitions.clone();
         ids.sort();
         let persisted: Vec<_> = ids.iter().map(|&id| (id, self.host.persisted(id))).collect();
+        if self.host.uses_watermark() {
+            storage.add_spill_for_held_logs(config);
+        }
         let replica = open_replica(config, layout, &mut storage, &persisted)?;
 
         let failure = self.handle.failure();
@@ -144,14 +147,9 @@ impl Parts {
         let buffers = Arc::new(Buffers::new(config.fragment_bytes, self.offload.prefaulter()));
         let origin = Origin { process: config.me, run: config.run };
         let partition = |(id, slot)| {
-            Arc::new(Partition::new(
-                id,
-                origin,
-                config.intake(),
-                buffers.clone(),
-                slot,
-                state.clone(),
-            ))
+            let partition =
+                Partition::new(id, origin, config.intake(), buffers.clone(), slot, state.clone());
+            Arc::new(partition.with_timestamps(&self.host))
         };
         let partitions: Vec<_> = persisted.into_iter().map(partition).collect();
         self.partitions.extend_from_slice(&partitions);

@@ -12,7 +12,7 @@ use crate::storage::snapshot::spill_directory;
 /// The open storage of each group, in the order of the configuration.
 pub struct Storage(Vec<GroupStorage>);
 
-/// A group has a Raft log on disk, a spill directory, or neither.
+/// A group may have a Raft log on disk and a spill directory.
 #[derive(Default)]
 pub(super) struct GroupStorage {
     pub log: Option<DiskLog>,
@@ -21,6 +21,15 @@ pub(super) struct GroupStorage {
     pub spill_dir: Option<PathBuf>,
     /// Why no default spill directory is usable.
     pub spill_problem: Option<String>,
+}
+
+impl GroupStorage {
+    /// A replica with a Raft log on disk spills nothing else, and uses its data directory.
+    pub fn add_spill_for_held_logs(&mut self, config: &RuntimeConfig) {
+        if let Some((directory, _)) = &config.disk {
+            self.spill_dir = (config.snapshots.spill_bytes > 0).then(|| directory.clone());
+        }
+    }
 }
 
 impl Storage {

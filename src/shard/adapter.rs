@@ -11,7 +11,9 @@ use super::receipts::{Applied, Receipts};
 use super::state::StateWatch;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
-use crate::runtime::{Applier, CommittedLog, Loss, ProfileContext, ReplicaState, Resume};
+use crate::runtime::{
+    Applier, CommittedLog, ExecutionStart, Loss, ProfileContext, ReplicaState, Resume,
+};
 use crate::runtime::{RuntimeHost, StateReader, StateWriter};
 use crate::types::snapshot::{HostProfile, OnStepDown};
 
@@ -73,18 +75,35 @@ impl Adapter {
 }
 
 impl RuntimeHost for Adapter {
+    fn uses_watermark(&self) -> bool {
+        self.execution == Execution::WithWatermark
+    }
+
+    fn timestamp(&self, partition: PartitionId, log: &[u8]) -> u64 {
+        self.host.timestamp(partition.0, log).unwrap_or(0)
+    }
+
+    fn start_executing(&self, start: ExecutionStart) {
+        self.host.start_executing(start);
+    }
+
+    fn stop_executing(&self) {
+        self.host.stop_executing();
+    }
+
     fn profile(&self, context: &ProfileContext) -> HostProfile {
         HostProfile {
             partitions: if self.has_snapshots { context.partitions.clone() } else { Vec::new() },
             on_step_down: match self.execution {
                 Execution::AfterCommit => OnStepDown::SavesAsLeader,
                 Execution::BeforeSubmit(declaration) => declaration,
-                Execution::BeforeSubmitWithPause => OnStepDown::Reload,
+                Execution::BeforeSubmitWithPause | Execution::WithWatermark => OnStepDown::Reload,
             },
             can_pause: self.execution == Execution::BeforeSubmitWithPause,
             applies_after_commit: self.execution == Execution::AfterCommit,
             has_declared: true,
             follows_at_once: true,
+            uses_watermark: self.uses_watermark(),
         }
     }
 
@@ -164,9 +183,17 @@ struct HostApplier {
 
 impl Applier for HostApplier {
     fn apply(&mut self, committed: CommittedLog<'_>) -> Result<(), String> {
-        let CommittedLog { slot: Slot(slot), is_own, log } = committed;
+        let CommittedLog { slot: Slot(slot), is_own, log, timestamp, cut } = committed;
         let persisted = Some(&self.adapter.link(self.partition).persisted);
-        let log = Log { partition: self.partition.0, slot, bytes: log.bytes(), is_own, persisted };
+        let log = Log {
+            partition: self.partition.0,
+            slot,
+            bytes: log.bytes(),
+            is_own,
+            timestamp,
+            cut,
+            persisted,
+        };
         let response = self.adapter.host.try_apply(log).map_err(|error| describe(&*error))?;
         if is_own {
             self.last_own = Applied { slot, response };

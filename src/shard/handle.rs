@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::backup::{BackupFile, Output, Stream};
 use crate::config::Configuration;
-use crate::ids::{PartitionId, ProcessId};
+use crate::ids::{PartitionId, ProcessId, Slot};
 use crate::replica::output;
 use crate::runtime::{in_callback, Partition, Refusal, Threads};
 use crate::types::members::{MemberRequest, Verdict};
@@ -182,6 +182,28 @@ impl Shard {
         self.receipt(partition, self.destination(partition)?.submit_async(log).await)
     }
 
+    /// For a host with a watermark: promises that every transaction of `partition` up to `timestamp`
+    /// has been submitted. An idle partition must do so regularly, or the watermark stands still.
+    /// Call it only while the host executes. It never waits.
+    ///
+    /// # Errors
+    /// [`Error::NotLeader`] or [`Error::ShutDown`], which have no consequences for the database, and
+    /// [`Error::Invalid`] for an unknown partition or another kind of host.
+    pub fn promise(&self, partition: u32, timestamp: u64) -> Result<(), Error> {
+        let found = self.partition(partition)?;
+        if !found.uses_watermark() {
+            return Err(Error::Invalid("a promise needs a host that uses the watermark".into()));
+        }
+        found.promise(timestamp).map_err(|refusal| self.explain(partition, refusal))
+    }
+
+    /// The transactions that this host has executed since its last takeover survive any failover
+    /// up to this timestamp, and may be acknowledged. It is 0 at first, and stands still while
+    /// another replica leads. It never blocks.
+    pub fn watermark(&self) -> u64 {
+        self.instance.runtime.partitions().first().map_or(0, |it| it.watermark())
+    }
+
     /// For a host with its own files: they now hold all logs of `partition` up to `slot` durably.
     /// The Raft log may then be compacted that far, so [`Host::persisted`] must not return less
     /// after a crash.
@@ -190,13 +212,7 @@ impl Shard {
     /// [`Error::Invalid`] for an unknown partition, or a slot that this replica has not reached.
     pub fn set_persisted(&self, partition: u32, slot: u64) -> Result<(), Error> {
         self.check_failure()?;
-        let highest = self.partition(partition)?.highest_slot().0;
-        if slot > highest {
-            return Err(Error::Invalid(format!(
-                "partition {partition} has only reached slot {highest} on this replica, not \
-                 {slot}; report only logs that were applied or loaded"
-            )));
-        }
+        self.partition(partition)?.check_persisted(Slot(slot)).map_err(Error::Invalid)?;
         self.links[partition as usize].persisted.store(slot, Ordering::Release);
         Ok(())
     }
@@ -208,12 +224,12 @@ impl Shard {
 
     /// The same for a log, which the host may have executed even if the partition is wrong.
     fn destination(&self, partition: u32) -> Result<&Arc<Partition>, Error> {
-        self.check_failure()?;
-        self.partition(partition).inspect_err(|_| {
+        let found = self.partition(partition).inspect_err(|_| {
             for partition in self.instance.runtime.partitions() {
                 partition.report_refusal(RefusalKind::Error);
             }
-        })
+        })?;
+        self.check_failure().map(|()| found).inspect_err(|_| found.count_refused(1))
     }
 
     fn receipt(
@@ -222,7 +238,11 @@ impl Shard {
         ticket: Result<u64, Refusal>,
     ) -> Result<Pending<Applied>, Error> {
         let receipts = &self.links[partition as usize].receipts;
-        ticket.map(|ticket| receipts.claim(ticket)).map_err(|refusal| match refusal {
+        ticket.map(|ticket| receipts.claim(ticket)).map_err(|it| self.explain(partition, it))
+    }
+
+    fn explain(&self, partition: u32, refusal: Refusal) -> Error {
+        match refusal {
             Refusal::NotLeader(leader) => {
                 Error::NotLeader { leader: leader.map(|it| self.name(it)) }
             }
@@ -236,7 +256,7 @@ impl Shard {
                 "the log has {length} bytes, and raft.max_log_bytes allows {max_log_bytes}"
             )),
             Refusal::Stopped => Error::ended(self.instance.runtime.failure()),
-        })
+        }
     }
 
     /// Completes once every log that was committed before this call has been applied here. A read

@@ -3,6 +3,7 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::runtime::ExecutionStart;
 use crate::types::snapshot::OnStepDown;
 
 /// Why a host cannot apply a log. Any error converts to it with `?`.
@@ -21,6 +22,10 @@ pub enum Execution {
     /// The same with [`OnStepDown::Reload`], for a host that implements [`Host::pause`] and
     /// [`Host::resume`]. It stays clean after a planned leadership transfer.
     BeforeSubmitWithPause,
+    /// The leader executes first, and transactions read each other's writes across partitions. The
+    /// host implements [`Host::timestamp`], [`Host::start_executing`] and [`Host::stop_executing`],
+    /// and respects [`Log::cut`]. A log is applied only once the watermark has passed it.
+    WithWatermark,
 }
 
 /// A committed log.
@@ -36,13 +41,18 @@ pub struct Log<'a> {
     /// It was submitted through this [`super::Shard`], so a host that executes before it submits
     /// has executed it already.
     pub is_own: bool,
+    /// What [`Host::timestamp`] returned for it on the leader.
+    pub timestamp: Option<u64>,
+    /// If set, replay only its transactions with timestamps up to this one, which may be none. The
+    /// others may depend on a transaction that was lost with a former leader.
+    pub cut: Option<u64>,
     pub(super) persisted: Option<&'a AtomicU64>,
 }
 
 impl<'a> Log<'a> {
     /// A log of another replica, for the unit tests of a host.
     pub fn new(partition: u32, slot: u64, bytes: &'a [u8]) -> Self {
-        Self { partition, slot, bytes, is_own: false, persisted: None }
+        Self { partition, slot, bytes, is_own: false, timestamp: None, cut: None, persisted: None }
     }
 
     /// For a host with its own files: they now hold this log durably, and all earlier ones of its
@@ -118,4 +128,21 @@ pub trait Host: Send + Sync + 'static {
 
     /// Follows every `pause` once. The workers continue only if this replica still leads.
     fn resume(&self) {}
+
+    /// For [`Execution::WithWatermark`]: the timestamp of the newest transaction in `log`. It is
+    /// called on the thread that submits the log.
+    ///
+    /// Timestamps start at 1, rise within a partition, and exceed those of everything that the
+    /// transaction has read. A log without one is never dropped, and does not move the watermark.
+    fn timestamp(&self, _partition: u32, _log: &[u8]) -> Option<u64> {
+        None
+    }
+
+    /// For [`Execution::WithWatermark`]: the workers may execute. Nothing is replayed or loaded
+    /// until [`Host::stop_executing`] has returned.
+    fn start_executing(&self, _start: ExecutionStart) {}
+
+    /// Follows every start once. It returns when the workers have stopped and have submitted
+    /// everything that they executed, even if that is refused. [`crate::WorkerGate`] does this.
+    fn stop_executing(&self) {}
 }

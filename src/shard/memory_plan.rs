@@ -2,6 +2,7 @@
 
 use crate::config::settings::{Settings, LOG_MEMORY_BYTES, QUEUE_BYTES};
 use crate::memory::budget::{Allowance, Demand, Share, PART, PROCESS_BUDGET};
+use crate::runtime::threads::roster::host_stack_bytes;
 use crate::sys::limits;
 
 use super::usable_memory::{counts_untouched_pages, UsableMemory};
@@ -34,7 +35,7 @@ fn overhead_bytes(settings: &Settings, partitions: u64, counts_stacks: bool) -> 
     let buffers = 16 * settings.fragment_bytes + partitions * MIB / 2 + 4 * MIB;
     // A thread for each partition and one more call the host. About six others have small stacks.
     let stacks =
-        (partitions + 1) * limits::stack_bytes().unwrap_or(0).clamp(8 * MIB, 1 << 40) + 12 * MIB;
+        (partitions + 1) * (host_stack_bytes(limits::stack_bytes()) as u64).min(1 << 40) + 12 * MIB;
     buffers + if counts_stacks { stacks } else { 0 }
 }
 

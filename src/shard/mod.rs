@@ -36,6 +36,8 @@ pub mod status;
 mod usable_memory;
 
 #[doc(inline)]
+pub use crate::runtime::{ExecutionStart, Worker, WorkerGate};
+#[doc(inline)]
 pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
 #[doc(inline)]
 pub use crate::types::snapshot::{DatabaseState, OnStepDown};

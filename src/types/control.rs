@@ -40,9 +40,18 @@ pub enum Control {
     AdoptSnapshot(SnapshotId),
     /// A new version of the member table. It is longer than any other control entry.
     Members(Arc<MemberTable>),
+    /// A new leader drops the transactions above the watermark. One byte.
+    Takeover,
+    /// Everything that the leader has executed precedes this entry. One byte.
+    CleanStop,
 }
 
 impl Control {
+    /// The body of [`Control::Takeover`].
+    pub const TAKEOVER: &'static [u8] = &[1];
+    /// The body of [`Control::CleanStop`].
+    pub const CLEAN_STOP: &'static [u8] = &[2];
+
     /// The body of a control entry that raises the level.
     pub fn encode_level(level: Level) -> [u8; 2] {
         level.0.to_le_bytes()
@@ -69,6 +78,11 @@ impl Control {
 
     /// The reverse of [`Preference::encode`] and of the functions above.
     pub fn decode(bytes: &[u8]) -> Result<Self, PayloadError> {
+        match bytes {
+            Self::TAKEOVER => return Ok(Control::Takeover),
+            Self::CLEAN_STOP => return Ok(Control::CleanStop),
+            _ => {}
+        }
         if let Ok(level) = <[u8; 2]>::try_from(bytes) {
             return Ok(Control::Level(Level(u16::from_le_bytes(level))));
         }

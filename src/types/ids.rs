@@ -63,6 +63,8 @@ impl Level {
     pub const DETAILS: Level = Level::HEALTH;
     /// Adoption by checksum, database epochs in log starts, and the mark of a snapshot that is not clean.
     pub const EPOCHS: Level = Level::HEALTH;
+    /// Timestamps, takeovers and clean stops, digests, and snapshots that depend on later entries.
+    pub const WATERMARK: Level = Level(7);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -76,7 +78,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::EPOCHS };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::WATERMARK };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

@@ -10,10 +10,13 @@
 //! streams:    count u32 | count x (partition u32, last slot u64, open u8, if open: origin, total u64, length u64)
 //! preference: process u16 | count u32 | count x (origin, number u64)
 //! version 3:  provenance u8 | adopted u8, if adopted: entry u64, index u64, digest u64 | table u8
-//! version 2, and version 3 with a table: the member table, to the end
+//! version 4:  as version 3, then complete at u64 | timed u8, if timed: highest u64, a timestamp u64 for each stream
+//! version 2, and later versions with a table: the member table, to the end
 //! ```
 //!
 //! Numbers are little-endian; an origin is a process u16 and its incarnation u64.
+
+mod timestamps;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,9 +34,12 @@ use super::payload::Origin;
 use super::reader::{Malformed, Reader};
 use super::snapshot::{Epoch, Provenance, SnapshotId};
 
+pub use timestamps::Timestamps;
+
 const VERSION: u8 = 1;
 const VERSION_WITH_TABLE: u8 = 2;
 const VERSION_WITH_EPOCH: u8 = 3;
+const VERSION_WITH_WATERMARK: u8 = 4;
 const NOBODY: u16 = u16::MAX;
 /// No log reaches so far; a receiver must be able to count on from here.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -65,6 +71,10 @@ pub struct LogStart {
     pub epoch: Epoch,
     /// In a snapshot's manifest: the kind of database that was saved.
     pub provenance: Provenance,
+    /// The state of the watermark.
+    pub timestamps: Timestamps,
+    /// In a snapshot's manifest: the snapshot is usable only with the entries up to here. 0 if it needs none.
+    pub complete_at: LogIndex,
 }
 
 /// Where one partition's stream goes on.
@@ -102,7 +112,9 @@ impl LogStart {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(256);
         let has_epoch = self.epoch.adopted.is_some() || self.provenance != Provenance::Clean;
+        let has_watermark = !self.timestamps.is_empty() || self.complete_at > LogIndex(0);
         out.put_u8(match self.table {
+            _ if has_watermark => VERSION_WITH_WATERMARK,
             _ if has_epoch => VERSION_WITH_EPOCH,
             Some(_) => VERSION_WITH_TABLE,
             None => VERSION,
@@ -139,7 +151,7 @@ impl LogStart {
             put_origin(&mut out, origin);
             out.put_u64_le(number);
         }
-        if has_epoch {
+        if has_epoch || has_watermark {
             out.put_u8(self.provenance as u8);
             out.put_u8(self.epoch.adopted.is_some().into());
             if let Some(SnapshotId { index, digest }) = self.epoch.adopted {
@@ -148,6 +160,16 @@ impl LogStart {
                 }
             }
             out.put_u8(self.table.is_some().into());
+        }
+        if has_watermark {
+            out.put_u64_le(self.complete_at.0);
+            out.put_u8((!self.timestamps.is_empty()).into());
+        }
+        if !self.timestamps.is_empty() {
+            out.put_u64_le(self.timestamps.highest());
+            for stream in &self.streams {
+                out.put_u64_le(self.timestamps.of(stream.partition));
+            }
         }
         self.table.iter().for_each(|table| out.put_slice(&table.encode()));
         out.freeze()
@@ -166,7 +188,7 @@ impl LogStart {
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut rest = Reader::new(bytes);
         let version = rest.u8()?;
-        if !(VERSION..=VERSION_WITH_EPOCH).contains(&version) {
+        if !(VERSION..=VERSION_WITH_WATERMARK).contains(&version) {
             return Err("a log start of another version");
         }
         let (index, term, level) = (rest.u64()?, rest.u64()?, Level(rest.u16()?));
@@ -192,11 +214,19 @@ impl LogStart {
         let preferred = Some(rest.u16()?).filter(|&raw| raw != NOBODY).map(ProcessId);
         let wishes = rest.list(18, |rest| Ok((rest.origin()?, rest.u64()?)))?;
         let (provenance, epoch, has_table) = match version {
-            VERSION_WITH_EPOCH => (rest.provenance()?, rest.epoch()?, rest.flag()?),
+            VERSION_WITH_EPOCH.. => (rest.provenance()?, rest.epoch()?, rest.flag()?),
             _ => (Provenance::Clean, Epoch::default(), version == VERSION_WITH_TABLE),
         };
         if version == VERSION_WITH_EPOCH && (provenance, epoch) == Default::default() {
             return Err("a log start with an empty epoch");
+        }
+        let (complete_at, timestamps) = match version {
+            VERSION_WITH_WATERMARK => (LogIndex(rest.u64()?), rest.timestamps(&streams)?),
+            _ => Default::default(),
+        };
+        if version == VERSION_WITH_WATERMARK && complete_at == LogIndex(0) && timestamps.is_empty()
+        {
+            return Err("a log start with an empty watermark");
         }
         let table = if has_table {
             Some(Arc::new(MemberTable::decode(rest.bytes(rest.rest().len())?)?))
@@ -220,6 +250,8 @@ impl LogStart {
             table,
             epoch,
             provenance,
+            timestamps,
+            complete_at,
         };
         start.check().map(|()| start)
     }
@@ -283,6 +315,17 @@ impl Reader {
         Ok(Epoch { entry, adopted: Some(SnapshotId { index, digest }) })
     }
 
+    fn timestamps(&mut self, streams: &[StreamStart]) -> Result<Timestamps, Malformed> {
+        if !self.flag()? {
+            return Ok(Timestamps::default());
+        }
+        let highest = self.u64()?;
+        let newest = streams.iter().map(|stream| Ok((stream.partition, self.u64()?)));
+        let timestamps = Timestamps::new(newest.collect::<Result<Vec<_>, Malformed>>()?, highest);
+        let is_valid = !timestamps.is_empty() && timestamps.highest() == highest;
+        is_valid.then_some(timestamps).ok_or("a log start with impossible timestamps")
+    }
+
     fn open_log(&mut self) -> Result<OpenLogStart, Malformed> {
         Ok(OpenLogStart { origin: self.origin()?, total: self.u64()?, length: self.u64()? })
     }
@@ -334,6 +377,8 @@ pub(crate) mod tests {
             table: None,
             epoch: Default::default(),
             provenance: Default::default(),
+            timestamps: Default::default(),
+            complete_at: LogIndex(0),
         }
     }
 
@@ -350,6 +395,16 @@ pub(crate) mod tests {
     fn an_epoch_and_a_mark_use_a_version_that_earlier_releases_refuse() {
         let adopted = Some(SnapshotId { index: LogIndex(7), digest: 99 });
         let in_epoch = LogStart { epoch: Epoch { entry: LogIndex(9), adopted }, ..sample(20, 3) };
+        let newest = in_epoch
+            .streams
+            .iter()
+            .map(|stream| (stream.partition, 5 + u64::from(stream.partition.0)));
+        let timed = LogStart {
+            timestamps: Timestamps::new(newest, 99),
+            complete_at: LogIndex(25),
+            ..in_epoch.clone()
+        };
+        assert_eq!(LogStart::decode(timed.encode()), Ok(timed));
         let marked = LogStart { provenance: Provenance::Speculative, ..sample(20, 3) };
         assert_eq!(sample(20, 3).encode()[0], VERSION);
         for start in [in_epoch, marked] {

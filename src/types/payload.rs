@@ -8,6 +8,9 @@
 //! kind LOGS:      count x ( length u32 | bytes | NUL )
 //! kind FRAGMENT:  total u64 | offset u64 | bytes                            count is 0
 //! kind CONTROL:   a `Control`, see `control.rs`                             partition, count are 0
+//! kind TIMED_LOGS:     newest timestamp u64 | count x ( timestamp u64 | length u32 | bytes | NUL )
+//! kind TIMED_FRAGMENT: timestamp u64 | as FRAGMENT
+//! kind PROMISE:        timestamp u64                                        count is 0
 //! ```
 //!
 //! Numbers are little-endian. The NUL behind each log is there so that delivery can hand out the
@@ -27,12 +30,16 @@ pub const PER_LOG_BYTES: usize = 5;
 /// What a fragment's header has beyond [`HEADER_BYTES`].
 const FRAGMENT_HEADER_BYTES: usize = 16;
 /// What a chunk of one log or fragment has beside its bytes, at most.
-pub const CHUNK_HEAD_BYTES_MAX: usize = HEADER_BYTES + FRAGMENT_HEADER_BYTES;
+pub const CHUNK_HEAD_BYTES_MAX: usize = HEADER_BYTES + TIMESTAMP_BYTES + FRAGMENT_HEADER_BYTES;
+const TIMESTAMP_BYTES: usize = 8;
 
 const KIND_LOGS: u8 = 1;
 const KIND_FRAGMENT: u8 = 2;
 const KIND_CONTROL: u8 = 3;
 
+const KIND_TIMED_LOGS: u8 = 4;
+const KIND_TIMED_FRAGMENT: u8 = 5;
+const KIND_PROMISE: u8 = 6;
 const PART_FIRST: u8 = 1;
 const PART_LAST: u8 = 2;
 
@@ -72,10 +79,38 @@ pub fn is_no_op(log: &[u8]) -> bool {
     matches!(log.strip_prefix(b"no-ops:"), Some([epoch]) if epoch.is_ascii_digit())
 }
 
+/// Whether an entry has a timestamp, or is a takeover or a clean stop.
+pub fn needs_watermark_level(entry: &[u8]) -> bool {
+    is_timed(entry) || entry.len() == HEADER_BYTES + 1 && entry[0] == KIND_CONTROL
+}
+
+fn is_timed(entry: &[u8]) -> bool {
+    matches!(entry.first(), Some(KIND_TIMED_LOGS..=KIND_PROMISE))
+}
+
 impl Chunk {
+    /// The promise that all later transactions of `partition` are newer than `timestamp`.
+    pub fn promise(origin: Origin, partition: PartitionId, timestamp: u64) -> Self {
+        let mut out = BytesMut::with_capacity(HEADER_BYTES + TIMESTAMP_BYTES);
+        write_header(&mut out, KIND_PROMISE, 0, origin, partition);
+        out.put_u64_le(timestamp);
+        Self { partition, bytes: out.freeze(), logs: 0, queued_bytes: 0, part: ChunkPart::Whole, checksum: None }
+    }
+
+    /// Whether it is a promise, and so holds no log.
+    pub fn is_promise(&self) -> bool {
+        self.logs == 0 && self.part == ChunkPart::Whole
+    }
+
+    /// The timestamp to which it advances its partition.
+    pub fn timestamp(&self) -> Option<u64> {
+        let advances = is_timed(&self.bytes) && (self.logs > 0 || self.is_promise());
+        advances.then(|| u64_at(&self.bytes, HEADER_BYTES)).filter(|&timestamp| timestamp > 0)
+    }
+
     /// Whether it holds nothing but no-ops.
     pub fn has_only_no_ops(&self) -> bool {
-        let Ok(Payload::Logs { logs, .. }) = Payload::parse(&self.bytes) else { return false };
+        let Ok(Payload::Logs { logs, .. }) = Payload::parse(&self.bytes) else { return self.is_promise() };
         let mut logs = logs.iter();
         logs.all(|log| log.is_ok_and(|log| is_no_op(log.bytes())))
     }
@@ -111,6 +146,8 @@ pub struct ChunkWriter {
     buffer: BytesMut,
     logs: u32,
     queued_bytes: usize,
+    /// The newest timestamp, if the logs have timestamps.
+    newest: Option<u64>,
 }
 
 impl ChunkWriter {
@@ -123,7 +160,27 @@ impl ChunkWriter {
     pub fn within(origin: Origin, partition: PartitionId, mut buffer: BytesMut) -> Self {
         debug_assert!(buffer.is_empty());
         write_header(&mut buffer, KIND_LOGS, 0, origin, partition);
-        Self { partition, buffer, logs: 0, queued_bytes: 0 }
+        Self { partition, buffer, logs: 0, queued_bytes: 0, newest: None }
+    }
+
+    /// The same for logs with timestamps.
+    pub fn timed(origin: Origin, partition: PartitionId, mut buffer: BytesMut) -> Self {
+        write_header(&mut buffer, KIND_TIMED_LOGS, 0, origin, partition);
+        buffer.put_u64_le(0);
+        Self { partition, buffer, logs: 0, queued_bytes: 0, newest: Some(0) }
+    }
+
+    /// An empty chunk that suits `log`, whose timestamp may be 0. `allocate` is asked for the size that it needs.
+    pub fn for_log(origin: Origin, partition: PartitionId, log: &[u8], timestamp: u64, allocate: impl FnOnce(usize) -> BytesMut) -> Self {
+        match timestamp {
+            0 => Self::within(origin, partition, allocate(Self::bytes_for(log))),
+            _ => Self::timed(origin, partition, allocate(Self::bytes_for(log) + 2 * TIMESTAMP_BYTES)),
+        }
+    }
+
+    /// Whether it can take logs with timestamps.
+    pub fn is_timed(&self) -> bool {
+        self.newest.is_some()
     }
 
     /// Bytes that a buffer needs for a chunk of one log.
@@ -133,11 +190,21 @@ impl ChunkWriter {
 
     /// Whether `log` goes in without more memory than the buffer has.
     pub fn has_room_for(&self, log: &[u8]) -> bool {
-        self.buffer.capacity() - self.buffer.len() >= log.len() + PER_LOG_BYTES
+        self.buffer.capacity() - self.buffer.len() >= log.len() + PER_LOG_BYTES + self.newest.map_or(0, |_| TIMESTAMP_BYTES)
     }
 
     /// Appends a copy of `log`, which is at most 4 GiB - 1 long (the contract stops at 1 GiB).
     pub fn push(&mut self, log: &[u8]) {
+        self.push_timed(log, 0);
+    }
+
+    /// The same with a timestamp, which must be 0 unless the chunk is timed.
+    pub fn push_timed(&mut self, log: &[u8], timestamp: u64) {
+        debug_assert!(self.is_timed() || timestamp == 0);
+        if let Some(newest) = &mut self.newest {
+            *newest = timestamp.max(*newest);
+            self.buffer.put_u64_le(timestamp);
+        }
         let length = u32::try_from(log.len()).expect("a log is at most 1 GiB");
         self.buffer.reserve(log.len() + PER_LOG_BYTES);
         self.buffer.put_u32_le(length);
@@ -170,6 +237,9 @@ impl ChunkWriter {
     /// Ends the chunk; also what is left of its buffer.
     pub fn split(mut self) -> (Chunk, BytesMut) {
         self.buffer[16..20].copy_from_slice(&self.logs.to_le_bytes());
+        if let Some(newest) = self.newest {
+            self.buffer[HEADER_BYTES..][..TIMESTAMP_BYTES].copy_from_slice(&newest.to_le_bytes());
+        }
         let chunk = Chunk {
             partition: self.partition,
             bytes: self.buffer.split().freeze(),
@@ -200,6 +270,19 @@ pub fn fragments_within<'a>(
     fragment_bytes: usize,
     allocate: impl Fn(usize) -> BytesMut + 'a,
 ) -> impl Iterator<Item = Chunk> + 'a {
+    timed_fragments(origin, partition, log, 0, fragment_bytes, allocate)
+}
+
+/// The same for a log with a timestamp, which may be 0.
+pub fn timed_fragments<'a>(
+    origin: Origin,
+    partition: PartitionId,
+    log: &'a [u8],
+    timestamp: u64,
+    fragment_bytes: usize,
+    allocate: impl Fn(usize) -> BytesMut + 'a,
+) -> impl Iterator<Item = Chunk> + 'a {
+    let (kind, timestamp_bytes) = if timestamp > 0 { (KIND_TIMED_FRAGMENT, TIMESTAMP_BYTES) } else { (KIND_FRAGMENT, 0) };
     let fragment_bytes = fragment_bytes.max(1);
     let count = log.len().div_ceil(fragment_bytes).max(1);
     (0..count).map(move |i| {
@@ -207,8 +290,9 @@ pub fn fragments_within<'a>(
         let bytes = &log[offset..log.len().min(offset + fragment_bytes)];
         let (first, last) = (i == 0, i + 1 == count);
         let part = if first { PART_FIRST } else { 0 } | if last { PART_LAST } else { 0 };
-        let mut out = allocate(HEADER_BYTES + FRAGMENT_HEADER_BYTES + bytes.len());
-        write_header(&mut out, KIND_FRAGMENT, part, origin, partition);
+        let mut out = allocate(HEADER_BYTES + timestamp_bytes + FRAGMENT_HEADER_BYTES + bytes.len());
+        write_header(&mut out, kind, part, origin, partition);
+        out.put_slice(&timestamp.to_le_bytes()[..timestamp_bytes]);
         out.put_u64_le(log.len() as u64);
         out.put_u64_le(offset as u64);
         out.put_slice(bytes);
@@ -258,6 +342,13 @@ pub enum Payload {
     },
     /// Something that the replica room said to itself; see [`super::control`].
     Control(Bytes),
+    /// All later transactions of a partition are newer than a timestamp.
+    Promise {
+        /// The partition.
+        partition: PartitionId,
+        /// The timestamp.
+        timestamp: u64,
+    },
 }
 
 /// One fragment's place and bytes.
@@ -271,6 +362,8 @@ pub struct Fragment {
     pub total: u64,
     /// Offset of this fragment in it.
     pub offset: u64,
+    /// The log's timestamp, or 0.
+    pub timestamp: u64,
     /// The fragment.
     pub bytes: Bytes,
 }
@@ -283,9 +376,20 @@ pub struct Fragment {
 pub struct LogRun {
     region: Bytes,
     count: u32,
+    /// The newest timestamp, if the logs have timestamps.
+    newest: Option<u64>,
 }
 
 impl LogRun {
+    /// The newest timestamp of the logs, or 0.
+    pub fn timestamp(&self) -> u64 {
+        self.newest.unwrap_or(0)
+    }
+
+    pub(crate) fn region_mut(&mut self) -> &mut Bytes {
+        &mut self.region
+    }
+
     /// How many logs.
     pub fn count(&self) -> u32 {
         self.count
@@ -300,7 +404,7 @@ impl LogRun {
     pub fn iter(&self) -> impl Iterator<Item = Result<LogBytes<'_>, PayloadError>> {
         let mut rest: &[u8] = &self.region;
         (1..=self.count).map(move |number| {
-            let log = cut_log(&mut rest)?;
+            let log = cut_log(&mut rest, self.newest.is_some())?;
             let is_last = number == self.count;
             if is_last && !rest.is_empty() { Err(PayloadError("bytes behind the last log")) } else { Ok(log) }
         })
@@ -308,14 +412,18 @@ impl LogRun {
 }
 
 /// Takes one log off the front of `rest`.
-fn cut_log<'a>(rest: &mut &'a [u8]) -> Result<LogBytes<'a>, PayloadError> {
+fn cut_log<'a>(rest: &mut &'a [u8], is_timed: bool) -> Result<LogBytes<'a>, PayloadError> {
+    let mut timestamp = 0;
+    if is_timed {
+        timestamp = u64_at(rest.split_off(..TIMESTAMP_BYTES).ok_or(PayloadError("fewer logs than counted"))?, 0);
+    }
     let (length, tail) = rest.split_first_chunk().ok_or(PayloadError("fewer logs than counted"))?;
     let length = u32::from_le_bytes(*length) as usize;
     match tail.get(length) {
         Some(0) => {
             let (with_nul, tail) = tail.split_at(length + 1);
             *rest = tail;
-            Ok(LogBytes { with_nul })
+            Ok(LogBytes { with_nul, timestamp })
         }
         Some(_) => Err(PayloadError("a log does not end in NUL")),
         None => Err(PayloadError("a log is longer than its entry")),
@@ -326,6 +434,7 @@ fn cut_log<'a>(rest: &mut &'a [u8]) -> Result<LogBytes<'a>, PayloadError> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogBytes<'a> {
     with_nul: &'a [u8],
+    timestamp: u64,
 }
 
 impl<'a> LogBytes<'a> {
@@ -333,7 +442,12 @@ impl<'a> LogBytes<'a> {
     #[deprecated(note = "callbacks receive a `helper::HostLog`; use `HostLog::new`")]
     pub fn new(with_nul: &'a [u8]) -> Self {
         assert_eq!(with_nul.last(), Some(&0), "a delivered log is NUL-terminated");
-        Self { with_nul }
+        Self { with_nul, timestamp: 0 }
+    }
+
+    /// The timestamp that the host gave it, or 0.
+    pub fn timestamp(self) -> u64 {
+        self.timestamp
     }
 
     /// The log itself.
@@ -378,12 +492,17 @@ impl Payload {
         let origin = Origin { process: ProcessId(u16_at(entry, 2)), run: RunId(u64_at(entry, 8)) };
         let partition = PartitionId(u32_at(entry, 4));
         let count = u32_at(entry, 16);
-        let body = entry.slice(HEADER_BYTES..);
+        let start = HEADER_BYTES + if is_timed(entry) { TIMESTAMP_BYTES } else { 0 };
+        if entry.len() < start {
+            return Err(PayloadError("shorter than its timestamp"));
+        }
+        let (newest, body) = (is_timed(entry).then(|| u64_at(entry, HEADER_BYTES)), entry.slice(start..));
+        let timestamp = newest.unwrap_or(0);
         match kind {
-            KIND_LOGS if count == 0 => Err(PayloadError("no logs")),
-            KIND_LOGS if body.len() / PER_LOG_BYTES < count as usize => Err(PayloadError("fewer logs than counted")),
-            KIND_LOGS => Ok(Payload::Logs { origin, partition, logs: LogRun { region: body, count } }),
-            KIND_FRAGMENT => {
+            KIND_LOGS | KIND_TIMED_LOGS if count == 0 => Err(PayloadError("no logs")),
+            KIND_LOGS | KIND_TIMED_LOGS if body.len() / PER_LOG_BYTES < count as usize => Err(PayloadError("fewer logs than counted")),
+            KIND_LOGS | KIND_TIMED_LOGS => Ok(Payload::Logs { origin, partition, logs: LogRun { region: body, count, newest } }),
+            KIND_FRAGMENT | KIND_TIMED_FRAGMENT => {
                 if body.len() < FRAGMENT_HEADER_BYTES {
                     return Err(PayloadError("fragment shorter than its header"));
                 }
@@ -392,12 +511,15 @@ impl Payload {
                     last: part & PART_LAST != 0,
                     total: u64_at(&body, 0),
                     offset: u64_at(&body, 8),
+                    timestamp,
                     bytes: body.slice(FRAGMENT_HEADER_BYTES..),
                 };
                 check_fragment(&fragment)?;
                 Ok(Payload::Fragment { origin, partition, fragment })
             }
             KIND_CONTROL => Ok(Payload::Control(body)),
+            KIND_PROMISE if body.is_empty() => Ok(Payload::Promise { partition, timestamp }),
+            KIND_PROMISE => Err(PayloadError("bytes after a promise")),
             _ => Err(PayloadError("unknown kind")),
         }
     }

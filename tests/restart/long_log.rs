@@ -383,6 +383,8 @@ fn a_witness_that_starts_again_knows_at_once_the_shards_level_and_that_it_never_
         table: None,
         epoch: Default::default(),
         provenance: Default::default(),
+        timestamps: Default::default(),
+        complete_at: LogIndex(0),
     };
     let recovered = Recovered {
         lineage,

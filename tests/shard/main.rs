@@ -22,3 +22,4 @@ mod snapshot_requests;
 mod state;
 mod submission;
 mod two_shards;
+mod watermark;

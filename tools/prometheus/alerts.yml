@@ -127,6 +127,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has had no usable database for 15 minutes"
+      - alert: MakoRaftWatermarkStalled
+        expr: mako_raft_watermark_wait_seconds > 30
+        labels: {severity: critical}
+        annotations:
+          summary: "The watermark of {{ $labels.instance }} stands still, so nothing is acknowledged"
       - alert: MakoRaftSnapshotsFailing
         expr: increase(mako_raft_snapshot_failures_total[15m]) >= 3
         labels: {severity: warning}

@@ -267,6 +267,19 @@ tests:
             exp_annotations:
               summary: "a1 found a damaged snapshot; check its disk"
 
+  - name: a stalled watermark alerts
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_watermark_wait_seconds{instance="a1"}', values: 0 2 62}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MakoRaftWatermarkStalled, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MakoRaftWatermarkStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a1}
+            exp_annotations:
+              summary: "The watermark of a1 stands still, so nothing is acknowledged"
+
   - name: a certificate alerts 14 days before it expires
     interval: 1m
     input_series:

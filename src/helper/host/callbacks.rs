@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::failover::{FailoverApplier, FailoverHost};
 use super::partition::{CallbackApplier, HostDatabase, PartitionCallbacks};
 use super::slots::{ElectionSlot, Outcome, OutcomeSlot};
 use super::step_down::StepDownSlot;
@@ -12,7 +13,7 @@ use crate::helper::directory;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::{
-    Applier, Loss, ProfileContext, Resume, RuntimeHost, StateReader, StateWriter,
+    Applier, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost, StateReader, StateWriter,
 };
 use crate::types::snapshot::{HostProfile, OnStepDown};
 
@@ -29,13 +30,15 @@ pub struct Callbacks {
     pub outcome: Arc<OutcomeSlot>,
     /// The step-down declaration and the pause callbacks.
     pub step_down: Arc<StepDownSlot>,
+    /// If set, it replaces the log callbacks and `step_down`.
+    pub failover: Option<Arc<dyn FailoverHost>>,
 }
 
 impl Default for Callbacks {
     fn default() -> Self {
         let (partitions, election, outcome, step_down) = Default::default();
         let election_codes = ElectionCodes { first: Some(1), gained: Some(1), lost: Some(0) };
-        Self { partitions, election, election_codes, outcome, step_down }
+        Self { partitions, election, election_codes, outcome, step_down, failover: None }
     }
 }
 
@@ -60,6 +63,26 @@ impl Callbacks {
 }
 
 impl RuntimeHost for Callbacks {
+    fn uses_watermark(&self) -> bool {
+        self.failover.is_some()
+    }
+
+    fn timestamp(&self, partition: PartitionId, log: &[u8]) -> u64 {
+        self.failover.as_ref().and_then(|host| host.timestamp(partition.0, log)).unwrap_or(0)
+    }
+
+    fn start_executing(&self, start: ExecutionStart) {
+        if let Some(host) = &self.failover {
+            host.start_executing(start);
+        }
+    }
+
+    fn stop_executing(&self) {
+        if let Some(host) = &self.failover {
+            host.stop_executing();
+        }
+    }
+
     fn profile_version(&self) -> u64 {
         self.partitions.values().map(|it| it.database_version()).sum::<u64>()
             + self.step_down.version()
@@ -85,7 +108,8 @@ impl RuntimeHost for Callbacks {
             (on_step_down, can_pause),
             (OnStepDown::Reload, _) | (OnStepDown::Unknown, true)
         );
-        if reloads && self.election_codes.lost.is_none() && context.has_other_voters {
+        let is_told = self.election_codes.lost.is_some() || self.uses_watermark();
+        if reloads && !is_told && context.has_other_voters {
             (on_step_down, can_pause) = (OnStepDown::Unknown, false);
             self.step_down.warn_that_it_is_ignored();
         }
@@ -97,6 +121,7 @@ impl RuntimeHost for Callbacks {
             applies_after_commit: self.step_down.applies_after_commit(),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
+            uses_watermark: self.uses_watermark(),
         }
     }
 
@@ -105,6 +130,9 @@ impl RuntimeHost for Callbacks {
     }
 
     fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier> {
+        if let Some(host) = self.failover.clone() {
+            return Box::new(FailoverApplier::new(partition, host, self.outcome.clone()));
+        }
         let registered = self.partitions.get(&partition).cloned().unwrap_or_default();
         Box::new(CallbackApplier::new(partition, registered, self.outcome.clone()))
     }
@@ -186,6 +214,26 @@ mod tests {
         host.leadership_changed(Leadership::Lost);
         host.leadership_changed(Leadership::Gained { first: false });
         assert_eq!(codes.try_iter().collect::<Vec<_>>(), [7]);
+    }
+
+    #[test]
+    fn a_pause_is_resumed_by_its_own_callbacks_even_if_they_are_removed() {
+        struct Workers(mpsc::Sender<&'static str>);
+        impl super::super::PauseCallbacks for Workers {
+            fn pause(&self) {
+                self.0.send("pause").unwrap();
+            }
+            fn resume(&self) {
+                self.0.send("resume").unwrap();
+            }
+        }
+        let (host, (sender, calls)) = (Callbacks::default(), mpsc::channel());
+        host.step_down.register_pause(Some(Arc::new(Workers(sender))));
+        let resume = host.pause().unwrap();
+        host.step_down.register_pause(None);
+        resume();
+        assert!(host.pause().is_none());
+        assert_eq!(calls.try_iter().collect::<Vec<_>>(), ["pause", "resume"]);
     }
 
     #[test]

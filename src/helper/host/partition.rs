@@ -203,7 +203,7 @@ impl Applier for CallbackApplier {
     /// If only one callback is registered, it gets all logs.
     fn apply(
         &mut self,
-        CommittedLog { slot, is_own, log }: CommittedLog<'_>,
+        CommittedLog { slot, is_own, log, .. }: CommittedLog<'_>,
     ) -> Result<(), String> {
         let (leader, follower) = (self.leader.as_mut(), self.follower.as_mut());
         let callback = if is_own { leader.or(follower) } else { follower.or(leader) };
@@ -236,7 +236,13 @@ mod tests {
             for is_own in [true, false] {
                 assert!(applier.is_ready(Slot(1)));
                 applier
-                    .apply(CommittedLog { slot: Slot(1), is_own, log: HostLog::new(&mut [0]) })
+                    .apply(CommittedLog {
+                        slot: Slot(1),
+                        is_own,
+                        log: HostLog::new(&mut [0]),
+                        timestamp: None,
+                        cut: None,
+                    })
                     .unwrap();
             }
             assert_eq!(calls.try_iter().collect::<Vec<_>>(), [role, CallbackRole::Follower]);

@@ -28,6 +28,8 @@ pub struct Leading {
     window: usize,
     /// The body of the last control entry that the snapshot components have had proposed.
     proposed: Vec<u8>,
+    /// The takeover that precedes the next announcement.
+    takeover: Option<LogIndex>,
     /// What each member had acknowledged when it last held a backlog.
     backlogged: BTreeMap<MemberId, LogIndex>,
     marks: Marks,
@@ -49,6 +51,7 @@ impl Leading {
             ticked: 0,
             window: 0,
             proposed: Vec::new(),
+            takeover: None,
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
             commits: CommitWatch::default(),
@@ -129,6 +132,14 @@ impl Leading {
 
     pub fn set_window(&mut self, bytes: usize) {
         self.window = bytes;
+    }
+
+    pub fn takeover(&self) -> Option<LogIndex> {
+        self.takeover
+    }
+
+    pub fn set_takeover(&mut self, index: Option<LogIndex>) {
+        self.takeover = index;
     }
 
     pub fn has_proposed(&self, body: &[u8]) -> bool {

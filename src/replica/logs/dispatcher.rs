@@ -2,6 +2,8 @@
 //!
 //! The methods that can end accepted logs return whether any were lost.
 
+use std::io;
+
 use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType};
 
@@ -16,6 +18,7 @@ use crate::storage::disk::DiskError;
 use crate::storage::memory::MemoryLog;
 
 use super::backlog::Backlog;
+use super::held::{HeldLogs, Item, Marker};
 use super::history::History;
 use super::memory::Usage;
 use super::outbox::{Decided, Fate};
@@ -23,6 +26,23 @@ use super::streams::Streams;
 
 /// Reading from disk pauses while apply workers that make progress hold this much.
 const READ_AHEAD_BYTES: usize = 16 << 20;
+/// Held logs may take this fraction of the Raft log's memory, in addition to it.
+const HELD_SHARE: usize = 4;
+
+/// What the host can be given now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    Nothing,
+    /// It may be executing, so it must not replay.
+    OwnLogs,
+    Everything,
+}
+
+impl Release {
+    fn allows(self, delivery: &Delivery) -> bool {
+        self == Self::Everything || self == Self::OwnLogs && delivery.executed_here
+    }
+}
 
 /// What an applied entry contains.
 pub enum Content {
@@ -49,6 +69,9 @@ pub struct ReadFailure {
 /// The position of delivery in the Raft log.
 pub struct Dispatcher {
     streams: Streams,
+    held: HeldLogs,
+    /// Since this entry, held logs have been waiting for the host and not for the watermark.
+    lags_since: Option<LogIndex>,
     backlog: Backlog,
     origin: Origin,
     memory_limit: usize,
@@ -59,8 +82,11 @@ pub struct Dispatcher {
 impl Dispatcher {
     pub fn new(config: &ReplicaConfig) -> Self {
         let memory_limit = config.limits.log_memory_bytes;
+        let spill = config.spill.as_ref().map(|spill| spill.another());
         Self {
             streams: Streams::new(&config.partitions, &config.own_partitions),
+            held: HeldLogs::new(spill, memory_limit / HELD_SHARE),
+            lags_since: None,
             backlog: Backlog::new(memory_limit),
             origin: config.origin(),
             memory_limit,
@@ -70,10 +96,11 @@ impl Dispatcher {
 
     pub fn set_memory_limit(&mut self, bytes: usize) {
         self.memory_limit = bytes;
+        self.held.set_memory_limit(bytes / HELD_SHARE);
         self.backlog.set_excess_bytes_max(bytes);
     }
 
-    /// The streams at the last entry that was handed to the apply workers.
+    /// The streams at the last entry that was handed to the apply workers, or is held.
     pub fn streams(&self) -> &Streams {
         &self.streams
     }
@@ -98,16 +125,28 @@ impl Dispatcher {
 
     /// While entries are read back, notices apply workers that are blocked.
     pub fn tick(&mut self, node: &Node, now: Time) {
-        if self.backlog.is_active() || node.applies_from_disk() {
+        self.held.tick(self.streams.timestamps().watermark(), now);
+        if self.backlog.is_active() || self.lags() || node.applies_from_disk() {
             self.streams.look(now);
         }
     }
 
+    /// The host has applied every log up to this entry.
+    pub fn delivered_index(&self) -> LogIndex {
+        let delivered = self.streams.delivered_index();
+        self.held.first_index().map_or(delivered, |first| delivered.min(LogIndex(first.0 - 1)))
+    }
+
+    /// The same, but logs that wait for the watermark count as applied, because they show no lag.
+    pub fn processed_index(&self) -> LogIndex {
+        self.lags_since.into_iter().fold(self.streams.processed_index(), Ord::min)
+    }
+
     // Memory.
 
-    /// The entries up to here are delivered, or are in the backlog and need not stay in memory.
+    /// The entries up to here are delivered, held or in the backlog, and need not stay in memory.
     pub fn held_index(&self) -> LogIndex {
-        self.head().delivered_index()
+        self.backlog.head().map_or_else(|| self.processed_index(), Streams::applied)
     }
 
     pub fn memory(&self, node: Option<&Node>) -> Usage {
@@ -136,7 +175,7 @@ impl Dispatcher {
     /// Entries on disk wait until the apply workers need more, and after a failed read. Those in
     /// memory never wait.
     pub fn applying(&self, node: &Node) -> Applying {
-        let is_busy = || !self.backlog.is_active() && self.workers_have_enough();
+        let is_busy = || !self.backlog.is_active() && (self.workers_have_enough() || self.lags());
         if node.applies_from_disk() && (is_busy() || node.log().has_put_off()) {
             Applying::Waits
         } else {
@@ -161,14 +200,20 @@ impl Dispatcher {
     }
 
     /// Applies the entry that has just begun, unless it is a membership change.
-    pub fn apply(&mut self, entry: &Entry, is_in_memory: bool) -> Result<Content, String> {
+    pub fn apply(
+        &mut self,
+        entry: &Entry,
+        is_in_memory: bool,
+        release: Release,
+    ) -> Result<Content, String> {
         let Some(payload) = parse(entry, is_in_memory)? else { return Ok(Content::Nothing) };
         if let Payload::Control(body) = &payload {
             let control = Control::decode(body).map_err(|e| format!("entry {}: {e}", entry.index));
             return control.map(Content::Control);
         }
         let origin = self.origin;
-        let delivery = self.head_mut().apply(payload, origin, is_in_memory)?;
+        let delivery = self.head_mut().apply(payload, origin)?;
+        let delivery = delivery.and_then(|it| self.pass_or_hold(it, is_in_memory, release));
         Ok(delivery.map_or(Content::Nothing, Content::Logs))
     }
 
@@ -192,7 +237,7 @@ impl Dispatcher {
             // Without a database, even a committed log is never delivered here.
             let is_delivered = committed && self.streams.is_complete();
             if !self.backlog.defer(outcome) && !is_delivered {
-                report_lost(outcome, out);
+                self.report_in_order(outcome, out);
                 has_lost = true;
             }
         }
@@ -202,7 +247,7 @@ impl Dispatcher {
     /// Continues after a log start.
     #[must_use]
     pub fn restart(&mut self, start: &LogStart, out: &mut Outputs) -> bool {
-        let (_, has_lost) = self.abandon_backlog(out);
+        let has_lost = self.abandon_held(Streams::take_back, out) | self.abandon_backlog(out).1;
         self.streams.restart(start);
         has_lost
     }
@@ -210,8 +255,103 @@ impl Dispatcher {
     /// Only counts slots from now on, until [`Dispatcher::rewind`].
     #[must_use]
     pub fn stop_delivering(&mut self, out: &mut Outputs) -> bool {
+        let had_held = self.abandon_held(|_, _| (), out);
         let (head, has_lost) = self.abandon_backlog(out);
         self.streams.skip_to(head.as_ref());
+        has_lost || had_held
+    }
+
+    // Held logs.
+
+    pub fn held(&self) -> &HeldLogs {
+        &self.held
+    }
+
+    /// Held logs wait for the host.
+    pub fn lags(&self) -> bool {
+        self.lags_since.is_some()
+    }
+
+    /// [`Dispatcher::release`] returns `marker` after the logs applied or replayed so far.
+    pub fn mark(&mut self, marker: Marker) {
+        self.held.push(LogIndex(self.streams.applied().0 + 1), Item::Marker(marker));
+    }
+
+    /// Applies a takeover. With a backlog, the held logs wait until it is replayed.
+    #[must_use]
+    pub fn take_over(&mut self) -> bool {
+        let cut = self.head_mut().timestamps_mut().take_over();
+        !self.backlog.is_active() && self.held.cut(cut)
+    }
+
+    pub fn stop_cleanly(&mut self) {
+        self.head_mut().timestamps_mut().stop_cleanly();
+    }
+
+    fn pass_or_hold(&mut self, logs: Delivery, shared: bool, release: Release) -> Option<Delivery> {
+        let is_safe = logs.body.timestamp() <= self.streams.timestamps().watermark();
+        if is_safe && self.held.is_empty() && release.allows(&logs) {
+            self.streams.hand_over(&logs, shared);
+            return Some(logs);
+        }
+        self.held.push(self.streams.applied(), Item::Logs(logs));
+        None
+    }
+
+    fn report_in_order(&mut self, outcome: Decided, out: &mut Outputs) {
+        if self.held.own_logs() > 0 {
+            self.held.push(LogIndex(self.streams.applied().0 + 1), Item::Outcome(outcome));
+        } else {
+            report_lost(outcome, out);
+        }
+    }
+
+    /// Spilled logs are read at the pace of the apply workers.
+    pub fn can_release(&self, release: Release) -> bool {
+        match self.held.ready(self.streams.timestamps().watermark()) {
+            Some((Item::Logs(logs), is_spilled)) => {
+                release.allows(logs) && !(is_spilled && self.workers_have_enough())
+            }
+            Some(_) => release != Release::Nothing,
+            None => false,
+        }
+    }
+
+    /// Passes held logs to the apply workers, up to the next marker.
+    pub fn release(&mut self, release: Release, out: &mut Outputs) -> io::Result<Option<Marker>> {
+        let processed = self.lags_since.take().unwrap_or(self.streams.applied());
+        while self.can_release(release) {
+            match self.held.pop()? {
+                Some((index, Item::Logs(logs))) => {
+                    self.streams.hand_over_late(&logs, index, processed);
+                    out.deliveries.push(WorkItem::Deliver(logs));
+                }
+                Some((_, Item::Outcome(outcome))) => report_lost(outcome, out),
+                Some((_, Item::Marker(marker))) => return Ok(Some(marker)),
+                None => break,
+            }
+        }
+        self.lags_since = self.held.ready(self.streams.timestamps().watermark()).map(|_| processed);
+        Ok(None)
+    }
+
+    /// The host will not get the held logs, so the outcome of its own is unknown.
+    fn abandon_held(&mut self, each: impl Fn(&mut Streams, &Delivery), out: &mut Outputs) -> bool {
+        let has_lost = self.held.own_logs() > 0;
+        self.lags_since = None;
+        for item in self.held.clear() {
+            match item {
+                Item::Logs(delivery) => {
+                    each(&mut self.streams, &delivery);
+                    if delivery.executed_here {
+                        let (partition, logs) = (delivery.partition, delivery.body.logs());
+                        out.deliveries.push(WorkItem::Unknown { partition, logs });
+                    }
+                }
+                Item::Outcome(outcome) => report_lost(outcome, out),
+                Item::Marker(_) => {}
+            }
+        }
         has_lost
     }
 
@@ -229,7 +369,7 @@ impl Dispatcher {
     }
 
     pub fn has_space_to_replay(&self) -> bool {
-        !self.is_postponed && !self.workers_have_enough()
+        !self.is_postponed && !self.workers_have_enough() && !self.lags()
     }
 
     pub fn allow_retry(&mut self) {
@@ -256,7 +396,12 @@ impl Dispatcher {
     }
 
     /// Delivers the next entry of the backlog.
-    pub fn replay(&mut self, entry: &Entry, out: &mut Outputs) -> Result<Replayed, String> {
+    pub fn replay(
+        &mut self,
+        entry: &Entry,
+        release: Release,
+        out: &mut Outputs,
+    ) -> Result<Replayed, String> {
         let mut replayed = Replayed::default();
         // An earlier entry of the batch may have superseded the database.
         if !self.backlog.is_active() {
@@ -273,16 +418,23 @@ impl Dispatcher {
         match if is_normal { parse(entry, false)? } else { None } {
             Some(Payload::Control(body)) => replayed.control = Control::decode(&body).ok(),
             Some(payload) => {
-                if let Some(mut delivery) = self.streams.apply(payload, self.origin, false)? {
+                if let Some(mut delivery) = self.streams.apply(payload, self.origin)? {
                     delivery.executed_here &= !self.backlog.was_reloaded(index);
-                    out.deliveries.push(WorkItem::Deliver(delivery));
+                    let passed = self.pass_or_hold(delivery, false, release);
+                    out.deliveries.extend(passed.map(WorkItem::Deliver));
                 }
             }
             None => {}
         }
+        let timestamps = self.streams.timestamps_mut();
+        match replayed.control {
+            Some(Control::Takeover) => replayed.has_lost = self.held.cut(timestamps.take_over()),
+            Some(Control::CleanStop) => timestamps.stop_cleanly(),
+            _ => {}
+        }
         while let Some(outcome) = self.backlog.take_outcome_through(index) {
             if outcome.fate != Fate::Committed {
-                report_lost(outcome, out);
+                self.report_in_order(outcome, out);
                 replayed.has_lost = true;
             }
         }

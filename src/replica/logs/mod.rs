@@ -1,14 +1,16 @@
 //! The logs of the partitions, on their way into the Raft log and out of it.
 //!
 //! - `outbox.rs`: the logs that were accepted and are not decided yet
-//! - `dispatcher.rs`: turns committed entries into deliveries. It owns the next two
+//! - `dispatcher.rs`: turns committed entries into deliveries. It owns the next three
 //! - `streams.rs`: the slots of the committed logs
+//! - `held.rs`: the logs that wait for the watermark
 //! - `backlog.rs`: the entries that wait for a save or a load
 //! - `history.rs`: evicts old entries from memory, and reads them again
 //! - `memory.rs`, `retention.rs`, `refused.rs`: how much of the Raft log stays in memory, and for whom
 
 pub(super) mod backlog;
 pub(super) mod dispatcher;
+pub(super) mod held;
 pub(super) mod history;
 pub(super) mod memory;
 pub(super) mod outbox;

@@ -41,6 +41,14 @@ struct Queue {
     /// Fragments of one log proposed in `begun_in`, its last one still queued.
     begun: Vec<Chunk>,
     begun_in: Term,
+    is_throttled: bool,
+}
+
+impl Queue {
+    /// A throttled partition only completes its open log.
+    fn is_ready(&self) -> bool {
+        self.chunks.front().is_some_and(|chunk| !self.is_throttled || matches!(chunk.part, ChunkPart::Fragment { first: false, .. }))
+    }
 }
 
 #[derive(Debug)]
@@ -156,6 +164,18 @@ impl Outbox {
         self.queues.values().all(|q| q.chunks.is_empty())
     }
 
+    /// Something waits to be proposed, and is not throttled.
+    pub fn has_proposals(&self) -> bool {
+        self.queues.values().any(Queue::is_ready)
+    }
+
+    /// Sets the partitions from which no further log is taken.
+    pub fn throttle(&mut self, is_throttled: impl Fn(PartitionId) -> bool) {
+        for (&partition, queue) in &mut self.queues {
+            queue.is_throttled = is_throttled(partition);
+        }
+    }
+
     /// Something other than a no-op waits to be proposed.
     pub fn has_queued_transactions(&self) -> bool {
         self.queues.values().flat_map(|q| &q.chunks).any(|chunk| !chunk.has_only_no_ops())
@@ -186,7 +206,7 @@ impl Outbox {
             for &partition in &order {
                 let queue = self.queues.get_mut(&partition).expect("from the same map");
                 let opens_a_log = |chunk: &Chunk| matches!(chunk.part, ChunkPart::Fragment { first: true, .. });
-                if self.is_closing_logs && queue.chunks.front().is_some_and(opens_a_log) {
+                if !queue.is_ready() || self.is_closing_logs && queue.chunks.front().is_some_and(opens_a_log) {
                     continue;
                 }
                 let Some(chunk) = queue.chunks.pop_front() else { continue };

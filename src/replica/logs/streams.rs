@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::ids::{LogIndex, PartitionId, Slot, Term, Time};
 
-use crate::replica::log_start::{LogStart, OpenLogStart, StreamStart};
+use crate::replica::log_start::{LogStart, OpenLogStart, StreamStart, Timestamps};
 use crate::replica::output::{Delivery, DeliveryBody};
 use crate::replica::payload::{Fragment, Origin, Payload};
 
@@ -59,6 +59,8 @@ struct Stream {
 struct Held {
     /// The entry that gave it.
     index: LogIndex,
+    /// The first entry that waits for this callback. It is later than `index` if the logs have waited for the watermark.
+    blocks: LogIndex,
     last_slot: Slot,
     bytes: usize,
     /// The log in memory has the same bytes.
@@ -77,6 +79,7 @@ pub struct Streams {
     has_gap: bool,
     /// The host has been given a log of another incarnation, or a snapshot.
     has_foreign_data: bool,
+    timestamps: Timestamps,
 }
 
 /// Why a committed entry can't be applied: a bug, or bytes of another version. The replica must stop.
@@ -94,6 +97,7 @@ impl Streams {
             unshared_bytes: 0,
             has_gap: false,
             has_foreign_data: false,
+            timestamps: Timestamps::default(),
         }
     }
 
@@ -121,7 +125,7 @@ impl Streams {
     pub fn fork(&mut self) -> Streams {
         self.unshare();
         let mut copy = Streams::new(&self.streams.keys().copied().collect::<Vec<_>>(), &[]);
-        copy.move_to(self.last_applied(), &self.starts());
+        copy.move_to(self.last_applied(), &self.starts(), &self.timestamps);
         copy
     }
 
@@ -129,7 +133,7 @@ impl Streams {
     pub fn skip_to(&mut self, head: Option<&Streams>) {
         self.has_gap = true;
         if let Some(head) = head {
-            self.move_to(head.last_applied(), &head.starts());
+            self.move_to(head.last_applied(), &head.starts(), &head.timestamps);
         }
     }
 
@@ -162,11 +166,12 @@ impl Streams {
 
     /// Goes on behind a log start. Apply workers finish what they have.
     pub fn restart(&mut self, start: &LogStart) {
-        self.move_to((start.index, start.term), &start.streams);
+        self.move_to((start.index, start.term), &start.streams, &start.timestamps);
         self.unshare();
     }
 
-    fn move_to(&mut self, last_applied: (LogIndex, Term), places: &[StreamStart]) {
+    fn move_to(&mut self, last_applied: (LogIndex, Term), places: &[StreamStart], timestamps: &Timestamps) {
+        self.timestamps.clone_from(timestamps);
         (self.applied, self.last_term) = last_applied;
         for place in places {
             let Some(stream) = self.streams.get_mut(&place.partition) else { continue };
@@ -205,20 +210,25 @@ impl Streams {
         }
     }
 
-    /// Applies the entry that `begin_entry` announced. `here` is this process's run; `shared`: the log in memory holds the
-    /// entry too.
-    pub fn apply(&mut self, payload: Payload, here: Origin, shared: bool) -> Result<Option<Delivery>, ApplyError> {
+    /// Applies the entry that `begin_entry` announced. `here` is this process's run; a delivery must pass
+    /// [`Streams::hand_over`] on its way to the apply worker.
+    pub fn apply(&mut self, payload: Payload, here: Origin) -> Result<Option<Delivery>, ApplyError> {
         let (origin, partition, body) = match payload {
             Payload::Logs { origin, partition, logs } => {
+                self.advance(partition, logs.timestamp());
                 (origin, partition, Some(DeliveryBody::Logs(logs)))
             }
             Payload::Fragment { origin, partition, fragment } => {
                 (origin, partition, self.join(origin, partition, fragment)?)
             }
+            Payload::Promise { partition, timestamp } => {
+                self.advance(partition, timestamp);
+                return Ok(None);
+            }
             Payload::Control(_) => return Ok(None),
         };
         let Some(body) = body else { return Ok(None) };
-        let (index, bytes, has_gap) = (self.applied, body.byte_len() + DELIVERY_OVERHEAD_BYTES, self.has_gap);
+        let has_gap = self.has_gap;
         let stream = self.stream(partition)?;
         let first_slot = Slot(stream.last_slot.0 + 1);
         stream.last_slot = Slot(stream.last_slot.0 + u64::from(body.logs()));
@@ -226,12 +236,53 @@ impl Streams {
         if has_gap || !stream.is_own {
             return Ok(None);
         }
-        stream.held.push_back(Held { index, last_slot, bytes, shared });
-        stream.held_bytes += bytes;
         self.has_foreign_data |= last_slot > stream.host_has && origin != here;
+        Ok(Some(Delivery { partition, first_slot, executed_here: origin == here, cut: None, body }))
+    }
+
+    /// The logs of the last applied entry go to their apply worker. `shared`: the log in memory holds that entry too.
+    pub fn hand_over(&mut self, delivery: &Delivery, shared: bool) {
+        self.add_held(delivery, (self.applied, self.applied), shared);
+    }
+
+    /// The same for logs of the entry `index` that have waited, and that hold up the entries after `processed`.
+    pub fn hand_over_late(&mut self, delivery: &Delivery, index: LogIndex, processed: LogIndex) {
+        self.add_held(delivery, (index, LogIndex(processed.0 + 1)), false);
+    }
+
+    fn add_held(&mut self, delivery: &Delivery, (index, blocks): (LogIndex, LogIndex), shared: bool) {
+        let Some(stream) = self.streams.get_mut(&delivery.partition) else { return };
+        let last_slot = Slot(delivery.first_slot.0 + u64::from(delivery.body.logs()) - 1);
+        let bytes = delivery.body.byte_len() + DELIVERY_OVERHEAD_BYTES;
+        stream.held.push_back(Held { index, blocks, last_slot, bytes, shared });
+        stream.held_bytes += bytes;
         self.held_bytes += bytes;
         self.unshared_bytes += if shared { 0 } else { bytes };
-        Ok(Some(Delivery { partition, first_slot, executed_here: origin == here, body }))
+    }
+
+    /// Before a log start: the host never got these logs, so they are missing unless its own files have them.
+    pub fn take_back(&mut self, delivery: &Delivery) {
+        if let Some(stream) = self.streams.get_mut(&delivery.partition) {
+            stream.last_slot = stream.last_slot.min(Slot(delivery.first_slot.0 - 1));
+        }
+    }
+
+    pub fn timestamps(&self) -> &Timestamps {
+        &self.timestamps
+    }
+
+    pub fn timestamps_mut(&mut self) -> &mut Timestamps {
+        &mut self.timestamps
+    }
+
+    fn advance(&mut self, partition: PartitionId, timestamp: u64) {
+        if timestamp == 0 {
+            return;
+        }
+        if self.timestamps.is_empty() {
+            self.timestamps = Timestamps::new(self.streams.keys().map(|&it| (it, 0)), 0);
+        }
+        self.timestamps.advance(partition, timestamp);
     }
 
     fn stream(&mut self, partition: PartitionId) -> Result<&mut Stream, ApplyError> {
@@ -273,9 +324,10 @@ impl Streams {
         if !done.has_beginning {
             // The host's own files have this log, or nothing is delivered.
             stream.last_slot.0 += 1;
-            return Ok(None);
         }
-        Ok(Some(DeliveryBody::Joined { fragments: done.fragments, length: done.length as usize }))
+        let timestamp = fragment.timestamp;
+        self.advance(partition, timestamp);
+        Ok(done.has_beginning.then_some(DeliveryBody::Joined { fragments: done.fragments, length: done.length as usize, timestamp }))
     }
 
     /// The callbacks of `partition` returned for everything through `slot`.
@@ -317,10 +369,19 @@ impl Streams {
 
     /// Every apply worker has delivered everything through this index. Where logs are missing nobody waits for what apply workers have.
     pub fn delivered_index(&self) -> LogIndex {
+        self.before_first(|held| held.index)
+    }
+
+    /// The same, except that the time which logs have spent waiting for the watermark does not count as lag.
+    pub fn processed_index(&self) -> LogIndex {
+        self.before_first(|held| held.blocks)
+    }
+
+    fn before_first(&self, index: impl Fn(&Held) -> LogIndex) -> LogIndex {
         if self.held_bytes == 0 || self.has_gap {
             return self.applied;
         }
-        let first = self.streams.values().filter_map(|stream| stream.held.front()).map(|held| held.index).min();
+        let first = self.streams.values().filter_map(|stream| stream.held.front()).map(index).min();
         first.map_or(self.applied, |first| LogIndex(first.0 - 1))
     }
 
@@ -364,7 +425,7 @@ mod tests {
         fn apply(&mut self, term: u64, chunk: &Chunk) -> Option<Delivery> {
             self.index += 1;
             self.streams.begin_entry(LogIndex(self.index), Term(term));
-            self.streams.apply(Payload::parse(&chunk.bytes).unwrap(), HERE, true).unwrap()
+            self.streams.apply(Payload::parse(&chunk.bytes).unwrap(), HERE).unwrap().inspect(|it| self.streams.hand_over(it, true))
         }
     }
 

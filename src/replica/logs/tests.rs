@@ -2,7 +2,7 @@
 
 use raft::eraftpb::Entry;
 
-use super::dispatcher::{Content, Dispatcher};
+use super::dispatcher::{Content, Dispatcher, Release};
 use super::history::History;
 use super::outbox::{Decided, Fate};
 use crate::ids::{LogIndex, PartitionId, Slot};
@@ -32,7 +32,7 @@ fn three_logs() -> (Dispatcher, Node, Vec<Entry>) {
 
 fn apply(dispatcher: &mut Dispatcher, entry: &Entry) -> Option<Slot> {
     dispatcher.begin_entry(entry, false);
-    match dispatcher.apply(entry, true).unwrap() {
+    match dispatcher.apply(entry, true, Release::Everything).unwrap() {
         Content::Logs(delivery) => Some(delivery.first_slot),
         _ => None,
     }
@@ -64,10 +64,13 @@ fn a_backlog_is_replayed_in_order_with_the_outcomes_of_its_logs() {
     assert_eq!(apply(&mut dispatcher, &entries[3]), None);
     assert_eq!(work(&out), []);
 
-    assert!(dispatcher.replay(&entries[3], &mut out).is_err(), "entry 3 comes first");
+    assert!(
+        dispatcher.replay(&entries[3], Release::Everything, &mut out).is_err(),
+        "entry 3 comes first"
+    );
     let backlog = dispatcher.read_backlog(node.log(), &History::new(None), u64::MAX);
     for entry in backlog.ok().unwrap() {
-        dispatcher.replay(&entry, &mut out).unwrap();
+        dispatcher.replay(&entry, Release::Everything, &mut out).unwrap();
     }
     assert_eq!(work(&out), [Some(2), None, Some(3)]);
     assert_eq!(dispatcher.end_replay_if_complete(), Ok(()));

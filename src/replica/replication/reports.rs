@@ -58,7 +58,7 @@ impl Reporter {
         own: Own,
         view: &View,
     ) -> Vec<(ProcessId, Report)> {
-        let delivered = dispatcher.streams().delivered_index();
+        let delivered = dispatcher.processed_index();
         // A follower with a disk frees memory without the leader's permission.
         let frees_memory = (!node.log().has_older() || node.is_leader())
             && dispatcher.memory(Some(node)).is_nearly_full()

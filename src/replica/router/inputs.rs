@@ -118,6 +118,7 @@ impl Replica {
         if self.leads() {
             self.tick_admission();
             self.report_absent_members();
+            self.explain_watermark();
             self.tick_transfer();
         } else if self.gate.is_suspended() {
             self.transfer.await_leader(self.now(), self.election_timeout.ms());
@@ -381,8 +382,12 @@ impl Replica {
     }
 
     fn accept(&mut self, chunk: Chunk) {
+        if let Some(text) = self.execution.accepted(&chunk) {
+            self.remind("timestamps", "", Severity::Error, text);
+        }
+        let is_promise = chunk.is_promise();
         self.outbox.push(chunk);
-        if self.snapshots.log_accepted() {
+        if !is_promise && self.snapshots.log_accepted() {
             self.with_snapshots(Snapshots::invalidate);
         }
     }
@@ -395,7 +400,9 @@ impl Replica {
 
     /// The logs that were accepted here and have no outcome yet.
     pub fn undecided_logs(&self) -> u64 {
-        self.outbox.undecided_logs() + self.dispatcher.backlog().undelivered_logs()
+        self.outbox.undecided_logs()
+            + self.dispatcher.backlog().undelivered_logs()
+            + self.dispatcher.held().own_logs()
     }
 
     /// The XXH3 of an undecided entry's payload, if its submitter has computed it.

@@ -76,7 +76,9 @@ impl Replica {
                     Leading::new(node.term(), node.last_index(), now)
                 });
                 let since = leading.first_index();
-                if self.has_database() && !self.snapshots.policy().suspends_leadership() {
+                let policy = self.snapshots.policy();
+                let is_barred = policy.suspends_leadership() || policy.database.must_not_execute();
+                if self.has_database() && !is_barred {
                     RaftView::Leading { since }
                 } else {
                     RaftView::Following { leader: None }
@@ -118,15 +120,17 @@ impl Replica {
         let delivered = if policy.delays_announcement()
             || self.awaits_step_down()
             || self.awaits_substitute()
+            || self.awaits_takeover()
         {
             LogIndex(0)
         } else {
-            self.dispatcher.streams().delivered_index()
+            self.dispatcher.delivered_index()
         };
         let conditions = Conditions {
             delivered,
             handing_over: self.transfer.is_active() || policy.holds_submitters(),
-            may_be_stale: is_stale && database.executes_first(),
+            // A host with a watermark has no early queue.
+            may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
             follows_at_once: database.follows_at_once(),
         };
         let is_undeclared = !database.executes_first() && !database.applies_after_commit();
@@ -141,6 +145,12 @@ impl Replica {
                         self.snapshots.stale_log_kept();
                     }
                     self.snapshots.became_leader();
+                    if self.snapshots.database().uses_watermark() {
+                        self.execution.announced(self.dispatcher.head().timestamps());
+                    }
+                    if let Some(leading) = &mut self.leading {
+                        leading.set_takeover(None);
+                    }
                 }
                 Event::Leadership(Leadership::Lost) => self.snapshots.lost_leadership(),
                 _ => {}
@@ -150,6 +160,8 @@ impl Replica {
         if loses && !self.outbox.is_queue_empty() {
             self.lose_early_logs();
         }
+        self.propose_takeover();
+        self.throttle_partitions();
     }
 
     /// The queued logs are lost, unless they are all no-ops for a leadership that is still sought.
@@ -319,7 +331,7 @@ impl Replica {
             is_being_removed: self.registry.is_leaving(self.config.me),
             has_database: view.has_database,
             has_snapshots: database.has_snapshots(),
-            needs_reload: database.needs_reload(),
+            needs_reload: database.needs_reload() || database.must_not_execute(),
             has_backlog: self.dispatcher.backlog().is_active(),
             is_held_up_by_host: self.is_held_up_by_host(self.unannounced_ms()),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),

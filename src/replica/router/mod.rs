@@ -9,6 +9,7 @@
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
 //! - `membership.rs`: the member table, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
+//! - `watermark.rs`: takeovers, clean stops and held logs
 
 mod discovery;
 mod health;
@@ -18,6 +19,7 @@ mod lineage;
 mod membership;
 mod snapshots;
 mod turn;
+mod watermark;
 
 use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
@@ -51,6 +53,7 @@ use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
 use super::timing::link_monitor::LinkMonitor;
 use super::transfer::{Transfer, TransferRequests};
+use crate::replica::execution::Execution;
 
 /// Facts about this start of the process.
 #[derive(Default)]
@@ -106,6 +109,7 @@ pub struct Replica {
     disk: DiskMonitor,
     callbacks: CallbackMonitor,
     links: LinkMonitor,
+    execution: Execution,
     outbox: Outbox,
     dispatcher: Dispatcher,
     history: History,
@@ -151,6 +155,7 @@ impl Replica {
             disk: DiskMonitor::new(config.timing.tick_ms),
             callbacks: CallbackMonitor::default(),
             links: LinkMonitor::default(),
+            execution: Execution::default(),
             outbox: Outbox::new(&config.partitions),
             dispatcher: Dispatcher::new(&config),
             history: History::new(config.spill.take()),
@@ -175,7 +180,8 @@ impl Replica {
 
     /// The current state, for the operator.
     pub fn status(&self) -> Status {
-        status::report(&self.status_view())
+        let watermark = self.uses_watermark().then(|| self.watermark());
+        Status { watermark, ..status::report(&self.status_view()) }
     }
 
     /// The role in [`Replica::status`]. This does not allocate.

@@ -7,6 +7,7 @@ use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
 use crate::replica::config::majority_of;
 use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
+use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
@@ -28,7 +29,10 @@ impl Replica {
 
     /// Reports the result of an [`Event::Snapshot`].
     pub fn snapshot_event(&mut self, event: SnapshotEvent) {
-        self.with_snapshots(|snapshots, view| snapshots.handle_event(event, view));
+        match event {
+            SnapshotEvent::Paused(job) if self.uses_watermark() => self.execution.paused(job),
+            event => self.with_snapshots(|snapshots, view| snapshots.handle_event(event, view)),
+        }
     }
 
     /// Reports that one or more logs were not accepted.
@@ -135,6 +139,7 @@ impl Replica {
 
     pub(super) fn database_dropped(&mut self, seen_through: LogIndex, reason: &str) {
         self.gate.never_comes();
+        self.execution.end_tenure();
         self.with_snapshots(|snapshots, view| {
             snapshots.database_dropped(seen_through, reason, view)
         });
@@ -307,9 +312,28 @@ impl Replica {
     pub(super) fn save_if_due(&mut self) {
         let policy = self.snapshots.policy();
         let is_due = policy.saver.pending().is_some()
+            && !self.dispatcher.held().has_save()
             && self.dispatcher.streams().is_between_logs()
             && policy.may_start_save(&self.snapshot_view());
-        if let Some(start) = is_due.then(|| self.log_start()).flatten() {
+        if let Some((start, lineage)) =
+            is_due.then(|| self.log_start().zip(self.lineage_id())).flatten()
+        {
+            self.dispatcher.mark(Marker::Save(lineage, Box::new(start)));
+            self.release_held();
+        }
+    }
+
+    /// The host has been given exactly the logs up to `start`. If later entries have released some
+    /// of them, the snapshot depends on those entries.
+    pub(super) fn start_held_save(&mut self, lineage: u64, mut start: LogStart) {
+        let (policy, view) = (self.snapshots.policy(), self.snapshot_view());
+        let is_current = start.index == view.applied
+            || lineage == view.lineage && start.index >= policy.catalog.epoch().entry;
+        let is_wanted = policy.saver.pending().is_some_and(|index| index <= start.index);
+        if is_current && is_wanted && policy.may_start_save(&view) {
+            if view.applied > start.index {
+                start.complete_at = view.applied;
+            }
             self.dispatcher.begin_backlog();
             self.with_snapshots(|snapshots, view| snapshots.start_save(start, view));
         }
@@ -439,6 +463,8 @@ impl Replica {
             table: self.registry.logged(),
             epoch: if epoch.adopted.is_some() { epoch } else { Epoch::default() },
             provenance: Provenance::Clean,
+            timestamps: head.timestamps().clone(),
+            complete_at: LogIndex(0),
             configuration: node.log().conf_state().clone(),
         })
     }
@@ -463,7 +489,7 @@ impl Replica {
             return;
         }
         let view = self.snapshot_view();
-        let delivered = self.retention.droppable().min(self.dispatcher.streams().delivered_index());
+        let delivered = self.retention.droppable().min(self.dispatcher.delivered_index());
         let limit = self.compactor.limit(policy, &view).min(delivered);
         let Some(furthest) = self.compactor.target(view.entries_after, |index| index <= limit)
         else {

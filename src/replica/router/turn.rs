@@ -31,7 +31,8 @@ impl Replica {
             || !self.out.writes.is_empty()
             || self.node().is_some_and(has_ready)
             || self.can_replay()
-            || self.may_propose() && !self.outbox.is_queue_empty()
+            || self.node().is_some() && self.dispatcher.can_release(self.release_rule())
+            || self.may_propose() && self.outbox.has_proposals()
     }
 
     /// Ends a turn, and adds what the runtime must do to `out`. Long work, such as the replay after
@@ -39,6 +40,7 @@ impl Replica {
     pub fn advance(&mut self, out: &mut Outputs) {
         self.with_node(Node::resume_reads);
         self.campaign_if_due();
+        self.release_held();
         self.replay_backlog();
         self.evict_entries();
         self.open_windows();
@@ -46,12 +48,14 @@ impl Replica {
         for pass in 1.. {
             self.update_gate();
             self.propose_queued();
+            self.continue_clean_stop();
             let replays = self.node().is_some_and(Node::applies_from_disk);
             if !self.run_raft() {
                 break;
             }
             if replays || pass == PASSES_PER_TURN {
                 self.update_gate();
+                self.continue_clean_stop();
                 break;
             }
         }
@@ -67,7 +71,7 @@ impl Replica {
 
     /// An apply worker's progress lets this replica continue.
     pub fn waits_for_deliveries(&self) -> bool {
-        self.applying() == Applying::Waits || self.replays_locally()
+        self.applying() == Applying::Waits || self.replays_locally() || self.dispatcher.lags()
     }
 
     fn flush(&mut self, out: &mut Outputs) {
@@ -99,7 +103,8 @@ impl Replica {
         let window = leading.window();
         // A transfer must commit the accepted logs, even if a stuck callback has filled the memory.
         let memory = self.dispatcher.memory(Some(node));
-        let has_space = !memory.is_full() || self.transfer.is_active() && memory.has_reserve();
+        let is_draining = || self.transfer.is_active() || self.is_stopping_host();
+        let has_space = !memory.is_full() || is_draining() && memory.has_reserve();
         node.is_leader()
             && has_space
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
@@ -110,7 +115,7 @@ impl Replica {
     }
 
     fn propose_queued(&mut self) {
-        while self.may_propose() && !self.outbox.is_queue_empty() {
+        while self.may_propose() && self.outbox.has_proposals() {
             let Some(node) = self.phase.node_mut() else { return };
             let term = node.term();
             let chunks = self.outbox.take(term, self.config.limits.proposal_bytes());
@@ -211,13 +216,15 @@ impl Replica {
             self.phase.node_mut().ok_or("applying without a node")?.apply_change(entry)?;
             self.observe_role();
         } else {
-            match self.dispatcher.apply(entry, is_in_memory)? {
+            match self.dispatcher.apply(entry, is_in_memory, self.release_rule())? {
                 Content::Nothing => {}
                 Content::Logs(delivery) => self.out.deliveries.push(WorkItem::Deliver(delivery)),
                 Content::Control(control) => self.apply_control(control, index),
             }
         }
         self.settle(|outbox, decided| outbox.decide(index, Term(entry.term), decided));
+        self.execution.committed(self.dispatcher.head().timestamps().watermark());
+        self.release_held();
         self.check_host_files();
         self.save_if_due();
         Ok(())
@@ -227,6 +234,8 @@ impl Replica {
         match control {
             Control::Prefer(request) => self.apply_transfer_request(request),
             Control::Void => {}
+            Control::Takeover => self.apply_takeover(index),
+            Control::CleanStop => self.dispatcher.stop_cleanly(),
             Control::Members(table) => self.apply_member_table(&table, index),
             Control::Level(level) => {
                 self.with_node(|node| node.raise_level(level));
@@ -245,6 +254,7 @@ impl Replica {
             if self.compactor.has_host_files() { start.index } else { streams.applied() };
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
+        self.execution.end_tenure();
         self.history.keep_after(None);
         self.compactor.restart(start, self.node().map_or(0, Node::last_write));
         self.transfer_requests.restart(start);
@@ -275,7 +285,7 @@ impl Replica {
     /// Only the speed of the log callbacks limits the replay.
     fn replays_locally(&self) -> bool {
         self.dispatcher.backlog().is_active()
-            && !self.snapshots.policy().holds_delivery()
+            && !self.holds_delivery()
             && self.dispatcher.streams().applied() >= self.entries_after()
     }
 
@@ -292,12 +302,13 @@ impl Replica {
         }
         let entries = self.snapshots.take_fetched_entries().unwrap_or_else(|| self.read_backlog());
         let result = entries.iter().try_for_each(|entry| {
-            let replayed = self.dispatcher.replay(entry, &mut self.out)?;
+            let replayed = self.dispatcher.replay(entry, self.release_rule(), &mut self.out)?;
             // Raft has not applied the entries that came from a peer.
             if let Some(control) = replayed.control {
                 self.apply_adoption(&control, LogIndex(entry.index));
             }
             self.note_loss(replayed.has_lost);
+            self.release_held();
             Ok(())
         });
         if let Err(reason) = result.and_then(|()| self.dispatcher.end_replay_if_complete()) {
@@ -419,8 +430,7 @@ impl Replica {
     fn finish_reads(&mut self) {
         self.reads().into_iter().for_each(|mut reads| reads.answer());
         if !self.barriers.is_empty() {
-            let (delivered, obstacle) =
-                (self.dispatcher.streams().delivered_index(), self.read_obstacle());
+            let (delivered, obstacle) = (self.dispatcher.delivered_index(), self.read_obstacle());
             let end = |id, result| self.out.events.push(Event::Read(id, result));
             self.barriers.poll(delivered, obstacle, self.clock.moment(), end);
             self.clock.mark_active();

@@ -131,7 +131,8 @@ impl Snapshots {
     }
 
     pub fn lost_leadership(&mut self) {
-        self.database.lost_leadership(self.pause.is_paused());
+        // A stop callback submits the last batches, whose refusal then shows what is missing.
+        self.database.lost_leadership(self.pause.is_paused() || self.database.uses_watermark());
         self.successor = None;
         if !self.saver.wants_pause() {
             self.pause.resume(&mut self.out);

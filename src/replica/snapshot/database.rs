@@ -66,6 +66,16 @@ impl Database {
             && (self.host.has_declared || self.policy() != OnStepDown::Unknown)
     }
 
+    pub fn uses_watermark(&self) -> bool {
+        self.host.uses_watermark
+    }
+
+    /// Further transactions could depend on one that is not in the log, and the watermark would
+    /// pass them.
+    pub fn must_not_execute(&self) -> bool {
+        self.uses_watermark() && self.taint != Taint::None
+    }
+
     pub fn follows_at_once(&self) -> bool {
         self.host.follows_at_once
     }
@@ -112,6 +122,7 @@ impl Database {
     /// does not, because the database is speculative before and after it.
     pub fn log_refused(&mut self, kind: RefusalKind) -> bool {
         let taint = match kind {
+            _ if self.uses_watermark() => Taint::Dropped,
             RefusalKind::NotLeader if !self.has_led => Taint::Probed,
             RefusalKind::NotLeader | RefusalKind::Error => Taint::Refused,
             RefusalKind::Dropped => Taint::Dropped,
@@ -207,7 +218,7 @@ impl Database {
     /// This replica should lead only if no other can.
     pub fn is_unfit_to_lead(&self) -> bool {
         let is_diverged = self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
-        self.has_lost_logs() || is_diverged || self.needs_reload()
+        self.has_lost_logs() || is_diverged || self.needs_reload() || self.must_not_execute()
     }
 
     /// The host allows its database to be replaced while it is at rest.

@@ -40,6 +40,11 @@ impl Pause {
         matches!(self.stage, Stage::Paused | Stage::Violated)
     }
 
+    /// This pause has been requested, and is still wanted.
+    pub fn awaits(&self, job: Job) -> bool {
+        matches!(self.stage, Stage::Requested(requested, _) if requested == job)
+    }
+
     pub fn is_active(&self) -> bool {
         self.stage != Stage::Running
     }

@@ -304,7 +304,7 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
             "no leader for {lasted_ms} ms: this process is replaying its log, and cannot \
              campaign until it knows the current members; its callbacks have delivered entry \
              {} of {}",
-            view.dispatcher.streams().delivered_index(),
+            view.dispatcher.delivered_index(),
             node.commit_index()
         ),
         WaitsFor::Callbacks if node.is_leader() => format!(
@@ -337,7 +337,7 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
         WaitsFor::Promotion => format!(
             "catching up: this process votes once it has the end of the log; it has \
              delivered entry {} of {}",
-            view.dispatcher.streams().delivered_index(),
+            view.dispatcher.delivered_index(),
             node.commit_index()
         ),
         _ => format!("waiting for {what}"),

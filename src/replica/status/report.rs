@@ -26,7 +26,7 @@ pub fn report(view: &View) -> Status {
         election_ms: shard.election_ms,
         role_kind: role,
         role: role.as_str(),
-        delivered: view.dispatcher.streams().delivered_index(),
+        delivered: view.dispatcher.delivered_index(),
         lost_accepted: view.snapshots.database.has_lost_logs(),
         waits_for: waits_for(view),
         advice: advice(view),

@@ -52,6 +52,8 @@ pub struct Group {
     /// The read barriers in progress, by number.
     reads: HashMap<u64, PendingRead>,
     watch: Watch,
+    /// A host with a watermark has stopped for the shutdown.
+    is_host_retired: bool,
     /// The state that the host knows, if this group reports one.
     published: Option<ReplicaState>,
     /// Starts each log message.
@@ -74,6 +76,7 @@ impl Group {
             notifier: parts.notifier,
             reads: HashMap::new(),
             watch: Watch::default(),
+            is_host_retired: false,
             published: None,
             prefix: String::new(),
         };
@@ -122,7 +125,7 @@ impl Group {
         if status.restored && !is_out && serves {
             return Ok(());
         }
-        Err(format!("{}: {reason}", self.id()))
+        Err(format!("{}{reason}", self.prefix))
     }
 
     // Inputs.
@@ -159,6 +162,11 @@ impl Group {
         }
         self.report_refusals();
         self.partitions.submit_logs(&mut self.replica);
+        // Again, because a log that follows a refused one must not advance the watermark.
+        self.report_refusals();
+        if self.is_host_retired && !self.partitions.has_queued_logs() {
+            self.replica.host_retired();
+        }
         for event in events {
             match event {
                 SnapshotEvent::Paused(job) if self.partitions.has_queued_logs() => {
@@ -194,6 +202,7 @@ impl Group {
         for item in outputs.deliveries.drain(..) {
             self.partitions.stage(item);
         }
+        self.state.set_watermark(self.replica.acknowledged());
         let mut notifications = Vec::new();
         let changes_leader =
             outputs.events.iter().any(|it| matches!(it, Event::Gate(_) | Event::Leader { .. }));
@@ -208,6 +217,7 @@ impl Group {
         }
         // The host may submit as soon as it is told that it leads, so the gate is set first.
         for notification in notifications {
+            self.notifier.set_highest_timestamp(self.replica.watermark().highest);
             self.notifier.push(notification);
         }
     }
@@ -370,6 +380,10 @@ impl Group {
     }
 
     // Draining.
+
+    pub(super) fn host_retired(&mut self) {
+        self.is_host_retired = self.host.uses_watermark();
+    }
 
     /// Ends every accepted log that is still undecided.
     pub(super) fn abandon(&mut self) {

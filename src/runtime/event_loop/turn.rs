@@ -197,6 +197,11 @@ impl EventLoop {
         }
     }
 
+    /// The host executes nothing more, so a clean stop can follow its queued logs.
+    pub fn host_retired(&mut self) {
+        self.groups.each(Group::host_retired);
+    }
+
     fn run_requests(&mut self) -> Vec<Reply> {
         if !self.handle.requests.is_filled() {
             return Vec::new();

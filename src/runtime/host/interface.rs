@@ -16,6 +16,17 @@ use crate::types::snapshot::{HostProfile, OnStepDown};
 /// No lock of the runtime is held during a call, and a panic stops the replica. Only the threads
 /// keep the host, so it is released when they end.
 pub trait RuntimeHost: Send + Sync {
+    /// The host gives its logs timestamps, and is started and stopped instead of paused. The answer
+    /// never changes.
+    fn uses_watermark(&self) -> bool {
+        false
+    }
+
+    /// The newest timestamp in a log, or 0. Called once on the thread that submits it.
+    fn timestamp(&self, _partition: PartitionId, _log: &[u8]) -> u64 {
+        0
+    }
+
     // Called on the event loop. These must not block or run the application's code.
 
     /// Grows whenever [`Self::profile`] may have changed.
@@ -70,6 +81,12 @@ pub trait RuntimeHost: Send + Sync {
     /// Stops the host's workers. Returns `None` if the host cannot pause any more.
     fn pause(&self) -> Option<Resume>;
 
+    /// For a host with a watermark. Starts and stops alternate.
+    fn start_executing(&self, _start: ExecutionStart) {}
+
+    /// Returns once the workers have stopped, and have submitted everything that they executed.
+    fn stop_executing(&self) {}
+
     /// The replica has stopped itself. This is the thread's last call.
     fn failed(&self, _reason: &str) {}
 }
@@ -100,6 +117,21 @@ pub struct CommittedLog<'a> {
     pub is_own: bool,
     /// Its bytes.
     pub log: HostLog<'a>,
+    /// The newest timestamp in it.
+    pub timestamp: Option<u64>,
+    /// A takeover has dropped its transactions above this timestamp.
+    pub cut: Option<u64>,
+}
+
+/// What a host with a watermark is told when it may execute.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExecutionStart {
+    /// All further transactions must have timestamps above this one.
+    pub after: u64,
+    /// This replica has just become the leader, and has not merely paused. The outcome of its earlier
+    /// transactions that are still above the watermark is unknown, so they must never be acknowledged.
+    pub is_takeover: bool,
 }
 
 /// What is known about an accepted log that will not be delivered here.

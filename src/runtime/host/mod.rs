@@ -4,13 +4,18 @@
 //! - `notifier.rs`: the thread that reports leadership and failure, and pauses the host
 //! - `profile.rs`: keeps the replica informed about what the host can do
 //! - `log.rs`: the memory in which the host gets a log
+//! - `worker_gate.rs`: parks a host's workers between two transactions
 
 mod interface;
 mod log;
 mod notifier;
 mod profile;
+mod worker_gate;
 
 pub use self::log::{HostBuffer, HostLog};
-pub use interface::{Applier, CommittedLog, Loss, ProfileContext, Resume, RuntimeHost};
+pub use interface::{
+    Applier, CommittedLog, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost,
+};
 pub use notifier::{Notification, Notifier};
 pub use profile::ProfileSource;
+pub use worker_gate::{Worker, WorkerGate};

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use super::interface::{Resume, RuntimeHost};
+use super::interface::{ExecutionStart, Resume, RuntimeHost};
 use crate::replica::output::Leadership;
 use crate::runtime::threads::failure::Failure;
 use crate::runtime::threads::sync::locked;
@@ -23,6 +23,8 @@ pub enum Notification {
     Lost(usize),
     Pause(Job),
     Resume,
+    /// Stops an executing host for a shutdown.
+    Retire,
 }
 
 impl From<Leadership> for Notification {
@@ -48,6 +50,10 @@ struct State {
     /// A call into the host is running, or can no longer be prevented.
     is_calling: bool,
     is_stopping: bool,
+    /// The time from a start callback until the return of the stop callback.
+    is_executing: bool,
+    /// The host continues above this timestamp.
+    highest_timestamp: u64,
 }
 
 /// What the host is still told. A paused host is always resumed.
@@ -91,6 +97,18 @@ impl Notifier {
         state.audience = state.audience.min(Audience::FailureOnly);
     }
 
+    pub fn set_highest_timestamp(&self, timestamp: u64) {
+        locked(&self.state).highest_timestamp = timestamp;
+    }
+
+    /// After [`Self::mute`]: stops a host that is executing. Returns whether it has stopped in time.
+    pub fn retire_host(&self, timeout: Duration) -> bool {
+        self.push(Notification::Retire);
+        let is_pending = |state: &mut State| state.is_executing && !state.is_stopping;
+        let waited = self.changed.wait_timeout_while(locked(&self.state), timeout, is_pending);
+        !waited.unwrap_or_else(PoisonError::into_inner).0.is_executing
+    }
+
     /// The process is exiting, so not even a failure is reported.
     pub fn mute_for_exit(&self) {
         locked(&self.state).audience = Audience::Nothing;
@@ -111,13 +129,21 @@ impl Notifier {
 
     /// The thread's body. `report` takes the results for the replica.
     pub fn run(&self, host: &dyn RuntimeHost, failure: &Failure, report: impl Fn(SnapshotEvent)) {
-        let mut thread = NotifierThread { notifier: self, host, is_leader: false, resume: None };
+        let mut thread = NotifierThread {
+            notifier: self,
+            host,
+            is_leader: false,
+            resume: None,
+            is_takeover: false,
+            owes_stop: false,
+        };
         // Each call is caught separately, so that a host that panics here still learns of it.
         while let Some(notification) = self.next() {
             if !failure.is_set() {
                 failure.catch_panic(|| thread.deliver(notification, &report));
             }
         }
+        failure.catch_panic(|| thread.stop_host());
         // The step-down comes first, so that resumed workers do not execute again.
         if failure.is_set() && thread.is_leader {
             failure.catch_panic(|| thread.announce(Leadership::Lost));
@@ -154,6 +180,9 @@ struct NotifierThread<'a> {
     is_leader: bool,
     /// Present while the host is paused.
     resume: Option<Resume>,
+    /// The host has not been started since it became the leader.
+    is_takeover: bool,
+    owes_stop: bool,
 }
 
 impl NotifierThread<'_> {
@@ -161,6 +190,7 @@ impl NotifierThread<'_> {
         match notification {
             Notification::Gained { first } => self.announce(Leadership::Gained { first }),
             Notification::Lost(times) => {
+                self.stop_host();
                 self.announce(Leadership::Lost);
                 for _ in 0..times {
                     report(SnapshotEvent::SteppedDown);
@@ -171,6 +201,30 @@ impl NotifierThread<'_> {
                 Err(reason) => SnapshotEvent::Failed(job, reason.into()),
             }),
             Notification::Resume => self.resume(),
+            Notification::Retire => self.stop_host(),
+        }
+        if self.host.uses_watermark() && self.is_leader && self.resume.is_none() && !self.owes_stop
+        {
+            self.start_host();
+        }
+    }
+
+    fn start_host(&mut self) {
+        let mut state = locked(&self.notifier.state);
+        if state.audience != Audience::Everything || state.is_stopping {
+            return;
+        }
+        (state.is_executing, self.owes_stop) = (true, true);
+        let (after, is_takeover) = (state.highest_timestamp, std::mem::take(&mut self.is_takeover));
+        drop(state);
+        self.host.start_executing(ExecutionStart { after, is_takeover });
+    }
+
+    fn stop_host(&mut self) {
+        if std::mem::take(&mut self.owes_stop) && self.notifier.audience() != Audience::Nothing {
+            self.host.stop_executing();
+            locked(&self.notifier.state).is_executing = false;
+            self.notifier.changed.notify_all();
         }
     }
 
@@ -186,6 +240,7 @@ impl NotifierThread<'_> {
         self.host.log_leadership(change, event);
         if let Some(_call) = self.notifier.begin_call() {
             self.is_leader = change != Leadership::Lost;
+            self.is_takeover = true;
             self.host.leadership_changed(change);
         }
     }
@@ -193,7 +248,12 @@ impl NotifierThread<'_> {
     fn pause(&mut self) -> Result<(), &'static str> {
         if self.resume.is_none() {
             let _call = self.notifier.begin_call().ok_or("this process is shutting down")?;
-            self.resume = Some(self.host.pause().ok_or("the host has removed its pause callback")?);
+            self.resume = Some(if self.host.uses_watermark() {
+                self.stop_host();
+                Box::new(|| ())
+            } else {
+                self.host.pause().ok_or("the host has removed its pause callback")?
+            });
         }
         Ok(())
     }

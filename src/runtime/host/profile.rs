@@ -2,7 +2,7 @@
 
 use super::interface::{ProfileContext, RuntimeHost};
 use crate::ids::PartitionId;
-use crate::types::snapshot::HostProfile;
+use crate::types::snapshot::{HostProfile, OnStepDown};
 
 /// The profile for one group.
 pub struct ProfileSource {
@@ -37,7 +37,10 @@ impl ProfileSource {
         if self.version.replace(version) == Some(version) {
             return None;
         }
-        let profile = host.profile(&self.context);
+        let mut profile = host.profile(&self.context);
+        if profile.uses_watermark {
+            (profile.on_step_down, profile.can_pause) = (OnStepDown::Reload, true);
+        }
         self.snapshot_partitions.clone_from(&profile.partitions);
         if let Some(problem) = self.spill_problem.take_if(|_| !profile.partitions.is_empty()) {
             log::warn!(

@@ -7,7 +7,7 @@ use super::handle::Partition;
 use super::wake_chain::WakeChain;
 use crate::ids::Slot;
 use crate::replica::output::{Delivery, DeliveryBody, WorkItem};
-use crate::runtime::host::{Applier, CommittedLog, HostBuffer, Loss, RuntimeHost};
+use crate::runtime::host::{Applier, CommittedLog, HostBuffer, HostLog, Loss, RuntimeHost};
 use crate::runtime::threads::failure::panic_text;
 use crate::types::snapshot::Job;
 
@@ -92,7 +92,7 @@ impl ApplyWorker {
     }
 
     fn deliver(&mut self, delivery: &Delivery, applier: &mut dyn Applier) -> Result<(), String> {
-        let Delivery { first_slot, executed_here: is_own, .. } = *delivery;
+        let Delivery { first_slot, executed_here: is_own, cut, .. } = *delivery;
         let (partition, last) = (&*self.partition, self.partition.delivered());
         // The replica asserts the same when it numbers the slots. A log start may skip logs that the
         // host's own files hold.
@@ -103,17 +103,34 @@ impl ApplyWorker {
             "partition {}: slot {first_slot} follows {last}",
             partition.id()
         );
+        let host = &*self.host;
+        let last = Slot(previous.0 + u64::from(delivery.body.logs()));
+        if cut.is_some() && !host.uses_watermark() && !partition.apply_queue().host_has(last) {
+            return Err(format!(
+                "slot {first_slot}: a takeover has dropped transactions, and this host does not \
+                 use the watermark; run the same host on all replicas"
+            ));
+        }
+        let mut pass = |slot, timestamp, log: HostLog<'_>| {
+            let cut = cut.filter(|&cut| timestamp > cut);
+            if is_own && cut.is_some() && !partition.apply_queue().is_stopping() {
+                // The other replicas keep its transactions up to the cut.
+                partition.apply_queue().set_delivered(slot, 0);
+                lose(partition, host, 1, Loss::Unknown);
+                return Ok(());
+            }
+            let timestamp = (timestamp > 0).then_some(timestamp);
+            apply(partition, applier, CommittedLog { slot, is_own, log, timestamp, cut })
+        };
         match &delivery.body {
             DeliveryBody::Logs(logs) => {
                 for (log, slot) in logs.iter().zip((first_slot.0..).map(Slot)) {
                     let log = log.map_err(|error| format!("slot {slot}: {error}"))?;
-                    let log = self.buffer.lend(log.with_nul());
-                    apply(partition, applier, CommittedLog { slot, is_own, log })?;
+                    pass(slot, log.timestamp(), self.buffer.lend(log.with_nul()))?;
                 }
             }
-            DeliveryBody::Joined { fragments, length } => {
-                let log = self.buffer.join(fragments, *length);
-                apply(partition, applier, CommittedLog { slot: first_slot, is_own, log })?;
+            DeliveryBody::Joined { fragments, length, timestamp } => {
+                pass(first_slot, *timestamp, self.buffer.join(fragments, *length))?;
             }
         }
         self.buffer.trim();
@@ -144,12 +161,16 @@ impl ApplyWorker {
         }
     }
 
-    /// Ends the oldest outstanding logs without a delivery.
     fn lose(&self, logs: u64, loss: Loss) {
-        let first = self.partition.settled() + 1;
-        self.partition.ledger().add_lost(logs);
-        self.host.lost(self.partition.id(), first..first + logs, loss);
+        lose(&self.partition, &*self.host, logs, loss);
     }
+}
+
+/// Ends the oldest outstanding logs without a delivery.
+fn lose(partition: &Partition, host: &dyn RuntimeHost, logs: u64, loss: Loss) {
+    let first = partition.settled() + 1;
+    partition.ledger().add_lost(logs);
+    host.lost(partition.id(), first..first + logs, loss);
 }
 
 /// Gives one log to the host, unless it has the log already or the thread is stopping.

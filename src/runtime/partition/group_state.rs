@@ -1,6 +1,6 @@
 //! What the partitions of one Raft group share with each other and with the event loop.
 
-use std::sync::atomic::{AtomicU32, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicU8, Ordering};
 use std::sync::Arc;
 
 use crate::ids::{GroupId, ProcessId};
@@ -15,6 +15,7 @@ pub struct GroupState {
     leader: AtomicU32,
     /// 0 if unknown, 1 if logs are missing, 2 if complete.
     database: AtomicU8,
+    watermark: AtomicU64,
     inbox: Arc<Inbox>,
     jobs: Arc<ActiveJobs>,
     wakeup: Arc<Wakeup>,
@@ -24,7 +25,16 @@ pub struct GroupState {
 impl GroupState {
     pub fn new(id: GroupId, wakeup: Arc<Wakeup>, failure: Arc<Failure>) -> Self {
         let (inbox, jobs) = (Arc::new(Inbox::new(wakeup.clone())), Arc::default());
-        Self { id, leader: 0.into(), database: 0.into(), inbox, jobs, wakeup, failure }
+        Self {
+            id,
+            leader: 0.into(),
+            database: 0.into(),
+            watermark: 0.into(),
+            inbox,
+            jobs,
+            wakeup,
+            failure,
+        }
     }
 
     pub fn id(&self) -> GroupId {
@@ -46,6 +56,17 @@ impl GroupState {
 
     pub fn has_complete_database(&self) -> Option<bool> {
         self.database.load(Ordering::Relaxed).checked_sub(1).map(|is_complete| is_complete == 1)
+    }
+
+    pub fn set_watermark(&self, watermark: u64) {
+        // A store on every turn would take the cache line from the apply workers.
+        if self.watermark() != watermark {
+            self.watermark.store(watermark, Ordering::Release);
+        }
+    }
+
+    pub fn watermark(&self) -> u64 {
+        self.watermark.load(Ordering::Acquire)
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {

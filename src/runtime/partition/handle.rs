@@ -12,6 +12,7 @@ use super::ledger::{Ledger, PartitionCounters, Waited};
 use super::refusal::Refusal;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
 use crate::replica::payload::Origin;
+use crate::runtime::host::RuntimeHost;
 use crate::types::histogram::Durations;
 use crate::types::snapshot::RefusalKind;
 
@@ -35,6 +36,37 @@ impl Partition {
     ) -> Self {
         let intake = Intake::new(id, origin, limits, buffers, group.wakeup().clone());
         Self { id, intake, apply_queue: ApplyQueue::new(persisted), group }
+    }
+
+    /// Asks `host` for the timestamp of each log, if it uses the watermark.
+    pub(in crate::runtime) fn with_timestamps(mut self, host: &Arc<dyn RuntimeHost>) -> Self {
+        if host.uses_watermark() {
+            let (id, host, group) = (self.id, Arc::downgrade(host), self.group.clone());
+            self.intake.set_timestamp_source(Box::new(move |log| {
+                let (host, mut timestamp) = (host.upgrade()?, None);
+                group.failure().catch_panic(|| timestamp = Some(host.timestamp(id, log)));
+                timestamp
+            }));
+        }
+        self
+    }
+
+    /// Whether the host uses the watermark.
+    pub fn uses_watermark(&self) -> bool {
+        self.intake.has_timestamp_source()
+    }
+
+    /// Queues the promise that all later transactions are newer than `timestamp`. It never waits.
+    ///
+    /// # Errors
+    /// This process does not lead. Unlike a refused log, that has no consequences.
+    pub fn promise(&self, timestamp: u64) -> Result<(), Refusal> {
+        self.intake.promise(timestamp)
+    }
+
+    /// The timestamp up to which the host may acknowledge its transactions.
+    pub fn watermark(&self) -> u64 {
+        self.group.watermark()
     }
 
     /// Its number.
@@ -139,6 +171,21 @@ impl Partition {
     /// The highest slot that the host can have, from its own files, a snapshot or a delivery.
     pub fn highest_slot(&self) -> Slot {
         self.apply_queue.highest_slot()
+    }
+
+    /// Checks a slot that the host reports as persisted.
+    ///
+    /// # Errors
+    /// The host cannot have that slot.
+    pub fn check_persisted(&self, slot: Slot) -> Result<(), String> {
+        match self.highest_slot() {
+            highest if slot > highest => Err(format!(
+                "partition {} has only reached slot {highest} in this process, not {slot}; report \
+                 only logs that were delivered or loaded",
+                self.id
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// The last slot that has been queued for the apply worker.

@@ -49,6 +49,8 @@ pub struct Attempt {
     /// The end of all its waits, once it has had to wait.
     deadline: Option<Instant>,
     is_stepwise: bool,
+    /// Of the log, once the host has been asked.
+    timestamp: Option<u64>,
 }
 
 impl Attempt {
@@ -99,10 +101,14 @@ impl Queue {
     }
 }
 
+/// Returns the timestamp of a log, or 0. `None` means that the host is gone or has failed.
+type TimestampSource = Box<dyn Fn(&[u8]) -> Option<u64> + Send + Sync>;
+
 pub struct Intake {
     partition: PartitionId,
     origin: Origin,
     limits: IntakeLimits,
+    timestamp_source: Option<TimestampSource>,
     /// Starts as `limits.queue_bytes`, and follows the shard's share of the memory.
     capacity: AtomicUsize,
     queue: Mutex<Queue>,
@@ -135,6 +141,7 @@ impl Intake {
             partition,
             origin,
             limits,
+            timestamp_source: None,
             capacity: limits.queue_bytes.into(),
             queue,
             is_filled,
@@ -144,6 +151,26 @@ impl Intake {
             ledger,
             wakeup,
         }
+    }
+
+    pub(super) fn set_timestamp_source(&mut self, source: TimestampSource) {
+        self.timestamp_source = Some(source);
+    }
+
+    pub(super) fn has_timestamp_source(&self) -> bool {
+        self.timestamp_source.is_some()
+    }
+
+    pub(super) fn promise(&self, timestamp: u64) -> Result<(), Refusal> {
+        let mut queue = locked(&self.queue);
+        if !matches!(queue.gate, Some(Gate::Open | Gate::Suspended)) {
+            return Err(queue.refusal(queue.closings).unwrap_or(Refusal::NotLeader(None)));
+        }
+        queue.chunks.push_promise(Chunk::promise(self.origin, self.partition, timestamp));
+        self.is_filled.store(true, Ordering::Relaxed);
+        drop(queue);
+        self.wakeup.notify();
+        Ok(())
     }
 
     pub(super) fn submit(&self, log: &[u8]) -> Result<u64, Refusal> {
@@ -188,7 +215,12 @@ impl Intake {
         wait: Wait<'_>,
     ) -> Option<Result<u64, Refusal>> {
         let (length, max_log_bytes) = (log.len(), self.limits.max_log_bytes);
-        let accepted = if length > max_log_bytes {
+        if attempt.timestamp.is_none() {
+            attempt.timestamp = self.timestamp_source.as_ref().map_or(Some(0), |ask| ask(log));
+        }
+        let accepted = if attempt.timestamp.is_none() {
+            Err(Refusal::Stopped.into())
+        } else if length > max_log_bytes {
             Err(Refusal::TooLong { length, max_log_bytes }.into())
         } else if length <= OWN_CHUNK_BYTES {
             self.enqueue_short(log, attempt, wait)
@@ -216,7 +248,8 @@ impl Intake {
     ) -> Result<u64, NotAdmitted> {
         let mut queue = self.admit(log, cost(log), attempt, wait)?;
         self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
-        queue.chunks.push_short(log, self.origin, self.partition, &self.buffers.short);
+        let timestamp = attempt.timestamp.unwrap_or(0);
+        queue.chunks.push_short(log, timestamp, self.origin, self.partition, &self.buffers.short);
         self.is_filled.store(true, Ordering::Relaxed);
         Ok(self.ledger.accept())
     }
@@ -231,7 +264,7 @@ impl Intake {
         let queue = self.admit(log, cost(log), attempt, wait)?;
         self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
         drop(queue);
-        let chunks = self.own_chunks(log);
+        let chunks = self.own_chunks(log, attempt.timestamp.unwrap_or(0));
         // The gate may have changed meanwhile. Waiting in steps would repeat the copy.
         let mut rest = Attempt { is_stepwise: false, ..*attempt };
         let mut queue =
@@ -243,17 +276,17 @@ impl Intake {
     }
 
     /// The checksums are computed here, while the bytes are in the cache and off the event loop.
-    fn own_chunks(&self, log: &[u8]) -> Vec<Chunk> {
+    fn own_chunks(&self, log: &[u8], timestamp: u64) -> Vec<Chunk> {
         let (origin, partition, fragment_bytes) =
             (self.origin, self.partition, self.limits.fragment_bytes);
         let piece = |bytes| self.buffers.long.piece(bytes);
         if log.len() > fragment_bytes {
             let fragments =
-                payload::fragments_within(origin, partition, log, fragment_bytes, piece);
+                payload::timed_fragments(origin, partition, log, timestamp, fragment_bytes, piece);
             return fragments.map(Chunk::with_checksum).collect();
         }
-        let mut writer = ChunkWriter::within(origin, partition, piece(ChunkWriter::bytes_for(log)));
-        writer.push(log);
+        let mut writer = ChunkWriter::for_log(origin, partition, log, timestamp, piece);
+        writer.push_timed(log, timestamp);
         vec![writer.seal().with_checksum()]
     }
 

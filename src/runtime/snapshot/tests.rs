@@ -112,6 +112,8 @@ fn draft(job: Job) -> Box<Draft> {
         table: None,
         epoch: Default::default(),
         provenance: Default::default(),
+        timestamps: Default::default(),
+        complete_at: LogIndex(0),
     };
     Box::new(Draft {
         lineage: 1,

@@ -4,7 +4,7 @@ pub(super) mod busy_poll;
 pub(crate) mod clock;
 pub(super) mod context;
 pub(crate) mod failure;
-pub(super) mod roster;
+pub(crate) mod roster;
 pub(crate) mod sync;
 pub(super) mod ticks;
 pub(super) mod wakeup;

@@ -134,7 +134,7 @@ fn join_those(threads: &mut Vec<Member>, chosen: impl Fn(&Member) -> bool, deadl
 }
 
 /// `limit`: the process's for a stack, in bytes; `None` for unlimited or unknown.
-fn host_stack_bytes(limit: Option<u64>) -> usize {
+pub fn host_stack_bytes(limit: Option<u64>) -> usize {
     let limit = limit.and_then(|bytes| usize::try_from(bytes).ok());
     limit.unwrap_or(0).max(HOST_STACK_BYTES)
 }

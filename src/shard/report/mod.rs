@@ -26,7 +26,7 @@ pub use crate::types::status::{Role, Word};
 pub use crate::types::tls::TlsMode;
 pub use assessment::{Assessment, Stall, Voter, VoterProblem};
 pub use network::{Link, Network, Peer, Tls};
-pub use replica::{Completeness, DiskLeft, Lineage, Partition, Replica, Survives};
+pub use replica::{Completeness, DiskLeft, Lineage, Partition, Replica, Survives, Watermark};
 pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
 
 /// What one process knows about itself and its shard.
@@ -66,6 +66,9 @@ pub struct Report {
     pub database_state: Word<DatabaseState>,
     /// The stored snapshot, and the operations on snapshots.
     pub snapshot: Option<Snapshot>,
+    /// Present if the host uses the watermark.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watermark: Option<Watermark>,
     /// `None` without certificates.
     pub tls: Option<Tls>,
     /// On a leader whose commits have stalled: the causes.

@@ -120,6 +120,29 @@ pub struct Partition {
     pub callback_in_slot: Option<u64>,
 }
 
+/// The watermark, and the committed logs that wait for it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Watermark {
+    /// The lowest, over all partitions, of the newest committed timestamp.
+    pub timestamp: u64,
+    /// The highest timestamp that this replica has seen.
+    pub highest_timestamp: u64,
+    /// The partition that holds the watermark back, unless all are equal.
+    pub slowest_partition: Option<u32>,
+    /// The committed logs that the host has not been given yet.
+    pub held_logs: u64,
+    /// The memory that they take.
+    pub held_bytes: usize,
+    /// Their further size on disk.
+    pub spilled_bytes: u64,
+    /// How long no held log has been released.
+    pub waited_seconds: f64,
+    /// For the operator, if that has lasted too long.
+    pub problem: Option<String>,
+}
+
 /// Whether a database has all logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -8,7 +8,7 @@ use crate::shard::report::{Peer, Replica, Report, Survives, Tls};
 use crate::types::members::MemberTable;
 
 use super::sample::Sample;
-use super::{assessment, health, snapshot};
+use super::{assessment, health, snapshot, watermark};
 
 pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTable) -> Report {
     let (status, name) = (sample.replica().ok(), |process| sample.name(process));
@@ -41,6 +41,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         }),
         database_state: status.map(|status| status.snapshot.database).into(),
         snapshot: status.map(|status| snapshot::compose::snapshot(&status.snapshot, name)),
+        watermark: status.and_then(|status| status.watermark).map(watermark::compose),
         tls: sample.certificates.clone().map(|certificates| Tls {
             mode: settings.tls.peer_mode().into(),
             certificate_expires_at: certificates.expires_at,

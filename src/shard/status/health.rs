@@ -30,7 +30,10 @@ pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
     match status.waits_for {
         WaitsFor::Restart => Err(status.advice.clone().unwrap_or_default()),
         _ if status.leader.is_none() => Err(format!("no leader; {}", waits(status))),
-        WaitsFor::Nothing => Ok(()),
+        WaitsFor::Nothing => match status.watermark.and_then(|it| it.obstacle) {
+            Some(obstacle) => Err(obstacle.to_owned()),
+            None => Ok(()),
+        },
         // Only the leader knows what holds its submitters up.
         _ if sample.is_leader() => Err(waits(status)),
         _ => Ok(()),
@@ -49,6 +52,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
+        problems.extend(status.watermark.and_then(|it| it.problem()).map(|text| text + "."));
         let peers = sample.peers.iter().map(|peer| peer.process);
         let processes = std::iter::once(sample.topology.me).chain(peers);
         problems.extend(processes.filter_map(|it| process(sample, status, it)));

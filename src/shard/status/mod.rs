@@ -26,6 +26,7 @@ pub(crate) mod sample;
 pub(super) mod snapshot;
 pub(crate) mod text;
 mod tls;
+mod watermark;
 
 pub use crate::compat::member_commands;
 pub use snapshot::{human_age, human_size};

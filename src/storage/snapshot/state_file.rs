@@ -54,6 +54,8 @@ impl StateFile {
             table: None,
             epoch: Default::default(),
             provenance: Default::default(),
+            timestamps: Default::default(),
+            complete_at: LogIndex(0),
         };
         let summary = summarize(&Manifest { lineage: 0, start, parts: Vec::new() });
         Self { summary, manifest: None }

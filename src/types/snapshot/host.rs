@@ -32,6 +32,9 @@ pub struct HostProfile {
     pub has_declared: bool,
     /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
     pub follows_at_once: bool,
+    /// The host gives its logs timestamps, and has start and stop callbacks. This implies
+    /// `can_pause` and `OnStepDown::Reload`, and never changes.
+    pub uses_watermark: bool,
 }
 
 /// How the host learned that a log was not accepted.

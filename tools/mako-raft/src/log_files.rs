@@ -237,8 +237,13 @@ fn content(entry: &Entry) -> String {
             fragment.total,
             origin.process
         ),
+        Ok(Payload::Promise { partition, timestamp }) => {
+            format!("partition {partition}: a promise up to timestamp {timestamp}")
+        }
         Ok(Payload::Control(control)) => match Control::decode(&control) {
             Ok(Control::Prefer(_)) => "a wish for a preferred leader".to_owned(),
+            Ok(Control::Takeover) => "a takeover".to_owned(),
+            Ok(Control::CleanStop) => "a clean stop".to_owned(),
             Ok(Control::Void) => "nothing".to_owned(),
             Ok(Control::Level(level)) => format!("the shard goes over to {level}"),
             Ok(Control::Members(table)) => {

@@ -193,13 +193,14 @@ fn metrics_with(shard: &Shard, process: &str, samples: &[&str]) -> String {
 
 fn assert_has_all_that_is_queried(metrics: &str) {
     // The test above covers the first, ctest/snapshots those of TLS, and the unit tests in
-    // src/shard/status/snapshot the rest.
+    // src/shard/status the rest.
     let conditional = [
         "mako_raft_disk_left_seconds",
         "mako_raft_tls_certificate_expiry_timestamp_seconds",
         "mako_raft_tls_reload_failed",
         "mako_raft_commit_stall_cause",
         "mako_raft_voter_shortfall",
+        "mako_raft_watermark_wait_seconds",
         "mako_raft_snapshot_age_seconds",
         "mako_raft_snapshot_last_duration_seconds",
         "mako_raft_snapshot_progress_bytes",

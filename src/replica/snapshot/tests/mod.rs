@@ -41,6 +41,8 @@ fn log_start(index: u64, slot: u64) -> LogStart {
         table: None,
         epoch: Default::default(),
         provenance: Default::default(),
+        timestamps: Default::default(),
+        complete_at: LogIndex(0),
     }
 }
 

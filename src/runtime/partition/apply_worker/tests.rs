@@ -10,9 +10,12 @@ use bytes::Bytes;
 use super::*;
 use crate::helper::host::{CallbackRole, Callbacks, Outcome, PartitionCallbacks};
 use crate::ids::{GroupId, PartitionId, ProcessId, RunId};
+use crate::replica::output::Leadership;
 use crate::replica::payload::{ChunkWriter, Origin, Payload};
 use crate::runtime::partition::{Buffers, GroupState, IntakeLimits};
 use crate::runtime::threads::{failure::Failure, sync::locked, wakeup::Wakeup};
+use crate::runtime::{ProfileContext, Resume, StateReader, StateWriter};
+use crate::types::snapshot::HostProfile;
 
 const SOON: Duration = Duration::from_secs(20);
 const PARTITION: PartitionId = PartitionId(3);
@@ -33,6 +36,13 @@ impl Running {
     }
 
     fn in_chain(chain: &Arc<WakeChain>) -> Self {
+        Self::with_host(chain, |callbacks| Arc::new(callbacks))
+    }
+
+    fn with_host(
+        chain: &Arc<WakeChain>,
+        wrap: impl FnOnce(Callbacks) -> Arc<dyn RuntimeHost>,
+    ) -> Self {
         let poll = mio::Poll::new().unwrap();
         let wakeup = Arc::new(Wakeup::new(poll.registry(), mio::Token(0)).unwrap());
         let group = GroupState::new(GroupId(0), wakeup.clone(), Failure::new(wakeup).into()).into();
@@ -47,7 +57,7 @@ impl Running {
             // The test may have ended.
             let _ = sender.send((first, count, outcome));
         })));
-        let thread = ApplyWorker::new(partition.clone(), Arc::new(host), chain.clone());
+        let thread = ApplyWorker::new(partition.clone(), wrap(host), chain.clone());
         let thread = Some(std::thread::spawn(move || thread.run()));
         Self { partition, callbacks, outcomes, thread, _poll: poll }
     }
@@ -90,7 +100,7 @@ fn logs(first_slot: u64, executed_here: bool, logs: &[&[u8]]) -> WorkItem {
         panic!("logs")
     };
     let (first_slot, body) = (Slot(first_slot), DeliveryBody::Logs(logs));
-    WorkItem::Deliver(Delivery { partition: PARTITION, first_slot, executed_here, body })
+    WorkItem::Deliver(Delivery { partition: PARTITION, cut: None, first_slot, executed_here, body })
 }
 
 #[test]
@@ -101,10 +111,12 @@ fn each_log_goes_to_the_callback_of_who_executed_it_in_slot_order_on_one_thread(
     running.listen(CallbackRole::Follower, "follower", &sender);
     (0..3).for_each(|_| assert!(running.partition.ledger().accept() > 0));
     running.push(vec![logs(1, false, &[b"a", b""]), logs(3, true, &[b"c", b"d"])]);
-    let joined = DeliveryBody::Joined { fragments: vec!["lo".into(), "ng".into()], length: 4 };
+    let joined =
+        DeliveryBody::Joined { fragments: vec!["lo".into(), "ng".into()], length: 4, timestamp: 0 };
     let (first_slot, executed_here) = (Slot(5), true);
     running.push(vec![WorkItem::Deliver(Delivery {
         partition: PARTITION,
+        cut: None,
         first_slot,
         executed_here,
         body: joined,
@@ -264,9 +276,37 @@ fn lost_logs_are_reported_in_ticket_order_among_the_delivered() {
     running.stop();
 }
 
+/// Also records the kind of each loss, which the outcome callback does not show.
+struct Losses(Arc<Callbacks>, mpsc::Sender<Loss>);
+
+impl RuntimeHost for Losses {
+    fn lost(&self, partition: PartitionId, tickets: std::ops::Range<u64>, loss: Loss) {
+        self.1.send(loss).unwrap();
+        self.0.lost(partition, tickets, loss);
+    }
+    fn applier(self: Arc<Self>, partition: PartitionId) -> Box<dyn Applier> {
+        self.0.clone().applier(partition)
+    }
+    fn profile(&self, _: &ProfileContext) -> HostProfile {
+        unreachable!()
+    }
+    fn persisted(&self, _: PartitionId) -> Slot {
+        unreachable!()
+    }
+    fn save(&self, _: PartitionId, _: Slot, _: StateWriter) {}
+    fn load(&self, _: PartitionId, _: Slot, _: &mut StateReader) -> Result<(), String> {
+        unreachable!()
+    }
+    fn leadership_changed(&self, _: Leadership) {}
+    fn pause(&self) -> Option<Resume> {
+        None
+    }
+}
+
 #[test]
-fn every_kind_of_loss_is_counted() {
-    let mut running = Running::new();
+fn every_loss_is_counted_and_only_a_decided_one_is_certain() {
+    let (sender, kinds) = mpsc::channel();
+    let mut running = Running::with_host(&Arc::default(), |it| Arc::new(Losses(it.into(), sender)));
     (0..5).for_each(|_| assert!(running.partition.ledger().accept() > 0));
     let lost = |logs, is_certain| {
         if is_certain {
@@ -281,6 +321,7 @@ fn every_kind_of_loss_is_counted() {
     running.stop();
     assert_eq!(running.outcomes.recv_timeout(SOON), Ok((4, 2, Outcome::Lost)));
     assert_eq!(running.partition.ledger().counters(0).lost, 5);
+    assert_eq!(Vec::from_iter(kinds.try_iter()), [Loss::Unknown, Loss::Certain, Loss::Unknown]);
 }
 
 #[test]
@@ -324,9 +365,19 @@ fn a_worker_that_has_ended_keeps_no_log_that_it_did_not_deliver() {
     );
     let kept: [Bytes; 3] = [1, 2, 3].map(|byte| vec![byte; 100].into());
     let joined = |slot: usize| {
-        let body = DeliveryBody::Joined { fragments: vec![kept[slot - 1].clone()], length: 100 };
+        let body = DeliveryBody::Joined {
+            fragments: vec![kept[slot - 1].clone()],
+            length: 100,
+            timestamp: 0,
+        };
         let first_slot = Slot(slot as u64);
-        WorkItem::Deliver(Delivery { partition: PARTITION, first_slot, executed_here: false, body })
+        WorkItem::Deliver(Delivery {
+            partition: PARTITION,
+            cut: None,
+            first_slot,
+            executed_here: false,
+            body,
+        })
     };
     running.push(vec![joined(1), joined(2)]);
     assert_eq!(enters.recv_timeout(SOON), Ok(1));
@@ -356,8 +407,14 @@ fn what_a_callback_writes_into_its_log_changes_nothing_that_is_kept() {
     }
     running.partition.ledger().accept();
     let fragments = [&b"long"[..], b"er"].map(Bytes::from).to_vec();
-    let body = DeliveryBody::Joined { fragments, length: 6 };
-    let joined = Delivery { partition: PARTITION, first_slot: Slot(3), executed_here: false, body };
+    let body = DeliveryBody::Joined { fragments, length: 6, timestamp: 0 };
+    let joined = Delivery {
+        partition: PARTITION,
+        cut: None,
+        first_slot: Slot(3),
+        executed_here: false,
+        body,
+    };
     let items = vec![logs(1, true, &[b"a"]), logs(2, false, &[b"b"]), WorkItem::Deliver(joined)];
     // As the log holds them: the same memory.
     let kept = items.clone();
@@ -396,6 +453,7 @@ fn an_entry_of_which_a_log_does_not_end_stops_the_replica_there() {
     };
     let broken = Delivery {
         partition: PARTITION,
+        cut: None,
         first_slot: Slot(2),
         executed_here: false,
         body: DeliveryBody::Logs(broken),

@@ -26,25 +26,38 @@ impl Chunks {
     pub fn push_short(
         &mut self,
         log: &[u8],
+        timestamp: u64,
         origin: Origin,
         partition: PartitionId,
         slabs: &Slabs,
     ) {
         let is_full = |open: &ChunkWriter| {
-            open.len() + log.len() + PER_LOG_BYTES > CHUNK_BYTES || !open.has_room_for(log)
+            open.len() + log.len() + PER_LOG_BYTES > CHUNK_BYTES
+                || !open.has_room_for(log)
+                || timestamp > 0 && !open.is_timed()
         };
         if self.open.as_ref().is_some_and(is_full) {
             self.extend([]);
         }
-        let open = self.open.get_or_insert_with(|| {
-            let mut buffer = std::mem::take(&mut self.rest);
-            if buffer.capacity() < ChunkWriter::bytes_for(log) {
-                slabs.retire(buffer);
-                buffer = slabs.take();
+        let allocate = |bytes| {
+            let buffer = std::mem::take(&mut self.rest);
+            if buffer.capacity() >= bytes {
+                return buffer;
             }
-            ChunkWriter::within(origin, partition, buffer)
-        });
-        open.push(log);
+            slabs.retire(buffer);
+            slabs.take()
+        };
+        let begin = || ChunkWriter::for_log(origin, partition, log, timestamp, allocate);
+        self.open.get_or_insert_with(begin).push_timed(log, timestamp);
+    }
+
+    /// Consecutive promises become one, so they need no limit of their own.
+    pub fn push_promise(&mut self, promise: Chunk) {
+        match self.sealed.back_mut().filter(|last| last.is_promise() && self.open.is_none()) {
+            Some(last) if last.timestamp() < promise.timestamp() => *last = promise,
+            Some(_) => {}
+            None => self.extend([promise]),
+        }
     }
 
     /// Seals the open chunk, and appends `chunks` after it.

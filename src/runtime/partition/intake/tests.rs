@@ -44,7 +44,7 @@ fn taken(intake: &Intake) -> Vec<Vec<u8>> {
                     logs.push(std::mem::take(&mut joined));
                 }
             }
-            Payload::Control(_) => panic!("an intake makes no control entries"),
+            other => panic!("no log: {other:?}"),
         }
     }
     logs

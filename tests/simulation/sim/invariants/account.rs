@@ -193,7 +193,7 @@ fn prints(body: &DeliveryBody) -> Result<Vec<LogPrint>, Violation> {
             let prints = run.iter().map(|log| log.map(|log| LogPrint::of(log.bytes()))).collect::<Result<_, _>>();
             prints.or_else(|error| Violation::new("what is delivered is logs", error.to_string()))
         }
-        DeliveryBody::Joined { fragments, length } => {
+        DeliveryBody::Joined { fragments, length, .. } => {
             let joined = fragments.concat();
             if joined.len() != *length {
                 Violation::new("a long log is whole", format!("{} bytes of {length}", joined.len()))?;

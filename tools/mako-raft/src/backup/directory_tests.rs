@@ -40,6 +40,8 @@ fn snapshot(index: u64, provenance: Provenance) -> Manifest {
         wishes: Vec::new(),
         table: None,
         epoch: Epoch::default(),
+        timestamps: Default::default(),
+        complete_at: LogIndex(0),
         provenance,
     };
     let checksum = twox_hash::XxHash3_64::oneshot(b"database");

@@ -266,6 +266,8 @@ impl Seed {
             table: None,
             epoch: Default::default(),
             provenance: Default::default(),
+            timestamps: Default::default(),
+            complete_at: LogIndex(0),
             ..old.start.clone()
         };
         if !start.streams.iter().map(|stream| &stream.partition).eq(&self.partitions) {
@@ -294,7 +296,9 @@ impl Seed {
             return Ok(());
         }
         match Payload::parse(&entry.data).map_err(|error| error.to_string())? {
-            Payload::Logs { partition, .. } | Payload::Fragment { partition, .. } => {
+            Payload::Logs { partition, .. }
+            | Payload::Fragment { partition, .. }
+            | Payload::Promise { partition, .. } => {
                 let is_known = self.partitions.binary_search(&partition).is_ok();
                 is_known.then_some(()).ok_or(format!("the shard has no partition {partition}"))
             }

@@ -139,6 +139,7 @@ impl<'a> CompleteLogs<'a> {
             Payload::Fragment { origin, partition, fragment } => {
                 self.join(origin, partition, &fragment, data)
             }
+            Payload::Promise { .. } => Err("a log with a watermark cannot be converted".to_owned()),
             Payload::Control(control) => {
                 let control = Control::decode(&control).map_err(|error| error.to_string())?;
                 let is_kept = self.keeps_wishes && matches!(control, Control::Prefer(_));

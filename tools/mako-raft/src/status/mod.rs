@@ -141,6 +141,9 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
             diverged.join(", ")
         )));
     }
+    if let Some(problem) = leader(answers).and_then(|it| it.watermark.as_ref()?.problem.as_ref()) {
+        return Err(Unfinished::NotYet(format!("{}.", printable(problem))));
+    }
     let problem = match voters(answers) {
         Some(voters) if !voters.is_healthy() => {
             let problems: Vec<&str> = voters.problems().collect();

@@ -1,0 +1,60 @@
+//! The watermark in the report and in the metrics.
+
+use super::metrics::Metrics;
+use crate::shard::report::Watermark;
+use crate::types::status::WatermarkStatus;
+
+pub(super) fn compose(status: WatermarkStatus) -> Watermark {
+    Watermark {
+        timestamp: status.watermark,
+        highest_timestamp: status.highest,
+        slowest_partition: status.slowest.map(|partition| partition.0),
+        held_logs: status.held_logs,
+        held_bytes: status.held_bytes,
+        spilled_bytes: status.spilled_bytes,
+        waited_seconds: status.waited_ms as f64 / 1e3,
+        problem: status.problem(),
+    }
+}
+
+pub(super) fn write(metrics: &mut Metrics, it: &Watermark) {
+    let gauges = [
+        ("watermark", "The timestamp up to which no transaction is missing.", it.timestamp),
+        ("held_logs", "Committed logs that wait for the watermark.", it.held_logs),
+        ("held_bytes", "The memory of the held logs.", it.held_bytes as u64),
+        ("held_spilled_bytes", "The size of the held logs on disk.", it.spilled_bytes),
+    ];
+    for (name, help, value) in gauges {
+        metrics.one(name, help, Some(value));
+    }
+    let help = "How long logs have been held without any being released.";
+    metrics.one("watermark_wait_seconds", help, Some(it.waited_seconds));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::PartitionId;
+
+    #[test]
+    fn a_stalled_watermark_names_its_partition_and_shows_in_the_metrics() {
+        let slowest = Some(PartitionId(7));
+        let waiting = |waited_ms| {
+            compose(WatermarkStatus {
+                watermark: 12,
+                held_bytes: 300,
+                waited_ms,
+                slowest,
+                ..Default::default()
+            })
+        };
+        assert_eq!(waiting(100).problem, None);
+        assert!(waiting(6_000).problem.unwrap().contains("partition 7"));
+        let mut metrics = Metrics::default();
+        write(&mut metrics, &waiting(6_000));
+        let text = metrics.into_text();
+        for line in ["watermark 12", "held_bytes 300", "watermark_wait_seconds 6"] {
+            assert!(text.contains(&format!("\nmako_raft_{line}\n")), "{text}");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The watermark of a replica, and the logs that wait for it.
+
+use crate::ids::PartitionId;
+
+/// A watermark that has held the same log for this long needs attention.
+const STALLED_MS: u64 = 5_000;
+
+/// All timestamps are the host's, and are 0 before the first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WatermarkStatus {
+    /// No transaction up to here is missing in any partition.
+    pub watermark: u64,
+    /// The same for this host's own transactions. It stands still while another host executes.
+    pub acknowledged: u64,
+    /// The highest timestamp that is committed, or has been accepted here.
+    pub highest: u64,
+    /// The committed logs that the host has not been given yet.
+    pub held_logs: u64,
+    /// The memory that they take.
+    pub held_bytes: usize,
+    /// Their further size on disk.
+    pub spilled_bytes: u64,
+    /// How long the oldest of them has been next in line.
+    pub waited_ms: u64,
+    /// The partition with the lowest timestamp, unless all are equal.
+    pub slowest: Option<PartitionId>,
+    /// On the leader: why its host cannot be started, and what the operator can do.
+    pub obstacle: Option<&'static str>,
+}
+
+impl WatermarkStatus {
+    /// The message for the operator, if the watermark has stalled.
+    pub fn problem(&self) -> Option<String> {
+        let partition = self.slowest.filter(|_| self.waited_ms >= STALLED_MS)?;
+        Some(format!(
+            "{} logs have waited {} s for partition {partition} to advance the watermark, so they \
+             cannot be acknowledged; the leader's host must submit a log or a promise there",
+            self.held_logs,
+            self.waited_ms / 1_000
+        ))
+    }
+}

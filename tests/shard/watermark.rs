@@ -1,0 +1,250 @@
+//! A host with a watermark, whose transactions the test executes one at a time.
+
+use std::collections::BTreeSet;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use mako_raft::config::Builder;
+use mako_raft::shard::report::Watermark;
+use mako_raft::shard::DatabaseState;
+use mako_raft::{Applied, Error, Execution, ExecutionStart, Host, Log, Pending, Shard};
+use parking_lot::Mutex;
+
+use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
+use crate::harness::SOON;
+use crate::network::Network;
+
+/// A transaction is its timestamp, and a log is a list of them.
+#[derive(Default)]
+struct Numbers {
+    all: Mutex<BTreeSet<u64>>,
+    executing: Mutex<Option<ExecutionStart>>,
+}
+
+fn parse(log: &[u8]) -> impl Iterator<Item = u64> + '_ {
+    std::str::from_utf8(log).unwrap().split_ascii_whitespace().map(|it| it.parse().unwrap())
+}
+
+impl Host for Numbers {
+    fn execution(&self) -> Execution {
+        Execution::WithWatermark
+    }
+
+    fn timestamp(&self, _: u32, log: &[u8]) -> Option<u64> {
+        parse(log).last()
+    }
+
+    fn apply(&self, log: Log<'_>) -> Vec<u8> {
+        assert_eq!(log.timestamp, parse(log.bytes).last());
+        if !log.is_own {
+            assert_eq!(*self.executing.lock(), None);
+            self.all.lock().extend(parse(log.bytes).filter(|&it| it <= log.cut.unwrap_or(it)));
+        }
+        Vec::new()
+    }
+
+    fn save(&self, _: u32, output: &mut dyn Write) -> io::Result<()> {
+        self.all.lock().iter().try_for_each(|it| write!(output, "{it} "))
+    }
+
+    fn load(&self, _: u32, input: &mut dyn Read) -> io::Result<()> {
+        *self.all.lock() = parse(io::read_to_string(input)?.as_bytes()).collect();
+        Ok(())
+    }
+
+    fn start_executing(&self, start: ExecutionStart) {
+        assert_eq!(self.executing.lock().replace(start), None);
+    }
+
+    fn stop_executing(&self) {
+        self.executing.lock().take().unwrap();
+    }
+}
+
+struct Replica {
+    shard: Shard,
+    host: Arc<Numbers>,
+}
+
+impl Replica {
+    fn start(builder: Builder) -> Self {
+        let host = Arc::new(Numbers::default());
+        Self { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
+    }
+
+    fn execute(&self, partition: u32, log: &str) -> Result<Pending<Applied>, Error> {
+        self.host.all.lock().extend(parse(log.as_bytes()));
+        self.shard.submit(partition, log.as_bytes())
+    }
+
+    fn wait_for(&self, expected: impl IntoIterator<Item = u64>) {
+        let expected = BTreeSet::from_iter(expected);
+        eventually(|| {
+            let all = self.host.all.lock().clone();
+            (all == expected).then_some(()).ok_or_else(|| (all, self.shard.status_json()))
+        });
+    }
+
+    fn wait_for_held(&self, condition: impl Fn(&Watermark) -> bool) -> Watermark {
+        eventually(|| {
+            let watermark = self.shard.report().watermark.unwrap();
+            condition(&watermark).then(|| watermark.clone()).ok_or(watermark)
+        })
+    }
+}
+
+/// Waits until one of `replicas` executes.
+fn leader(replicas: &[Replica]) -> (&Replica, ExecutionStart) {
+    let executing = || replicas.iter().find_map(|it| Some((it, (*it.host.executing.lock())?)));
+    eventually(|| executing().ok_or("no host executes"))
+}
+
+/// `a` executes.
+fn start(builder: impl Fn(usize) -> Builder) -> [Replica; 3] {
+    let replicas = [0, 1, 2].map(|at| Replica::start(builder(at)));
+    replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
+    assert!(leader(&replicas[..1]).1.is_takeover);
+    replicas
+}
+
+fn stop(replicas: &[Replica]) {
+    shut_down(replicas.iter().map(|replica| &replica.shard));
+}
+
+#[test]
+fn replay_receipts_and_reads_wait_for_the_promise_of_an_idle_partition() {
+    let layout = Layout::new();
+    let replicas @ [a, b, _] = &start(|at| layout.in_memory(NAMES[at]));
+    assert!(a.execute(0, "").unwrap().wait_timeout(SOON).is_ok(), "it has no timestamp");
+    let receipt = a.execute(0, "1 2").unwrap();
+    a.shard.promise(1, 1).unwrap();
+    let held = b.wait_for_held(|it| it.timestamp == 1);
+    assert_eq!((held.held_logs, held.slowest_partition, held.highest_timestamp), (1, Some(1), 2));
+    assert!(b.shard.read_barrier(Duration::from_millis(100)).wait().is_err());
+    assert!(matches!(receipt.wait_timeout(Duration::ZERO), Err(Error::Unfinished(_))));
+    assert!(b.host.all.lock().is_empty());
+    assert!(matches!(b.shard.promise(1, 2), Err(Error::NotLeader { .. })));
+
+    a.shard.promise(1, 2).unwrap();
+    assert_eq!(receipt.wait_timeout(SOON).unwrap().slot, 2);
+    b.shard.read_barrier(SOON).wait().unwrap();
+    assert_eq!(*b.host.all.lock(), [1, 2].into());
+    assert_eq!((a.shard.watermark(), b.shard.watermark()), (2, 0));
+    stop(replicas);
+}
+
+#[test]
+fn a_takeover_cuts_inside_a_log_and_the_former_leader_reloads() {
+    let (layout, network) = (Layout::new(), Arc::new(Network::default()));
+    (0..3).for_each(|at| network.forward(&layout.address(at), layout.address(at + 100)));
+    let replicas @ [a, others @ ..] = &start(|at| {
+        let builder = layout.in_memory(NAMES[at]).set("listen", &layout.address(at + 100));
+        builder.election_timeout(Duration::from_secs(1))
+    });
+    let receipt = a.execute(0, "1 4").unwrap();
+    a.execute(1, "2").unwrap();
+    replicas.iter().for_each(|it| _ = it.wait_for_held(|it| it.timestamp == 2));
+    network.isolate(Some(0));
+
+    let (next, start) = leader(others);
+    assert_eq!((start.after, start.is_takeover), (4, true));
+    assert_eq!(*next.host.all.lock(), [1, 2].into());
+    next.shard.promise(1, 5).unwrap();
+    next.execute(0, "5").unwrap().wait_timeout(SOON).unwrap();
+    network.isolate(None);
+    assert_eq!(receipt.wait_timeout(SOON), Err(Error::OutcomeUnknown));
+    assert_eq!(a.shard.watermark(), 2, "transaction 4 must not look acknowledged");
+    replicas.iter().for_each(|it| it.wait_for([1, 2, 5]));
+    stop(replicas);
+}
+
+#[test]
+fn a_transfer_and_a_shutdown_drop_nothing() {
+    let layout = Layout::new();
+    let replicas @ [a, b, _] = &start(|at| layout.builder(NAMES[at]));
+    let first = a.execute(0, "1").unwrap();
+    a.shard.transfer_leadership("b", SOON).unwrap();
+    assert_eq!(leader(&replicas[1..2]).1.after, 1);
+    first.wait_timeout(SOON).unwrap();
+    a.shard.wait_until(SOON, |state| state.database == DatabaseState::Clean).unwrap();
+    assert!(a.shard.report().snapshot.unwrap().stored.is_none(), "it has not reloaded");
+
+    let last = b.execute(1, "2").unwrap();
+    b.shard.shutdown().unwrap();
+    assert!(last.wait_timeout(SOON).is_ok() && b.host.executing.lock().is_none());
+    stop(replicas);
+    let restarted = NAMES.map(|name| Replica::start(layout.builder(name)));
+    assert_eq!(leader(&restarted).1.after, 2);
+    restarted.iter().for_each(|it| it.wait_for([1, 2]));
+    stop(&restarted);
+}
+
+#[test]
+fn the_watermark_never_passes_a_refused_log() {
+    let layout = Layout::new();
+    let replicas @ [a, ..] = &start(|at| layout.in_memory(NAMES[at]).set("max_log_bytes", "1MiB"));
+    a.shard.promise(1, 100).unwrap();
+    a.execute(0, "1").unwrap().wait_timeout(SOON).unwrap();
+    a.host.all.lock().extend([2, 3]);
+    let too_long = "2".to_owned() + &" ".repeat(1 << 20);
+    assert!(matches!(a.shard.submit(0, too_long.as_bytes()), Err(Error::Invalid(_))));
+    let after = a.shard.submit(0, b"3").and_then(|it| it.wait_timeout(SOON));
+    assert!(matches!(after, Err(Error::Lost | Error::NotLeader { .. })), "{after:?}");
+    replicas.iter().for_each(|it| it.wait_for([1]));
+    assert!(leader(replicas).1.after >= 100);
+    stop(replicas);
+}
+
+#[test]
+fn a_shard_that_is_held_at_an_earlier_level_says_why_nothing_executes() {
+    let alone = Builder::new("a").member("a", &Layout::new().address(0));
+    let replica = Replica::start(alone.set("level_max", "6"));
+    eventually(|| {
+        let reason = replica.shard.report().reason.unwrap();
+        reason.contains("raft.level_max").then_some(()).ok_or(reason)
+    });
+    assert_eq!(*replica.host.executing.lock(), None);
+}
+
+const LOGS: u64 = 100;
+
+/// Submits ten times the memory for held logs, in fragments, while partition 1 is idle.
+fn stall(layout: &Layout, spill_bytes: &str) -> [Replica; 3] {
+    let replicas = start(|at| {
+        let builder = layout.builder(NAMES[at]).set("log_disk_bytes", "1GiB");
+        let builder = builder.set("log_memory_bytes", "2MiB").set("fragment_bytes", "32KiB");
+        builder.set("spill_bytes", spill_bytes)
+    });
+    for timestamp in 1..=LOGS {
+        replicas[0].execute(0, &format!("{timestamp:50000}")).unwrap();
+    }
+    replicas
+}
+
+#[test]
+fn held_logs_spill_and_do_not_stop_later_entries() {
+    let layout = Layout::new();
+    let replicas = stall(&layout, "1GiB");
+    for replica in &replicas {
+        let held = replica.wait_for_held(|it| it.held_logs == LOGS);
+        assert!(held.held_bytes <= 512 << 10 && held.spilled_bytes > 4 << 20, "{held:?}");
+    }
+    replicas[0].shard.promise(1, LOGS).unwrap();
+    for replica in &replicas {
+        replica.wait_for_held(|it| (it.held_bytes, it.spilled_bytes) == (0, 0));
+        replica.wait_for(1..=LOGS);
+    }
+    stop(&replicas);
+}
+
+#[test]
+fn without_a_spill_only_the_partition_that_is_ahead_waits() {
+    let layout = Layout::new();
+    let replicas @ [a, ..] = &stall(&layout, "0");
+    let held = a.wait_for_held(|it| it.held_bytes > 512 << 10 && it.waited_seconds > 1.0);
+    assert!(held.held_bytes < 3 << 20, "{held:?}");
+    a.shard.promise(1, LOGS).unwrap();
+    replicas.iter().for_each(|it| it.wait_for(1..=LOGS));
+    stop(replicas);
+}
