@@ -186,7 +186,7 @@ set_tests_properties(surface.a_forked_child_is_refused_and_the_parent_goes_on PR
 mako_raft_surface_program(unreplayed_freed surface/unreplayed_freed.cc MakoRaft::helper)
 add_test(NAME surface.unreplayed_logs_are_freed_at_shutdown COMMAND unreplayed_freed)
 
-mako_raft_surface_program(snapshot_calls surface/snapshot_calls.cc MakoRaft::helper)
+mako_raft_surface_program(snapshot_calls surface/snapshot_calls.cc MakoRaft::helper Threads::Threads)
 add_test(NAME surface.snapshot_and_pause_calls COMMAND snapshot_calls)
 set_tests_properties(surface.snapshot_and_pause_calls PROPERTIES TIMEOUT 60)
 

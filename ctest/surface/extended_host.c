@@ -1,7 +1,8 @@
 // A host with mako_raft_extended_host: it submits without blocking, fails in try_apply, resumes
-// after what it has stored, and frees its handle inside a callback.
+// after what it has stored, frees its handle inside a callback, and saves beside delivery.
 #define _POSIX_C_SOURCE 200809L
 
+#include <sched.h>
 #include <semaphore.h>
 #include <string.h>
 #include <unistd.h>
@@ -136,6 +137,61 @@ static void delivery_resumes_and_a_callback_frees_the_handle(mako_raft_pair data
   mako_raft_shard_free(shard);
 }
 
+static sem_t saving, may_write;
+static uint64_t captured;
+
+static void count_log(void *context, const mako_raft_committed_log *log, mako_raft_output *out) {
+  (void)context, (void)out;
+  stored = log->slot;
+}
+
+static bool capture(void *context, uint32_t partition) {
+  (void)context, (void)partition;
+  captured = stored;
+  return true;
+}
+
+// It ends only when the shutdown cancels it.
+static bool save_for_ever(void *context, uint32_t partition, mako_raft_output *output) {
+  (void)context, (void)partition;
+  sem_post(&saving);
+  sem_wait(&may_write);
+  while (mako_raft_output_write(output, "", 0) == MAKO_RAFT_OK) sched_yield();
+  sem_post(&saving);
+  return false;
+}
+
+static bool refuse_to_load(void *context, uint32_t partition, mako_raft_input *input) {
+  (void)context, (void)partition, (void)input;
+  return false;
+}
+
+static void logs_are_applied_while_a_captured_point_is_saved(void) {
+  char address[32];
+  snprintf(address, sizeof address, "127.%d.%d.24:7001", 16 + (getpid() >> 8) % 200,
+           getpid() & 255);
+  const mako_raft_pair member = {"a", address};
+  mako_raft_extended_host host = {.base = {.size = sizeof host,
+                                           .apply = count_log,
+                                           .save = save_for_ever,
+                                           .load = refuse_to_load},
+                                  .save_mode = MAKO_RAFT_SAVE_CAPTURED};
+  CHECK(sem_init(&saving, 0, 0) == 0 && sem_init(&may_write, 0, 0) == 0);
+  CHECK(mako_raft_shard_start_with("a", 1, &member, 1, NULL, 0, &host.base, &shard) ==
+        MAKO_RAFT_INVALID);
+  host.capture = capture;
+  CHECK(mako_raft_shard_start_with("a", 1, &member, 1, NULL, 0, &host.base, &shard) ==
+        MAKO_RAFT_OK);
+  wait_until_leading();
+  CHECK(write_log() == MAKO_RAFT_OK);
+  CHECK(mako_raft_shard_snapshot(shard, 0, NULL) == MAKO_RAFT_UNFINISHED);
+  sem_wait(&saving);
+  CHECK(write_log() == MAKO_RAFT_OK && captured == 1 && stored == 2);
+  sem_post(&may_write);
+  CHECK(mako_raft_shard_shutdown(shard) == MAKO_RAFT_OK && sem_trywait(&saving) == 0);
+  mako_raft_shard_free(shard);
+}
+
 int main(int argc, char **argv) {
   sem_t *const semaphores[] = {&ready, &failed, &destroyed, &submitted};
   for (int at = 0; at < 4; ++at) CHECK(sem_init(semaphores[at], 0, 0) == 0);
@@ -144,5 +200,6 @@ int main(int argc, char **argv) {
   nothing_blocks_without_a_quorum();
   a_failure_is_reported(data_dir);
   delivery_resumes_and_a_callback_frees_the_handle(data_dir);
+  logs_are_applied_while_a_captured_point_is_saved();
   return 0;
 }

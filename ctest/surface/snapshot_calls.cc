@@ -8,11 +8,13 @@
 #include <fstream>
 #include <mutex>
 #include <new>
+#include <stdexcept>
 #include <string>
 
 #include "check.h"
 #include "mako_raft.h"
 #include "mako_raft/raft_main_helper.h"
+#include "mako_raft/streamed_snapshots.h"
 
 namespace {
 
@@ -154,6 +156,95 @@ void a_c_host_learns_the_size(const std::string& file) {
   CHECK(shutdown_paxos() == 0);
 }
 
+// Remembers which slots it was given. Its snapshots are padded to kImageBytes.
+class StreamingHost {
+ public:
+  enum Kind { kBlocking, kCaptured, kLiveScan };
+
+  explicit StreamingHost(Kind kind) : kind_(kind) {
+    register_for_follower_par_id_return(
+        [this](const char*&, int, int, int slot, Queue&) {
+          // Only a scan may contain a log that is delivered after the load.
+          CHECK(slot == last_slot + 1 || (kind_ == kLiveScan && slot <= last_slot));
+          slot <= last_slot ? ++repeated : ++last_slot;
+          return 0;
+        },
+        0);
+    const auto load = [this](mako_raft::SnapshotReader& reader) { this->load(reader); };
+    if (kind == kCaptured) {
+      const auto capture = [this] {
+        const int point = last_slot;
+        return [this, point](mako_raft::SnapshotWriter& writer) { save(writer, &point); };
+      };
+      mako_raft::register_captured_snapshots(0, capture, load, true);
+    } else {
+      mako_raft::register_streamed_snapshots(
+          0, kind == kLiveScan ? mako_raft::SaveMode::kLiveScan : mako_raft::SaveMode::kBlocking,
+          [this](mako_raft::SnapshotWriter& writer) { save(writer, nullptr); }, load, true);
+    }
+  }
+
+  std::atomic<int> last_slot{0}, repeated{0}, saves{0}, loads{0};
+  std::atomic<bool> saves_for_ever{false}, is_saving_for_ever{false};
+
+ private:
+  void save(mako_raft::SnapshotWriter& writer, const int* point) {
+    static thread_local int saves_of_this_thread = 0;
+    CHECK(++saves_of_this_thread == ++saves);
+    if (saves == 1) throw std::runtime_error("the first save fails");
+    is_saving_for_ever = saves_for_ever.load();
+    wait_until([&] {
+      const bool has_delivered = static_cast<uint64_t>(last_slot) > writer.slot();
+      return kind_ == kBlocking || (has_delivered && !is_saving_for_ever) || writer.is_cancelled();
+    });
+    is_saving_for_ever = false;
+    int row[1024] = {point ? *point : last_slot.load()};
+    for (size_t bytes = 0; bytes < kImageBytes; bytes += sizeof row) writer.write(row, sizeof row);
+  }
+
+  void load(mako_raft::SnapshotReader& reader) {
+    int row[1024] = {};
+    CHECK(reader.remaining() == kImageBytes);
+    while (reader.remaining() > 0) reader.read(row, sizeof row);
+    // The first load reads past the end, which throws.
+    if (++loads == 1) reader.read(row, 1);
+    last_slot = row[0];
+  }
+
+  Kind kind_;
+};
+
+template <class Condition>
+void submit_until(const Condition& holds) {
+  const std::string log(kLogBytes, 'x');
+  wait_until([&] {
+    submit(log.data(), kLogBytes, 0);
+    wait_for_submit(0);
+    return holds();
+  });
+}
+
+void snapshots_are_streamed(StreamingHost::Kind kind, const std::string& file,
+                            const std::string& first_segment) {
+  large_allocations = 0;
+  set_up(file);
+  StreamingHost first(kind);
+  CHECK(mako_raft_set_save_mode(3) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_set_save_mode((kind + 1) % 3) == MAKO_RAFT_ORDER);
+  start_and_lead();
+  submit_until([&] { return access(first_segment.c_str(), F_OK) != 0; });
+  first.saves_for_ever = kind != StreamingHost::kBlocking;
+  submit_until([&] { return first.is_saving_for_ever == first.saves_for_ever; });
+  CHECK(shutdown_paxos() == 0 && !first.is_saving_for_ever);
+
+  set_up(file);
+  StreamingHost second(kind);
+  start_and_lead();
+  CHECK(second.loads == 2 && second.last_slot == first.last_slot && large_allocations == 0);
+  CHECK((second.repeated > 0) == (kind == StreamingHost::kLiveScan));
+  CHECK(shutdown_paxos() == 0);
+}
+
 int remove_entry(const char* path, const struct stat*, int, FTW*) { return remove(path); }
 
 }  // namespace
@@ -181,6 +272,11 @@ int main() {
   a_paused_leader_saves(file, data + "/group-0/segment-0000000001.log");
   each_load_allocates_one_string_and_replaces_the_queue(file);
   a_c_host_learns_the_size(file);
+  for (const auto kind :
+       {StreamingHost::kBlocking, StreamingHost::kCaptured, StreamingHost::kLiveScan}) {
+    CHECK(nftw(data.c_str(), remove_entry, 8, FTW_DEPTH) == 0);
+    snapshots_are_streamed(kind, file, data + "/group-0/segment-0000000001.log");
+  }
   CHECK(nftw(directory, remove_entry, 8, FTW_DEPTH) == 0);
   puts("passed");
   return 0;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::helper::{self, HelperError, HostDatabase, StateReader, StateWriter};
+use crate::helper::{self, HelperError, HostDatabase, SaveMode, StateReader, StateWriter};
 use crate::ids::{PartitionId, Slot};
 
 use super::boundary::{checked, not_null, reading};
@@ -58,7 +58,7 @@ pub struct mako_raft_state_reader(*mut StateReader);
 /// Called on the partition's own thread. No log of any partition is delivered here meanwhile: the
 /// callbacks of all partitions have returned for the same point of the shard's log, and wait there until
 /// every partition's save callback has returned. A host that can keep a copy of that moment returns at
-/// once, and writes from a thread of its own.
+/// once, and writes from a thread of its own. To read the live database there, see mako_raft_set_save_mode.
 ///
 /// `writer` is the host's, until it gives it to mako_raft_state_finish, here or later.
 pub type mako_raft_save_callback = Option<
@@ -159,6 +159,43 @@ pub unsafe extern "C" fn mako_raft_register_database(
     })
 }
 
+/// For mako_raft_set_save_mode: delivery stops until the save callbacks have returned.
+pub const MAKO_RAFT_SAVE_BLOCKING: i32 = 0;
+/// Delivery stops only while the host captures a point, which it then writes on another thread.
+pub const MAKO_RAFT_SAVE_CAPTURED: i32 = 1;
+/// The host reads its live database on another thread. After a load, the logs since the start of the
+/// scan are delivered again, so applying them must be idempotent.
+pub const MAKO_RAFT_SAVE_LIVE_SCAN: i32 = 2;
+
+/// Declares how the callbacks of mako_raft_register_database save, as one of MAKO_RAFT_SAVE_....
+///
+/// Unless the mode is MAKO_RAFT_SAVE_BLOCKING, the save callback passes its writer to a thread of the
+/// host and returns. That thread calls mako_raft_state_finish once it has stopped reading, and does so
+/// promptly after a write has failed. A load, a shutdown and exit() wait for that call. After a live
+/// scan, so do the announcement of leadership and the end of a pause, unless the host saves as leader.
+///
+/// Call it before the first mako_raft_register_database. Forgotten by a clean shutdown.
+/// Errors: MAKO_RAFT_INVALID for any other value; MAKO_RAFT_ORDER if callbacks have already been
+/// registered under another mode.
+#[no_mangle]
+pub extern "C" fn mako_raft_set_save_mode(mode: i32) -> mako_raft_status {
+    checked(|| {
+        helper::set_save_mode(save_mode_of(mode, "set_save_mode").map_err(HelperError::Invalid)?)
+    })
+}
+
+/// `name` is what an error message calls the value.
+pub(super) fn save_mode_of(value: i32, name: &str) -> Result<SaveMode, String> {
+    match value {
+        MAKO_RAFT_SAVE_BLOCKING => Ok(SaveMode::Blocking),
+        MAKO_RAFT_SAVE_CAPTURED => Ok(SaveMode::Captured),
+        MAKO_RAFT_SAVE_LIVE_SCAN => Ok(SaveMode::LiveScan),
+        _ => Err(format!(
+            "{name}: {value} is not a save mode; expected 0 (blocking), 1 (captured) or 2 (live scan)"
+        )),
+    }
+}
+
 /// For a host that keeps its database in files of its own: they have all logs of `partition` through `slot`.
 ///
 /// Before mako_raft_setup2 it says from where on the host wants logs: its callbacks get the next one first. All
@@ -203,6 +240,16 @@ pub unsafe extern "C" fn mako_raft_state_write(
             unsafe { (&mut *writer, std::slice::from_raw_parts(bytes.cast(), length)) };
         writer.0.write(bytes).map_err(over)
     })
+}
+
+/// Whether the save has ended, so that a write would fail. For a scan whose writes can be far apart,
+/// because a failover may be waiting for it. True for a null writer.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_state_is_cancelled(
+    writer: *const mako_raft_state_writer,
+) -> bool {
+    // SAFETY: null, or a live writer that no other thread uses.
+    reading(true, || unsafe { writer.as_ref() }.is_none_or(|writer| writer.0.check().is_err()))
 }
 
 /// Memory of the host's that was given away.

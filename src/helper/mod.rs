@@ -29,7 +29,7 @@ pub use crate::runtime::{in_callback, HostLog, PartitionCounters, StateReader, S
 #[doc(inline)]
 pub use host::{CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallback, Outcome, OutcomeCallback, PauseCallbacks};
 #[doc(inline)]
-pub use crate::types::snapshot::OnStepDown;
+pub use crate::types::snapshot::{OnStepDown, SaveMode};
 #[doc(inline)]
 pub use host::{FailoverHost, FailoverLog};
 pub use failover::{promise, register_failover, watermark};
@@ -44,6 +44,7 @@ pub use noops::{send_no_ops_for_mark, send_no_ops_to_all_workers};
 pub(crate) use registration::{has_read_only_logs, set_read_only_logs};
 pub use registration::{
     register_database, register_election, register_log, register_outcome, register_pause, set_on_step_down, set_persisted,
+    set_save_mode,
 };
 pub(crate) use crate::shard::status::text::count_dropped_message;
 #[doc(hidden)]

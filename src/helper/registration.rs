@@ -10,7 +10,7 @@ use super::host::{
     CallbackRole, Callbacks, ElectionCallback, ElectionSlot, FailoverHost, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
     PartitionCallbacks, PauseCallbacks, StepDownSlot,
 };
-use crate::types::snapshot::OnStepDown;
+use crate::types::snapshot::{OnStepDown, SaveMode};
 
 use super::{directory, HelperError};
 
@@ -62,6 +62,25 @@ pub fn register_log(role: CallbackRole, partition: u32, callback: LogCallback) -
 /// `Invalid` for a partition that the shard does not have.
 pub fn register_database(partition: u32, database: Arc<dyn HostDatabase>) -> Result<(), HelperError> {
     slot_of(partition)?.register_database(database);
+    Ok(())
+}
+
+/// Declares, until the shutdown, how every [`HostDatabase::save`] works. Unless the mode is `Blocking`, `save` passes its writer
+/// to another thread and returns. A load and a shutdown then wait until that writer is finished or dropped, and after a live
+/// scan so does the host's execution.
+///
+/// # Errors
+/// `Order` if a database has already been registered under another mode.
+pub fn set_save_mode(mode: SaveMode) -> Result<(), HelperError> {
+    let (partitions, declarations) = (registered(), step_down());
+    let before = declarations.save_mode();
+    if mode != before && partitions.values().any(|slot| slot.has_database()) {
+        return Err(HelperError::Order(format!(
+            "set_save_mode: snapshot callbacks are already registered with the mode {before:?}; set one mode for all \
+             partitions before the first registration"
+        )));
+    }
+    declarations.set_save_mode(mode);
     Ok(())
 }
 

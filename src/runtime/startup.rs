@@ -244,6 +244,12 @@ impl Threads {
                 signals.take_on();
                 thread.run();
             })?;
+            if let Some(body) = host.save_thread(partition.id()) {
+                roster.spawn_for_host(format!("mako-raft-s{}", partition.id()), move || {
+                    signals.take_on();
+                    body();
+                })?;
+            }
         }
         for (index, writer) in writers.into_iter().enumerate() {
             let (wakeup, failure) = (wakeup.clone(), failure.clone());
@@ -252,9 +258,15 @@ impl Threads {
         offload.start(roster, &wakeup, &failure)?;
         // Only a voter is notified, and all its partitions share one inbox.
         let inbox = partitions[0].group_state().inbox().clone();
+        let groups: Vec<_> = partitions.iter().map(|it| it.group_state().jobs().clone()).collect();
+        let wait_for_saves = move || {
+            for jobs in groups {
+                jobs.wait_for_last_save();
+            }
+        };
         roster.spawn_for_host("mako-raft-elect".into(), move || {
             signals.take_on();
-            notifier.run(&*host, &failure, |event| inbox.push(event));
+            notifier.run(&*host, &failure, |event| inbox.push(event), wait_for_saves);
         })?;
         roster.spawn("mako-raft-loop".into(), move || {
             let _teardown = teardown;

@@ -1,6 +1,6 @@
 //! Connects a [`Host`] to the runtime.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, Read};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::error::Error;
 use super::host::{Execution, Host, Log};
 use super::receipts::{Applied, Receipts};
+use super::saver::PartitionSaver;
 use super::state::StateWatch;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
@@ -15,7 +16,7 @@ use crate::runtime::{
     Applier, CommittedLog, ExecutionStart, Loss, ProfileContext, ReplicaState, Resume,
 };
 use crate::runtime::{RuntimeHost, StateReader, StateWriter};
-use crate::types::snapshot::{HostProfile, OnStepDown};
+use crate::types::snapshot::{HostProfile, OnStepDown, SaveMode};
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -30,6 +31,8 @@ pub(super) struct Adapter {
     host: Arc<dyn Host>,
     execution: Execution,
     has_snapshots: bool,
+    save_mode: SaveMode,
+    savers: Vec<PartitionSaver>,
     links: Arc<[PartitionLink]>,
     state: Arc<StateWatch>,
 }
@@ -42,7 +45,11 @@ impl Adapter {
             persisted: host.persisted(partition).into(),
         };
         let links = (0..partitions).map(link).collect();
+        let save_mode = host.save_mode();
+        let saver = |partition| PartitionSaver::new(host.clone(), partition, save_mode);
         Self {
+            save_mode,
+            savers: (0..partitions).map(saver).collect(),
             execution: host.execution(),
             has_snapshots: host.has_snapshots(),
             host,
@@ -94,6 +101,7 @@ impl RuntimeHost for Adapter {
     fn profile(&self, context: &ProfileContext) -> HostProfile {
         HostProfile {
             partitions: if self.has_snapshots { context.partitions.clone() } else { Vec::new() },
+            save_mode: self.save_mode,
             on_step_down: match self.execution {
                 Execution::AfterCommit => OnStepDown::SavesAsLeader,
                 Execution::BeforeSubmit(declaration) => declaration,
@@ -133,12 +141,12 @@ impl RuntimeHost for Adapter {
         }
     }
 
-    fn save(&self, partition: PartitionId, _: Slot, mut writer: StateWriter) {
-        let mut output = BufWriter::with_capacity(BUFFER_BYTES, Output(&mut writer));
-        let saved = self.host.save(partition.0, &mut output).and_then(|()| output.flush());
-        drop(output);
-        // If the save has been cancelled, the replica already knows.
-        let _ = writer.finish(saved.err().map(|error| error.to_string()));
+    fn save_thread(&self, partition: PartitionId) -> Option<Box<dyn FnOnce() + Send>> {
+        self.savers[partition.0 as usize].take_thread()
+    }
+
+    fn save(&self, partition: PartitionId, _: Slot, writer: StateWriter) {
+        self.savers[partition.0 as usize].save(writer);
     }
 
     fn load(
@@ -181,6 +189,12 @@ struct HostApplier {
     last_own: Applied,
 }
 
+impl Drop for HostApplier {
+    fn drop(&mut self) {
+        self.adapter.savers[self.partition.0 as usize].close();
+    }
+}
+
 impl Applier for HostApplier {
     fn apply(&mut self, committed: CommittedLog<'_>) -> Result<(), String> {
         let CommittedLog { slot: Slot(slot), is_own, log, timestamp, cut } = committed;
@@ -213,19 +227,7 @@ fn describe(error: &(dyn std::error::Error + 'static)) -> String {
     chain.fold("the host cannot apply the log".to_owned(), |text, error| format!("{text}: {error}"))
 }
 
-struct Output<'a>(&'a mut StateWriter);
-
 struct Input<'a>(&'a mut StateReader);
-
-impl Write for Output<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes).map(|()| bytes.len()).map_err(io::Error::other)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 impl Read for Input<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::runtime::ExecutionStart;
-use crate::types::snapshot::OnStepDown;
+use crate::types::snapshot::{OnStepDown, SaveMode};
 
 /// Why a host cannot apply a log. Any error converts to it with `?`.
 pub type HostError = Box<dyn std::error::Error + Send + Sync>;
@@ -85,9 +85,32 @@ pub trait Host: Send + Sync + 'static {
     /// Writes the state of `partition`. No log of any partition is applied meanwhile, so all
     /// partitions are saved at one point of the Raft log.
     ///
+    /// With another [`Host::save_mode`] it runs on a second thread of the partition, while logs are
+    /// applied. It must then return as soon as `output` fails. If writes can be far apart, call
+    /// `flush` in between, which only checks whether the save has been cancelled.
+    ///
     /// # Errors
     /// The snapshot is then discarded, and another one is attempted later.
     fn save(&self, partition: u32, output: &mut dyn Write) -> io::Result<()>;
+
+    /// Asked once, at the start.
+    fn save_mode(&self) -> SaveMode {
+        SaveMode::Blocking
+    }
+
+    /// Unless the mode is [`SaveMode::Blocking`], a save begins with this call, on the thread of
+    /// `apply` and while no log of any partition is applied. With [`SaveMode::Captured`], keep the
+    /// present state for `save` to write. One call of `save` follows every success, even if the save
+    /// has been cancelled meanwhile.
+    ///
+    /// # Errors
+    /// As [`Host::save`].
+    fn capture(&self, _partition: u32) -> io::Result<()> {
+        match self.save_mode() {
+            SaveMode::Captured => Err(io::Error::other("SaveMode::Captured needs Host::capture")),
+            SaveMode::Blocking | SaveMode::LiveScan => Ok(()),
+        }
+    }
 
     /// Replaces the state of `partition` with what `save` wrote, on this replica or another.
     ///

@@ -2,6 +2,7 @@
 
 // - `handle.rs`: `Shard`, and everything that a host can ask of it. Read this first
 // - `host.rs`, `adapter.rs`: the trait that the host implements, and its connection to the runtime
+// - `saver.rs`: calls the host to save, on an apply worker or beside it
 // - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
 // - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
 // - `commands/`: the commands of the host and the operator
@@ -30,6 +31,7 @@ mod receipts;
 pub mod report;
 mod run_id;
 mod runtime_config;
+mod saver;
 mod state;
 #[doc(hidden)]
 pub mod status;
@@ -40,7 +42,7 @@ pub use crate::runtime::{ExecutionStart, Worker, WorkerGate};
 #[doc(inline)]
 pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
 #[doc(inline)]
-pub use crate::types::snapshot::{DatabaseState, OnStepDown};
+pub use crate::types::snapshot::{DatabaseState, OnStepDown, SaveMode};
 #[doc(inline)]
 pub use crate::types::status::Role;
 pub use error::Error;

@@ -31,6 +31,11 @@ impl Holdings {
         self.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.index)
     }
 
+    /// The snapshot is usable only together with the entries up to this one. 0 if it needs none.
+    pub fn complete_at(&self) -> LogIndex {
+        self.snapshot.as_ref().map_or(LogIndex(0), |manifest| manifest.start.complete_at)
+    }
+
     /// `lineage u64 | entries after u64 | commit u64 | count u32 | count x partition u32`, and then
     /// the manifest if there is one.
     pub fn encode(&self) -> Vec<u8> {

@@ -49,6 +49,11 @@ pub struct KeptState {
 }
 
 impl KeptState {
+    /// See [`LogStart::last_needed`].
+    pub fn last_needed(&self) -> LogIndex {
+        LogStart::decode(self.start.clone()).map_or(self.index, |start| start.last_needed())
+    }
+
     /// `lineage u64 | index u64 | bytes u64 | count u32 | count x partition u32 | log start`, little-endian.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(64 + 4 * self.partitions.len() + self.start.len());

@@ -108,11 +108,21 @@ pub struct OpenLogStart {
 }
 
 impl LogStart {
+    /// Whether releases before level 7 cannot read it.
+    pub fn needs_watermark_level(&self) -> bool {
+        !self.timestamps.is_empty() || self.complete_at > LogIndex(0)
+    }
+
+    /// A snapshot with this log start is usable only if the Raft log reaches this entry.
+    pub fn last_needed(&self) -> LogIndex {
+        self.index.max(self.complete_at)
+    }
+
     /// The layout above.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(256);
         let has_epoch = self.epoch.adopted.is_some() || self.provenance != Provenance::Clean;
-        let has_watermark = !self.timestamps.is_empty() || self.complete_at > LogIndex(0);
+        let has_watermark = self.needs_watermark_level();
         out.put_u8(match self.table {
             _ if has_watermark => VERSION_WITH_WATERMARK,
             _ if has_epoch => VERSION_WITH_EPOCH,

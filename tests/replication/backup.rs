@@ -22,7 +22,7 @@ fn all_entries_that_a_replica_offers_can_be_read_between_any_two_messages() {
         }
     }
     let read_all = |cluster: &mut Cluster| {
-        let replica = &cluster.host(2).replica;
+        let replica = &mut cluster.host(2).replica;
         let (holdings, mut after) = (replica.holdings().unwrap(), LogIndex(0));
         while after < holdings.commit {
             after.0 += replica.committed_entries(holdings.lineage, after).unwrap().len() as u64;

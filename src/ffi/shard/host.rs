@@ -7,10 +7,11 @@ use std::sync::atomic::AtomicBool;
 
 use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_election_callback, Context};
 use crate::ffi::modules::Purpose;
+use crate::ffi::snapshot::save_mode_of;
 use crate::ffi::step_down::{self, mako_raft_pause_callback};
 use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
-use crate::{Error, Execution, Host, HostError, Log};
+use crate::{Error, Execution, Host, HostError, Log, SaveMode};
 
 use super::{checked, elements, not_null, required};
 
@@ -63,8 +64,13 @@ pub type mako_raft_failure_callback =
 pub type mako_raft_persisted_callback =
     Option<unsafe extern "C" fn(context: *mut c_void, partition: u32) -> u64>;
 
-/// Writes the state of a partition, while no log of any partition is applied. After false, the
-/// snapshot is discarded and another one is attempted later.
+/// Begins a save of a partition, while no log of any partition is applied. One call of `save` follows
+/// every call that returns true, even if the save has been cancelled meanwhile.
+pub type mako_raft_capture_callback =
+    Option<unsafe extern "C" fn(context: *mut c_void, partition: u32) -> bool>;
+
+/// Writes the state of a partition. Unless the host sets `save_mode`, no log of any partition is
+/// applied meanwhile. After false, the snapshot is discarded and another one is attempted later.
 pub type mako_raft_write_state_callback = Option<
     unsafe extern "C" fn(
         context: *mut c_void,
@@ -130,6 +136,12 @@ pub struct mako_raft_extended_host {
     /// and before the handle exists. Delivery continues after that slot. It is called again after
     /// each `load`, on that thread. See mako_raft_shard_set_persisted.
     pub persisted: mako_raft_persisted_callback,
+    /// One of MAKO_RAFT_SAVE_.... Unless it is MAKO_RAFT_SAVE_BLOCKING, `base.save` runs on a second
+    /// thread of the partition while logs are applied, and must return as soon as a write fails.
+    pub save_mode: i32,
+    /// Required with MAKO_RAFT_SAVE_CAPTURED, to keep the state that `base.save` then writes.
+    /// Optional with MAKO_RAFT_SAVE_LIVE_SCAN.
+    pub capture: mako_raft_capture_callback,
 }
 
 const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
@@ -146,9 +158,11 @@ pub(super) struct ForeignHost {
     try_apply: mako_raft_try_apply_callback,
     replica_failed: mako_raft_failure_callback,
     persisted: mako_raft_persisted_callback,
+    capture: mako_raft_capture_callback,
+    save_mode: SaveMode,
     execution: Execution,
     /// For each callback above, whether it has returned once.
-    has_returned: [AtomicBool; 9],
+    has_returned: [AtomicBool; 10],
 }
 
 impl ForeignHost {
@@ -164,7 +178,14 @@ impl ForeignHost {
         let length = if is_known { size } else { offset_of!(mako_raft_host, apply) };
         let mut copy = MaybeUninit::<mako_raft_extended_host>::zeroed();
         // SAFETY: the structure has that many bytes, and zero is valid for the remaining fields.
-        let mako_raft_extended_host { base: host, try_apply, replica_failed, persisted } = unsafe {
+        let mako_raft_extended_host {
+            base: host,
+            try_apply,
+            replica_failed,
+            persisted,
+            save_mode,
+            capture,
+        } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
         };
@@ -189,6 +210,8 @@ impl ForeignHost {
             try_apply,
             replica_failed,
             persisted,
+            capture,
+            save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
             execution: execution_of(&host, try_apply.is_some())?,
             has_returned: Default::default(),
         })
@@ -207,6 +230,16 @@ impl ForeignHost {
         exiting::note_first(&self.has_returned[number]);
         Some(result)
     }
+}
+
+fn checked_save_mode(value: i32, has_save: bool, has_capture: bool) -> Result<SaveMode, Error> {
+    let problem = match save_mode_of(value, "host.save_mode").map_err(Error::Invalid)? {
+        SaveMode::Blocking if has_capture => "host.capture needs another host.save_mode",
+        SaveMode::Captured if !has_capture => "MAKO_RAFT_SAVE_CAPTURED needs host.capture",
+        SaveMode::Captured | SaveMode::LiveScan if !has_save => "host.save_mode needs host.save",
+        mode => return Ok(mode),
+    };
+    Err(Error::Invalid(problem.to_owned()))
 }
 
 /// Also checks that the fields agree with each other.
@@ -268,6 +301,18 @@ impl Host for ForeignHost {
         let saved =
             self.call(1, self.save, |save, context| unsafe { save(context, partition, pointer) });
         output.0.result(saved, "save")
+    }
+
+    fn save_mode(&self) -> SaveMode {
+        self.save_mode
+    }
+
+    fn capture(&self, partition: u32) -> io::Result<()> {
+        match self.call(9, self.capture, |capture, context| unsafe { capture(context, partition) })
+        {
+            Some(false) => Err(io::Error::other("the capture callback returned false")),
+            Some(true) | None => Ok(()),
+        }
     }
 
     fn load(&self, partition: u32, input: &mut dyn Read) -> io::Result<()> {
@@ -339,7 +384,7 @@ impl<T> Stream<T> {
 
 /// Appends a copy of `length` bytes to a response or to a saved state.
 ///
-/// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed.
+/// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed, even if `length` is 0.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_output_write(
     output: *mut mako_raft_output<'_>,
@@ -350,7 +395,9 @@ pub unsafe extern "C" fn mako_raft_output_write(
         not_null(output, "output")?;
         // SAFETY: the output of the running callback, and `length` bytes.
         let (output, bytes) = unsafe { (&mut *output, elements(bytes.cast(), length, "bytes")?) };
-        output.0.attempt(|output| output.write_all(bytes))
+        output
+            .0
+            .attempt(|output| if length == 0 { output.flush() } else { output.write_all(bytes) })
     })
 }
 

@@ -115,6 +115,7 @@ impl RuntimeHost for Callbacks {
         }
         HostProfile {
             partitions,
+            save_mode: self.step_down.save_mode(),
             on_step_down,
             can_pause,
             has_declared,

@@ -43,7 +43,7 @@ pub type LogCallback = Box<dyn FnMut(LogCall<'_>) -> u32 + Send>;
 /// partition's own thread, while no log of any partition is delivered.
 pub trait HostDatabase: Send + Sync {
     /// Saves the database as it is after the log with this slot. `writer` may be kept, and finished
-    /// later on another thread.
+    /// later on another thread: see [`crate::helper::set_save_mode`].
     fn save(&self, partition: PartitionId, slot: Slot, writer: StateWriter);
     /// Replaces the database, including anything left by an earlier call that failed.
     ///
@@ -113,6 +113,11 @@ impl PartitionCallbacks {
         let arrivals = self.take_arrivals(None);
         let database = locked(&self.database).take();
         drop((arrivals, database));
+    }
+
+    /// Whether snapshot callbacks are registered.
+    pub fn has_database(&self) -> bool {
+        locked(&self.database).is_some()
     }
 
     pub(super) fn database(&self) -> Option<Arc<dyn HostDatabase>> {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::runtime::threads::sync::locked;
-use crate::types::snapshot::OnStepDown;
+use crate::types::snapshot::{OnStepDown, SaveMode};
 
 /// Stops and restarts the host's workers. Both methods run on the election thread, in order with
 /// the election callback.
@@ -15,10 +15,11 @@ pub trait PauseCallbacks: Send + Sync {
     fn resume(&self);
 }
 
-/// Holds the declaration and the pause callbacks.
+/// Holds the declarations and the pause callbacks.
 #[derive(Default)]
 pub struct StepDownSlot {
     declaration: Mutex<Option<OnStepDown>>,
+    save_mode: Mutex<SaveMode>,
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
     applies_after_commit: bool,
@@ -36,6 +37,16 @@ impl StepDownSlot {
     pub fn declare(&self, declaration: OnStepDown) {
         *locked(&self.declaration) = Some(declaration);
         self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Must precede the registration of snapshot callbacks, which announces the change.
+    pub fn set_save_mode(&self, mode: SaveMode) {
+        *locked(&self.save_mode) = mode;
+    }
+
+    /// How the snapshot callbacks save.
+    pub fn save_mode(&self) -> SaveMode {
+        *locked(&self.save_mode)
     }
 
     /// Replaces or removes the callbacks. A pause in progress is resumed by those that began it.

@@ -104,6 +104,8 @@ pub struct Node {
     unwritten_commit: Option<HardState>,
     /// The [`voters_checksum`] that the commit index on disk leads to, and the write that synced it.
     written_voters: (u32, u64),
+    /// The commit index of the last [`Node::sync_commit`], and its write.
+    synced_commit: (LogIndex, u64),
     /// Entries were committed whose commitment waits for the next append.
     commit_waits: bool,
     /// What members had acknowledged to this leader before their present run began: member to term and index.
@@ -193,6 +195,7 @@ impl Node {
             answers: BTreeMap::new(),
             released: Vec::new(),
             unwritten_commit: None,
+            synced_commit: (LogIndex(0), 0),
             commit_waits: false,
             unconfirmed: BTreeMap::new(),
             reads_per_turn: limits.reads_per_turn,
@@ -716,6 +719,26 @@ impl Node {
             self.written_voters = (voters, self.last_write);
         }
         Some(Write { id: self.last_write, hard_state, must_sync, ..Write::default() })
+    }
+
+    /// A write that syncs the commit index, unless an earlier one covers the applied entry `index`.
+    pub fn sync_commit(&mut self, index: LogIndex) -> Option<Write> {
+        if !self.durable || self.synced_commit.0 >= index {
+            return None;
+        }
+        let hard_state = self.log().hard_state().clone();
+        self.last_write += 1;
+        self.synced_commit = (LogIndex(hard_state.commit), self.last_write);
+        Some(Write { id: self.last_write, hard_state: Some(hard_state), must_sync: true, ..Write::default() })
+    }
+
+    /// A lower bound of the commit index that a restart would find. In memory, it is the commit index.
+    pub fn synced_commit(&self) -> LogIndex {
+        match self.synced_commit {
+            _ if !self.durable => self.commit_index(),
+            (index, write) if self.has_written(write) => index,
+            _ => LogIndex(0),
+        }
     }
 
     /// Identifies the current voters.

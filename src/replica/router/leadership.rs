@@ -332,13 +332,18 @@ impl Replica {
             has_database: view.has_database,
             has_snapshots: database.has_snapshots(),
             needs_reload: database.needs_reload() || database.must_not_execute(),
-            has_backlog: self.dispatcher.backlog().is_active(),
+            has_backlog: self.dispatcher.backlog().is_active() || self.awaits_end_of_scan(),
             is_held_up_by_host: self.is_held_up_by_host(self.unannounced_ms()),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),
             is_settled: self.outbox.is_settled(),
             is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
             followers: transfer::followers(node, &view, &self.snapshots, keeps_up),
         })
+    }
+
+    fn awaits_end_of_scan(&self) -> bool {
+        let policy = self.snapshots.policy();
+        policy.saver.is_scanning() && policy.delays_announcement()
     }
 
     fn unannounced_ms(&self) -> Option<u64> {

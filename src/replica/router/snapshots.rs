@@ -16,7 +16,7 @@ use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{
-    DatabaseState, Epoch, HostProfile, Provenance, RefusalKind, SnapshotEvent, SnapshotId,
+    DatabaseState, Epoch, HostProfile, Provenance, RefusalKind, SaveMode, SnapshotEvent, SnapshotId,
 };
 
 impl Replica {
@@ -91,7 +91,12 @@ impl Replica {
     ///
     /// # Errors
     /// The next entry is not here, or cannot be read.
-    pub fn committed_entries(&self, lineage: u64, after: LogIndex) -> Result<Vec<Entry>, String> {
+    pub fn committed_entries(
+        &mut self,
+        lineage: u64,
+        after: LogIndex,
+    ) -> Result<Vec<Entry>, String> {
+        self.snapshots.backup_continues(after, &self.snapshot_view());
         let node = self.node().filter(|node| node.lineage().id == lineage);
         let node = node.ok_or("the replica has left the shard of which the backup was begun")?;
         self.history.read_for_backup(node.log(), (after, self.dispatcher.head().applied()))
@@ -184,6 +189,10 @@ impl Replica {
 
             has_all_partitions: self.config.has_all_partitions(),
             applied: self.dispatcher.head().applied(),
+            synced_commit: node
+                .map_or(LogIndex(0), Node::synced_commit)
+                .min(self.dispatcher.head().applied()),
+            processed: self.dispatcher.processed_index(),
             entries_after,
             entry_bytes: node.map_or(0, |node| node.log().average_entry_bytes()),
             cursor: self.dispatcher.backlog().is_active().then(|| streams.applied()),
@@ -242,6 +251,11 @@ impl Replica {
                 Action::DeliverFrom(start) => {
                     self.compactor.forget_host_claim();
                     self.dispatcher.rewind(&start);
+                }
+                Action::SyncCommit(index) => {
+                    self.out
+                        .writes
+                        .extend(self.phase.node_mut().and_then(|it| it.sync_commit(index)));
                 }
                 Action::SendEntries(to, after) => self.send_entries(to, after),
                 Action::SendGapEntries(to, entries) => self.send_gap_entries(to, entries),
@@ -304,6 +318,7 @@ impl Replica {
             && self.node().is_some_and(is_below)
             && self.all_support(Level::EPOCHS);
         self.snapshots.set_may_raise_level(may_raise);
+        self.raise_level_for_scans();
         self.with_snapshots(|snapshots, view| snapshots.set_peers(&current, level2, view));
         self.compact_log();
     }
@@ -336,6 +351,17 @@ impl Replica {
             }
             self.dispatcher.begin_backlog();
             self.with_snapshots(|snapshots, view| snapshots.start_save(start, view));
+        }
+    }
+
+    /// Below that level a snapshot cannot record `complete_at`, so a scan has to hold delivery.
+    fn raise_level_for_scans(&mut self) {
+        let database = self.snapshots.database();
+        if database.has_snapshots()
+            && database.save_mode() == SaveMode::LiveScan
+            && self.node().is_some_and(|node| node.is_leader() && node.level() < Level::WATERMARK)
+        {
+            self.propose_once(Level::WATERMARK, None);
         }
     }
 

@@ -47,7 +47,7 @@ pub struct Catalog {
 impl Catalog {
     /// The data directory names a snapshot. It is not used before it has been verified.
     pub fn found(&mut self, state: &KeptState, lineage: &Lineage) {
-        if !state.partitions.is_empty() && lineage.includes(state.lineage, state.index) {
+        if !state.partitions.is_empty() && lineage.includes(state.lineage, state.last_needed()) {
             self.verification = Verification::DueAt(Time(0));
         }
     }
@@ -93,6 +93,16 @@ impl Catalog {
 
     pub fn index(&self) -> Option<LogIndex> {
         self.id().map(|id| id.index)
+    }
+
+    /// The current snapshot is usable only with the entries up to this one. 0 if it needs none.
+    pub fn complete_at(&self) -> LogIndex {
+        self.current().map_or(LogIndex(0), |stored| stored.manifest.start.complete_at)
+    }
+
+    /// The index of the current snapshot, unless it depends on entries that are not applied yet.
+    pub fn completed_index(&self, view: &View) -> Option<LogIndex> {
+        self.index().filter(|_| self.complete_at() <= view.applied)
     }
 
     pub fn bytes(&self) -> u64 {

@@ -190,7 +190,7 @@ impl Compactor {
                 covered.min(epoch.first_index())
             }
         } else {
-            policy.catalog.index().unwrap_or_default()
+            policy.catalog.completed_index(view).unwrap_or_default()
         };
         policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))
     }

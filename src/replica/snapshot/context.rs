@@ -36,6 +36,9 @@ pub struct View {
     pub has_all_partitions: bool,
     /// The last entry that Raft has applied.
     pub applied: LogIndex,
+    /// A restart would know that the entries up to here are committed. With a data directory, this
+    /// advances only on [`Action::SyncCommit`].
+    pub synced_commit: LogIndex,
     /// The end of the Raft log.
     pub last_index: LogIndex,
     /// The entries after this index can be read locally.
@@ -44,6 +47,8 @@ pub struct View {
     pub entry_bytes: u64,
     /// The last entry handed to the apply workers, if later ones wait in the backlog.
     pub cursor: Option<LogIndex>,
+    /// The apply workers have delivered everything that the entries up to this one release.
+    pub processed: LogIndex,
     /// Delivery has stopped because the database lacks logs.
     pub has_gap: bool,
     /// Since its start, the host's own files hold logs that come after `applied`.
@@ -86,6 +91,8 @@ pub enum Action {
     DropDatabase,
     /// The host has loaded the snapshot with this log start. Deliver the entries after it.
     DeliverFrom(Box<LogStart>),
+    /// Make a commit index of at least this one durable.
+    SyncCommit(LogIndex),
     /// Send this peer the committed entries after the index.
     SendEntries(ProcessId, LogIndex),
     /// Send this peer these entries from the gap file.
@@ -127,6 +134,18 @@ impl Actions {
 
     pub fn store(&mut self, task: StoreTask) {
         self.task(SnapshotTask::Store(task));
+    }
+
+    /// Commits a draft unless it has to wait, and returns whether it did. A snapshot that depends on
+    /// later entries replaces the stored one only once a restart could replay those entries.
+    pub fn try_commit(&mut self, job: Job, start: &LogStart, view: &View) -> bool {
+        let is_usable = start.complete_at <= view.synced_commit;
+        if is_usable {
+            self.store(StoreTask::Commit(job));
+        } else if start.complete_at <= view.applied {
+            self.push(Action::SyncCommit(start.complete_at));
+        }
+        is_usable
     }
 
     pub fn end_job(&mut self, job: Job, reason: &str) {

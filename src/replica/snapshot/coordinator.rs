@@ -176,7 +176,7 @@ impl Snapshots {
         let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");
         self.pause.log_submitted(out);
         self.adoption.iter_mut().for_each(|adoption| adoption.log_submitted(view));
-        if self.saver.is_in_callbacks() {
+        if self.saver.reads_database() {
             self.saver.fail(reason, view, out);
         }
         if self.loader.installing().is_some() {
@@ -208,9 +208,10 @@ impl Snapshots {
             GapStored(job, span) => self.backfill.stored(job, span, view),
             GapEntries(job, entries) => self.backfill.entries_read(job, entries, out),
             Returned(job) => {
-                self.saver.returned(job, out);
+                self.saver.returned(job, view, out);
                 self.loader.returned(job, view, out);
             }
+            Finished(job) => self.saver.finished(job, view, out),
             Damaged(job, reason) if self.catalog.owns(job) => self.catalog.damaged(&reason, out),
             Damaged(job, reason) => {
                 // The job may have read a snapshot that has been replaced since.
@@ -385,7 +386,7 @@ impl Snapshots {
         let (lineage, expected_bytes) = (view.lineage, self.catalog.bytes());
         let draft = Draft { lineage, start, partitions, expected_bytes, expected_id: None };
         self.receiver.cancel("this replica saves its own snapshot", &mut self.out);
-        self.saver.start(draft, view, &mut self.out);
+        self.saver.start(draft, self.database.save_mode(), view, &mut self.out);
     }
 
     /// Delivery has stopped for good after the entry `seen_through`.
@@ -465,6 +466,13 @@ impl Snapshots {
         self.successor == Some(process) && self.pause.is_active()
     }
 
+    /// A backup has read the entries after `after`, and may need more to complete the snapshot.
+    pub fn backup_continues(&mut self, after: LogIndex, view: &View) {
+        if after < self.catalog.complete_at() {
+            self.catalog.mark_used(view);
+        }
+    }
+
     /// Starts a command that [`Policy::check_request`] has allowed.
     pub fn request_snapshot(&mut self, adopt: bool, view: &View) {
         if adopt {
@@ -479,8 +487,11 @@ impl Snapshots {
 
     /// This replica is the only member of a new lineage, whose log ends at `inherited`.
     pub fn forced_new_cluster(&mut self, inherited: LogIndex, view: &View) {
-        self.receiver.cancel("the shard continues from this replica", &mut self.out);
-        if self.catalog.held().is_some_and(|held| held.id.index > inherited) {
+        let reason = "the shard continues from this replica";
+        self.receiver.cancel(reason, &mut self.out);
+        // Its snapshot would name the old lineage, and depend on entries of the new one.
+        self.saver.cancel_scan(reason, &mut self.out);
+        if self.catalog.held().is_some_and(|held| held.manifest.start.last_needed() > inherited) {
             self.catalog.discard(&mut self.out);
         }
         let others_need_a_snapshot =
@@ -579,6 +590,9 @@ impl Snapshots {
     fn poll_load(&mut self, view: &View) {
         if view.is_stuck && self.loader.is_draining() {
             self.loader.cancel("a log callback does not return", &mut self.out);
+        }
+        if self.policy().is_load_held_up_by_fetch(view) {
+            self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
         }
         self.recovery.note_time(view);
         if self.policy().may_start_load(view) {
@@ -711,6 +725,9 @@ impl Snapshots {
         }
         if self.saver.pending().is_some() && !self.policy().is_save_justified(view) {
             self.saver.cancel("the state of the database has changed", &mut self.out);
+        }
+        if let Some(reason) = self.policy().objection_to_scan(view) {
+            self.saver.cancel_scan(reason, &mut self.out);
         }
         self.saver.poll(self.sources.snapshots().map(|id| id.index).max(), view, &mut self.out);
     }

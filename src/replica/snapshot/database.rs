@@ -5,7 +5,7 @@
 
 use crate::ids::PartitionId;
 use crate::types::snapshot::{
-    DatabaseState, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
+    DatabaseState, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility, SaveMode,
 };
 
 /// The worst thing that has happened since the database was last known to be clean.
@@ -49,6 +49,15 @@ impl Database {
     /// The partitions with snapshot callbacks.
     pub fn partitions(&self) -> &[PartitionId] {
         &self.host.partitions
+    }
+
+    pub fn save_mode(&self) -> SaveMode {
+        self.host.save_mode
+    }
+
+    /// The host's snapshots may be usable only together with later entries.
+    pub fn has_dependent_snapshots(&self) -> bool {
+        self.save_mode() == SaveMode::LiveScan || self.host.uses_watermark
     }
 
     pub fn has_snapshots(&self) -> bool {

@@ -104,6 +104,8 @@ impl Loader {
     pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<(SnapshotId, Provenance)> {
         let load = self.load.as_mut()?;
         let start = &load.snapshot.manifest.start;
+        // Until then, a scanned database may hold only some of the effects of an entry.
+        let is_consistent = view.processed >= start.complete_at;
         match load.stage {
             Stage::Draining if view.workers_are_idle => {
                 out.push(Action::DropDatabase);
@@ -126,7 +128,7 @@ impl Loader {
                 load.stage = Stage::Replaying;
                 return Some((load.snapshot.id, start.provenance));
             }
-            Stage::Replaying if !view.has_gap && view.cursor.is_none() => {
+            Stage::Replaying if !view.has_gap && view.cursor.is_none() && is_consistent => {
                 let took_ms = view.ms_since(load.since);
                 out.info(format!("this host's database is complete again, after {took_ms} ms"));
                 self.load = None;

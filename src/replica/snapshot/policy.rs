@@ -3,7 +3,8 @@
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::log_start::LogStart;
 use crate::types::snapshot::{
-    Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SnapshotId,
+    Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SaveMode,
+    SnapshotId,
 };
 
 use super::adoption::Adoption;
@@ -25,6 +26,8 @@ use super::transfer::sender::Sender;
 const PERSISTENT_FAILURES: u32 = 2;
 /// The entries after a snapshot are kept this long after its last use, until peers have pinned them.
 const PIN_DELAY_MS: u64 = 1_000;
+/// The same if the snapshot depends on those entries, so that a backup must read them too.
+const DEPENDENT_PIN_DELAY_MS: u64 = 5_000;
 
 /// A candidate is kept this long after its adopter has withdrawn it. The leader may propose the
 /// adoption until the adopter's last advert has expired, and the entry must then still arrive.
@@ -262,7 +265,18 @@ impl Policy<'_> {
 
     /// The host must not be told that it leads: it would execute during the save.
     pub fn delays_announcement(&self) -> bool {
-        self.saver.is_in_callbacks() && self.database.policy() != OnStepDown::SavesAsLeader
+        self.saver.reads_database() && self.database.policy() != OnStepDown::SavesAsLeader
+    }
+
+    /// Why a live scan must end now: the host is about to execute or to load.
+    pub fn objection_to_scan(&self, view: &View) -> Option<&'static str> {
+        if !self.saver.is_scanning() || self.saver.basis() == Some(Basis::Adoption) {
+            None
+        } else if view.is_leader() && !self.database.is_leading() && self.delays_announcement() {
+            Some("this replica has been elected")
+        } else {
+            self.database.needs_reload().then_some("the database must be reloaded")
+        }
     }
 
     pub fn suspends_leadership(&self) -> bool {
@@ -283,7 +297,10 @@ impl Policy<'_> {
     }
 
     pub fn is_successor_ready(&self, to: ProcessId, view: &View) -> bool {
-        let is_behind = |advert: &Advert| advert.holds_backlog() || advert.saving.is_some();
+        // The replicas of a shard run the same host.
+        let blocks = self.database.save_mode() == SaveMode::Blocking;
+        let is_behind =
+            |advert: &Advert| advert.holds_backlog() || blocks && advert.saving.is_some();
         !self.sources.get(to).is_some_and(is_behind)
             && !self.is_last_source(to, view)
             && self.adoption.is_none()
@@ -369,6 +386,14 @@ impl Policy<'_> {
             && !self.may_be_outrun(view)
     }
 
+    /// A fetched snapshot waits for entries that only a leader can send, and the stored one would do.
+    pub fn is_load_held_up_by_fetch(&self, view: &View) -> bool {
+        self.receiver.awaits_entries(view)
+            && view.leader.is_none()
+            && self.is_recovering(view)
+            && self.usable_stored(view).is_some()
+    }
+
     /// A log start is on its way, or may be, after which the stored snapshot would be useless.
     fn may_be_outrun(&self, view: &View) -> bool {
         view.is_durable && view.has_gap && self.recovery.may_be_outrun(self.sources, view)
@@ -427,7 +452,7 @@ impl Policy<'_> {
 
     /// The stored snapshot and the entries after it can rebuild the database after a restart.
     pub fn has_restart_point(&self, view: &View) -> bool {
-        let index = self.catalog.index().filter(|&index| index <= view.applied);
+        let index = self.catalog.completed_index(view).filter(|&index| index <= view.applied);
         index.is_some_and(|index| self.backfill.reach(index) >= view.entries_after)
     }
 
@@ -475,8 +500,16 @@ impl Policy<'_> {
     pub fn retained(&self, view: &View) -> Retained {
         let required = lowest([view.cursor, self.recovery_target(view)]);
         let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(can_save);
+        let is_dependent = self.catalog.complete_at() > LogIndex(0);
+        let delay_ms = if is_dependent { DEPENDENT_PIN_DELAY_MS } else { PIN_DELAY_MS };
+        // A backup in memory asks for a snapshot, and then needs the entries up to its `complete_at`.
+        let requested = self.request.need().filter(|&index| {
+            self.database.has_dependent_snapshots()
+                && !view.is_durable
+                && index >= view.entries_after
+        });
         let is_serving = self.catalog.is_usable(view)
-            && (is_last_source() || self.catalog.ms_since_used(view) < PIN_DELAY_MS);
+            && (is_last_source() || self.catalog.ms_since_used(view) < delay_ms);
         // A leader that is about to reload keeps the entries after its successor's snapshot.
         let will_reload = self.database.policy() == OnStepDown::Reload;
         let offered = self.sources.saves().chain(self.sources.snapshots().map(|id| id.index));
@@ -486,6 +519,7 @@ impl Policy<'_> {
         let desired = lowest([
             required,
             reserved.max(),
+            requested,
             self.recovery.waiting_from(),
             self.pending_adoption().map(|id| id.index).filter(|&i| i >= view.entries_after),
             self.sources.lowest_pin(view),

@@ -1,9 +1,14 @@
 //! One save of the local host's database.
+//!
+//! The save callbacks run while delivery stands still. Unless its mode is `Blocking`, the host then
+//! goes on writing in the background. A live scan sees some effects of the entries that are
+//! delivered meanwhile, so its snapshot records the last of them as `complete_at`.
 
-use crate::ids::{LogIndex, Time};
+use crate::ids::{Level, LogIndex, Time};
 use crate::replica::output::{Severity, WorkItem};
 use crate::types::snapshot::{
-    Activity, Draft, Job, Progress, SaveProgress, SnapshotCounters, SnapshotTask, StoreTask,
+    Activity, Draft, Job, Progress, SaveMode, SaveProgress, SnapshotCounters, SnapshotTask,
+    StoreTask,
 };
 
 use super::backoff::Backoff;
@@ -41,6 +46,25 @@ struct Save {
     basis: Basis,
     since: Time,
     stage: Stage,
+    /// The host has done its part, and the draft waits for [`Actions::try_commit`].
+    awaits_commit: bool,
+}
+
+/// The host's threads write a snapshot. They can outlast a cancelled save.
+#[derive(Clone, Copy, Debug)]
+struct Background {
+    job: Job,
+    basis: Basis,
+    source: Source,
+}
+
+/// What those threads read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    CapturedPoint,
+    LiveDatabase,
+    /// The database, to which nothing is delivered meanwhile.
+    IdleDatabase,
 }
 
 /// Runs one save at a time.
@@ -50,6 +74,7 @@ pub struct Saver {
     save: Option<Save>,
     /// The job whose callbacks may be running, and its basis. They can outlast a cancelled save.
     callbacks: Option<(Job, Basis)>,
+    background: Option<Background>,
     last_progress: Time,
     backoff: Backoff,
     /// The reason of the last failure, until it is taken.
@@ -65,7 +90,7 @@ impl Saver {
     }
 
     pub fn is_idle(&self) -> bool {
-        self.save.is_none() && self.callbacks.is_none()
+        self.save.is_none() && self.callbacks.is_none() && self.background.is_none()
     }
 
     pub fn backoff(&self) -> &Backoff {
@@ -77,10 +102,24 @@ impl Saver {
         self.callbacks.is_some()
     }
 
-    /// The save callbacks have shown no progress for as long as the scheduler waits for them.
+    /// The host scans its database, although the save may have been cancelled.
+    pub fn is_scanning(&self) -> bool {
+        self.scan().is_some()
+    }
+
+    fn scan(&self) -> Option<Background> {
+        self.background.filter(|it| it.source != Source::CapturedPoint)
+    }
+
+    /// A transaction that the host executed now could get into the snapshot.
+    pub fn reads_database(&self) -> bool {
+        self.is_in_callbacks() || self.is_scanning()
+    }
+
+    /// The host has shown no progress for as long as the scheduler waits for it.
     pub fn is_hung(&self, now: Time) -> bool {
         let patience_ms = STALLED_SAVE_MS.max(2 * self.last_duration_ms) * STALLS_BEFORE_FALLBACK;
-        self.is_in_callbacks() && now.millis_since(self.last_progress) >= patience_ms
+        self.reads_database() && now.millis_since(self.last_progress) >= patience_ms
     }
 
     pub fn basis(&self) -> Option<Basis> {
@@ -110,26 +149,34 @@ impl Saver {
         self.running().is_some_and(|(own, ..)| own == job)
     }
 
-    /// The host must not execute until the callbacks have returned.
+    /// The host must not execute until the callbacks have returned and its scan has ended.
     pub fn wants_pause(&self) -> bool {
         let basis = self.pending().and(self.basis()).or(self.callbacks.map(|(_, basis)| basis));
-        basis == Some(Basis::Paused)
+        basis.or(self.scan().map(|scan| scan.basis)) == Some(Basis::Paused)
     }
 
     pub fn request(&mut self, index: LogIndex, basis: Basis, view: &View) {
         debug_assert!(self.is_idle());
-        self.save = Some(Save { basis, since: view.now, stage: Stage::Pending(index) });
+        self.save = Some(Save {
+            basis,
+            since: view.now,
+            stage: Stage::Pending(index),
+            awaits_commit: false,
+        });
     }
 
     /// `newest_elsewhere` is the index of the newest snapshot that a peer has.
     pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
+        self.poll_commit(view, out);
         let idle_ms = view.ms_since(self.last_progress);
         let is_overtaken = |draft: &Draft| Some(draft.start.index) <= newest_elsewhere;
         if idle_ms >= STALLED_SAVE_MS && self.draft().is_some_and(is_overtaken) {
             // Otherwise a host that never finishes its writer would occupy the store forever.
             return self.fail(&format!("the host wrote nothing for {idle_ms} ms"), view, out);
         }
-        let Some(Save { basis, since, stage: Stage::Pending(index) }) = self.save else { return };
+        let Some(Save { basis, since, stage: Stage::Pending(index), .. }) = self.save else {
+            return;
+        };
         let pause_ms = if basis == Basis::Paused { self.pause_timeout_ms } else { 0 };
         if view.ms_since(since) >= PENDING_MS + pause_ms {
             let reason = match () {
@@ -142,7 +189,7 @@ impl Saver {
     }
 
     /// Starts the pending save at the entry that was just applied.
-    pub fn start(&mut self, draft: Draft, view: &View, out: &mut Actions) {
+    pub fn start(&mut self, draft: Draft, mode: SaveMode, view: &View, out: &mut Actions) {
         let Some(save) = &mut self.save else { return };
         let (job, draft) = (out.new_job(), Box::new(draft));
         let index = draft.start.index;
@@ -164,6 +211,15 @@ impl Saver {
             let (partition, slot) = (stream.partition, stream.last_slot);
             out.push(Action::Work(WorkItem::Save { number: job.0, partition, slot }));
         }
+        // Earlier releases know no `complete_at`, and an adoption declares one exact state the truth.
+        let is_exact = draft.start.level < Level::WATERMARK || save.basis == Basis::Adoption;
+        let source = match mode {
+            SaveMode::Blocking => None,
+            SaveMode::Captured => Some(Source::CapturedPoint),
+            SaveMode::LiveScan if is_exact => Some(Source::IdleDatabase),
+            SaveMode::LiveScan => Some(Source::LiveDatabase),
+        };
+        self.background = source.map(|source| Background { job, basis: save.basis, source });
         (save.since, save.stage) = (view.now, Stage::Running { job, draft, bytes: 0 });
         (self.callbacks, self.last_progress) = (Some((job, save.basis)), view.now);
     }
@@ -175,10 +231,48 @@ impl Saver {
         }
     }
 
+    pub fn returned(&mut self, job: Job, view: &View, out: &mut Actions) {
+        if self.background.is_some_and(|it| it.source == Source::IdleDatabase) {
+            return;
+        }
+        if self.callbacks.take_if(|(own, _)| *own == job).is_some() && self.background.is_none() {
+            self.commit(view, out);
+        }
+    }
+
+    /// The host's background threads have ended their work on this job.
+    pub fn finished(&mut self, job: Job, view: &View, out: &mut Actions) {
+        let Some(background) = self.background.take_if(|it| it.job == job) else { return };
+        self.callbacks = None;
+        let Some(Save { stage: Stage::Running { draft, .. }, .. }) = &mut self.save else { return };
+        let dispatched = view.cursor.unwrap_or(view.applied);
+        if background.source == Source::LiveDatabase && dispatched > draft.start.last_needed() {
+            draft.start.complete_at = dispatched;
+            out.store(StoreTask::CompleteAt(job, dispatched));
+        }
+        self.commit(view, out);
+    }
+
     /// The draft is committed only now, so that an invalidated save never replaces a good snapshot.
-    pub fn returned(&mut self, job: Job, out: &mut Actions) {
-        if self.callbacks.take_if(|(own, _)| *own == job).is_some() && self.owns(job) {
-            out.store(StoreTask::Commit(job));
+    fn commit(&mut self, view: &View, out: &mut Actions) {
+        if let Some(save) = &mut self.save {
+            save.awaits_commit = true;
+        }
+        self.poll_commit(view, out);
+    }
+
+    fn poll_commit(&mut self, view: &View, out: &mut Actions) {
+        let Some(save) = self.save.as_mut().filter(|save| save.awaits_commit) else { return };
+        if let Stage::Running { job, draft, .. } = &save.stage {
+            save.awaits_commit = !out.try_commit(*job, &draft.start, view);
+        }
+    }
+
+    /// Discards a running scan. [`Saver::is_scanning`] holds until the host has ended it.
+    pub fn cancel_scan(&mut self, reason: &str, out: &mut Actions) {
+        if self.is_scanning() && self.save.is_some() {
+            out.info(format!("discarding the snapshot that is being saved: {reason}"));
+            self.cancel(reason, out);
         }
     }
 

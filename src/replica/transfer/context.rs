@@ -26,7 +26,7 @@ pub struct View {
     pub has_database: bool,
     pub has_snapshots: bool,
     pub needs_reload: bool,
-    /// Delivery is behind because of a save or a load.
+    /// Delivery is behind because of a save or a load, or a scan keeps the host from executing.
     pub has_backlog: bool,
     /// The log callbacks keep this replica from serving: one does not return, or they are so far
     /// behind that the host has not been announced for `raft.slow_member_ms`.

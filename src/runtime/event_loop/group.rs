@@ -269,7 +269,9 @@ impl Group {
     fn start_snapshot_task(&mut self, task: SnapshotTask, notifications: &mut Vec<Notification>) {
         match task {
             SnapshotTask::Store(task) => self.snapshots.run(task),
-            SnapshotTask::Save(job, draft) => self.snapshots.save(job, draft),
+            SnapshotTask::Save(job, draft) => {
+                self.snapshots.save(job, draft, self.profile.save_mode())
+            }
             SnapshotTask::Load(job, id) => {
                 self.snapshots.load(job, id, self.profile.snapshot_partitions().to_vec());
             }

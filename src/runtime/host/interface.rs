@@ -46,6 +46,12 @@ pub trait RuntimeHost: Send + Sync {
     /// The event loop has ended, and every log is refused from now on.
     fn ended(&self, _failure: Option<String>) {}
 
+    /// Called once at the start. The body of a thread on which the host saves this partition, if it
+    /// wants one. That body must return once the partition's [`Applier`] has been dropped.
+    fn save_thread(&self, _partition: PartitionId) -> Option<Box<dyn FnOnce() + Send>> {
+        None
+    }
+
     // Called on the partition's apply worker.
 
     /// Called once, when the thread starts.

@@ -127,8 +127,15 @@ impl Notifier {
         self.changed.notify_all();
     }
 
-    /// The thread's body. `report` takes the results for the replica.
-    pub fn run(&self, host: &dyn RuntimeHost, failure: &Failure, report: impl Fn(SnapshotEvent)) {
+    /// The thread's body. `report` takes the results for the replica. At the end, `wait_for_saves`
+    /// keeps the host from resuming, and a shutdown from returning, while a save reads the database.
+    pub fn run(
+        &self,
+        host: &dyn RuntimeHost,
+        failure: &Failure,
+        report: impl Fn(SnapshotEvent),
+        wait_for_saves: impl FnOnce(),
+    ) {
         let mut thread = NotifierThread {
             notifier: self,
             host,
@@ -148,6 +155,7 @@ impl Notifier {
         if failure.is_set() && thread.is_leader {
             failure.catch_panic(|| thread.announce(Leadership::Lost));
         }
+        wait_for_saves();
         failure.catch_panic(|| thread.resume());
         if let Some(reason) = failure.reason().filter(|_| self.audience() != Audience::Nothing) {
             host.failed(&reason);

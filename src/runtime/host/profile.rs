@@ -2,7 +2,7 @@
 
 use super::interface::{ProfileContext, RuntimeHost};
 use crate::ids::PartitionId;
-use crate::types::snapshot::{HostProfile, OnStepDown};
+use crate::types::snapshot::{HostProfile, OnStepDown, SaveMode};
 
 /// The profile for one group.
 pub struct ProfileSource {
@@ -10,13 +10,20 @@ pub struct ProfileSource {
     /// The version that the replica knows.
     version: Option<u64>,
     snapshot_partitions: Vec<PartitionId>,
+    save_mode: SaveMode,
     /// Why there is no spill directory. Logged once the host turns out to have snapshots.
     spill_problem: Option<String>,
 }
 
 impl ProfileSource {
     pub fn new(context: ProfileContext, spill_problem: Option<String>) -> Self {
-        Self { context, version: None, snapshot_partitions: Vec::new(), spill_problem }
+        Self {
+            context,
+            version: None,
+            snapshot_partitions: Vec::new(),
+            save_mode: SaveMode::default(),
+            spill_problem,
+        }
     }
 
     pub fn set_has_other_voters(&mut self, has_other_voters: bool) {
@@ -31,6 +38,10 @@ impl ProfileSource {
         &self.snapshot_partitions
     }
 
+    pub fn save_mode(&self) -> SaveMode {
+        self.save_mode
+    }
+
     /// The profile, on the first call and whenever it may have changed.
     pub fn take_change(&mut self, host: &dyn RuntimeHost) -> Option<HostProfile> {
         let version = host.profile_version();
@@ -42,6 +53,7 @@ impl ProfileSource {
             (profile.on_step_down, profile.can_pause) = (OnStepDown::Reload, true);
         }
         self.snapshot_partitions.clone_from(&profile.partitions);
+        self.save_mode = profile.save_mode;
         if let Some(problem) = self.spill_problem.take_if(|_| !profile.partitions.is_empty()) {
             log::warn!(
                 "snapshots are kept in memory, and the backlog of a save or a load must fit in \

@@ -19,6 +19,8 @@ pub struct ActiveJobs(Mutex<State>);
 struct State {
     save: Option<Arc<Save>>,
     load: Option<Arc<Load>>,
+    /// The save that the stop has cancelled.
+    last_save: Option<Arc<Save>>,
     is_stopped: bool,
 }
 
@@ -68,6 +70,14 @@ impl ActiveJobs {
         }
     }
 
+    /// After [`ActiveJobs::stop`]: waits for a save that the host runs in the background.
+    pub fn wait_for_last_save(&self) {
+        let save = locked(&self.0).last_save.take();
+        if let Some(save) = save {
+            save.job().wait_for_background();
+        }
+    }
+
     /// Fails the current jobs and all later ones.
     pub fn stop(&self) {
         let mut state = locked(&self.0);
@@ -75,6 +85,7 @@ impl ActiveJobs {
         if let Some(save) = state.save.take() {
             save.fail(SHUTTING_DOWN);
             save.job().release_workers();
+            state.last_save = Some(save);
         }
         if let Some(load) = state.load.take() {
             load.job().fail_unless_returned(SHUTTING_DOWN);

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::ids::PartitionId;
-use crate::types::snapshot::{Draft, Job, RefusalKind, SnapshotEvent, SnapshotId, StoreTask};
+use crate::types::snapshot::{
+    Draft, Job, RefusalKind, SaveMode, SnapshotEvent, SnapshotId, StoreTask,
+};
 
 use super::host_job::HostJob;
 use super::load::Load;
@@ -81,8 +83,9 @@ impl Executor {
         }
     }
 
-    pub fn save(&mut self, job: Job, draft: Box<Draft>) {
-        let job = Arc::new(HostJob::new(job, self.workers, self.inbox.clone()));
+    pub fn save(&mut self, job: Job, draft: Box<Draft>, mode: SaveMode) {
+        let job =
+            Arc::new(HostJob::new(job, self.workers, self.inbox.clone()).with_save_mode(mode));
         let thread = match self.thread.start() {
             Ok(thread) => thread,
             Err(reason) => return job.fail(&reason),

@@ -8,18 +8,22 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crate::runtime::threads::sync::locked;
-use crate::types::snapshot::{Job, SnapshotEvent};
+use crate::types::snapshot::{Job, SaveMode, SnapshotEvent};
 
 use super::Inbox;
 
 /// Mako's log callbacks may wait for another partition, which is a deadlock once that partition
 /// has stopped at the barrier.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A longer wait for a cancelled save is logged.
+const SLOW_END: Duration = Duration::from_secs(1);
 
 /// One save or load. Reports `Returned` exactly once, and at most one failure.
 pub(super) struct HostJob {
     id: Job,
     workers: usize,
+    /// A save that continues on other threads, and also reports `Finished`.
+    is_in_background: bool,
     state: Mutex<State>,
     changed: Condvar,
     /// Why the host's writes or reads fail. Set under the lock, and read without it.
@@ -32,6 +36,8 @@ pub(super) struct HostJob {
 struct State {
     phase: Phase,
     arrived: usize,
+    /// The writers that the host has not given back.
+    writers: usize,
     is_stopping: bool,
 }
 
@@ -46,6 +52,10 @@ enum Phase {
 }
 
 impl State {
+    fn is_finished(&self) -> bool {
+        self.phase == Phase::Returned && self.writers == 0
+    }
+
     fn is_waiting(&self) -> bool {
         matches!(self.phase, Phase::WaitingForStore | Phase::WaitingForWorkers)
     }
@@ -54,7 +64,11 @@ impl State {
 impl HostJob {
     pub(super) fn new(id: Job, workers: usize, inbox: Arc<Inbox>) -> Self {
         let (state, changed, ended, bytes) = Default::default();
-        Self { id, workers, state, changed, ended, bytes, inbox }
+        Self { id, workers, is_in_background: false, state, changed, ended, bytes, inbox }
+    }
+
+    pub(super) fn with_save_mode(self, mode: SaveMode) -> Self {
+        Self { is_in_background: mode != SaveMode::Blocking, ..self }
     }
 
     pub(super) fn id(&self) -> Job {
@@ -132,7 +146,36 @@ impl HostJob {
     fn set_returned(&self, state: &mut State) {
         state.phase = Phase::Returned;
         self.inbox.push(SnapshotEvent::Returned(self.id));
+        self.report_if_finished(state);
         self.changed.notify_all();
+    }
+
+    /// Called at the barrier, so no writer is opened after the callbacks have returned.
+    pub(super) fn open_writer(&self) {
+        locked(&self.state).writers += 1;
+    }
+
+    pub(super) fn close_writer(&self) {
+        let mut state = locked(&self.state);
+        state.writers -= 1;
+        self.report_if_finished(&state);
+    }
+
+    fn report_if_finished(&self, state: &State) {
+        if self.is_in_background && state.is_finished() {
+            self.inbox.push(SnapshotEvent::Finished(self.id));
+            self.changed.notify_all();
+        }
+    }
+
+    /// Returns once no thread of the host works on this save in the background.
+    pub(super) fn wait_for_background(&self) {
+        let is_busy = |state: &mut State| self.is_in_background && !state.is_finished();
+        let waited = self.changed.wait_timeout_while(locked(&self.state), SLOW_END, is_busy);
+        if waited.is_ok_and(|(_, timeout)| timeout.timed_out()) {
+            log::warn!("waiting for the host to end a save that has been cancelled");
+        }
+        drop(self.changed.wait_while(locked(&self.state), is_busy));
     }
 
     /// Ends the job and reports `event`, unless it has already ended.

@@ -69,6 +69,7 @@ impl Save {
             if !locked(&self.queues).parts.contains_key(&partition) {
                 return;
             }
+            self.job.open_writer();
             let writer = StateWriter {
                 save: self.clone(),
                 partition,
@@ -197,6 +198,14 @@ impl StateWriter {
         Ok(())
     }
 
+    /// For a host whose writes can be far apart. A failover may be waiting for its scan to end.
+    ///
+    /// # Errors
+    /// The reason why the save has ended.
+    pub fn check(&self) -> Result<(), String> {
+        self.save.job.check()
+    }
+
     fn count_progress(&mut self) {
         self.save.job.add_bytes(std::mem::take(&mut self.uncounted));
     }
@@ -237,5 +246,6 @@ impl Drop for StateWriter {
         if !locked(&self.save.queues).part(partition).is_finished {
             self.save.fail(&format!("the host did not finish the part of partition {partition}"));
         }
+        self.save.job.close_writer();
     }
 }

@@ -13,7 +13,7 @@ use crate::storage::snapshot::SnapshotStore;
 use crate::types::lineage::Member;
 use crate::types::log_start::LogStart;
 use crate::types::snapshot::SnapshotEvent::{self, *};
-use crate::types::snapshot::{Draft, Job, Manifest, StoreTask};
+use crate::types::snapshot::{Draft, Job, Manifest, SaveMode, StoreTask};
 
 use super::*;
 
@@ -75,7 +75,7 @@ impl Fixture {
 
     /// A save whose callbacks have returned and whose commit has been requested.
     fn begin_save(&mut self, job: Job) -> StateWriter {
-        self.executor.save(job, draft(job));
+        self.executor.save(job, draft(job), SaveMode::Blocking);
         self.run_workers(job);
         assert_eq!(self.event(), Returned(job));
         self.executor.run(StoreTask::Commit(job));
@@ -193,17 +193,32 @@ fn a_dropped_writer_fails_the_save_and_the_next_one_works() {
 fn the_host_is_not_called_without_a_draft_or_after_the_end() {
     let parent = tempfile::tempdir().unwrap();
     let mut fixture = Fixture::new(SnapshotStore::temporary(Some(parent.path().join("missing"))));
-    fixture.executor.save(Job(1), draft(Job(1)));
+    fixture.executor.save(Job(1), draft(Job(1)), SaveMode::Blocking);
     fixture.run_workers(Job(1));
     assert!(matches!([fixture.event(), fixture.event()], [Failed(Job(1), _), Returned(Job(1))]));
     assert!(fixture.writers.try_recv().is_err());
 
     let mut fixture = Fixture::in_memory();
-    fixture.executor.save(Job(1), draft(Job(1)));
+    fixture.executor.save(Job(1), draft(Job(1)), SaveMode::Blocking);
     fixture.executor.run(StoreTask::End(Job(1), "not needed".into()));
     fixture.run_workers(Job(1));
     assert_eq!(fixture.executor.take_events(), [Returned(Job(1))]);
     assert!(fixture.writers.try_recv().is_err());
+}
+
+#[test]
+fn a_cancelled_scan_is_finished_only_when_the_host_has_no_writer() {
+    let mut fixture = Fixture::in_memory();
+    fixture.executor.save(Job(1), draft(Job(1)), SaveMode::LiveScan);
+    fixture.run_workers(Job(1));
+    fixture.executor.run(StoreTask::End(Job(1), "elected".into()));
+    assert_eq!(fixture.executor.take_events(), [Returned(Job(1))]);
+    assert_eq!(fixture.writers.try_recv().unwrap().check(), Err("elected".into()));
+    assert_eq!(fixture.executor.take_events(), [Finished(Job(1))]);
+
+    fixture.executor.save(Job(2), draft(Job(2)), SaveMode::LiveScan);
+    fixture.executor.run(StoreTask::End(Job(2), "elected".into()));
+    assert_eq!(fixture.executor.take_events(), [Returned(Job(2)), Finished(Job(2))]);
 }
 
 #[test]

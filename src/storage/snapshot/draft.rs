@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use crate::ids::PartitionId;
+use crate::ids::{LogIndex, PartitionId};
 use crate::types::snapshot::{Draft, Manifest};
 
 use super::contents::PartFiles;
@@ -22,6 +22,7 @@ pub(super) struct DraftWriter {
     /// A part that has failed or is finished holds the reason why it accepts nothing more.
     parts: BTreeMap<PartitionId, Mutex<Result<PartWriter, String>>>,
     bytes: AtomicU64,
+    complete_at: Mutex<LogIndex>,
 }
 
 impl DraftWriter {
@@ -30,7 +31,11 @@ impl DraftWriter {
         let sync_bytes = share.clamp(PART_SYNC_BYTES_MIN, PART_SYNC_BYTES_MAX);
         let writer = |file| Mutex::new(Ok(PartWriter::new(file, sync_bytes)));
         let parts = files.into_iter().map(|(partition, file)| (partition, writer(file))).collect();
-        Self { draft, parts, bytes: AtomicU64::new(0) }
+        Self { complete_at: draft.start.complete_at.into(), draft, parts, bytes: AtomicU64::new(0) }
+    }
+
+    pub fn set_complete_at(&self, index: LogIndex) {
+        *self.complete_at.lock() = index;
     }
 
     /// Returns the part's new length. Before each piece, `admit` is called with the piece's size
@@ -61,7 +66,8 @@ impl DraftWriter {
             parts.push(part);
             files.insert(partition, file);
         }
-        let start = self.draft.start.clone();
+        let mut start = self.draft.start.clone();
+        start.complete_at = *self.complete_at.lock();
         let manifest = Manifest { lineage: self.draft.lineage, start, parts };
         if self.draft.expected_id.is_some_and(|id| id != manifest.id()) {
             return Err("the received snapshot does not match its manifest".into());

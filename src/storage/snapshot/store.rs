@@ -128,6 +128,10 @@ impl SnapshotStore {
             StoreTask::Write(job, partition, bytes) => self.run_on_draft(job, || {
                 Ok(SnapshotEvent::Written(job, partition, self.write(job, partition, &bytes)?))
             }),
+            StoreTask::CompleteAt(job, index) => {
+                self.writer(job).ok()?.set_complete_at(index);
+                None
+            }
             StoreTask::Commit(job) => self
                 .run_on_draft(job, || Ok(SnapshotEvent::Stored(job, Box::new(self.commit(job)?)))),
             StoreTask::Open(job, id) => self.open(job, id).err().map(|e| self.fail_read(job, e)),

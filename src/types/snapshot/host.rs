@@ -17,11 +17,27 @@ pub enum OnStepDown {
     SavesAsLeader,
 }
 
+/// Whether logs are delivered while the host writes a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SaveMode {
+    /// Delivery stops until the save callbacks have returned.
+    #[default]
+    Blocking,
+    /// Delivery stops only while the host captures a point, which it then writes on another thread.
+    Captured,
+    /// The host reads its live database on another thread. After a load, the logs since the start
+    /// of the scan are delivered again, so applying them must be idempotent.
+    LiveScan,
+}
+
 /// The host's snapshot callbacks and declarations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostProfile {
     /// The partitions with save and load callbacks, ascending. Empty for a host without snapshots.
     pub partitions: Vec<PartitionId>,
+    /// How they save. It does not change while there are such partitions.
+    pub save_mode: SaveMode,
     /// The declaration. With a pause callback, `Unknown` counts as `Reload`.
     pub on_step_down: OnStepDown,
     /// The host has a pause/resume callback.

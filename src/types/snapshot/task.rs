@@ -81,6 +81,8 @@ pub enum StoreTask {
     Create(Job, Box<Draft>),
     /// Appends to a part of the draft. Answered with `Written`.
     Write(Job, PartitionId, Bytes),
+    /// Sets the draft's [`LogStart::complete_at`], which a live scan knows only at its end.
+    CompleteAt(Job, LogIndex),
     /// Makes the draft durable and current. Ends with `Stored`. For a save, the runtime holds this
     /// task back until the host has finished every part.
     Commit(Job),
@@ -149,6 +151,9 @@ pub enum SnapshotEvent {
     Progress(Job, u64),
     /// No save or load callback of this job is running, and none will start.
     Returned(Job),
+    /// The host has given back every writer of this save. Unless its save mode is `Blocking`, this
+    /// follows `Returned` exactly once, whatever has become of the job.
+    Finished(Job),
     /// The job has ended because the snapshot that it reads is corrupt, truncated or missing.
     Damaged(Job, String),
     /// The job has ended for another reason. Its draft, if any, is removed.

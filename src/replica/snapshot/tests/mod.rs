@@ -4,6 +4,7 @@ mod compaction;
 mod database;
 mod loading;
 mod saving;
+mod scanning;
 mod transfer;
 
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term, Time};

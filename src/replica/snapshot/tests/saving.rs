@@ -4,7 +4,9 @@ use crate::replica::snapshot::pause::Pause;
 use crate::replica::snapshot::saver::{Basis, Saver};
 use crate::replica::snapshot::scheduler::{Scheduler, Shard};
 use crate::types::snapshot::SaveAbility::{self, *};
-use crate::types::snapshot::{Advert, Draft, Job, Need, SaveProgress, SnapshotTask, StoreTask};
+use crate::types::snapshot::{
+    Advert, Draft, Job, Need, SaveMode, SaveProgress, SnapshotTask, StoreTask,
+};
 
 use super::{at, drain, log_start, Action, Actions, FIRST, LEADER, SECOND};
 
@@ -32,7 +34,7 @@ fn running_save(basis: Basis, out: &mut Actions) -> Saver {
     let (start, partitions) = (log_start(100, 5), vec![PartitionId(0)]);
     let draft = Draft { lineage: 1, start, partitions, expected_bytes: 0, expected_id: None };
     saver.request(LogIndex(100), basis, &at(0));
-    saver.start(draft, &at(0), out);
+    saver.start(draft, SaveMode::Blocking, &at(0), out);
     saver
 }
 
@@ -88,7 +90,7 @@ fn an_invalidated_save_is_not_committed_and_holds_delivery_until_it_returns() {
             saver.fail("a submission", &at(1), &mut out);
         }
         assert!(saver.is_in_callbacks());
-        saver.returned(Job(1), &mut out);
+        saver.returned(Job(1), &at(0), &mut out);
         assert!(!saver.is_in_callbacks());
         let commit = SnapshotTask::Store(StoreTask::Commit(Job(1)));
         assert_eq!(tasks(&mut out).contains(&commit), is_valid);
@@ -99,7 +101,7 @@ fn an_invalidated_save_is_not_committed_and_holds_delivery_until_it_returns() {
 fn a_stalled_save_ends_once_a_peer_has_a_snapshot_that_is_as_new() {
     let mut out = Actions::default();
     let mut saver = running_save(Basis::Clean, &mut out);
-    saver.returned(Job(1), &mut out);
+    saver.returned(Job(1), &at(0), &mut out);
     saver.poll(Some(LogIndex(100)), &at(24_000), &mut out);
     saver.poll(Some(LogIndex(99)), &at(60_000), &mut out);
     assert!(!saver.is_idle());
@@ -113,7 +115,7 @@ fn the_host_stays_paused_until_the_callbacks_of_a_failed_save_have_returned() {
     let mut saver = running_save(Basis::Paused, &mut out);
     saver.fail("the disk is full", &at(1), &mut out);
     assert!(saver.wants_pause());
-    saver.returned(Job(1), &mut out);
+    saver.returned(Job(1), &at(0), &mut out);
     assert!(!saver.wants_pause());
 }
 

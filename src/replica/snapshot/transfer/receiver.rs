@@ -53,11 +53,17 @@ struct Download {
     flows: BTreeMap<PartitionId, Flow>,
     source: ProcessId,
     since: Time,
+    /// Everything has arrived, and the draft waits for [`Actions::try_commit`].
+    awaits_commit: bool,
 }
 
 impl Download {
     fn is_complete(&self) -> bool {
         self.flows.values().all(|flow| flow.is_complete)
+    }
+
+    fn try_commit(&mut self, view: &View, out: &mut Actions) {
+        self.awaits_commit = !out.try_commit(self.job, &self.draft.start, view);
     }
 
     fn received(&self) -> u64 {
@@ -90,6 +96,12 @@ impl Receiver {
     /// Active, and not just waiting for a peer of level 2 that may well refuse.
     pub fn is_receiving(&self) -> bool {
         self.is_active() && self.index().is_some()
+    }
+
+    /// The snapshot has arrived, and depends on entries that this replica has not applied.
+    pub fn awaits_entries(&self, view: &View) -> bool {
+        let awaits = |it: &Download| it.awaits_commit && it.draft.start.complete_at > view.applied;
+        self.download.as_ref().is_some_and(awaits)
     }
 
     pub fn is_ready(&self, view: &View) -> bool {
@@ -182,7 +194,8 @@ impl Receiver {
         out.info(format!("fetching the snapshot at entry {} from {source}", draft.start.index));
         out.store(StoreTask::Create(job, Box::new(draft.clone())));
         let flows = draft.partitions.iter().map(|&part| (part, Flow::default())).collect();
-        self.download = Some(Download { job, draft, flows, source, since: view.now });
+        self.download =
+            Some(Download { job, draft, flows, source, since: view.now, awaits_commit: false });
     }
 
     /// Handles a message from the source.
@@ -217,14 +230,14 @@ impl Receiver {
                 self.interrupt(&reason, view, out);
             }
             (step, _) => {
-                if self.receive(step, out).is_none() {
+                if self.receive(step, view, out).is_none() {
                     self.interrupt("a piece is missing or out of order", view, out);
                 }
             }
         }
     }
 
-    fn receive(&mut self, step: StateMessage, out: &mut Actions) -> Option<()> {
+    fn receive(&mut self, step: StateMessage, view: &View, out: &mut Actions) -> Option<()> {
         let download = self.download.as_mut()?;
         let (StateMessage::Piece(part, at, _) | StateMessage::Ends(part, at)) = step else {
             return None;
@@ -240,7 +253,7 @@ impl Receiver {
         } else {
             flow.is_complete = true;
             if download.is_complete() {
-                out.store(StoreTask::Commit(download.job));
+                download.try_commit(view, out);
                 self.end_transfer(None, out);
             }
         }
@@ -271,6 +284,9 @@ impl Receiver {
     }
 
     pub fn poll(&mut self, view: &View, out: &mut Actions) {
+        if let Some(download) = self.download.as_mut().filter(|it| it.awaits_commit) {
+            download.try_commit(view, out);
+        }
         let idle_ms = view.ms_since(self.last_progress);
         let patience_ms = match self.transfer.as_ref().map(|transfer| transfer.wanted) {
             // The source's host is saving, and may need longer than it was given last time.

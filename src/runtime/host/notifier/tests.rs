@@ -74,12 +74,13 @@ fn run(
     let failure = Failure::new(Wakeup::new(poll.registry(), mio::Token(0)).unwrap().into());
     let ((calls, recorded), (report, events)) = (mpsc::channel(), mpsc::channel());
     notifier.push(Notification::Pause(Job(1)));
-    notifier.run(&Recorder { calls, hook: &|call| hook(call, &failure) }, &failure, |event| {
+    let report = |event| {
         if event != SteppedDown {
             notifier.stop();
         }
         report.send(event).unwrap();
-    });
+    };
+    notifier.run(&Recorder { calls, hook: &|call| hook(call, &failure) }, &failure, report, || ());
     (recorded.try_iter().collect(), events.try_iter().collect())
 }
 
