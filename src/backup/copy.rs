@@ -7,10 +7,10 @@ use raft::eraftpb::Entry;
 
 use super::error::BackupError;
 use super::format::{Summary, Writer};
-use super::history::control;
+use super::rewrite::strip_entry;
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::Holdings;
-use crate::types::snapshot::{Epoch, Manifest};
+use crate::types::snapshot::Epoch;
 
 /// A snapshot and entries that stay consistent while they are read.
 pub trait Source {
@@ -22,7 +22,8 @@ pub trait Source {
     fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String>;
 }
 
-/// Copies at least the entries through `required`, and later ones as long as the source has them.
+/// Copies at least the entries through `required` and those that the snapshot depends on, and later
+/// ones as long as the source has them.
 pub fn copy(
     source: &mut dyn Source,
     required: LogIndex,
@@ -33,6 +34,17 @@ pub fn copy(
     if base.max(holdings.commit) == LogIndex(0) {
         return Err("it has no committed entry yet; back up another replica".to_owned().into());
     }
+    let complete_at = holdings.complete_at();
+    if complete_at > holdings.commit.max(base) {
+        return Err(format!(
+            "no complete backup is possible: the stored snapshot needs the entries through \
+             {complete_at}, and this replica has only reached entry {}; try again, or back up \
+             another replica",
+            holdings.commit
+        )
+        .into());
+    }
+    let required = required.max(complete_at);
     if base < holdings.entries_after.min(required) {
         return Err(format!(
             "no complete backup is possible: the Raft log is compacted up to entry {}, and no \
@@ -43,7 +55,7 @@ pub fn copy(
         .into());
     }
     holdings.commit = holdings.commit.max(base);
-    let mut writer = Writer::new(output, &holdings)?;
+    let mut writer = Writer::new(output, &holdings);
     let snapshot = holdings.snapshot.as_ref();
     let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
     while writer.last() < holdings.commit {
@@ -51,7 +63,7 @@ pub fn copy(
             Err(_) if writer.last() >= required => break,
             entries => entries?,
         };
-        entries.iter_mut().try_for_each(|entry| strip_control(entry, snapshot, &mut epoch))?;
+        entries.iter_mut().try_for_each(|entry| strip_entry(entry, snapshot, &mut epoch))?;
         writer.entries(&entries)?;
     }
     for partition in holdings.snapshot.iter().flat_map(|manifest| manifest.partitions()) {
@@ -60,25 +72,4 @@ pub fn copy(
         }
     }
     Ok(writer.finish()?)
-}
-
-/// Empties an entry about the old shard's leader or level, which must not affect a restored one.
-/// An adoption changes `epoch`, and must not supersede the backup's `snapshot`.
-fn strip_control(
-    entry: &mut Entry,
-    snapshot: Option<&Manifest>,
-    epoch: &mut Epoch,
-) -> Result<(), String> {
-    let Some(control) = control(entry)? else { return Ok(()) };
-    let next = control.epoch_after(LogIndex(entry.index), *epoch);
-    if next != *epoch && !snapshot.is_some_and(|it| it.is_valid_in(next)) {
-        return Err(format!(
-            "no complete backup is possible: a database was adopted at entry {}, and this \
-             replica does not have its snapshot yet",
-            next.entry
-        ));
-    }
-    *epoch = next;
-    entry.data.clear();
-    Ok(())
 }

@@ -4,6 +4,7 @@
 //! record = kind u8 | length u32 | body | checksum u64
 //! HEADER   creation time u64 (seconds since 1970) | Holdings::encode
 //! ENTRIES  encode_entries; they begin after the snapshot, or at entry 1 without one
+//! TIMED    the same, if an entry needs level 7: a timed log, a promise, a takeover or a clean stop
 //! PIECE    partition u32 | the next bytes of that part of the snapshot
 //! END      the index of the last entry u64
 //! ```
@@ -11,6 +12,9 @@
 //! Numbers are little-endian. The checksum is the XXH3 of kind, length and body, seeded with the
 //! previous record's checksum, so a missing or moved record is noticed too. The entries come before
 //! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
+//!
+//! The line names version 2 if the snapshot or the first entries need level 7. A stream cannot go
+//! back, so if only later entries do, earlier releases refuse the backup at its first TIMED record.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -23,9 +27,11 @@ use twox_hash::XxHash3_64;
 
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::{decode_entries, encode_entries, Holdings};
+use crate::types::payload::needs_watermark_level;
 
 const MAGIC: &[u8] = b"mako-raft backup ";
 const VERSION: &[u8] = b"1\n";
+const VERSION_2: &[u8] = b"2\n";
 /// A piece of a snapshot has at most 16 MiB, and a batch of entries less.
 const BODY_BYTES_MAX: usize = 32 << 20;
 /// No shard gets near this index or term, and the restored one must be able to count on.
@@ -35,6 +41,7 @@ const HEADER: u8 = 1;
 const ENTRIES: u8 = 2;
 const PIECE: u8 = 3;
 const END: u8 = 4;
+const TIMED: u8 = 5;
 
 fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
@@ -90,16 +97,26 @@ pub struct Writer<W> {
     output: W,
     checksum: u64,
     summary: Summary,
+    has_begun: bool,
 }
 
 impl<W: Write> Writer<W> {
-    pub fn new(mut output: W, holdings: &Holdings) -> io::Result<Self> {
-        output.write_all(&[MAGIC, VERSION].concat())?;
-        let summary = Summary::new(holdings.clone(), now());
-        let created_at = summary.created_at.to_le_bytes();
-        let mut writer = Self { output, checksum: 0, summary };
-        writer.record(HEADER, &created_at, &holdings.encode())?;
-        Ok(writer)
+    pub fn new(output: W, holdings: &Holdings) -> Self {
+        Self {
+            output,
+            checksum: 0,
+            summary: Summary::new(holdings.clone(), now()),
+            has_begun: false,
+        }
+    }
+
+    /// Writes what precedes the record of the kind `first`, on which the version depends.
+    fn begin(&mut self, first: u8) -> io::Result<()> {
+        let Summary { created_at, holdings, .. } = &self.summary;
+        let is_level_7 = first == TIMED
+            || holdings.snapshot.as_ref().is_some_and(|it| it.start.needs_watermark_level());
+        self.output.write_all(&[MAGIC, if is_level_7 { VERSION_2 } else { VERSION }].concat())?;
+        self.record(HEADER, &created_at.to_le_bytes(), &holdings.encode())
     }
 
     /// The last entry that the backup includes so far.
@@ -109,7 +126,8 @@ impl<W: Write> Writer<W> {
 
     pub fn entries(&mut self, entries: &[Entry]) -> io::Result<()> {
         self.summary.count(entries).map_err(io::Error::other)?;
-        self.record(ENTRIES, &[], &encode_entries(entries))
+        let is_timed = entries.iter().any(|entry| needs_watermark_level(&entry.data));
+        self.record(if is_timed { TIMED } else { ENTRIES }, &[], &encode_entries(entries))
     }
 
     pub fn piece(&mut self, partition: PartitionId, bytes: &[u8]) -> io::Result<()> {
@@ -122,6 +140,9 @@ impl<W: Write> Writer<W> {
     }
 
     fn record(&mut self, kind: u8, prefix: &[u8], rest: &[u8]) -> io::Result<()> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            self.begin(kind)?;
+        }
         let length = prefix.len() + rest.len();
         if length > BODY_BYTES_MAX {
             return Err(io::Error::other(format!("a record of {length} bytes is too long")));
@@ -177,7 +198,7 @@ impl<R: Read> Reader<R> {
     pub fn next_item(&mut self) -> Result<Option<Item>, String> {
         let (kind, body) = self.records.next()?;
         let item = match kind {
-            ENTRIES => self.entries(body).map(Some),
+            ENTRIES | TIMED => self.entries(body).map(Some),
             PIECE => self.piece(body).map(Some),
             END => self.end(&body).map(|()| None),
             _ => Err(format!("a record is of the unknown kind {kind}")),
@@ -219,6 +240,9 @@ impl<R: Read> Reader<R> {
         if body != self.summary.last.0.to_le_bytes() {
             return Err("entries are missing".to_owned());
         }
+        if self.summary.last < self.summary.holdings.complete_at() {
+            return Err("it ends before the last entry that its snapshot needs".to_owned());
+        }
         match self.records.input.read(&mut [0]).map_err(|error| error.to_string())? {
             0 => Ok(()),
             _ => Err("more bytes follow its end".to_owned()),
@@ -240,8 +264,12 @@ impl<R: Read> Records<R> {
         let (mut line, length) = (Vec::new(), (MAGIC.len() + VERSION.len()) as u64);
         input.by_ref().take(length).read_to_end(&mut line).map_err(|error| error.to_string())?;
         match line.strip_prefix(MAGIC) {
-            Some(VERSION) => Ok(Self { input, checksum: 0, offset: 0, next_offset: length }),
-            Some(b"1\r") => Err("its line endings were converted; copy it as a binary file".into()),
+            Some(VERSION | VERSION_2) => {
+                Ok(Self { input, checksum: 0, offset: 0, next_offset: length })
+            }
+            Some(b"1\r" | b"2\r") => {
+                Err("its line endings were converted; copy it as a binary file".into())
+            }
             Some([_, _]) => Err("it is damaged, or is the backup of a later version".into()),
             _ if line.is_empty() => Err("it is empty".into()),
             _ => Err("it is not a mako-raft backup; if it is compressed, decompress it".into()),

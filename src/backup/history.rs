@@ -104,8 +104,15 @@ impl History {
     }
 
     fn objection(&self, snapshot: &Manifest) -> Result<Option<String>, String> {
-        if !self.includes(snapshot.lineage, snapshot.start.index) {
+        if !self.includes(snapshot.lineage, snapshot.start.last_needed()) {
             return Ok(Some("it belongs to another lineage".to_owned()));
+        }
+        let (complete_at, commit) = (snapshot.start.complete_at, self.commit());
+        if complete_at > commit {
+            return Ok(Some(format!(
+                "it needs the entries through {complete_at}, and only those through {commit} are \
+                 known to be committed"
+            )));
         }
         let epoch = self.final_epoch(Some(snapshot))?;
         let is_candidate = snapshot.start.provenance == Provenance::Candidate;

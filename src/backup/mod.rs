@@ -2,6 +2,7 @@
 //!
 //! - `format.rs`: the file. Read this first
 //! - `copy.rs`: from a source to a backup
+//! - `rewrite.rs`: what a restored shard keeps of the entries and the log start
 //! - `directory.rs`, `memory.rs`: the two sources; `running.rs` chooses between them
 //! - `history.rs`: the snapshot and the entries that a data directory can supply
 //! - `membership.rs`: refuses a source that no longer belongs to its shard
@@ -15,6 +16,7 @@ mod history;
 mod membership;
 mod memory;
 mod output;
+mod rewrite;
 mod running;
 mod temporary;
 
@@ -25,6 +27,7 @@ pub use format::{Item, Reader, Summary};
 pub use history::{is_compacted_without_snapshot, Finding, History};
 pub use membership::check_role;
 pub use output::{sync_parent, BackupFile, Output, Stream};
+pub use rewrite::{check_restored_entry, restored_log_start, strip_entry};
 pub use running::{from_replica, RunningReplica};
 
 #[cfg(test)]

@@ -63,7 +63,7 @@ fn from_memory(
     let attempt =
         |output: &mut dyn Output| copy(&mut MemorySource::open(&fetch)?, before.commit, output);
     let base = before.snapshot_index();
-    let is_complete = base >= before.entries_after.min(before.commit);
+    let is_complete = base >= before.entries_after.min(before.commit.max(before.complete_at()));
     let mut notes = String::new();
     if is_complete && output.can_restart() {
         let was_compacted = || holdings(replica).is_ok_and(|now| now.entries_after > base);
@@ -80,7 +80,13 @@ fn from_memory(
     if let Err(refusal) = replica.take_snapshot() {
         notes += &format!("\nA new snapshot was not taken: {refusal}");
     }
-    match attempt(output) {
+    // Even a new snapshot may depend on entries, which a slow reader could lose.
+    let source = (!output.can_restart()).then(|| prefetched(&fetch, before.commit, settings));
+    let result = match source {
+        Some(Ok(mut source)) => copy(&mut source, before.commit, output),
+        Some(Err(_)) | None => attempt(output),
+    };
+    match result {
         Err(BackupError::Source(cause)) => Err(BackupError::Source(cause + &notes)),
         result => result,
     }
@@ -93,6 +99,7 @@ fn prefetched<'a>(
     settings: &Settings,
 ) -> Result<MemorySource<'a>, String> {
     let mut source = MemorySource::open(fetch)?;
+    let required = required.max(source.holdings().complete_at());
     if source.holdings().snapshot_index() < required {
         if settings.spill_bytes == 0 {
             return Err("raft.spill_bytes is 0; back up to a file instead".to_owned());

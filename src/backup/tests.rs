@@ -124,3 +124,51 @@ fn a_gap_or_a_superseded_snapshot_is_refused_with_the_reason() {
     assert!(back_up(adopted(11), 14).unwrap_err().contains("was adopted at entry 11"));
     assert!(back_up(adopted(10), 14).is_ok());
 }
+
+/// A source whose snapshot needs the entries through `complete_at`.
+fn scanned(complete_at: u64) -> Mock {
+    let mut source = source();
+    source.holdings.snapshot.as_mut().unwrap().start.complete_at = LogIndex(complete_at);
+    source
+}
+
+#[test]
+fn a_backup_includes_the_entries_that_its_snapshot_needs() {
+    let compacting = |complete_at| Mock { readable_through: 12, ..scanned(complete_at) };
+    assert_eq!(read(&back_up(compacting(12), 10).unwrap()), Ok(12));
+    assert_eq!(back_up(compacting(13), 10), Err("compacted".into()));
+    assert!(back_up(scanned(15), 10).unwrap_err().contains("needs the entries through 15"));
+
+    let mut bytes = Vec::new();
+    let mut writer = format::Writer::new(&mut bytes, &scanned(11).holdings);
+    writer.piece(PART, b"database").unwrap();
+    writer.finish().unwrap();
+    assert!(read(&bytes).unwrap_err().contains("ends before the last entry"));
+}
+
+#[test]
+fn only_a_backup_with_data_of_level_7_has_version_2() {
+    let with = |control: &[u8]| Mock { control: control.into(), ..source() };
+    for (source, version, keeps_entries) in [
+        (with(&Control::encode_level(Level::WATERMARK)), 1, false),
+        (scanned(12), 2, false),
+        (with(Control::TAKEOVER), 2, true),
+        (with(Control::CLEAN_STOP), 2, true),
+    ] {
+        let bytes = back_up(source, 14).unwrap();
+        assert!(bytes.starts_with(format!("mako-raft backup {version}\n").as_bytes()));
+        let item = Reader::new(&bytes[..]).unwrap().next_item().unwrap();
+        let Some(Item::Entries(entries)) = item else { panic!("no entries") };
+        assert_eq!(!entries[0].data.is_empty(), keeps_entries);
+        assert_eq!(check_restored_entry(&entries[0], &[PART]), Ok(()));
+    }
+}
+
+#[test]
+fn a_restored_snapshot_keeps_its_dependency_and_the_level_for_it() {
+    for (complete_at, level) in [(0, Level::LOG_STARTS), (12, Level::WATERMARK)] {
+        let old = scanned(complete_at).holdings.snapshot.unwrap().start;
+        let new = restored_log_start(&old, old.members[0]);
+        assert_eq!((new.complete_at.0, new.level), (complete_at, level));
+    }
+}

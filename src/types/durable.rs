@@ -2,12 +2,14 @@
 
 use std::fmt;
 
-use raft::eraftpb::{Entry, HardState};
+use raft::eraftpb::{Entry, EntryType, HardState};
 
+use super::control::Control;
 use super::host_state::KeptState;
-use super::ids::{LogIndex, MemberId, PartitionId, Slot};
+use super::ids::{Level, LogIndex, MemberId, PartitionId, Slot};
 use super::lineage::Lineage;
 use super::log_start::LogStart;
+use super::payload::{needs_watermark_level, Payload, HEADER_BYTES};
 
 /// One write to the durable log. All of it must be on disk before `persisted(id)`.
 #[derive(Debug, Default)]
@@ -31,6 +33,20 @@ pub struct Write {
     pub entries: Vec<Entry>,
     /// False when only the commit index changed: no sync needed before `persisted`.
     pub must_sync: bool,
+}
+
+impl Write {
+    /// Whether it shows that the shard is at level 7, or is moving to it.
+    pub fn reaches_watermark_level(&self) -> bool {
+        let level = Control::encode_level(Level::WATERMARK);
+        let raises_level = |entry: &Entry| {
+            entry.data.len() == HEADER_BYTES + level.len()
+                && matches!(Payload::parse(&entry.data), Ok(Payload::Control(body)) if *body == level)
+        };
+        let mut entries = self.entries.iter().filter(|it| it.entry_type == EntryType::EntryNormal);
+        self.start.iter().chain(&self.checkpoint).any(|start| start.level >= Level::WATERMARK)
+            || entries.any(|entry| needs_watermark_level(&entry.data) || raises_level(entry))
+    }
 }
 
 /// Reads log entries that are no longer held in memory.

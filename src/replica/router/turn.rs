@@ -4,7 +4,7 @@
 use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
-use crate::ids::{LogIndex, MemberId, Term};
+use crate::ids::{Level, LogIndex, MemberId, Term};
 use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::Content;
@@ -14,6 +14,7 @@ use crate::replica::logs::retention::Rule;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
+use crate::replica::payload::needs_watermark_level;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Retained};
@@ -211,6 +212,7 @@ impl Replica {
 
     fn apply(&mut self, entry: &Entry, is_in_memory: bool) -> Result<(), String> {
         let index = LogIndex(entry.index);
+        self.raise_level_for(entry);
         self.dispatcher.begin_entry(entry, is_in_memory && self.replays_locally());
         if entry.get_entry_type() == EntryType::EntryConfChangeV2 {
             self.phase.node_mut().ok_or("applying without a node")?.apply_change(entry)?;
@@ -237,11 +239,26 @@ impl Replica {
             Control::Takeover => self.apply_takeover(index),
             Control::CleanStop => self.dispatcher.stop_cleanly(),
             Control::Members(table) => self.apply_member_table(&table, index),
-            Control::Level(level) => {
-                self.with_node(|node| node.raise_level(level));
-                self.out.events.push(Event::Level(level));
-            }
+            Control::Level(level) => self.raise_level(level),
             Control::Adopt(_) | Control::AdoptSnapshot(_) => self.apply_adoption(&control, index),
+        }
+    }
+
+    /// The log of a restored shard has lost its level entries, so its data implies the level.
+    fn raise_level_for(&mut self, entry: &Entry) {
+        if entry.get_entry_type() == EntryType::EntryNormal
+            && needs_watermark_level(&entry.data)
+            && self.node().is_some_and(|node| node.level() < Level::WATERMARK)
+        {
+            self.raise_level(Level::WATERMARK);
+        }
+    }
+
+    /// An entry may name a lower level than the shard has, which must not let older releases in.
+    fn raise_level(&mut self, level: Level) {
+        if let Some(node) = self.phase.node_mut() {
+            node.raise_level(level);
+            self.out.events.push(Event::Level(node.level()));
         }
     }
 

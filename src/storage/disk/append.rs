@@ -293,7 +293,9 @@ impl DiskLog {
         for write in writes {
             self.check(write)?;
         }
-        if writes.iter().any(|write| write.checkpoint.is_some()) {
+        if self.meta.format < meta::FORMAT_WITH_WATERMARK && writes.iter().any(Write::reaches_watermark_level) {
+            self.announce(meta::FORMAT_WITH_WATERMARK)?;
+        } else if writes.iter().any(|write| write.checkpoint.is_some()) {
             self.announce(meta::FORMAT_WITH_CHECKPOINTS)?;
         } else if writes.iter().any(|write| write.start.is_some()) {
             self.announce(meta::FORMAT_WITH_LOG_START)?;
@@ -635,7 +637,9 @@ fn meta_and_log(
         let path = &directory.path;
         files.sync_parents(path).map_err(|e| DiskError::io("sync the directories above", path, e))?;
     }
-    let format = found.as_ref().map_or(expected.format, Found::format);
+    // The recovery does not look into entries, and a shard never leaves level 7.
+    let kept = meta.as_ref().map(|meta| meta.format).filter(|&format| format == meta::FORMAT_WITH_WATERMARK);
+    let format = found.as_ref().map_or(expected.format, |found| kept.unwrap_or(found.format()));
     let opened = Meta { format, incarnation, ..expected.clone() };
     let written = if found.is_some() { &opened } else { &expected };
     written.write(directory)?;

@@ -112,6 +112,9 @@ fn examine(log: &Path, survey: Survey) -> Result<(String, Option<String>), Strin
     if snapshot.as_ref().is_some_and(|it| it.start.provenance == Provenance::Speculative) {
         notes += "  the snapshot is marked as not clean: it may hold uncommitted transactions\n";
     }
+    if let Some(index) = snapshot.as_ref().map(|it| it.start.complete_at).filter(|it| it.0 > 0) {
+        let _ = writeln!(notes, "  the snapshot is complete only with the entries through {index}");
+    }
     notes.extend(unusable.map(|reason| format!("  the snapshot is unusable: {reason}\n")));
     if let Some(GapSpan { after, through, .. }) = history.gap_span() {
         let _ = writeln!(notes, "  gap file with entries {} to {through}", after.0 + 1);
@@ -214,6 +217,13 @@ fn show(
     Ok(())
 }
 
+fn up_to(timestamp: u64) -> String {
+    match timestamp {
+        0 => String::new(),
+        _ => format!(", up to timestamp {timestamp}"),
+    }
+}
+
 fn content(entry: &Entry) -> String {
     if entry.entry_type != EntryType::EntryNormal {
         return "a change of members".to_owned();
@@ -225,17 +235,19 @@ fn content(entry: &Entry) -> String {
         Ok(Payload::Logs { partition, logs, origin }) => {
             let bytes: usize = logs.iter().flatten().map(|log| log.bytes().len()).sum();
             format!(
-                "partition {partition}: {} logs, {bytes} bytes, of {}",
+                "partition {partition}: {} logs, {bytes} bytes, of {}{}",
                 logs.count(),
-                origin.process
+                origin.process,
+                up_to(logs.timestamp())
             )
         }
         Ok(Payload::Fragment { partition, fragment, origin }) => format!(
-            "partition {partition}: bytes {} to {} of a log of {}, of {}",
+            "partition {partition}: bytes {} to {} of a log of {}, of {}{}",
             fragment.offset,
             fragment.offset + fragment.bytes.len() as u64,
             fragment.total,
-            origin.process
+            origin.process,
+            up_to(fragment.timestamp)
         ),
         Ok(Payload::Promise { partition, timestamp }) => {
             format!("partition {partition}: a promise up to timestamp {timestamp}")

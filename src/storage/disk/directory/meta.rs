@@ -22,6 +22,8 @@ pub(in crate::storage::disk) const FORMAT: u64 = 1;
 pub(in crate::storage::disk) const FORMAT_WITH_LOG_START: u64 = 2;
 /// And checkpoints may be in it, with one of which it may begin.
 pub(in crate::storage::disk) const FORMAT_WITH_CHECKPOINTS: u64 = 3;
+/// The shard has reached level 7, whose entries and snapshots earlier releases would take for damage.
+pub(in crate::storage::disk) const FORMAT_WITH_WATERMARK: u64 = 4;
 pub(in crate::storage::disk) const NAME: &str = "META";
 /// Far above what this version writes for 4,096 partitions, no two of them neighbours.
 const META_MAX_BYTES: usize = 64 << 10;
@@ -147,8 +149,8 @@ fn parse(text: &str, path: &Path) -> Result<Meta, DiskError> {
         return Err(damaged("its checksum is wrong"));
     }
     let format = number("format", 10)?;
-    if !(FORMAT..=FORMAT_WITH_CHECKPOINTS).contains(&format) {
-        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_CHECKPOINTS });
+    if !(FORMAT..=FORMAT_WITH_WATERMARK).contains(&format) {
+        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_WATERMARK });
     }
     Ok(Meta {
         format,

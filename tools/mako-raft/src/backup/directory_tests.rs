@@ -176,6 +176,17 @@ fn a_snapshot_for_an_adoption_is_usable_only_once_that_is_committed() {
 }
 
 #[test]
+fn a_scanned_snapshot_is_usable_only_once_the_end_of_its_scan_is_committed() {
+    let mut scanned = snapshot(LOG_START, Provenance::Clean);
+    scanned.start.complete_at = LogIndex(14);
+    let mut directory = Directory::new(&scanned, Epoch::default(), entry(14));
+    directory.assert_refused("there is no usable snapshot");
+    directory.write(14, Write::default());
+    assert!(directory.verify().unwrap().contains("complete only with the entries through 14"));
+    assert_eq!(directory.restored_entries(), (13, 14));
+}
+
+#[test]
 fn an_adoption_in_the_log_or_before_it_supersedes_the_snapshot() {
     let adopted = SnapshotId { index: LogIndex(LOG_START), digest: 99 };
     let stored = snapshot(LOG_START, Provenance::Speculative);

@@ -11,18 +11,18 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use mako_raft::backup::{sync_parent, Item, Reader, Summary};
+use mako_raft::backup::{
+    check_restored_entry, restored_log_start, sync_parent, Item, Reader, Summary,
+};
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::{self, topology::Role, Configuration};
-use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
+use mako_raft::ids::{LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::lineage::{Lineage, Member};
-use mako_raft::replica::log_start::LogStart;
 use mako_raft::replica::output::Write;
-use mako_raft::replica::payload::Payload;
 use mako_raft::storage::disk::{self, DiskLog, DiskOptions, Prepare, RealFiles};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
-use raft::eraftpb::{ConfState, Entry, HardState};
+use raft::eraftpb::{Entry, HardState};
 
 use super::streams;
 use crate::arguments::Restore;
@@ -255,21 +255,7 @@ impl Seed {
 
     /// The log begins after the snapshot, and both name only the new shard's member.
     fn begin_snapshot(&mut self, old: &Manifest) -> Result<(), String> {
-        let me = self.lineage.members[0];
-        let start = LogStart {
-            level: Level::LOG_STARTS,
-            configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
-            members: vec![me],
-            highest_member: me.id,
-            preferred: None,
-            wishes: Vec::new(),
-            table: None,
-            epoch: Default::default(),
-            provenance: Default::default(),
-            timestamps: Default::default(),
-            complete_at: LogIndex(0),
-            ..old.start.clone()
-        };
+        let start = restored_log_start(&old.start, self.lineage.members[0]);
         if !start.streams.iter().map(|stream| &stream.partition).eq(&self.partitions) {
             return Err("its snapshot has other partitions than the shard's files".to_owned());
         }
@@ -284,26 +270,11 @@ impl Seed {
 
     fn append(&mut self, entries: Vec<Entry>) -> Result<(), String> {
         for entry in &entries {
-            self.check(entry)
+            check_restored_entry(entry, &self.partitions)
                 .map_err(|cause| format!("entry {}: {cause}", LogIndex(entry.index)))?;
             (self.lineage.inherited, self.term) = (entry.index, entry.term);
         }
         self.write(Write { entries, ..Write::default() })
-    }
-
-    fn check(&self, entry: &Entry) -> Result<(), String> {
-        if entry.data.is_empty() {
-            return Ok(());
-        }
-        match Payload::parse(&entry.data).map_err(|error| error.to_string())? {
-            Payload::Logs { partition, .. }
-            | Payload::Fragment { partition, .. }
-            | Payload::Promise { partition, .. } => {
-                let is_known = self.partitions.binary_search(&partition).is_ok();
-                is_known.then_some(()).ok_or(format!("the shard has no partition {partition}"))
-            }
-            Payload::Control(_) => Err("a backup cannot contain control entries".to_owned()),
-        }
     }
 
     fn finish(mut self, has_snapshot: bool) -> Result<(), String> {

@@ -1,5 +1,7 @@
 //! The command with a shard that was made by the `Builder`.
 
+mod takeovers;
+
 use std::io::{self, Read, Write};
 use std::process::Command;
 use std::sync::{Arc, Mutex};

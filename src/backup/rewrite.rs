@@ -1,0 +1,76 @@
+//! What a backup and a restore change in the old shard's entries and log start. No I/O happens here.
+//!
+//! Logs, promises, takeovers and clean stops are data, because they decide which transactions the
+//! host replays. Everything else concerns only the old shard. A restored replica moves to level 7
+//! when it applies the first entry that needs it, so no level entry has to be kept or added.
+
+use raft::eraftpb::{ConfState, Entry, EntryType};
+
+use super::history::control;
+use crate::ids::{Level, LogIndex, PartitionId};
+use crate::types::control::Control;
+use crate::types::lineage::Member;
+use crate::types::log_start::LogStart;
+use crate::types::payload::Payload;
+use crate::types::snapshot::{Epoch, Manifest};
+
+fn is_data(control: &Control) -> bool {
+    matches!(control, Control::Takeover | Control::CleanStop)
+}
+
+/// Empties an entry about the old shard's members, leader or level. An adoption changes `epoch`,
+/// and must not supersede the backup's `snapshot`.
+pub fn strip_entry(
+    entry: &mut Entry,
+    snapshot: Option<&Manifest>,
+    epoch: &mut Epoch,
+) -> Result<(), String> {
+    if entry.entry_type != EntryType::EntryNormal {
+        *entry = Entry { index: entry.index, term: entry.term, ..Entry::default() };
+    }
+    let Some(control) = control(entry)?.filter(|it| !is_data(it)) else { return Ok(()) };
+    let next = control.epoch_after(LogIndex(entry.index), *epoch);
+    if next != *epoch && !snapshot.is_some_and(|it| it.is_valid_in(next)) {
+        return Err(format!(
+            "no complete backup is possible: a database was adopted at entry {}, and this \
+             replica does not have its snapshot yet",
+            next.entry
+        ));
+    }
+    *epoch = next;
+    entry.data.clear();
+    Ok(())
+}
+
+/// Refuses an entry that a backup for a shard with these `partitions` cannot contain.
+pub fn check_restored_entry(entry: &Entry, partitions: &[PartitionId]) -> Result<(), String> {
+    if entry.data.is_empty() {
+        return Ok(());
+    }
+    match Payload::parse(&entry.data).map_err(|error| error.to_string())? {
+        Payload::Logs { partition, .. }
+        | Payload::Fragment { partition, .. }
+        | Payload::Promise { partition, .. } => {
+            let is_known = partitions.binary_search(&partition).is_ok();
+            is_known.then_some(()).ok_or_else(|| format!("the shard has no partition {partition}"))
+        }
+        Payload::Control(body) if Control::decode(&body).is_ok_and(|it| is_data(&it)) => Ok(()),
+        Payload::Control(_) => Err("a backup cannot contain this control entry".to_owned()),
+    }
+}
+
+/// The log start of a restored snapshot, in a shard whose only member is `me`.
+pub fn restored_log_start(old: &LogStart, me: Member) -> LogStart {
+    LogStart {
+        level: if old.needs_watermark_level() { Level::WATERMARK } else { Level::LOG_STARTS },
+        configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
+        members: vec![me],
+        highest_member: me.id,
+        preferred: None,
+        wishes: Vec::new(),
+        table: None,
+        epoch: Default::default(),
+        provenance: Default::default(),
+        ..old.clone()
+    }
+}
