@@ -17,6 +17,7 @@ mod outcomes;
 mod own_files;
 mod recovery;
 mod report;
+mod saving;
 mod several_groups;
 mod snapshot_requests;
 mod state;
