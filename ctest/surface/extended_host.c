@@ -45,6 +45,13 @@ static void replica_failed(void *context, const char *reason) {
   sem_post(&failed);
 }
 
+static bool digest(void *context, uint32_t partition, uint64_t *value, uint32_t *version) {
+  CHECK(context == &destroyed && partition == 0 && !mako_raft_digest_is_cancelled());
+  *value = stored;
+  *version = 9;
+  return !disk_is_full;
+}
+
 static void post(void *semaphore) { sem_post(semaphore); }
 
 static void start(size_t member_count, mako_raft_pair setting) {
@@ -59,7 +66,8 @@ static void start(size_t member_count, mako_raft_pair setting) {
       .base = {.size = sizeof host, .context = &destroyed, .destructor = post},
       .try_apply = try_apply,
       .replica_failed = replica_failed,
-      .persisted = persisted};
+      .persisted = persisted,
+      .digest = digest};
   CHECK(mako_raft_shard_start_with("a", 1, members, member_count, settings, 2, &host.base,
                                    &shard) == MAKO_RAFT_OK);
 }
@@ -192,6 +200,20 @@ static void logs_are_applied_while_a_captured_point_is_saved(void) {
   mako_raft_shard_free(shard);
 }
 
+static void a_check_reports_the_digest_or_its_failure(mako_raft_pair data_dir) {
+  bool is_equal = false;
+  char *json = NULL;
+  start(1, data_dir);
+  CHECK(mako_raft_shard_check(shard, TIMEOUT_MS, NULL, NULL) == MAKO_RAFT_INVALID);
+  CHECK(mako_raft_shard_check(shard, TIMEOUT_MS, &is_equal, &json) == MAKO_RAFT_OK && is_equal);
+  CHECK(strstr(json, "\"digest\":\"0000000000000003\",\"version\":9") != NULL);
+  mako_raft_text_free(json);
+  disk_is_full = true;
+  CHECK(mako_raft_shard_check(shard, TIMEOUT_MS, &is_equal, NULL) == MAKO_RAFT_OK && !is_equal);
+  disk_is_full = false;
+  mako_raft_shard_free(shard);
+}
+
 int main(int argc, char **argv) {
   sem_t *const semaphores[] = {&ready, &failed, &destroyed, &submitted};
   for (int at = 0; at < 4; ++at) CHECK(sem_init(semaphores[at], 0, 0) == 0);
@@ -200,6 +222,7 @@ int main(int argc, char **argv) {
   nothing_blocks_without_a_quorum();
   a_failure_is_reported(data_dir);
   delivery_resumes_and_a_callback_frees_the_handle(data_dir);
+  a_check_reports_the_digest_or_its_failure(data_dir);
   logs_are_applied_while_a_captured_point_is_saved();
   return 0;
 }

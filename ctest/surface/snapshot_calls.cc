@@ -2,6 +2,8 @@
 // several times on the same data directory.
 
 #include <ftw.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -13,6 +15,7 @@
 
 #include "check.h"
 #include "mako_raft.h"
+#include "mako_raft/digest.h"
 #include "mako_raft/raft_main_helper.h"
 #include "mako_raft/streamed_snapshots.h"
 
@@ -245,6 +248,50 @@ void snapshots_are_streamed(StreamingHost::Kind kind, const std::string& file,
   CHECK(shutdown_paxos() == 0);
 }
 
+// One request of `mako-raft check`.
+std::string request_check(const std::string& path, int id) {
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  path.copy(address.sun_path, sizeof address.sun_path - 1);
+  const int stream = socket(AF_UNIX, SOCK_STREAM, 0);
+  CHECK(connect(stream, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0);
+  CHECK(dprintf(stream, "POST /check/%d HTTP/1.1\r\n\r\n", id) > 0);
+  std::string reply;
+  for (char byte = 0; read(stream, &byte, 1) == 1;) reply += byte;
+  close(stream);
+  return reply;
+}
+
+void a_digest_is_reported_may_throw_and_sees_its_cancellation(const std::string& file) {
+  const std::string socket = file + ".sock";
+  const auto check_says = [&](int id, const char* part) {
+    wait_until([&] { return request_check(socket, id).find("HTTP/1.1 202") != 0; });
+    return request_check(socket, id).find(part) != std::string::npos;
+  };
+  CHECK(setenv("MAKO_RAFT_CONTROL_SOCKET", socket.c_str(), 1) == 0);
+  set_up(file);
+  register_for_follower([](const char*, int) {}, 0);
+  loaded_bytes = 0;
+  CHECK(mako_raft_register_database(0, refuse_to_save, load_and_count, false, nullptr, nullptr) ==
+        MAKO_RAFT_OK);
+  CHECK(mako_raft_register_pause([](void*) {}, [](void*) {}, nullptr, nullptr) == MAKO_RAFT_OK);
+  mako_raft::register_digest(0, 4, [] { return 0xabc; });
+  start_and_lead();
+  CHECK(check_says(1, "\"digest\":\"0000000000000abc\",\"version\":4"));
+  mako_raft::register_digest(0, 4, []() -> uint64_t { throw std::runtime_error("expected"); });
+  CHECK(check_says(2, "\"verdict\":\"incomplete\""));
+
+  std::atomic<bool> is_hashing{false};
+  mako_raft::register_digest(0, 4, [&] {
+    is_hashing = true;
+    wait_until(mako_raft::digest_is_cancelled);
+    is_hashing = false;
+    return 0;
+  });
+  wait_until([&] { return !request_check(socket, 3).empty() && is_hashing; });
+  CHECK(shutdown_paxos() == 0 && !is_hashing);
+}
+
 int remove_entry(const char* path, const struct stat*, int, FTW*) { return remove(path); }
 
 }  // namespace
@@ -272,6 +319,7 @@ int main() {
   a_paused_leader_saves(file, data + "/group-0/segment-0000000001.log");
   each_load_allocates_one_string_and_replaces_the_queue(file);
   a_c_host_learns_the_size(file);
+  a_digest_is_reported_may_throw_and_sees_its_cancellation(file);
   for (const auto kind :
        {StreamingHost::kBlocking, StreamingHost::kCaptured, StreamingHost::kLiveScan}) {
     CHECK(nftw(data.c_str(), remove_entry, 8, FTW_DEPTH) == 0);

@@ -33,6 +33,9 @@ pub use crate::types::snapshot::{OnStepDown, SaveMode};
 #[doc(inline)]
 pub use host::{FailoverHost, FailoverLog};
 pub use failover::{promise, register_failover, watermark};
+#[doc(inline)]
+pub use host::DigestCallback;
+pub use registration::register_digest;
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
 pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use crate::config::Configuration;
 use crate::ids::{PartitionId, Slot};
 use super::host::{
-    CallbackRole, Callbacks, ElectionCallback, ElectionSlot, FailoverHost, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
+    CallbackRole, Callbacks, DigestCallback, ElectionCallback, ElectionSlot, FailoverHost, HostDatabase, LogCallback, OutcomeCallback, OutcomeSlot,
     PartitionCallbacks, PauseCallbacks, StepDownSlot,
 };
 use crate::types::snapshot::{OnStepDown, SaveMode};
@@ -81,6 +81,16 @@ pub fn set_save_mode(mode: SaveMode) -> Result<(), HelperError> {
         )));
     }
     declarations.set_save_mode(mode);
+    Ok(())
+}
+
+/// Registers or removes the callback that hashes the database of a partition, or the whole database. Any thread, also inside a
+/// callback.
+///
+/// # Errors
+/// `Invalid` for a partition that the shard does not have.
+pub fn register_digest(partition: u32, callback: Option<DigestCallback>) -> Result<(), HelperError> {
+    slot_of(partition)?.register_digest(callback);
     Ok(())
 }
 

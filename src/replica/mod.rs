@@ -11,6 +11,7 @@ pub mod config;
 pub mod output;
 
 mod bootstrap;
+mod digest;
 mod election;
 mod execution;
 mod flow;

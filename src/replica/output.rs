@@ -12,6 +12,7 @@ pub use crate::types::host_state::KeptState;
 use super::payload::LogRun;
 use crate::types::assessment::Assessment;
 pub use crate::types::assessment::Survives;
+use crate::types::digest::{CheckStatus, DigestTask};
 use crate::types::histogram::Durations;
 use crate::types::introduction::LineageRecord;
 use crate::types::link::LinkStatus;
@@ -81,6 +82,13 @@ pub enum WorkItem {
         /// Of the last log in it.
         slot: Slot,
     },
+    /// The host hashes its database here. All apply workers stop together, as for a save.
+    Digest {
+        /// The job of [`DigestTask::Start`].
+        number: u64,
+        /// The partition of the apply worker.
+        partition: PartitionId,
+    },
 }
 
 impl WorkItem {
@@ -88,6 +96,7 @@ impl WorkItem {
     pub fn partition(&self) -> PartitionId {
         match self {
             Self::Deliver(delivery) => delivery.partition,
+            Self::Digest { partition, .. } => *partition,
             Self::Lost { partition, .. } | Self::Unknown { partition, .. } | Self::Save { partition, .. } | Self::Load { partition, .. } => *partition,
         }
     }
@@ -239,6 +248,8 @@ pub enum Event {
     },
     /// Snapshot work for the store or the host. Report the result with [`super::Replica::snapshot_event`].
     Snapshot(SnapshotTask),
+    /// Work for the digest callbacks. Report the result with [`super::Replica::digest_finished`].
+    Digest(DigestTask),
     /// The members of the shard speak this level, from now on each that connects must.
     Level(Level),
     /// Another member table is in effect: connect to these processes and no others, or to none if
@@ -396,6 +407,8 @@ pub struct Status {
     pub transfer: StateTransfer,
     /// The state of the host's database, and this replica's snapshots.
     pub snapshot: SnapshotStatus,
+    /// For a host with digests: what is known about the checks.
+    pub check: Option<CheckStatus>,
     /// `None` unless the host uses the watermark.
     pub watermark: Option<WatermarkStatus>,
     /// On a leader whose commits have stalled: the replicas that cause it.

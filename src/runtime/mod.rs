@@ -52,7 +52,7 @@ pub use members::{MemberObserver, MembersConfig};
 pub use partition::{Attempt, Partition, PartitionCounters, Refusal, Waited};
 pub use report::{LoopReport, ReplicaState};
 pub use shutdown::SHUTDOWN_PATIENCE;
-pub use snapshot::{StateReader, StateWriter};
+pub use snapshot::{Cancellation, StateReader, StateWriter};
 pub use startup::Threads;
 pub use storage::Storage;
 pub use threads::context::in_callback;

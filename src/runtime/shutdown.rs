@@ -142,6 +142,7 @@ impl Shutdown {
     fn stop_snapshot_jobs(&self) {
         for partition in &self.partitions {
             partition.group_state().jobs().stop();
+            partition.group_state().digests().stop();
         }
     }
 

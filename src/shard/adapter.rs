@@ -13,9 +13,10 @@ use super::state::StateWatch;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::{
-    Applier, CommittedLog, ExecutionStart, Loss, ProfileContext, ReplicaState, Resume,
+    Applier, Cancellation, CommittedLog, ExecutionStart, Loss, ProfileContext, ReplicaState, Resume,
 };
 use crate::runtime::{RuntimeHost, StateReader, StateWriter};
+use crate::types::digest::Digest;
 use crate::types::snapshot::{HostProfile, OnStepDown, SaveMode};
 
 const BUFFER_BYTES: usize = 64 << 10;
@@ -33,6 +34,7 @@ pub(super) struct Adapter {
     has_snapshots: bool,
     save_mode: SaveMode,
     savers: Vec<PartitionSaver>,
+    has_digest: bool,
     links: Arc<[PartitionLink]>,
     state: Arc<StateWatch>,
 }
@@ -52,6 +54,7 @@ impl Adapter {
             savers: (0..partitions).map(saver).collect(),
             execution: host.execution(),
             has_snapshots: host.has_snapshots(),
+            has_digest: host.has_digest(),
             host,
             links,
             state,
@@ -109,6 +112,7 @@ impl RuntimeHost for Adapter {
             },
             can_pause: self.execution == Execution::BeforeSubmitWithPause,
             applies_after_commit: self.execution == Execution::AfterCommit,
+            has_digest: self.has_digest,
             has_declared: true,
             follows_at_once: true,
             uses_watermark: self.uses_watermark(),
@@ -165,6 +169,10 @@ impl RuntimeHost for Adapter {
             Ok(left) => Err(format!("the host did not read the last {left} bytes of the snapshot")),
             Err(error) => Err(error.to_string()),
         }
+    }
+
+    fn digest(&self, partition: PartitionId, cancellation: &Cancellation) -> Option<Result<Digest, String>> {
+        Some(self.host.digest(partition.0, cancellation).map_err(|error| error.to_string()))
     }
 
     fn leadership_changed(&self, change: Leadership) {

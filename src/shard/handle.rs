@@ -438,6 +438,18 @@ impl Shard {
         )
     }
 
+    /// Compares the digests of all replicas at one entry, which follows everything committed so far.
+    /// Any member may ask. The leader applies no logs while it hashes, and is paused if it executes
+    /// before it submits. If it cannot pause, it is left out and the result is incomplete.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] without [`Host::digest`], or if an election has cancelled the check.
+    /// [`Error::Unfinished`] after `timeout`; the check is then cancelled within a few seconds.
+    pub fn check(&self, timeout: Duration) -> Result<super::report::Comparison, Error> {
+        let id = run_id::random();
+        self.poll("the check", timeout, || Ok(()), || self.instance.check(id))
+    }
+
     /// Writes a backup for `mako-raft restore`, and returns the index of its last entry. It includes
     /// everything applied here so far, and commits continue meanwhile. The file appears only when it
     /// is complete and durable, and never replaces another.

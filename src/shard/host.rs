@@ -4,6 +4,8 @@ use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::runtime::ExecutionStart;
+use crate::runtime::Cancellation;
+use crate::types::digest::Digest;
 use crate::types::snapshot::{OnStepDown, SaveMode};
 
 /// Why a host cannot apply a log. Any error converts to it with `?`.
@@ -117,6 +119,21 @@ pub trait Host: Send + Sync + 'static {
     /// # Errors
     /// The load is then repeated later. No log is applied until it succeeds.
     fn load(&self, partition: u32, input: &mut dyn Read) -> io::Result<()>;
+
+    /// Asked once, at the start. Return `true` if the host implements [`Host::digest`].
+    fn has_digest(&self) -> bool {
+        false
+    }
+
+    /// Hashes the contents of `partition` for [`super::Shard::check`]. It is called like `save`: on the
+    /// partition's thread, while no log of any partition is applied. If it takes long, poll
+    /// `cancellation`.
+    ///
+    /// # Errors
+    /// This replica is then left out of the check.
+    fn digest(&self, _partition: u32, _cancellation: &Cancellation) -> Result<Digest, HostError> {
+        Err("the host does not implement Host::digest".into())
+    }
 
     /// This replica has become the leader, and has applied all logs of earlier leaders; or another
     /// replica has taken over, or this one has failed.

@@ -40,6 +40,10 @@ mod usable_memory;
 #[doc(inline)]
 pub use crate::runtime::{ExecutionStart, Worker, WorkerGate};
 #[doc(inline)]
+pub use crate::runtime::Cancellation;
+#[doc(inline)]
+pub use crate::types::digest::Digest;
+#[doc(inline)]
 pub use crate::types::members::{Address, MemberChange, MemberRecord, MemberTable};
 #[doc(inline)]
 pub use crate::types::snapshot::{DatabaseState, OnStepDown, SaveMode};

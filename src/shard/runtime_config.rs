@@ -161,6 +161,7 @@ fn timing(settings: &Settings) -> Timing {
         absent_ms: settings.absent_ms,
         slow_member_ms: settings.slow_member_ms,
         pause_timeout_ms: settings.pause_timeout_ms,
+        check_interval_ms: settings.check_interval_ms,
         ..Timing::default()
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::digest::Finding;
 use super::members::MemberTable;
 use super::ids::{Level, LogIndex, ProcessId, RunId};
 
@@ -44,6 +45,10 @@ pub enum Control {
     Takeover,
     /// Everything that the leader has executed precedes this entry. One byte.
     CleanStop,
+    /// The replicas that were invited to the round with this number hash their databases here. Four bytes.
+    Check(u32),
+    /// The result of a check. Eleven bytes.
+    Finding(Finding),
 }
 
 impl Control {
@@ -55,6 +60,11 @@ impl Control {
     /// The body of a control entry that raises the level.
     pub fn encode_level(level: Level) -> [u8; 2] {
         level.0.to_le_bytes()
+    }
+
+    /// The body of the control entry of a check.
+    pub fn encode_check(number: u32) -> [u8; 4] {
+        number.to_le_bytes()
     }
 
     /// The body of a control entry that records an adoption.
@@ -85,6 +95,12 @@ impl Control {
         }
         if let Ok(level) = <[u8; 2]>::try_from(bytes) {
             return Ok(Control::Level(Level(u16::from_le_bytes(level))));
+        }
+        if let Ok(number) = <[u8; 4]>::try_from(bytes) {
+            return Ok(Control::Check(u32::from_le_bytes(number)));
+        }
+        if let Ok(finding) = <[u8; Finding::BYTES]>::try_from(bytes) {
+            return Finding::decode(finding).map(Control::Finding).ok_or(PayloadError("an unknown finding"));
         }
         if let Ok(index) = <[u8; 8]>::try_from(bytes) {
             return Ok(Control::Adopt(LogIndex(u64::from_le_bytes(index))));

@@ -6,6 +6,7 @@ use super::ids::{LogIndex, MemberId, Term};
 
 use super::assessment::Health;
 use super::control::Preference;
+use super::digest::CheckMessage;
 use super::introduction::Details;
 use super::lineage::Lineage;
 use super::link::Lane;
@@ -155,6 +156,8 @@ pub enum PeerMessage {
     Members(Box<MemberMessage>),
     /// About a read barrier in the lineage with this id. To processes of level 5 and later.
     Read(u64, ReadMessage),
+    /// About a check in the lineage with this id. To processes of level 7 and later.
+    Check(u64, Box<CheckMessage>),
 }
 
 impl PeerMessage {

@@ -18,6 +18,7 @@ use super::link::Lane;
 use super::log_start::LogStart;
 use super::members::{MemberMessage, MemberTable};
 use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
+use super::digest::CheckMessage;
 use super::read::ReadMessage;
 use super::reader::{Malformed, Reader};
 use super::snapshot::{DatabaseState, SnapshotMessage};
@@ -59,6 +60,7 @@ const ENTRIES: u8 = 17;
 const MEMBERS: u8 = 18;
 const READ_REQUEST: u8 = 19;
 const READ_INDEX: u8 = 20;
+const CHECK: u8 = 21;
 
 const UNFORMED: u8 = 0;
 const MEMBER: u8 = 1;
@@ -413,6 +415,11 @@ impl Encoder {
                 w.tail.put_u8(READ_INDEX);
                 [*lineage, *read, index.0].into_iter().for_each(|field| w.tail.put_u64_le(field));
             }
+            PeerMessage::Check(lineage, message) => {
+                w.tail.put_u8(CHECK);
+                w.tail.put_u64_le(*lineage);
+                message.encode(w.tail);
+            }
             PeerMessage::Restore(lineage) => {
                 w.tail.put_u8(RESTORE);
                 w.tail.put_u64_le(*lineage);
@@ -668,6 +675,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         MEMBERS => PeerMessage::Members(Box::new(MemberMessage::decode(&mut r)?)),
         READ_REQUEST => PeerMessage::Read(r.u64()?, ReadMessage::Request(r.u64()?)),
         READ_INDEX => PeerMessage::Read(r.u64()?, ReadMessage::Index(r.u64()?, LogIndex(r.u64()?))),
+        CHECK => PeerMessage::Check(r.u64()?, Box::new(CheckMessage::decode(&mut r)?)),
         RESTORE => PeerMessage::Restore(r.u64()?),
         ASK_FITNESS => PeerMessage::AskFitness(r.fitness()?),
         FITNESS => PeerMessage::Fitness(r.fitness()?),

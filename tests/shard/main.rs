@@ -5,6 +5,7 @@ mod harness;
 
 mod administration;
 mod bootstrap;
+mod check;
 mod early_logs;
 mod example;
 mod features;

@@ -121,6 +121,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The database of {{ $labels.instance }} has diverged from the log"
+      - alert: MakoRaftDatabasesDiffer
+        expr: max by (shard) (mako_raft_databases_differ) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The databases of shard {{ $labels.shard }} differ; run mako-raft check"
       - alert: MakoRaftDatabaseUnavailable
         expr: sum without (state) (mako_raft_database_state{state=~"missing|loading"}) == 1
         for: 15m

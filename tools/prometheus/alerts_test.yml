@@ -207,6 +207,22 @@ tests:
             exp_annotations:
               summary: "The disk of a2 is almost full; the replica stops when it is"
 
+  - name: a difference is reported once for each shard, until no replica knows of it
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_databases_differ{shard="a",instance="a1"}', values: 0 1 1 0 0 0}
+      - {series: 'mako_raft_databases_differ{shard="a",instance="a2"}', values: 0 1 1 1 1 0}
+      - {series: 'mako_raft_databases_differ{shard="b",instance="b1"}', values: 0x5}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: MakoRaftDatabasesDiffer, exp_alerts: []}
+      - eval_time: 4m
+        alertname: MakoRaftDatabasesDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical, shard: a}
+            exp_annotations:
+              summary: "The databases of shard a differ; run mako-raft check"
+      - {eval_time: 5m, alertname: MakoRaftDatabasesDiffer, exp_alerts: []}
+
   - name: a database may be diverged or missing only for the time of a reload
     interval: 1m
     input_series:

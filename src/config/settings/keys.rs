@@ -217,6 +217,12 @@ pub const KEYS: &[Key] = &[
         kind: Kind::Time { min: 1, max: HOUR_MS, field: |settings| &mut settings.pause_timeout_ms },
     },
     Key {
+        name: "check_interval_ms",
+        default: "0",
+        about: "The time between two [comparisons of the followers' databases](check.md#check-at-an-interval). 0 turns them off.",
+        kind: Kind::Time { min: 0, max: 7 * 24 * HOUR_MS, field: |settings| &mut settings.check_interval_ms },
+    },
+    Key {
         name: "state_dir",
         default: "",
         about: "The directory in which a process without `data_dir` keeps the member table after a membership change. It must \

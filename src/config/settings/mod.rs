@@ -100,6 +100,8 @@ pub struct Settings {
     pub on_step_down: OnStepDown,
     /// How long the host's pause callback may take.
     pub pause_timeout_ms: u64,
+    /// The time between two checks of the followers' databases, or 0 for none.
+    pub check_interval_ms: u64,
     /// The directory for temporary files without a data directory; `None` chooses one.
     pub spill_dir: Option<PathBuf>,
     /// The directory for the member table without a data directory; `None` chooses one.
@@ -239,6 +241,7 @@ impl Default for Settings {
             log_disk_bytes: 0,
             on_step_down: OnStepDown::Unknown,
             pause_timeout_ms: 0,
+            check_interval_ms: 0,
             spill_dir: None,
             state_dir: None,
             spill_bytes: 0,

@@ -56,7 +56,8 @@ unsafe fn store_text(
     })
 }
 
-/// Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
+/// Frees the text of mako_raft_shard_status, mako_raft_shard_members or mako_raft_shard_check. Null is
+/// ignored.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_text_free(text: *mut c_char) {
     if !text.is_null() {
@@ -191,6 +192,30 @@ pub unsafe extern "C" fn mako_raft_shard_snapshot(
     checked(|| unsafe {
         let last = required(shard, "shard")?.shard.snapshot(timeout(timeout_ms))?;
         store(index, || last);
+        Ok(())
+    })
+}
+
+/// Compares the digests of all replicas, as `mako-raft check` does. Any member may ask. `*is_equal` is
+/// true only if every configured voter was compared and all agree. If `json` is not null, it receives
+/// the details on success; free them with mako_raft_text_free.
+///
+/// Errors: MAKO_RAFT_ORDER without a digest callback, if an election has cancelled the check, and inside
+/// a callback; MAKO_RAFT_UNFINISHED after the timeout.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_check(
+    shard: *const mako_raft_shard,
+    timeout_ms: i64,
+    is_equal: *mut bool,
+    json: *mut *mut c_char,
+) -> mako_raft_status {
+    // SAFETY: the caller gives a live handle, a variable, and null or another variable.
+    checked(|| unsafe {
+        not_null(is_equal, "is_equal")?;
+        store(is_equal, || false);
+        let comparison = required(shard, "shard")?.shard.check(timeout(timeout_ms))?;
+        store(is_equal, || comparison.is_equal());
+        store(json, || c_text::own(&comparison.to_json()).into_raw());
         Ok(())
     })
 }

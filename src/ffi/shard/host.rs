@@ -11,8 +11,9 @@ use crate::ffi::snapshot::save_mode_of;
 use crate::ffi::step_down::{self, mako_raft_pause_callback};
 use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
-use crate::{Error, Execution, Host, HostError, Log, SaveMode};
+use crate::{Cancellation, Digest, Error, Execution, Host, HostError, Log, SaveMode};
 
+use super::digest::{mako_raft_digest_callback, DigestFunction};
 use super::{checked, elements, not_null, required};
 
 /// Takes a response or the state of a partition. Valid during the callback that was given it.
@@ -142,6 +143,8 @@ pub struct mako_raft_extended_host {
     /// Required with MAKO_RAFT_SAVE_CAPTURED, to keep the state that `base.save` then writes.
     /// Optional with MAKO_RAFT_SAVE_LIVE_SCAN.
     pub capture: mako_raft_capture_callback,
+    /// Optional. It is called for every partition; see mako_raft_shard_check.
+    pub digest: mako_raft_digest_callback,
 }
 
 const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
@@ -160,6 +163,7 @@ pub(super) struct ForeignHost {
     persisted: mako_raft_persisted_callback,
     capture: mako_raft_capture_callback,
     save_mode: SaveMode,
+    digest: DigestFunction,
     execution: Execution,
     /// For each callback above, whether it has returned once.
     has_returned: [AtomicBool; 10],
@@ -185,6 +189,7 @@ impl ForeignHost {
             persisted,
             save_mode,
             capture,
+            digest,
         } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
@@ -213,6 +218,7 @@ impl ForeignHost {
             capture,
             save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
             execution: execution_of(&host, try_apply.is_some())?,
+            digest: DigestFunction::new(digest),
             has_returned: Default::default(),
         })
     }
@@ -321,6 +327,14 @@ impl Host for ForeignHost {
         let loaded =
             self.call(2, self.load, |load, context| unsafe { load(context, partition, pointer) });
         input.0.result(loaded, "load")
+    }
+
+    fn has_digest(&self) -> bool {
+        self.digest.exists()
+    }
+
+    fn digest(&self, partition: u32, cancellation: &Cancellation) -> Result<Digest, HostError> {
+        Ok(unsafe { self.digest.call(&self.context, partition, cancellation) }?)
     }
 
     fn leadership_changed(&self, is_leader: bool) {

@@ -1,6 +1,7 @@
 //! The C ABI of [`crate::Shard`].
 //!
 //! - `host.rs`: the host's callbacks, and the streams that they read and write
+//! - `digest.rs`: the digest callback, which the default shard also uses
 //! - `lifecycle.rs`: the handle, from its start to its end
 //! - `logs.rs`: submissions, receipts and the read barrier
 //! - `state.rs`: waits for changes of leader and state
@@ -8,6 +9,7 @@
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
 
 // The header keeps this order.
+pub mod digest;
 pub mod host;
 pub mod lifecycle;
 pub mod logs;

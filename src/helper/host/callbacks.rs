@@ -13,8 +13,9 @@ use crate::helper::directory;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::{
-    Applier, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost, StateReader, StateWriter,
+    Applier, Cancellation, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost, StateReader, StateWriter,
 };
+use crate::types::digest::Digest;
 use crate::types::snapshot::{HostProfile, OnStepDown};
 
 /// The slots in which a host registers its callbacks, before or while the replica runs.
@@ -119,6 +120,7 @@ impl RuntimeHost for Callbacks {
             on_step_down,
             can_pause,
             has_declared,
+            has_digest: self.partitions.values().any(|it| it.has_digest()),
             applies_after_commit: self.step_down.applies_after_commit(),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
@@ -163,6 +165,10 @@ impl RuntimeHost for Callbacks {
             Some(database) => database.load(partition, slot, reader),
             None => Err(format!("partition {partition} has no load callback")),
         }
+    }
+
+    fn digest(&self, partition: PartitionId, cancellation: &Cancellation) -> Option<Result<Digest, String>> {
+        Some(self.partitions.get(&partition)?.digest()?(partition.0, cancellation))
     }
 
     fn log_leadership(&self, change: Leadership, event: &str) {

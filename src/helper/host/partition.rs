@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use super::slots::{Outcome, OutcomeSlot};
 use crate::ids::{PartitionId, Slot};
 use crate::runtime::threads::sync::locked;
-use crate::runtime::{Applier, CommittedLog, HostLog, StateReader, StateWriter};
+use crate::runtime::{Applier, Cancellation, CommittedLog, HostLog, StateReader, StateWriter};
+use crate::types::digest::Digest;
 
 /// How often a partition without a callback is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -38,6 +39,9 @@ pub struct LogCall<'a> {
 
 /// Called on the partition's thread. Mako returns `timestamp * 10 + status`, and others return 0.
 pub type LogCallback = Box<dyn FnMut(LogCall<'_>) -> u32 + Send>;
+
+/// Hashes the database of the given partition. See [`crate::Host::digest`].
+pub type DigestCallback = Arc<dyn Fn(u32, &Cancellation) -> Result<Digest, String> + Send + Sync>;
 
 /// Saves and loads the database of one partition, or the whole database. Both callbacks run on the
 /// partition's own thread, while no log of any partition is delivered.
@@ -66,6 +70,7 @@ pub struct PartitionCallbacks {
     arrivals: Mutex<Arrivals>,
     has_arrivals: AtomicBool,
     database: Mutex<Option<Arc<dyn HostDatabase>>>,
+    digest: Mutex<Option<DigestCallback>>,
     database_version: AtomicU64,
     persisted: AtomicU64,
 }
@@ -102,6 +107,13 @@ impl PartitionCallbacks {
         drop(replaced);
     }
 
+    /// Replaces or removes the digest callback.
+    pub fn register_digest(&self, callback: Option<DigestCallback>) {
+        let replaced = std::mem::replace(&mut *locked(&self.digest), callback);
+        self.database_version.fetch_add(1, Ordering::Release);
+        drop(replaced);
+    }
+
     /// The host's own files hold all logs up to `slot`.
     pub fn set_persisted(&self, slot: Slot) {
         self.persisted.store(slot.0, Ordering::Release);
@@ -112,7 +124,8 @@ impl PartitionCallbacks {
         self.set_persisted(Slot(0));
         let arrivals = self.take_arrivals(None);
         let database = locked(&self.database).take();
-        drop((arrivals, database));
+        let digest = locked(&self.digest).take();
+        drop((arrivals, database, digest));
     }
 
     /// Whether snapshot callbacks are registered.
@@ -122,6 +135,14 @@ impl PartitionCallbacks {
 
     pub(super) fn database(&self) -> Option<Arc<dyn HostDatabase>> {
         locked(&self.database).clone()
+    }
+
+    pub(super) fn digest(&self) -> Option<DigestCallback> {
+        locked(&self.digest).clone()
+    }
+
+    pub(super) fn has_digest(&self) -> bool {
+        locked(&self.digest).is_some()
     }
 
     pub(super) fn database_version(&self) -> u64 {

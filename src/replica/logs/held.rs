@@ -23,6 +23,8 @@ const READ_BYTES: u64 = 256 << 10;
 pub enum Marker {
     /// A save at this point, in this lineage.
     Save(u64, Box<LogStart>),
+    /// The host hashes its database at this entry.
+    Check(LogIndex),
 }
 
 #[derive(Debug)]

@@ -65,6 +65,7 @@ impl View {
             PeerMessage::Snapshot(..)
             | PeerMessage::Entries(..)
             | PeerMessage::Members(_)
+            | PeerMessage::Check(..)
             | PeerMessage::Read(..) => Ok(()),
             PeerMessage::State(_, StateMessage::Over(Some(why)) | StateMessage::Refused(why))
                 if why.len() > REASON_BYTES_MAX =>

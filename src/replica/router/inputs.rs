@@ -114,6 +114,7 @@ impl Replica {
         self.check_disk_writes();
         self.check_links(elapsed_ms);
         self.tick_snapshots();
+        self.tick_checks();
         self.check_disk_reads();
         if self.leads() {
             self.tick_admission();
@@ -262,6 +263,7 @@ impl Replica {
                 self.on_snapshot_message(from, message);
             }
             PeerMessage::Members(message) => self.on_member_message(from, *message),
+            PeerMessage::Check(lineage, message) => self.on_check_message(from, lineage, *message),
             PeerMessage::Read(lineage, message) => {
                 self.reads().into_iter().for_each(|mut it| it.receive(from, lineage, &message));
             }

@@ -152,7 +152,7 @@ impl Replica {
                         leading.set_takeover(None);
                     }
                 }
-                Event::Leadership(Leadership::Lost) => self.snapshots.lost_leadership(),
+                Event::Leadership(Leadership::Lost) => { self.snapshots.lost_leadership(self.checks.participant().wants_pause()); }
                 _ => {}
             }
         }

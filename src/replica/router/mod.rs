@@ -9,8 +9,10 @@
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
 //! - `membership.rs`: the member table, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
+//! - `checks.rs`: digests, and their comparison between replicas
 //! - `watermark.rs`: takeovers, clean stops and held logs
 
+mod checks;
 mod discovery;
 mod health;
 mod inputs;
@@ -29,6 +31,7 @@ use crate::types::rate_limiter::Reminders;
 
 use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
+use super::digest::Checks;
 use super::election::{Election, ElectionTimeout};
 use super::leader::{Followers, Leading};
 use super::logs::dispatcher::Dispatcher;
@@ -118,6 +121,7 @@ pub struct Replica {
 
     snapshots: Snapshots,
     compactor: Compactor,
+    checks: Checks,
 
     waits: WaitLog,
     reminders: Reminders,
@@ -163,6 +167,7 @@ impl Replica {
             barriers: Barriers::default(),
             snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
             compactor: Compactor::new(&config),
+            checks: Checks::new(config.timing.check_interval_ms),
             waits: WaitLog::default(),
             reminders: Reminders::default(),
             out: Outputs::default(),
@@ -181,7 +186,7 @@ impl Replica {
     /// The current state, for the operator.
     pub fn status(&self) -> Status {
         let watermark = self.uses_watermark().then(|| self.watermark());
-        Status { watermark, ..status::report(&self.status_view()) }
+        Status { watermark, ..Status { check: self.check_status(), ..status::report(&self.status_view()) } }
     }
 
     /// The role in [`Replica::status`]. This does not allocate.

@@ -83,7 +83,7 @@ impl Replica {
             entries_after: self.entries_after(),
             // Raft's commit index may be ahead of the entries that have reached the log.
             commit: self.dispatcher.head().applied(),
-            snapshot: self.snapshots.policy().catalog.current().map(|it| it.manifest.clone()),
+            snapshot: self.snapshots.policy().catalog.trusted().map(|it| it.manifest.clone()),
         })
     }
 
@@ -202,6 +202,7 @@ impl Replica {
             has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
+            check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),
         }
@@ -307,7 +308,7 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_snapshots(&mut self) {
         let Some(lineage) = self.lineage_id() else { return };
-        let (current, level2) = if self.snapshots.database().has_snapshots() {
+        let (current, level2) = if self.snapshots.database().uses_backlog() {
             snapshot::partners(&self.peers, lineage, self.config.levels)
         } else {
             Default::default()
@@ -460,6 +461,7 @@ impl Replica {
 
     pub(super) fn enter_epoch(&mut self, epoch: Epoch) {
         if epoch > self.snapshots.policy().catalog.epoch() {
+            self.checks.adoption_applied(epoch.entry);
             // Delivery stops at an adoption, so a partition with later logs has been loaded since.
             let streams = self.dispatcher.streams();
             let has_files = self.compactor.has_host_files() && streams.is_complete();

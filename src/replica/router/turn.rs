@@ -61,6 +61,7 @@ impl Replica {
             }
         }
         self.save_if_due();
+        self.poll_checks();
         self.checkpoint_if_due();
         self.finish_reads();
         if self.dispatcher.backlog().is_active() {
@@ -236,6 +237,8 @@ impl Replica {
         match control {
             Control::Prefer(request) => self.apply_transfer_request(request),
             Control::Void => {}
+            Control::Check(number) => self.apply_check(number),
+            Control::Finding(finding) => self.apply_finding(finding, index),
             Control::Takeover => self.apply_takeover(index),
             Control::CleanStop => self.dispatcher.stop_cleanly(),
             Control::Members(table) => self.apply_member_table(&table, index),
@@ -273,6 +276,7 @@ impl Replica {
         self.note_loss(has_lost);
         self.execution.end_tenure();
         self.history.keep_after(None);
+        self.checks.log_restarted();
         self.compactor.restart(start, self.node().map_or(0, Node::last_write));
         self.transfer_requests.restart(start);
         self.prefer_designated();
@@ -323,6 +327,9 @@ impl Replica {
             // Raft has not applied the entries that came from a peer.
             if let Some(control) = replayed.control {
                 self.apply_adoption(&control, LogIndex(entry.index));
+                if let Control::Finding(finding) = control {
+                    self.apply_outvoting(finding, LogIndex(entry.index));
+                }
             }
             self.note_loss(replayed.has_lost);
             self.release_held();
@@ -397,7 +404,9 @@ impl Replica {
     fn evict_entries(&mut self) {
         let (memory, has_snapshots) =
             (self.dispatcher.memory(self.node()), self.snapshots.database().has_snapshots());
-        let may_spill = has_snapshots && !self.config.durable;
+        let uses_backlog =
+            self.snapshots.database().uses_backlog() || self.dispatcher.backlog().is_active();
+        let may_spill = uses_backlog && !self.config.durable;
         let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
             self.snapshots.policy().retained(&self.snapshot_view())
         } else {
@@ -412,6 +421,7 @@ impl Replica {
             self.remind("spill", "", Severity::Warning, text);
         }
         if let Some(limit) = eviction.overflowed {
+            self.checks.backlog_overflowed(&limit);
             self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
         }
         if eviction.is_first {

@@ -131,7 +131,7 @@ impl Replica {
 
     /// The host is busy with its whole database, and gets no logs.
     pub(super) fn holds_delivery(&self) -> bool {
-        self.snapshots.policy().holds_delivery()
+        self.snapshots.policy().holds_delivery() || self.checks.participant().is_in_callbacks()
     }
 
     pub(super) fn release_rule(&self) -> Release {
@@ -158,6 +158,7 @@ impl Replica {
 
     fn marker_reached(&mut self, marker: Marker) {
         match marker {
+            Marker::Check(index) => self.start_hashing(index),
             Marker::Save(lineage, start) => self.start_held_save(lineage, *start),
         }
     }

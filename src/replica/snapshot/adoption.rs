@@ -4,6 +4,9 @@
 //! candidate that nobody may load. The leader logs its adoption once a majority of the voters has
 //! stored it, and nothing changes before that entry commits. The loss of the adopter therefore
 //! leaves either the old state, or the adopted one on a majority.
+//!
+//! A database may also be adopted after a check has found a difference. The replicas then still have
+//! snapshots that they need for a restart, so the one that replaces those is valid by itself.
 
 use crate::ids::Time;
 use crate::types::snapshot::SnapshotId;
@@ -11,6 +14,7 @@ use crate::types::snapshot::SnapshotId;
 use super::catalog::Catalog;
 use super::context::View;
 use super::database::Database;
+use super::pause::Pause;
 
 /// Submissions that raced with the step-down callback have ended after this much silence.
 const QUIET_MS: u64 = 200;
@@ -23,6 +27,8 @@ const PUBLISH_MS: u64 = 30_000;
 enum Stage {
     /// After force-new-cluster: an intact snapshot would make the adoption unnecessary.
     Verifying,
+    /// A leader that pauses stays clean, so it keeps its database even if the adoption fails.
+    Pausing,
     /// Submitters wait while the accepted logs are committed.
     Draining,
     SteppingDown,
@@ -48,15 +54,24 @@ pub struct Adoption {
     last_submission: Option<Time>,
     /// Other databases exist in this lineage, and must learn that they are superseded.
     is_logged: bool,
+    resolves_difference: bool,
 }
 
 impl Adoption {
     pub fn by_operator(view: &View) -> Self {
-        Self { stage: Stage::Draining, since: view.now, last_submission: None, is_logged: true }
+        Self { stage: Stage::Draining, since: view.now, last_submission: None, is_logged: true, resolves_difference: false }
     }
 
     pub fn after_force_new_cluster(view: &View) -> Self {
         Self { stage: Stage::Verifying, is_logged: false, ..Self::by_operator(view) }
+    }
+
+    pub fn after_difference(view: &View) -> Self {
+        Self { stage: Stage::Pausing, resolves_difference: true, ..Self::by_operator(view) }
+    }
+
+    pub fn resolves_difference(&self) -> bool {
+        self.resolves_difference
     }
 
     pub fn holds_submitters(&self) -> bool {
@@ -66,7 +81,7 @@ impl Adoption {
     /// The host must not lead, even if Raft does.
     pub fn suspends_leadership(&self, is_leading: bool) -> bool {
         match self.stage {
-            Stage::Verifying | Stage::Draining => !is_leading,
+            Stage::Verifying | Stage::Pausing | Stage::Draining => !is_leading,
             Stage::SteppingDown | Stage::Saving | Stage::Publishing(_) => true,
         }
     }
@@ -107,6 +122,7 @@ impl Adoption {
         &mut self,
         database: &Database,
         catalog: &Catalog,
+        pause: &Pause,
         can_save: bool,
         view: &View,
     ) -> Step {
@@ -116,6 +132,12 @@ impl Adoption {
             Stage::Verifying if catalog.is_verifying() => {}
             Stage::Verifying if catalog.is_usable(view) => return Step::Unnecessary,
             Stage::Verifying => (self.stage, self.since) = (Stage::Draining, view.now),
+            Stage::Pausing if pause.has_returned() || !(database.can_pause() && database.is_leading()) => {
+                (self.stage, self.since) = (Stage::Draining, view.now);
+            }
+            Stage::Pausing if pause.is_backing_off(view) => {
+                return Step::Fail("the host did not pause within raft.pause_timeout_ms");
+            }
             Stage::Draining if !view.has_undecided_logs && view.leader.is_some() => {
                 self.stage = Stage::SteppingDown;
                 self.last_submission = database.is_leading().then_some(view.now);

@@ -42,6 +42,10 @@ pub struct Catalog {
     damaged: u64,
     /// That of the last applied entry. It decides whether the stored snapshot may be used.
     epoch: Epoch,
+    /// Earlier snapshots may have been saved from a database that a check has outvoted.
+    trusted_from: LogIndex,
+    /// The snapshot whose adoption is being prepared, if it is also valid without that.
+    nominee: Option<SnapshotId>,
 }
 
 impl Catalog {
@@ -68,6 +72,28 @@ impl Catalog {
         })
     }
 
+    /// The current snapshot, if it may be passed on.
+    pub fn trusted(&self) -> Option<&Stored> {
+        self.current().filter(|_| !self.is_suspect())
+    }
+
+    /// The current snapshot is kept only until another replaces it.
+    pub fn is_suspect(&self) -> bool {
+        self.index().is_some_and(|index| index < self.trusted_from)
+    }
+
+    pub fn trusted_from(&self) -> LogIndex {
+        self.trusted_from
+    }
+
+    pub fn distrust_before(&mut self, index: LogIndex) {
+        self.trusted_from = self.trusted_from.max(index);
+    }
+
+    pub fn set_nominee(&mut self, nominee: Option<SnapshotId>) {
+        self.nominee = nominee;
+    }
+
     /// The stored snapshot, whether or not it may be used.
     pub fn held(&self) -> Option<&Stored> {
         self.stored.as_ref()
@@ -76,7 +102,7 @@ impl Catalog {
     /// The stored snapshot, if an adoption entry could still name it.
     pub fn candidate(&self) -> Option<SnapshotId> {
         let is_open = |stored: &&Stored| {
-            stored.manifest.start.provenance == Provenance::Candidate
+            (stored.manifest.start.provenance == Provenance::Candidate || self.nominee == Some(stored.id))
                 && stored.id.index >= self.epoch.entry
         };
         self.held().filter(is_open).map(|stored| stored.id)
@@ -84,7 +110,7 @@ impl Catalog {
 
     /// The current snapshot is marked as not clean.
     pub fn is_speculative(&self) -> bool {
-        self.current().is_some_and(|it| it.manifest.start.provenance == Provenance::Speculative)
+        self.current().is_some_and(|it| it.manifest.start.provenance == Provenance::Speculative) && self.id() != self.epoch.adopted
     }
 
     pub fn id(&self) -> Option<SnapshotId> {

@@ -130,11 +130,12 @@ impl Snapshots {
         self.database.became_leader();
     }
 
-    pub fn lost_leadership(&mut self) {
+    /// `is_hashing`: digest callbacks are running, and the host is paused for them.
+    pub fn lost_leadership(&mut self, is_hashing: bool) {
         // A stop callback submits the last batches, whose refusal then shows what is missing.
         self.database.lost_leadership(self.pause.is_paused() || self.database.uses_watermark());
         self.successor = None;
-        if !self.saver.wants_pause() {
+        if !self.saver.wants_pause() && !is_hashing {
             self.pause.resume(&mut self.out);
         }
     }
@@ -314,7 +315,7 @@ impl Snapshots {
             }
             SnapshotMessage::Save(..) => {}
             SnapshotMessage::Fetch(number, id, offsets) => {
-                let Some(stored) = self.catalog.held().filter(|stored| stored.id == id) else {
+                let Some(stored) = self.catalog.held().filter(|it| it.id == id && !self.catalog.is_suspect()) else {
                     let reason = "it no longer has that snapshot".to_owned();
                     return out.send_step(from, number, StateMessage::Refused(reason));
                 };
@@ -438,6 +439,30 @@ impl Snapshots {
         }
     }
 
+    /// The leader and a majority have agreed against `process`, as recorded at `entry`. Snapshots do not
+    /// say who saved them, so all earlier ones are suspect. `has_hashed`: this incarnation took part.
+    pub fn outvoted(&mut self, process: ProcessId, entry: LogIndex, has_hashed: bool, view: &View) {
+        let reason = "a check has found a wrong database, from which the snapshot may stem";
+        self.catalog.distrust_before(entry);
+        if self.saver.draft().is_some_and(|draft| draft.start.index < entry) {
+            self.saver.cancel(reason, &mut self.out);
+        }
+        if self.receiver.index().is_some_and(|index| index < entry) {
+            self.receiver.cancel(reason, &mut self.out);
+        }
+        // A later incarnation has that database again only if it has loaded an earlier snapshot.
+        let is_affected = self.recovery.base().map_or(has_hashed, |base| base.index < entry);
+        if process == view.me && is_affected && !view.has_gap && !self.database.is_outvoted() {
+            self.database.outvoted();
+            let text = format!(
+                "the database has diverged: its digest differs from that of the leader and a \
+                 majority; {}",
+                self.database.remedy()
+            );
+            self.out.push(Action::Log(Severity::Error, text));
+        }
+    }
+
     /// The host's own files reflect every adoption up to the entry `index`.
     pub fn trust_host_files(&mut self, index: LogIndex) {
         self.recovery.set_base(SnapshotId { index, ..SnapshotId::default() });
@@ -475,7 +500,9 @@ impl Snapshots {
 
     /// Starts a command that [`Policy::check_request`] has allowed.
     pub fn request_snapshot(&mut self, adopt: bool, view: &View) {
-        if adopt {
+        if adopt && view.check.has_difference {
+ self.adoption = Some(Adoption::after_difference(view));
+ } else if adopt {
             self.adoption = Some(Adoption::by_operator(view));
         } else if *self.request.state() == RequestState::Running {
             return self.request.extend(view);
@@ -508,6 +535,7 @@ impl Snapshots {
         if view.is_retired {
             self.retire();
         } else if self.database.has_snapshots() {
+            self.poll_nominee(view);
             self.poll_adoption(view);
             self.poll_load(view);
             self.poll_fetch(view);
@@ -526,7 +554,7 @@ impl Snapshots {
 
     /// Tells the peers what has changed. The view must reflect the actions of the last poll.
     pub fn advertise(&mut self, view: &View) {
-        if self.database.has_snapshots() {
+        if self.database.uses_backlog() {
             self.sources.advertise(self.policy().advert(view), view, &mut self.out);
         }
     }
@@ -551,6 +579,16 @@ impl Snapshots {
         self.adoption = None;
     }
 
+    fn poll_nominee(&mut self, view: &View) {
+        let nominee = self.policy().nominee();
+        if nominee.is_some() || !self.policy().holds_candidate(view) {
+            self.catalog.set_nominee(nominee);
+        }
+        if nominee.is_some() && self.adoption.is_none() {
+            self.saver.cancel("another database is being adopted", &mut self.out);
+        }
+    }
+
     fn poll_adoption(&mut self, view: &View) {
         let save_failure = self.saver.take_failure();
         let is_free = self.policy().is_free(view);
@@ -567,8 +605,8 @@ impl Snapshots {
         if !self.sender.is_idle() {
             adoption.note_transfer(view);
         }
-        let failure = match adoption.poll(&self.database, &self.catalog, is_free, view) {
-            Step::Wait if is_obsolete => {
+        let failure = match adoption.poll(&self.database, &self.catalog, &self.pause, is_free, view) {
+            Step::Wait if is_obsolete && !adoption.resolves_difference() => {
                 Some("a clean database or a usable snapshot has returned".to_owned())
             }
             Step::Wait => save_failure.filter(|_| adoption.is_saving()),
@@ -613,6 +651,9 @@ impl Snapshots {
         if let Some((id, provenance)) = self.loader.poll(view, &mut self.out) {
             self.database.loaded(provenance);
             self.recovery.set_base(id);
+        }
+        if self.recovery.base().is_some_and(|base| self.catalog.epoch().adopted == Some(base)) {
+            self.database.base_adopted();
         }
         let savers = self.sources.all().filter(|(_, advert)| can_save(advert)).count();
         if savers > 1 || !(self.database.is_leading() || self.database.needs_reload()) {

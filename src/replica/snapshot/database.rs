@@ -39,6 +39,8 @@ pub struct Database {
     has_accepted: bool,
     /// It descends from a snapshot that is marked as speculative.
     is_inherited_speculative: bool,
+    /// In a check, the leader and a majority have agreed against it.
+    is_outvoted: bool,
 }
 
 impl Database {
@@ -64,6 +66,15 @@ impl Database {
         !self.host.partitions.is_empty()
     }
 
+    pub fn has_digest(&self) -> bool {
+        self.host.has_digest
+    }
+
+    /// Delivery may fall behind. The leader must then be told, or it would wait for this replica.
+    pub fn uses_backlog(&self) -> bool {
+        self.has_snapshots() || self.has_digest()
+    }
+
     /// The database never contains a log before it is committed, so a lost log leaves no trace.
     pub fn applies_after_commit(&self) -> bool {
         self.host.applies_after_commit
@@ -82,7 +93,7 @@ impl Database {
     /// Further transactions could depend on one that is not in the log, and the watermark would
     /// pass them.
     pub fn must_not_execute(&self) -> bool {
-        self.uses_watermark() && self.taint != Taint::None
+        self.uses_watermark() && (self.taint != Taint::None || self.is_outvoted)
     }
 
     pub fn follows_at_once(&self) -> bool {
@@ -151,12 +162,21 @@ impl Database {
         self.taint = self.taint.max(Taint::Stale);
     }
 
+    pub fn outvoted(&mut self) {
+        self.is_outvoted = true;
+    }
+
+    pub fn is_outvoted(&self) -> bool {
+        self.is_outvoted
+    }
+
     pub fn log_lost(&mut self) {
         self.taint = Taint::Lost;
     }
 
     /// A snapshot has replaced the database. The workers of an undeclared host may still run.
     pub fn loaded(&mut self, provenance: Provenance) {
+        self.is_outvoted = false;
         self.is_inherited_speculative = provenance == Provenance::Speculative;
         let is_undeclared = self.policy() == OnStepDown::Unknown;
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
@@ -167,10 +187,16 @@ impl Database {
         self.loaded(Provenance::Candidate);
     }
 
+    /// The loaded snapshot is the adopted one, so it no longer matters how it was marked.
+    pub fn base_adopted(&mut self) {
+        self.is_inherited_speculative = false;
+    }
+
     /// The state once the host has stopped executing and every log has its outcome.
     fn state_at_rest(&self) -> DatabaseState {
         use {DatabaseState::*, OnStepDown::*};
         let state = match (self.policy(), self.taint) {
+            _ if self.is_outvoted => Diverged,
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
             (_, Taint::Lost | Taint::Dropped) => Diverged,
@@ -213,6 +239,7 @@ impl Database {
 
     pub fn needs_reload(&self) -> bool {
         self.has_snapshots() && self.policy() == OnStepDown::Reload && self.taint != Taint::None
+ || self.is_outvoted && self.may_load()
     }
 
     /// How a diverged database becomes clean again.
@@ -226,7 +253,7 @@ impl Database {
 
     /// This replica should lead only if no other can.
     pub fn is_unfit_to_lead(&self) -> bool {
-        let is_diverged = self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
+        let is_diverged = self.is_outvoted || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
         self.has_lost_logs() || is_diverged || self.needs_reload() || self.must_not_execute()
     }
 

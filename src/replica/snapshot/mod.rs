@@ -43,7 +43,7 @@ mod tests;
 mod transfer;
 
 pub(super) use compactor::{Compactor, Laggard};
-pub(super) use context::{Action, View};
+pub(super) use context::{Action, CheckView, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use policy::{Policy, Retained};
 pub(super) use sources::{partners, Sources};

@@ -93,7 +93,7 @@ impl Policy<'_> {
             ability: self.ability(view),
             saving: self.saver.advert(),
             last_save_ms: self.saver.last_duration_ms(),
-            snapshot: self.catalog.id(),
+            snapshot: self.catalog.trusted().map(|stored| stored.id),
             entries_after: gap_after.into_iter().fold(view.entries_after, Ord::min),
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
@@ -115,14 +115,29 @@ impl Policy<'_> {
         self.adoption.and_then(Adoption::candidate).or(self.sources.adopter().map(|(_, id)| id))
     }
 
+    /// The same, if that snapshot is valid whether or not it is adopted.
+    pub fn nominee(&self) -> Option<SnapshotId> {
+        let own = self.adoption.filter(|it| it.resolves_difference()).and_then(Adoption::candidate);
+        let offers = |&(adopter, id): &(ProcessId, SnapshotId)| {
+            self.sources.get(adopter).is_some_and(|its| its.snapshot == Some(id))
+        };
+        own.or(self.sources.adopter().filter(offers).map(|(_, id)| id))
+    }
+
     /// An entry may still adopt the stored snapshot, so nothing may replace it.
-    fn holds_candidate(&self, view: &View) -> bool {
+    pub fn holds_candidate(&self, view: &View) -> bool {
         self.catalog.candidate().is_some() && self.catalog.ms_since_used(view) < CANDIDATE_HOLD_MS
     }
 
     /// The mark of the snapshot that is about to be saved.
     pub fn provenance(&self, start: &LogStart) -> Provenance {
         match self.saver.basis() {
+            Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::resolves_difference) => {
+                match self.database.state(false) {
+                    DatabaseState::Clean => Provenance::Clean,
+                    _ => Provenance::Speculative,
+                }
+            }
             Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::is_logged) => {
                 Provenance::Candidate
             }
@@ -155,6 +170,7 @@ impl Policy<'_> {
             && !self.receiver.is_receiving()
             && view.cursor.is_none()
             && !view.is_host_ahead
+            && !view.check.occupies_host
             && !self.holds_candidate(view)
     }
 
@@ -292,6 +308,8 @@ impl Policy<'_> {
         // A transfer ends before the host is told that it has stepped down.
         let may_step_down = view.is_transferring || !view.is_leader() && !view.is_retired;
         self.saver.wants_pause()
+            || view.check.wants_pause
+            || can_pause && self.adoption.is_some_and(Adoption::resolves_difference)
             || can_pause && may_step_down && self.pause.has_returned()
             || can_pause && successor.is_some_and(|to| self.is_successor_ready(to, view))
     }
@@ -355,7 +373,15 @@ impl Policy<'_> {
     }
 
     fn oldest_allowed(&self) -> LogIndex {
-        self.recovery.oldest_allowed(self.database, self.catalog.epoch())
+        let allowed = self.recovery.oldest_allowed(self.database, self.catalog.epoch());
+        let trusted = self.catalog.trusted_from();
+        let has_better = |its: &Advert| can_save(its) || its.snapshot.is_some_and(|id| id.index >= trusted);
+        // A suspect snapshot is better than none, but it cannot repair an outvoted database.
+        if trusted > allowed && (self.database.is_outvoted() || self.sources.any(has_better)) {
+            trusted
+        } else {
+            allowed
+        }
     }
 
     fn usable_stored(&self, view: &View) -> Option<LogIndex> {
@@ -384,6 +410,7 @@ impl Policy<'_> {
             && !self.catalog.is_verifying()
             && !self.is_store_unknown(view)
             && !self.may_be_outrun(view)
+            && !view.check.occupies_host
     }
 
     /// A fetched snapshot waits for entries that only a leader can send, and the stored one would do.
@@ -433,11 +460,12 @@ impl Policy<'_> {
         let requested = self.request.need().filter(|&index| self.catalog.index() < Some(index));
         let urgent = for_recovery.or(requested);
         let is_damaged = view.compacts_by_snapshot && self.catalog.needs_replacement();
-        let replacement = is_damaged.then_some(LogIndex(1));
+        let replacement = (is_damaged || self.catalog.is_suspect()).then_some(LogIndex(1));
         let index = urgent
             .or(view.compaction_need)
             .or(replacement)?
             .max(self.catalog.epoch().first_index())
+            .max(self.catalog.trusted_from())
             .max(self.oldest_obtainable(view));
         Some(Need { index, is_urgent: urgent.is_some() })
     }
@@ -462,11 +490,12 @@ impl Policy<'_> {
             return None;
         }
         if let Some((adopter, id)) = self.sources.adopter() {
+            let is_as_good = self.nominee() == Some(id) && (view.entries_after..=view.applied).contains(&id.index);
             // A snapshot that can rebuild a database is not given up for one that may never be adopted.
             let is_needed = self.catalog.is_verifying()
                 || self.is_store_unknown(view)
                 || self.loader.is_active()
-                || self.has_restart_point(view) && !self.catalog.is_speculative();
+                || self.has_restart_point(view) && !self.catalog.is_speculative() && !is_as_good;
             let is_wanted =
                 !is_needed && self.catalog.candidate() != Some(id) && self.adoption.is_none();
             return is_wanted.then_some((adopter, Wanted::Stored(id)));
@@ -571,6 +600,10 @@ impl Policy<'_> {
             _ if !adopt => return Ok(()),
             _ if view.has_gap || self.loader.is_active() || !view.has_all_partitions => {
                 "this replica has no complete database; adopt the database of another replica"
+            }
+            _ if view.check.has_difference && self.is_free(view) => return Ok(()),
+            _ if view.check.has_difference => {
+                "this replica is busy with a snapshot or a check; repeat the command afterwards"
             }
             _ if self.has_clean_source(view)
                 || self.sources.any(|its| its.saving.is_some())

@@ -82,15 +82,20 @@ impl Recovery {
         self.base = snapshot;
     }
 
+    /// The snapshot from which the database descends, if there is one.
+    pub fn base(&self) -> Option<SnapshotId> {
+        Some(self.base).filter(|base| base.index > LogIndex(0))
+    }
+
     /// The database does not descend from the last adopted snapshot.
     pub fn is_superseded(&self, epoch: Epoch) -> bool {
         !epoch.includes(self.base)
     }
 
     /// The oldest snapshot that the host may load. Only a host that declared `reload` sees a slot
-    /// twice, unless an adoption has replaced the history that it saw.
+    /// twice, unless an adoption has replaced the history that it saw or it was outvoted.
     pub fn oldest_allowed(&self, database: &Database, epoch: Epoch) -> LogIndex {
-        let may_rewind = database.policy() == OnStepDown::Reload || self.is_superseded(epoch);
+        let may_rewind = database.policy() == OnStepDown::Reload || database.is_outvoted() || self.is_superseded(epoch);
         let seen = if may_rewind { LogIndex(0) } else { self.seen_through };
         seen.max(epoch.first_index()).max(LogIndex(1))
     }

@@ -153,6 +153,7 @@ impl Group {
     /// everything that the host did before each of them.
     pub(super) fn feed(&mut self) {
         let events = self.snapshots.take_events();
+        let digest = self.state.digests().take_result();
         self.partitions.report_progress(&mut self.replica);
         if !events.is_empty() {
             self.poll_host();
@@ -166,6 +167,9 @@ impl Group {
         self.report_refusals();
         if self.is_host_retired && !self.partitions.has_queued_logs() {
             self.replica.host_retired();
+        }
+        if let Some((job, result)) = digest {
+            self.replica.digest_finished(job, result);
         }
         for event in events {
             match event {
@@ -244,6 +248,7 @@ impl Group {
                 log::info!("{prefix}joined lineage {lineage:016x} as {member}");
             }
             Event::Snapshot(task) => self.start_snapshot_task(task, notifications),
+            Event::Digest(task) => self.state.digests().handle(task, self.partitions.iter().count()),
             Event::Members(table) => self.set_members(&table, network),
             Event::SaveMembers(table) => self.observe(|it| it.save_members(&table)),
             Event::SaveLineage(record) => self.observe(|it| it.save_lineage(record)),
@@ -374,6 +379,7 @@ impl Group {
     /// Another thread has produced something that the replica would act on.
     pub(super) fn has_arrivals(&self, wants_progress: bool) -> bool {
         self.snapshots.has_events()
+            || self.state.digests().has_events()
             || (self.snapshots.holds_pause() && !self.partitions.has_queued_logs())
             || self.disk.as_ref().is_some_and(Disk::has_progress)
             || self.partitions.has_wanted_logs(&self.replica)

@@ -7,7 +7,8 @@ use super::log::HostLog;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::report::ReplicaState;
-use crate::runtime::snapshot::{StateReader, StateWriter};
+use crate::runtime::snapshot::{Cancellation, StateReader, StateWriter};
+use crate::types::digest::Digest;
 use crate::types::snapshot::{HostProfile, OnStepDown};
 
 /// The host as the runtime sees it. `shard/adapter.rs` implements it for the public `Host` trait,
@@ -73,6 +74,11 @@ pub trait RuntimeHost: Send + Sync {
         slot: Slot,
         reader: &mut StateReader,
     ) -> Result<(), String>;
+
+    /// Hashes the partition, if it has a callback. No log of any partition is delivered meanwhile.
+    fn digest(&self, _: PartitionId, _: &Cancellation) -> Option<Result<Digest, String>> {
+        None
+    }
 
     // Called in order on the notifier thread.
 

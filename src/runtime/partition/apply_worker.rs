@@ -82,6 +82,10 @@ impl ApplyWorker {
             WorkItem::Save { number, partition, slot } => {
                 jobs.run_save(Job(number), partition, |writer| host.save(partition, slot, writer));
             }
+            WorkItem::Digest { number, partition } => {
+                let digests = self.partition.group_state().digests();
+                digests.run(Job(number), partition, |cancelled| host.digest(partition, cancelled));
+            }
             WorkItem::Load { number, partition, slot } => {
                 // The host may report this slot as persisted while it loads.
                 self.partition.apply_queue().raise_highest(slot);

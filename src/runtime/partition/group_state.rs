@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, AtomicU8, Ordering};
 use std::sync::Arc;
 
 use crate::ids::{GroupId, ProcessId};
-use crate::runtime::snapshot::{ActiveJobs, Inbox};
+use crate::runtime::snapshot::{ActiveJobs, DigestJobs, Inbox};
 use crate::runtime::threads::failure::Failure;
 use crate::runtime::threads::wakeup::Wakeup;
 
@@ -18,12 +18,14 @@ pub struct GroupState {
     watermark: AtomicU64,
     inbox: Arc<Inbox>,
     jobs: Arc<ActiveJobs>,
+    digests: DigestJobs,
     wakeup: Arc<Wakeup>,
     failure: Arc<Failure>,
 }
 
 impl GroupState {
     pub fn new(id: GroupId, wakeup: Arc<Wakeup>, failure: Arc<Failure>) -> Self {
+        let digests = DigestJobs::new(wakeup.clone());
         let (inbox, jobs) = (Arc::new(Inbox::new(wakeup.clone())), Arc::default());
         Self {
             id,
@@ -31,8 +33,7 @@ impl GroupState {
             database: 0.into(),
             watermark: 0.into(),
             inbox,
-            jobs,
-            wakeup,
+            jobs, digests, wakeup,
             failure,
         }
     }
@@ -75,6 +76,10 @@ impl GroupState {
 
     pub fn jobs(&self) -> &Arc<ActiveJobs> {
         &self.jobs
+    }
+
+    pub fn digests(&self) -> &DigestJobs {
+        &self.digests
     }
 
     pub fn wakeup(&self) -> &Arc<Wakeup> {

@@ -8,9 +8,11 @@
 //! - `store_thread.rs`: the thread that uses the snapshot store
 //! - `host_job.rs`: the barrier at which all apply workers stop for a save or a load
 //! - `save.rs`, `load.rs`: the bytes that the host writes and reads
+//! - `digest.rs`: the digest callbacks, which use the same barrier
 //! - `active_jobs.rs`: where the apply workers find the current save and load
 
 mod active_jobs;
+mod digest;
 mod executor;
 mod host_job;
 mod inbox;
@@ -20,6 +22,8 @@ mod store_thread;
 #[cfg(test)]
 mod tests;
 
+pub use digest::Cancellation;
+pub(super) use digest::DigestJobs;
 pub use load::StateReader;
 pub use save::StateWriter;
 pub(super) use {

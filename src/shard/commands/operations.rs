@@ -3,7 +3,9 @@
 use crate::config::topology::Role;
 use crate::ids::SiteId;
 use crate::runtime::{NoAnswer, NotRestored, Runtime};
+use crate::shard::report::Comparison;
 use crate::shard::{Error, Instance};
+use crate::types::digest::CheckProgress;
 
 impl Instance {
     /// Prefers the process of `site` as the leader, or nobody if there is no such site.
@@ -46,6 +48,20 @@ impl Instance {
     pub fn request_snapshot(&self, adopt: bool) -> Result<(), Error> {
         let answer = self.runtime.request_snapshot(adopt);
         answer.map_err(|why| unanswered("snapshot", &self.runtime, why))?.map_err(Error::Refused)
+    }
+
+    /// Starts or continues the check with this id. Until it has a result, it says what it waits for.
+    pub fn check(&self, id: u64) -> Result<Result<Comparison, String>, Error> {
+        if !self.live.has_one_group() {
+            let reason = "a check needs a shard whose partitions all have the same voters";
+            return Err(Error::Invalid(reason.to_owned()));
+        }
+        let progress = self.runtime.ask(move |replica| replica.check(id));
+        match progress.map_err(|why| unanswered("check", &self.runtime, why))? {
+            CheckProgress::Pending(what) => Ok(Err(what)),
+            CheckProgress::Failed(reason) => Err(Error::Refused(reason)),
+            CheckProgress::Done(result) => Ok(Ok(Comparison::of(&result, &self.live.get().topology))),
+        }
     }
 }
 

@@ -17,6 +17,8 @@ const FORCE: &str = "/force-new-cluster";
 const SNAPSHOT: &str = "/snapshot";
 /// Starts the adoption of this replica's database. The result appears in the status.
 const ADOPT: &str = "/snapshot/adopt";
+/// Compares the databases. An id follows, and the client repeats it for as long as the answer is 202.
+const CHECK: &str = "/check/";
 /// Creates the shard. The client repeats it for as long as the answer is 202.
 const INIT: &str = "/init";
 /// Lets a halted lineage continue.
@@ -40,6 +42,14 @@ pub(in crate::shard) fn execute(path: &str, instance: &Instance, backups: &mut B
             Ok(site) => instance.prefer_site(site.into()).into(),
             Err(_) if site == "none" => instance.prefer_site(NOBODY).into(),
             Err(_) => Reply::NotFound("no such site".to_owned()),
+        };
+    }
+    if let Some(id) = path.strip_prefix(CHECK) {
+        return match id.parse().map(|id| instance.check(id)) {
+            Ok(Ok(Ok(comparison))) => Reply::Data(comparison.to_json().into()),
+            Ok(Ok(Err(what))) => Reply::Pending(what),
+            Ok(Err(error)) => Reply::Refused(error.to_string()),
+            Err(_) => Reply::Malformed(format!("expected a number after {CHECK}")),
         };
     }
     match path {

@@ -6,6 +6,7 @@
 //! ignored, missing ones get their default, and [`Word`] keeps an unknown word.
 
 mod assessment;
+mod check;
 mod network;
 mod replica;
 mod snapshot;
@@ -17,6 +18,8 @@ use crate::types::status::words;
 #[doc(inline)]
 pub use crate::replica::output::{FlowLimit, WaitsFor};
 #[doc(inline)]
+pub use crate::types::digest::CheckVerdict;
+#[doc(inline)]
 pub use crate::types::introduction::BootstrapMode;
 #[doc(inline)]
 pub use crate::types::snapshot::{Activity, DatabaseState};
@@ -25,6 +28,7 @@ pub use crate::types::status::{Role, Word};
 #[doc(inline)]
 pub use crate::types::tls::TlsMode;
 pub use assessment::{Assessment, Stall, Voter, VoterProblem};
+pub use check::{Checks, Compared, Comparison};
 pub use network::{Link, Network, Peer, Tls};
 pub use replica::{Completeness, DiskLeft, Lineage, Partition, Replica, Survives, Watermark};
 pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
@@ -77,6 +81,9 @@ pub struct Report {
     pub membership: Option<Membership>,
     /// The setting `raft.bootstrap`.
     pub bootstrap: Word<BootstrapMode>,
+    /// `None`, and absent from the JSON, for a host without digests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checks: Option<Checks>,
 }
 
 impl Report {

@@ -3,7 +3,7 @@
 use crate::config::settings::Settings;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
-use crate::shard::report::{Completeness, Health, Lineage, Link, Membership, Network};
+use crate::shard::report::{Checks, Completeness, Health, Lineage, Link, Membership, Network};
 use crate::shard::report::{Peer, Replica, Report, Survives, Tls};
 use crate::types::members::MemberTable;
 
@@ -54,6 +54,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         membership: (!table.is_seed())
             .then(|| Membership { version: table.version.to_string(), table: table.to_text() }),
         bootstrap: settings.bootstrap.into(),
+        checks: status.and_then(|status| status.check).map(Checks::of),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::config::topology;
 use crate::ids::ProcessId;
 use crate::replica::output::{Role, Status, WaitsFor};
+use crate::shard::report::Checks;
 use crate::types::assessment::Shortfall;
 
 use super::assessment::explanation;
@@ -52,6 +53,7 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
+        problems.extend(status.check.and_then(|it| Checks::of(it).problem()));
         problems.extend(status.watermark.and_then(|it| it.problem()).map(|text| text + "."));
         let peers = sample.peers.iter().map(|peer| peer.process);
         let processes = std::iter::once(sample.topology.me).chain(peers);

@@ -42,6 +42,8 @@ pub struct HostProfile {
     pub on_step_down: OnStepDown,
     /// The host has a pause/resume callback.
     pub can_pause: bool,
+    /// The host has a digest callback.
+    pub has_digest: bool,
     /// The host changes its database only when a committed log is delivered.
     pub applies_after_commit: bool,
     /// The host has declared that it executes first, even if `on_step_down` is `Unknown`.
@@ -72,7 +74,7 @@ pub enum DatabaseState {
     Clean,
     /// The host has led or submitted, so it may hold transactions that are not in the log.
     Speculative,
-    /// One of its logs was lost or refused.
+    /// One of its logs was lost or refused, or a check has found it to be wrong.
     Diverged,
     /// It lacks logs: the replica is a witness.
     Missing,

@@ -52,7 +52,7 @@ impl Manifest {
     pub fn is_valid_in(&self, epoch: Epoch) -> bool {
         match self.start.provenance {
             Provenance::Candidate => epoch.adopted == Some(self.id()),
-            Provenance::Clean | Provenance::Speculative => self.start.index >= epoch.entry,
+            Provenance::Clean | Provenance::Speculative => epoch.includes(self.id()),
         }
     }
 

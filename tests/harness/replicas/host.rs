@@ -69,7 +69,7 @@ impl Host {
             match item {
                 WorkItem::Lost { logs, .. } | WorkItem::Unknown { logs, .. } => self.lost += logs,
                 WorkItem::Deliver(delivery) => self.worker.push_back(delivery),
-                WorkItem::Save { .. } | WorkItem::Load { .. } => {
+                WorkItem::Save { .. } | WorkItem::Load { .. } | WorkItem::Digest { .. } => {
                     panic!("this host has no callbacks for that")
                 }
             }

@@ -31,6 +31,8 @@ pub enum Command {
     /// Lists, adds, moves and removes the processes of a running shard
     #[command(subcommand, after_help = "Example:  mako-raft member list -f shard.yml")]
     Member(Member),
+    /// Compares the databases of all replicas; the leader stops while it hashes its own
+    Check(CheckDatabases),
     /// Takes a snapshot of the database now, and waits until it is stored
     Snapshot(Snapshot),
     /// Writes a snapshot and the committed log after it into one file
@@ -72,7 +74,7 @@ pub struct Shard {
 #[command(after_help = "Example:  mako-raft status -f shard.yml --can-stop p1 --wait 600\n\n\
     The processes need a status port: they are started with -b, as Mako does, or the files have raft.control_port.\n\n\
     Exit status: 0 the shard accepts logs, every replica is running with a complete database, and every voter counts \
-    towards the failure tolerance; 3 it accepts logs, and something is missing; 4 it accepts logs, and a replica's database has diverged; 1 it accepts none; 5 it is split \
+    towards the failure tolerance; 3 it accepts logs, and something is missing; 4 it accepts logs, and a replica's database has diverged or a check has found a difference; 1 it accepts none; 5 it is split \
     into lineages that do not replicate to each other. With --can-stop: 0 the process can be stopped; 3 the shard needs \
     it; 1 and 5 as before.")]
 pub struct Status {
@@ -143,11 +145,32 @@ pub struct Transfer {
 }
 
 #[derive(Args)]
+#[command(after_help = "Example:  mako-raft check -f shard.yml\n\n\
+    Run it on the machine of any replica, as the user that the replica runs as. The host must have a digest callback. A \
+    follower against which the leader and a majority agree is rebuilt. After the first check, versions without this \
+    command can no longer join the shard.\n\n\
+    Exit status: 0 every configured voter was compared and all agree; 4 two databases differ; 3 a voter was not compared, \
+    or the timeout has passed; 1 it failed, or an election cancelled it.")]
+pub struct CheckDatabases {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// The replica to ask; by default, the first that runs on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
+    /// Prints the result as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// How long to wait, in seconds; the check is cancelled after that
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = positive_seconds)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
 #[command(after_help = "Example:  mako-raft snapshot -f shard.yml -P p1\n\n\
     Run it on the replica's machine, as the user that the replica runs as. The leader chooses which replica saves, and \
     the named one fetches the result if necessary. The host must have snapshot callbacks.\n\n\
-    Use --adopt only if mako-raft status reports that no snapshot source is left. Without --yes it changes nothing and \
-    says what would happen.\n\n\
+    Use --adopt only if mako-raft status reports that no snapshot source is left, or if mako-raft check has found a \
+    difference. Without --yes it changes nothing and says what would happen.\n\n\
     Exit status: 0 the snapshot is stored; 1 it failed or was refused; 3 it is still running at the timeout, or --adopt \
     needs --yes.")]
 pub struct Snapshot {

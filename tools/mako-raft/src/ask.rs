@@ -99,6 +99,20 @@ pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
     }
 }
 
+/// Sends or repeats a request. Returns its result, or else what it still waits for.
+pub fn poll(socket: &Socket, path: &str) -> Result<Result<String, String>, String> {
+    let peer = Peer::at(socket, ANSWER);
+    let Answer { status, body } = peer.answer(over(socket, &peer.request("POST", path), ANSWER))?;
+    let text = printable(body.trim_end());
+    match status {
+        200 => Ok(Ok(text)),
+        202 => Ok(Err(text)),
+        404 => Err("it runs a version without this command; upgrade it first".to_owned()),
+        409 => Err(text),
+        _ => Err(peer.unreached(format!("HTTP status {status} {text:.200}")).into()),
+    }
+}
+
 /// Sends a request for binary data, which changes nothing, and returns the data.
 pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
     let peer = Peer::at(socket, ANSWER);

@@ -10,6 +10,7 @@ use mako_raft::replica::payload::Payload;
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::{DiskError, RESTORE_DIRECTORY};
 use mako_raft::storage::snapshot::SnapshotSurvey;
+use mako_raft::types::digest;
 use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
 
@@ -257,6 +258,12 @@ fn content(entry: &Entry) -> String {
             Ok(Control::Takeover) => "a takeover".to_owned(),
             Ok(Control::CleanStop) => "a clean stop".to_owned(),
             Ok(Control::Void) => "nothing".to_owned(),
+            Ok(Control::Check(_)) => "the replicas hash their databases".to_owned(),
+            Ok(Control::Finding(finding)) => match finding {
+                digest::Finding::Equal(index, _) => format!("the digests agree at entry {index}"),
+                digest::Finding::Different(index, _) => format!("the digests differ at entry {index}"),
+                digest::Finding::Outvoted(index, process) => format!("{process} is outvoted at entry {index}"),
+            },
             Ok(Control::Level(level)) => format!("the shard goes over to {level}"),
             Ok(Control::Members(table)) => {
                 let members = table.staying().map(|it| format!("{} at {}", it.name, it.address));

@@ -9,6 +9,7 @@ mod bootstrap;
 mod certificate_check;
 #[cfg(feature = "tls")]
 mod certs;
+mod check;
 mod config_check;
 mod convert;
 mod force_new_cluster;
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         Command::Resume(arguments) => bootstrap::resume(&arguments),
         Command::Transfer(wish) => transfer::run(&wish),
         Command::Member(command) => member::run(command),
+        Command::Check(arguments) => check::run(&arguments),
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
         Command::Backup(arguments) => backup::create(&arguments),

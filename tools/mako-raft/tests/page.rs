@@ -199,6 +199,7 @@ fn assert_has_all_that_is_queried(metrics: &str) {
         "mako_raft_tls_certificate_expiry_timestamp_seconds",
         "mako_raft_tls_reload_failed",
         "mako_raft_commit_stall_cause",
+        "mako_raft_databases_differ",
         "mako_raft_voter_shortfall",
         "mako_raft_watermark_wait_seconds",
         "mako_raft_snapshot_age_seconds",

@@ -1,4 +1,4 @@
-//! `mako-raft snapshot`, and what `status` and `log verify` say about databases and snapshots.
+//! `mako-raft snapshot` and `check`, and what `status` and `log verify` say about their subjects.
 
 #[allow(dead_code, reason = "each test program uses a part of it")]
 mod replicas;
@@ -135,12 +135,49 @@ fn diverged_replicas_are_reported_and_a_database_is_adopted_once_no_source_is_le
 }
 
 #[test]
+fn check_exits_with_0_only_if_all_voters_agree_and_status_reports_a_difference() {
+    replicas::be_one_if_told();
+    let shard = Shard::with_snapshots();
+    shard.set("election_ms: 5000");
+    let [_first, _second, third] = PROCESSES.map(|process| {
+        shard.set_digest(process, 0xa);
+        shard.start(process)
+    });
+    shard.until(0, &["status"], &["localhost  leader"]);
+    shard.once(0, &["check", "-P", "p1"], &["3  000000000000000a", "all voters are equal"]);
+
+    shard.set_digest("p2", 0xb);
+    shard.once(4, &["check"], &["000000000000000b (diverged)", "agree against p2."]);
+    shard.once(4, &["status"], &["The databases differed"]);
+    shard.set_digest("p2", 0xa);
+    shard.once(0, &["check", "--json"], &[r#"{"verdict":"equal","#]);
+    shard.until(0, &["status", "--json"], &[r#""loads":1"#]);
+
+    shard.set_digest("localhost", 0xc);
+    shard.once(4, &["check"], &["No replica is rebuilt"]);
+    shard.once(4, &["status"], &["The databases differed"]);
+    shard.once(3, &["status", "--can-stop", "localhost"], &["The databases differed"]);
+    snapshot(&shard, 3, &["--adopt", "-P", "localhost"], "repeat the command with --yes");
+    snapshot(&shard, 0, &["--adopt", "-P", "localhost", "--yes"], "Its database is adopted.");
+    shard.until(0, &["status"], &[]);
+    let [data, backup] = ["localhost", "backup"].map(|it| shard.data(it).display().to_string());
+    expect(&shard, 0, &["log", "verify", &data], "intact");
+    expect(&shard, 0, &["log", "show", &data], "the digests differ at entry");
+    shard.once(0, &["backup", "-o", &backup], &["a snapshot of 100.0 kB"]);
+
+    shard.set_digest("p1", 0xc);
+    drop(third);
+    shard.once(3, &["check"], &["there is no digest of p2."]);
+}
+
+#[test]
 fn a_host_without_snapshot_callbacks_refuses() {
     replicas::be_one_if_told();
     let shard = Shard::new();
     let _running = PROCESSES.map(|process| shard.start(process));
     shard.until(0, &["status"], &[]);
     snapshot(&shard, 1, &[], "callbacks");
+    shard.once(1, &["check"], &["no digest callback"]);
 }
 
 #[test]

@@ -431,6 +431,7 @@ fn what_a_callback_writes_into_its_log_changes_nothing_that_is_kept() {
         }
         WorkItem::Lost { .. }
         | WorkItem::Unknown { .. }
+        | WorkItem::Digest { .. }
         | WorkItem::Save { .. }
         | WorkItem::Load { .. } => Vec::new(),
     };

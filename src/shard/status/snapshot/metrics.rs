@@ -1,6 +1,6 @@
-//! The metrics for the database state, snapshots and stalls.
+//! The metrics for the database state, snapshots, checks and stalls.
 
-use crate::shard::report::{DatabaseState, Operation, Report, Snapshot, Stall};
+use crate::shard::report::{Checks, DatabaseState, Operation, Report, Snapshot, Stall};
 use crate::shard::status::metrics::{label, Metrics};
 
 pub(in crate::shard::status) fn write(metrics: &mut Metrics, report: &Report) {
@@ -9,6 +9,9 @@ pub(in crate::shard::status) fn write(metrics: &mut Metrics, report: &Report) {
     stored(metrics, snapshot);
     totals(metrics, snapshot);
     progress(metrics, snapshot);
+    if let Some(status) = &report.checks {
+        checks(metrics, status);
+    }
     stalls(metrics, report.stalls.as_deref().unwrap_or_default());
 }
 
@@ -90,6 +93,21 @@ fn progress(metrics: &mut Metrics, snapshot: &Snapshot) {
         "snapshot_progress_bytes",
         "The bytes done by each operation in progress; process is its source or receiver.",
         snapshot.progress.iter().map(sample),
+    );
+}
+
+fn checks(metrics: &mut Metrics, checks: &Checks) {
+    metrics.one(
+        "databases_differ",
+        "1 from a check that finds a difference until one agrees or a database is adopted.",
+        Some(u8::from(checks.difference_index.is_some())),
+    );
+    let Checks { equal, different, incomplete, .. } = *checks;
+    let results = [("equal", equal), ("different", different), ("incomplete", incomplete)];
+    metrics.labelled(
+        "checks_total",
+        "Comparisons of the databases that this process has led.",
+        results.map(|(result, count)| (format!("result=\"{result}\""), count)),
     );
 }
 

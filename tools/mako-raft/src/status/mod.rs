@@ -113,6 +113,11 @@ fn voters(answers: &Answers<'_>) -> Option<Voters> {
 /// The line that allows the operator to stop the process `name`.
 fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
     check_service(answers)?;
+    // The process may hold the only correct database, unless it is known to be the wrong one.
+    let is_diverged = |(it, answer): (String, &Report)| it == name && answer.database_state == DatabaseState::Diverged;
+    if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
+        return Err(Unfinished::NotYet(format!("Do not stop {name}. {problem}")));
+    }
     let unknown = || "the leader was not reached. Check its status port.".to_owned();
     let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(name));
     checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {name}: {reason}")))?;
@@ -141,6 +146,9 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
             diverged.join(", ")
         )));
     }
+    if let Some(problem) = difference(answers) {
+        return Err(Unfinished::Diverged(problem));
+    }
     if let Some(problem) = leader(answers).and_then(|it| it.watermark.as_ref()?.problem.as_ref()) {
         return Err(Unfinished::NotYet(format!("{}.", printable(problem))));
     }
@@ -153,6 +161,13 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
         _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
     };
     Err(Unfinished::NotYet(problem))
+}
+
+/// A difference that some replica reports, unless another already knows that it is resolved.
+fn difference(answers: &Answers<'_>) -> Option<String> {
+    let checks = || reached(answers).filter_map(|(_, answer)| answer.checks.as_ref());
+    let resolved = checks().map(|it| it.resolved_index).max();
+    checks().find(|it| it.difference_index > resolved)?.problem()
 }
 
 /// The processes of each lineage, if more than one lineage is active.
@@ -224,7 +239,7 @@ fn described(answers: &Answers<'_>) -> String {
 
 /// A line for each voter that does not count, stall, snapshot operation and piece of advice.
 fn notes(answers: &Answers<'_>) -> String {
-    let mut text = String::new();
+    let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     if let Some(voters) = voters(answers) {
         text.extend(voters.problems().map(|problem| format!("{problem}\n")));
     }
@@ -256,6 +271,8 @@ fn tls_notes(answer: &Report) -> Vec<String> {
 pub fn snapshot_notes(answer: &Report) -> Vec<String> {
     let Some(snapshot) = &answer.snapshot else { return Vec::new() };
     let mut notes: Vec<String> = snapshot.progress.iter().map(|it| word(&it.description)).collect();
+    let hashing = answer.checks.as_ref().and_then(|it| it.hashing_seconds);
+    notes.extend(hashing.map(|seconds| format!("hashing its database for a check: {seconds:.0} s")));
     if let entries @ 1.. = snapshot.backlog_entries {
         notes.push(format!("{entries} entries in the backlog"));
     }

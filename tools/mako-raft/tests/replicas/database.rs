@@ -2,8 +2,10 @@
 
 use std::fs::File;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use mako_raft::helper::{HostDatabase, StateReader, StateWriter};
+use mako_raft::Digest;
+use mako_raft::helper::{self, HostDatabase, PauseCallbacks, StateReader, StateWriter};
 use mako_raft::ids::{PartitionId, Slot};
 
 /// While the test holds a lock on this file, saves do not finish.
@@ -43,4 +45,18 @@ impl HostDatabase for Database {
     fn saves_as_leader(&self) -> bool {
         false
     }
+}
+
+struct NoWorkers;
+
+impl PauseCallbacks for NoWorkers {
+    fn pause(&self) {}
+    fn resume(&self) {}
+}
+
+/// Makes this a host that can pause, and whose digest is the number in `file`.
+pub fn register_digest(file: PathBuf) {
+    let value = move || std::fs::read_to_string(&file).unwrap().parse().unwrap();
+    helper::register_pause(Some(Arc::new(NoWorkers)));
+    helper::register_digest(0, Some(Arc::new(move |_, _| Ok(Digest { value: value(), version: 3 })))).unwrap();
 }

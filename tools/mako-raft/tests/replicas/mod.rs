@@ -20,6 +20,8 @@ pub const SOON: Duration = Duration::from_secs(30);
 const DATABASE: &str = "MAKO_RAFT_TEST_DATABASE";
 /// A file. While it exists, the replica's log callbacks do not return.
 const HANG: &str = "MAKO_RAFT_TEST_HANG";
+/// See [`Shard::set_digest`].
+const DIGEST: &str = "MAKO_RAFT_TEST_DIGEST";
 /// In the order of the files.
 pub const PROCESSES: [&str; 3] = ["localhost", "p1", "p2"];
 
@@ -83,6 +85,11 @@ impl Shard {
         self.place.path().join(format!("{process}.hang"))
     }
 
+    /// Sets the digest that `process` reports. If it has one at its start, it submits no logs.
+    pub fn set_digest(&self, process: &str, digest: u64) {
+        std::fs::write(self.data(process).with_extension("digest"), digest.to_string()).unwrap();
+    }
+
     /// Its log is on disk.
     pub fn start(&self, process: &str) -> Replica {
         let data = self.data(process).display().to_string();
@@ -90,6 +97,7 @@ impl Shard {
             process::replica(&["-b", "-f", &self.file(), "-P", process, "-r", &data])
                 .envs(self.has_snapshots.then_some((DATABASE, self.place.path())))
                 .env(HANG, self.hang_file(process))
+                .env(DIGEST, self.data(process).with_extension("digest"))
                 .env("XDG_RUNTIME_DIR", self.place.path())
                 .stdout(Stdio::null()),
         )
@@ -150,6 +158,14 @@ pub fn be_one_if_told() {
     let directory = std::env::var_os(DATABASE);
     if let Some(directory) = &directory {
         helper::register_database(0, Arc::new(database::Database::new(directory.into()))).unwrap();
+    }
+    if let Some(file) = std::env::var_os(DIGEST).filter(|file| Path::new(file).exists()) {
+        database::register_digest(file.into());
+        // The loop below could not be paused.
+        helper::setup2(0, 0).unwrap();
+        loop {
+            std::thread::park();
+        }
     }
     helper::setup2(0, 0).unwrap();
     let mut was_leader = false;

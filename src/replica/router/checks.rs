@@ -1,0 +1,181 @@
+//! Routes events to the components in `digest/`, and carries out their actions.
+
+use super::Replica;
+use crate::ids::{Level, LogIndex, ProcessId};
+use crate::replica::control::Control;
+use crate::replica::digest::{self, Action, Checks, Local, View};
+use crate::replica::logs::held::Marker;
+use crate::replica::message::PeerMessage;
+use crate::replica::node::Node;
+use crate::replica::output::{Event, WorkItem};
+use crate::replica::payload::encode_control;
+use crate::replica::snapshot::CheckView;
+use crate::types::digest::{
+    CheckMessage, CheckProgress, CheckStatus, DigestResult, DigestTask, Finding, RoundId,
+};
+use crate::types::snapshot::Job;
+
+impl Replica {
+    /// Starts or continues the operator's check with this id. Repeat the call until it has ended. The
+    /// check is cancelled if the calls stop for a few seconds.
+    pub fn check(&mut self, id: u64) -> CheckProgress {
+        self.clock.mark_active();
+        self.with_checks(|checks, view| checks.request(id, view))
+    }
+
+    /// Reports the result of a [`DigestTask::Start`].
+    pub fn digest_finished(&mut self, job: Job, result: DigestResult) {
+        self.with_checks(|checks, view| checks.digest_finished(job, result, view));
+    }
+
+    /// `None` for a host without digests, unless other replicas have found a difference.
+    pub(super) fn check_status(&self) -> Option<CheckStatus> {
+        let is_relevant = self.snapshots.database().has_digest() || self.checks.has_difference();
+        is_relevant.then(|| self.checks.status(self.clock.moment()))
+    }
+
+    /// What the snapshot components must know.
+    pub(super) fn check_effects(&self) -> CheckView {
+        let (participant, database) = (self.checks.participant(), self.snapshots.database());
+        let can_pause = database.can_pause() && database.is_leading();
+        CheckView {
+            occupies_host: participant.occupies_host(),
+            wants_pause: participant.wants_pause() || can_pause && self.checks.stops_leader(),
+            has_difference: self.checks.has_difference(),
+        }
+    }
+
+    fn check_view(&self) -> View {
+        let (policy, snapshots) = (self.snapshots.policy(), self.snapshot_view());
+        let leader = snapshots.leader.filter(|_| !snapshots.is_retired);
+        let is_adopting = policy.adoption.is_some() || policy.pending_adoption().is_some();
+        View {
+            now: snapshots.now,
+            me: self.config.me,
+            term: self.node().map(Node::term).unwrap_or_default(),
+            leader,
+            is_established: leader == Some(self.config.me)
+                && self.gate.is_announced()
+                && !self.transfer.is_active()
+                && !is_adopting,
+            refusal: self.check_refusal(leader),
+            applied: snapshots.applied,
+            delivered: self.dispatcher.streams().delivered_index(),
+            members: digest::members(&self.view(), snapshots.lineage),
+            local: Local::of(policy, &snapshots),
+        }
+    }
+
+    fn check_refusal(&self, leader: Option<ProcessId>) -> Option<&'static str> {
+        let level = Level::WATERMARK;
+        let is_supported = match self.node().filter(|node| node.is_leader()) {
+            Some(node) => node.level() >= level || self.view().all_support(node, level),
+            None => leader.and_then(|it| self.peers.get(it)).is_none_or(|it| it.knows(level)),
+        };
+        Some(match () {
+            _ if !self.snapshots.database().has_digest() => "the host has no digest callback",
+            _ if !self.takes_part() => "the process is shutting down or has left the shard",
+            _ if !is_supported || !self.config.levels.know(level) => {
+                "a check needs level 7 on every member; start and upgrade all replicas, and remove \
+                 raft.level_max"
+            }
+            _ => return None,
+        })
+    }
+
+    /// Gives the check components an input and carries out the actions that follow from it.
+    fn with_checks<T>(&mut self, input: impl FnOnce(&mut Checks, &View) -> T) -> T {
+        let (view, effects) = (self.check_view(), self.check_effects());
+        let result = input(&mut self.checks, &view);
+        for action in self.checks.poll(&view) {
+            self.run_check_action(action);
+        }
+        if self.check_effects() != effects {
+            self.poll_snapshots();
+        }
+        result
+    }
+
+    /// Called in each turn, so that an election cancels the callbacks at once.
+    pub(super) fn poll_checks(&mut self) {
+        if self.checks.is_active() {
+            self.with_checks(|_, _| ());
+        }
+    }
+
+    pub(super) fn tick_checks(&mut self) {
+        if self.checks.needs_ticks() {
+            self.with_checks(|_, _| ());
+        }
+    }
+
+    fn run_check_action(&mut self, action: Action) {
+        match action {
+            Action::Send(to, message) => {
+                let peer = self.peers.get(to).filter(|peer| peer.run.is_some());
+                let understands = peer.is_some_and(|peer| peer.knows(Level::WATERMARK));
+                if let Some(lineage) = self.lineage_id().filter(|_| understands) {
+                    self.send(to, PeerMessage::Check(lineage, Box::new(message)));
+                }
+            }
+            Action::Task(task) => {
+                self.out.events.push(Event::Digest(task));
+                if let DigestTask::Start(Job(number)) = task {
+                    self.dispatcher.begin_backlog();
+                    let item = |&partition| WorkItem::Digest { number, partition };
+                    self.out.deliveries.extend(self.config.partitions.iter().map(item));
+                }
+            }
+            Action::ProposeCheck(number) => {
+                self.propose_for_check(vec![Control::encode_check(number).into()]);
+            }
+            Action::ProposeFindings(findings) => {
+                self.propose_for_check(findings.iter().map(|it| it.encode().into()).collect());
+            }
+            Action::Log(severity, text) => self.log(severity, text),
+        }
+    }
+
+    fn propose_for_check(&mut self, mut bodies: Vec<Vec<u8>>) {
+        let (origin, Some(node)) = (self.config.origin(), self.phase.node_mut()) else { return };
+        if node.level() < Level::WATERMARK {
+            bodies.insert(0, Control::encode_level(Level::WATERMARK).into());
+        }
+        if node.propose(bodies.iter().map(|body| encode_control(origin, body))).is_none() {
+            self.with_checks(Checks::proposal_dropped);
+        }
+    }
+
+    pub(super) fn on_check_message(&mut self, from: ProcessId, lineage: u64, message: CheckMessage) {
+        if self.lineage_id() == Some(lineage) && self.config.levels.know(Level::WATERMARK) {
+            self.with_checks(|checks, view| checks.receive(from, message, view));
+        }
+    }
+
+    pub(super) fn apply_check(&mut self, number: u32) {
+        let (index, term) = self.dispatcher.head().last_applied();
+        let round = RoundId { term, number };
+        if self.checks.is_active() && self.with_checks(|it, view| it.entry_applied(round, index, view))
+        {
+            self.dispatcher.mark(Marker::Check(index));
+        }
+    }
+
+    /// The host has been given exactly the logs up to the entry of a check.
+    pub(super) fn start_hashing(&mut self, index: LogIndex) {
+        self.with_checks(|checks, view| checks.entry_reached(index, view));
+    }
+
+    pub(super) fn apply_finding(&mut self, finding: Finding, entry: LogIndex) {
+        self.checks.finding_applied(finding, self.clock.moment());
+        self.apply_outvoting(finding, entry);
+    }
+
+    /// Also called in the replay after a load, since the snapshot may be of the outvoted database.
+    pub(super) fn apply_outvoting(&mut self, finding: Finding, entry: LogIndex) {
+        if let Finding::Outvoted(index, process) = finding {
+            let has_hashed = self.checks.participant().has_hashed(index);
+            self.with_snapshots(|it, view| it.outvoted(process, entry, has_hashed, view));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! What happens after a check has found a difference.
+
+use std::sync::atomic::Ordering::SeqCst;
+
+use mako_raft::shard::report::{CheckVerdict, Health};
+use mako_raft::shard::DatabaseState;
+use mako_raft::Execution;
+
+use super::host::{Member, Plan};
+use super::{shut_down, wait_for, KINDS};
+use crate::fixture::NAMES;
+use crate::harness::SOON;
+
+/// Runs a check that finds a difference, and returns the outvoted processes.
+fn outvoted(member: &Member) -> Vec<String> {
+    let result = member.check();
+    assert_eq!(result.verdict, CheckVerdict::Different, "{result:#?}");
+    result.replicas.into_iter().filter(|it| it.outvoted).map(|it| it.process).collect()
+}
+
+fn stored_index(member: &Member) -> Option<u64> {
+    Some(member.shard.report().snapshot?.stored?.index)
+}
+
+/// Returns the index of the snapshot that all replicas then have. `saver` has saved it.
+fn store_snapshot_everywhere(members: [&Member; 3], saver: &Member) -> u64 {
+    let saves = || saver.shard.report().snapshot.unwrap().counters.saves;
+    // The followers take turns.
+    while saves() == 0 {
+        members[0].execute(8);
+        // It commits that log, and stops a host with a watermark cleanly. No digest is compared.
+        for (version, member) in (1..).zip(members) {
+            member.host.version.store(version, SeqCst);
+        }
+        assert_eq!(saver.check().verdict, CheckVerdict::Incomplete);
+        saver.shard.snapshot(SOON).unwrap();
+    }
+    let index = stored_index(saver).unwrap();
+    for member in members {
+        member.host.version.store(0, SeqCst);
+        assert_eq!(member.shard.snapshot(SOON), Ok(index));
+    }
+    index
+}
+
+#[test]
+fn an_outvoted_follower_is_rebuilt_and_its_snapshot_is_replaced_everywhere() {
+    for execution in KINDS {
+        let plan = Plan::new(execution);
+        let [a, b, c] = plan.start();
+        c.host.corrupt();
+        let wrong = store_snapshot_everywhere([&a, &b, &c], &c);
+        assert_eq!(outvoted(&a), ["c"]);
+        assert_eq!(a.shard.report().health, Health::Degraded);
+        a.assert_equal();
+        assert_eq!([&a, &b, &c].map(|it| it.host.loads.load(SeqCst)), [0, 0, 1]);
+        a.wait_until_healthy();
+        wait_for("new snapshots", || [&a, &b, &c].iter().all(|it| stored_index(it) > Some(wrong)));
+        shut_down([&a, &b, &c]);
+    }
+}
+
+#[test]
+fn a_restart_does_not_make_the_outvoted_database_clean() {
+    let plan = Plan::new(Execution::AfterCommit);
+    let [a, b, c] = plan.start();
+    c.host.corrupt();
+    b.host.save_fails.store(true, SeqCst);
+    a.host.save_fails.store(true, SeqCst);
+    // After compaction, the directory of `c` rebuilds only its wrong database.
+    let segment = plan.layout.directory.path().join("c/group-0/segment-0000000001.log");
+    wait_for("compaction", || {
+        a.execute(50_000);
+        !segment.exists()
+    });
+    assert_eq!(outvoted(&a), ["c"]);
+    let state = |member: &Member| member.shard.status().unwrap().database;
+    wait_for("the mark", || state(&c) == DatabaseState::Diverged);
+    assert_eq!(c.host.loads.load(SeqCst), 0);
+    shut_down([&c]);
+    let c = plan.member("c");
+    wait_for("the finding", || c.checks().difference_index.is_some());
+    b.host.save_fails.store(false, SeqCst);
+    a.host.save_fails.store(false, SeqCst);
+    a.assert_equal();
+    shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn followers_that_are_wrong_alike_outvote_nobody_and_the_leader_can_be_adopted() {
+    for execution in KINDS {
+        let plan = Plan::new(execution);
+        let [a, b, c] = plan.start();
+        b.host.corrupt();
+        c.host.corrupt();
+        store_snapshot_everywhere([&a, &b, &c], &b);
+        assert!(plan.adopt(&a).unwrap_err().contains("nothing needs to be adopted"));
+        assert!(outvoted(&c).is_empty());
+        assert!(a.shard.report().problems.concat().contains("The databases differed"));
+
+        // A failed adoption must not cost the only correct database.
+        a.host.save_fails.store(true, SeqCst);
+        assert!(plan.adopt(&a).unwrap_err().contains("forbids saves"));
+        a.host.save_fails.store(false, SeqCst);
+        a.execute(8);
+        plan.adopt(&a).unwrap();
+        assert_eq!(a.checks().difference_index, None);
+        a.under_load(|| a.assert_equal());
+        assert_eq!([&a, &b, &c].map(|it| it.host.loads.load(SeqCst)), [0, 1, 1], "{execution:?}");
+        a.assert_equal();
+        let right = a.host.contents();
+        shut_down([&a, &b, &c]);
+
+        let members = NAMES.map(|name| plan.member(name));
+        wait_for("the adopted database", || members.iter().all(|it| it.host.contents() == right));
+        shut_down(members.each_ref());
+    }
+}
+
+#[test]
+fn a_follower_can_be_adopted_and_the_difference_outlasts_a_change_of_leader() {
+    for execution in KINDS {
+        let plan = Plan { is_durable: false, ..Plan::new(execution) };
+        let [a, b, c] = plan.start();
+        a.host.corrupt();
+        assert!(outvoted(&b).is_empty());
+        b.shard.transfer_leadership("b", SOON).unwrap();
+        assert!(b.checks().difference_index.is_some());
+        let right = c.host.contents();
+        plan.adopt(&c).unwrap();
+        wait_for("the loads", || [&a, &b].iter().all(|it| it.host.loads.load(SeqCst) == 1));
+        wait_for("the adopted database", || a.host.contents() == right);
+        assert_eq!(a.checks().difference_index, None);
+        shut_down([&a, &b, &c]);
+    }
+}

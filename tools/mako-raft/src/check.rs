@@ -1,0 +1,110 @@
+//! `mako-raft check`: compares the databases of all replicas.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, Instant};
+
+use mako_raft::shard::report::{CheckVerdict, Compared, Comparison};
+
+use crate::arguments::CheckDatabases;
+use crate::replicas::Replicas;
+use crate::snapshot::Target;
+use crate::status::printable;
+use crate::{ask, Unfinished};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+pub fn run(arguments: &CheckDatabases) -> Result<String, Unfinished> {
+    let replicas = Replicas::of(&arguments.shard)?;
+    let target = Target::find(&replicas, arguments.process.as_deref())?;
+    let json = wait(&target, arguments.timeout)?;
+    let comparison: Comparison = serde_json::from_str(&json)
+        .map_err(|error| format!("{} sent an unreadable result: {error}", target.name()))?;
+    let text = if arguments.json { json + "\n" } else { table(&comparison) + "\n" };
+    match conclusion(&comparison) {
+        Ok(_) if arguments.json => Ok(text),
+        Ok(conclusion) => Ok(text + &conclusion),
+        Err(problem) => {
+            crate::print(&text);
+            Err(problem)
+        }
+    }
+}
+
+/// Repeats the request, which keeps the check alive, until it has a result.
+fn wait(target: &Target, timeout: Duration) -> Result<String, Unfinished> {
+    let path = format!("/check/{}", RandomState::new().hash_one(()));
+    let start = Instant::now();
+    let mut last_report = start;
+    loop {
+        let answer = ask::poll(target.socket(), &path);
+        let awaited = match answer.map_err(|why| format!("{}: {why}", target.name()))? {
+            Ok(json) => return Ok(json),
+            Err(awaited) => awaited,
+        };
+        if start.elapsed() >= timeout {
+            return Err(Unfinished::NotYet(format!(
+                "After {} s, the check still waits for {awaited}. It is being cancelled; repeat it \
+                 with a longer --timeout.",
+                timeout.as_secs()
+            )));
+        }
+        if last_report.elapsed() >= PROGRESS_INTERVAL {
+            last_report = Instant::now();
+            crate::complain(&format!("waiting for {awaited}"));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+fn table(comparison: &Comparison) -> String {
+    let row = |it: &Compared| {
+        let role = match it.voter {
+            _ if it.process == comparison.leader => "leader",
+            true => "follower",
+            false => "learner",
+        };
+        let version = it.version.map_or_else(String::new, |version| version.to_string());
+        let digest = match &it.digest {
+            Some(digest) if it.outvoted => format!("{digest} (diverged)"),
+            Some(digest) => digest.clone(),
+            None => format!("none: {}", it.reason.as_deref().unwrap_or("unknown")),
+        };
+        [it.process.as_str(), role, &version, &digest].map(printable)
+    };
+    let mut rows = vec![["PROCESS", "ROLE", "VERSION", "DIGEST"].map(str::to_owned)];
+    rows.extend(comparison.replicas.iter().map(row));
+    crate::table::format(&rows, 2)
+}
+
+fn conclusion(comparison: &Comparison) -> Result<String, Unfinished> {
+    let names = |holds: fn(&&Compared) -> bool| {
+        let replicas = comparison.replicas.iter().filter(holds);
+        replicas.map(|it| printable(&it.process)).collect::<Vec<_>>().join(", ")
+    };
+    let (outvoted, left_out) = (names(|it| it.outvoted), names(|it| it.voter && it.digest.is_none()));
+    let index = comparison.index;
+    match comparison.verdict.known() {
+        Some(CheckVerdict::Equal) => {
+            Ok(format!("The databases of all voters are equal at entry {index}.\n"))
+        }
+        Some(CheckVerdict::Different) if outvoted.is_empty() => Err(Unfinished::Diverged(format!(
+            "The databases differ at entry {index}. No replica is rebuilt, because the leader and a \
+             majority do not agree. Find out which database is right before you restart anything, \
+             and then run `mako-raft snapshot --adopt -P PROCESS` on its machine."
+        ))),
+        Some(CheckVerdict::Different) => Err(Unfinished::Diverged(format!(
+            "The databases differ at entry {index}. The leader and a majority agree against \
+             {outvoted}. A diverged database is rebuilt from a new snapshot, unless `mako-raft \
+             status` asks for a restart. Repeat the check afterwards."
+        ))),
+        _ if left_out.is_empty() => Err(Unfinished::NotYet(
+            "Not every voter was compared, because their digests have different versions or cover \
+             different partitions. Repeat the check when all run the same host."
+                .to_owned(),
+        )),
+        _ => Err(Unfinished::NotYet(format!(
+            "Not every voter was compared: there is no digest of {left_out}. No difference was found."
+        ))),
+    }
+}
