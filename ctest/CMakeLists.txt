@@ -168,6 +168,17 @@ add_test(NAME surface.an_extended_host_fails_and_resumes
   COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:extended_host>)
 set_tests_properties(surface.an_extended_host_fails_and_resumes PROPERTIES TIMEOUT 120)
 
+mako_raft_surface_program(failover_in_c surface/failover/c_abi.c MakoRaft::mako_raft Threads::Threads)
+add_test(NAME surface.failover_in_c
+  COMMAND sh -c [[data=$(mktemp -d); "$0" "$data"; status=$?; rm -rf "$data"; exit $status]] $<TARGET_FILE:failover_in_c>)
+
+mako_raft_surface_program(failover_endings surface/failover/endings.cc MakoRaft::mako_raft Threads::Threads)
+target_compile_options(failover_endings PRIVATE -Wpedantic -Wconversion)
+set_target_properties(failover_endings PROPERTIES CXX_STANDARD 11)
+foreach(ending exit_while_parked exit_while_executing exit_on_a_worker apply_throws)
+  add_test(NAME surface.failover_${ending} COMMAND failover_endings ${ending})
+endforeach()
+
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)
 set_tests_properties(surface.info_and_above_go_to_standard_error PROPERTIES

@@ -36,10 +36,12 @@ pub(super) fn checked_with(body: impl FnOnce() -> Result<(), (mako_raft_status, 
 ///
 /// # Safety
 /// The caller is "C-unwind", and neither it nor `step` has anything to drop.
-pub(super) unsafe fn checked_in_steps(mut step: impl FnMut() -> Option<Result<(), HelperError>>) -> mako_raft_status {
+pub(super) unsafe fn checked_in_steps(is_cancellable: bool, mut step: impl FnMut() -> Option<Result<(), HelperError>>) -> mako_raft_status {
     loop {
-        // SAFETY: by the caller's promise; this function has nothing to drop here either.
-        unsafe { cancel::honour() };
+        if is_cancellable {
+            // SAFETY: by the caller's promise; this function has nothing to drop here either.
+            unsafe { cancel::honour() };
+        }
         let mut is_over = true;
         let status = status_of(|| {
             let result = step();

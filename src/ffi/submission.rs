@@ -49,9 +49,11 @@ pub unsafe extern "C-unwind" fn mako_raft_submit(
     leader_site: *mut u16,
 ) -> mako_raft_status {
     let mut attempt = Attempt::in_steps();
+    // A cancellation would drop the log unnoticed, and the watermark could then pass it.
+    let is_cancellable = !super::failover::default_shard::is_registered();
     // SAFETY: neither this function nor the closure has anything to drop.
     unsafe {
-        checked_in_steps(|| {
+        checked_in_steps(is_cancellable, || {
             // A refusal's line may be the library's first.
             logging::install();
             // SAFETY: `log` is null or readable for `len` bytes.
@@ -157,7 +159,7 @@ pub extern "C-unwind" fn mako_raft_wait_for_submit(partition: u32) -> mako_raft_
     let mut since = None;
     // SAFETY: neither this function nor the closure has anything to drop.
     unsafe {
-        checked_in_steps(|| match helper::wait_for_submit_step(partition, &mut since) {
+        checked_in_steps(true, || match helper::wait_for_submit_step(partition, &mut since) {
             Ok(false) => None,
             Ok(true) => Some(Ok(())),
             Err(error) => Some(Err(error)),

@@ -259,6 +259,14 @@ impl Shard {
         }
     }
 
+    /// The C ABI has refused a log that a host with a watermark has already executed.
+    pub(crate) fn report_invalid_log(&self) {
+        for partition in self.instance.runtime.partitions().iter().filter(|it| it.uses_watermark())
+        {
+            partition.report_refusal(RefusalKind::Error);
+        }
+    }
+
     /// Completes once every log that was committed before this call has been applied here. A read
     /// of the local database is then linearizable. It works on the leader and on followers, and
     /// relies on no clock.

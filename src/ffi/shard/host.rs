@@ -6,12 +6,13 @@ use std::mem::{offset_of, MaybeUninit};
 use std::sync::atomic::AtomicBool;
 
 use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_election_callback, Context};
+use crate::ffi::failover::callbacks::{self as failover, mako_raft_failover_callbacks};
 use crate::ffi::modules::Purpose;
 use crate::ffi::snapshot::save_mode_of;
 use crate::ffi::step_down::{self, mako_raft_pause_callback};
 use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
-use crate::{Cancellation, Digest, Error, Execution, Host, HostError, Log, SaveMode};
+use crate::{Cancellation, Digest, Error, Execution, ExecutionStart, Host, HostError, Log, SaveMode};
 
 use super::digest::{mako_raft_digest_callback, DigestFunction};
 use super::{checked, elements, not_null, required};
@@ -101,7 +102,7 @@ pub struct mako_raft_host {
     pub context: *mut c_void,
     /// Called once: by mako_raft_shard_free, or before a start that fails returns.
     pub destructor: mako_raft_destructor,
-    /// Required, unless the host has `try_apply`.
+    /// Required, unless the host has `try_apply` or `failover`.
     pub apply: mako_raft_apply_callback,
     /// Give both `save` and `load`, or neither. Without them the log on disk is compacted only up to
     /// the host's own files, if it has any.
@@ -145,6 +146,9 @@ pub struct mako_raft_extended_host {
     pub capture: mako_raft_capture_callback,
     /// Optional. It is called for every partition; see mako_raft_shard_check.
     pub digest: mako_raft_digest_callback,
+    /// Turns on failover with a watermark, as mako_raft_register_failover does. It replaces `apply`,
+    /// `try_apply`, `pause`, `resume` and `on_step_down`. Receipts then have an empty response.
+    pub failover: mako_raft_failover_callbacks,
 }
 
 const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
@@ -165,6 +169,7 @@ pub(super) struct ForeignHost {
     save_mode: SaveMode,
     digest: DigestFunction,
     execution: Execution,
+    failover: Option<failover::Callbacks>,
     /// For each callback above, whether it has returned once.
     has_returned: [AtomicBool; 10],
 }
@@ -190,11 +195,13 @@ impl ForeignHost {
             save_mode,
             capture,
             digest,
+            failover,
         } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
         };
         let function = host.apply.map(|it| it as *const c_void).or(try_apply.map(|it| it as _));
+        let function = function.or(failover.apply.map(|it| it as _));
         let context = Context::new(host.context, host.destructor)
             .with(function.unwrap_or_default(), Purpose::Shard);
         if !is_known {
@@ -204,6 +211,8 @@ impl ForeignHost {
                 HOST_SIZES[0], HOST_SIZES[1]
             )));
         }
+        let failover =
+            failover::Callbacks::new(failover, "host.failover").map_err(Error::Invalid)?;
         Ok(Self {
             context,
             apply: host.apply,
@@ -217,8 +226,9 @@ impl ForeignHost {
             persisted,
             capture,
             save_mode: checked_save_mode(save_mode, host.save.is_some(), capture.is_some())?,
-            execution: execution_of(&host, try_apply.is_some())?,
             digest: DigestFunction::new(digest),
+            execution: execution_of(&host, try_apply.is_some(), failover.is_some())?,
+            failover,
             has_returned: Default::default(),
         })
     }
@@ -249,11 +259,15 @@ fn checked_save_mode(value: i32, has_save: bool, has_capture: bool) -> Result<Sa
 }
 
 /// Also checks that the fields agree with each other.
-fn execution_of(host: &mako_raft_host, has_try_apply: bool) -> Result<Execution, Error> {
+fn execution_of(
+    host: &mako_raft_host,
+    has_try_apply: bool,
+    has_failover: bool,
+) -> Result<Execution, Error> {
     let invalid = |text: &str| Err(Error::Invalid(text.to_owned()));
     let declaration = step_down::declaration_of(host.on_step_down, "host.on_step_down");
     let declaration = declaration.map_err(|error| Error::Invalid(error.to_string()))?;
-    if host.apply.is_none() && !has_try_apply {
+    if host.apply.is_none() && !has_try_apply && !has_failover {
         return invalid("host.apply is null");
     }
     if host.apply.is_some() && has_try_apply {
@@ -264,6 +278,15 @@ fn execution_of(host: &mako_raft_host, has_try_apply: bool) -> Result<Execution,
     }
     if host.pause.is_some() != host.resume.is_some() {
         return invalid("only one of host.pause and host.resume is null; give both or neither");
+    }
+    if has_failover {
+        let has_apply = host.apply.is_some() || has_try_apply;
+        if has_apply || host.pause.is_some() || declaration != OnStepDown::Unknown {
+            return invalid(
+                "host.failover replaces apply, try_apply, pause, resume and on_step_down",
+            );
+        }
+        return Ok(Execution::WithWatermark);
     }
     match (host.executes_before_submit, host.pause, declaration) {
         (false, None, OnStepDown::Unknown) => Ok(Execution::AfterCommit),
@@ -285,9 +308,23 @@ impl Host for ForeignHost {
 
     fn try_apply(
         &self,
-        Log { partition, slot, bytes, is_own, .. }: Log<'_>,
+        Log { partition, slot, bytes, is_own, timestamp, cut, .. }: Log<'_>,
     ) -> Result<Vec<u8>, HostError> {
         let (length, bytes) = (bytes.len(), bytes.as_ptr().cast());
+        if let Some(callbacks) = &self.failover {
+            let (timestamp, cut) = (timestamp.unwrap_or(0), cut.unwrap_or(failover::NO_CUT));
+            let log = failover::mako_raft_failover_log {
+                partition,
+                slot,
+                bytes,
+                length,
+                is_own,
+                timestamp,
+                cut,
+            };
+            callbacks.apply(&self.context, &log)?;
+            return Ok(Vec::new());
+        }
         let log = mako_raft_committed_log { partition, slot, bytes, length, is_own };
         let mut response = Vec::new();
         let mut output = mako_raft_output(Stream::new(&mut response));
@@ -367,6 +404,22 @@ impl Host for ForeignHost {
 
     fn resume(&self) {
         self.call(5, self.resume, |resume, context| unsafe { resume(context) });
+    }
+
+    fn timestamp(&self, partition: u32, log: &[u8]) -> Option<u64> {
+        self.failover.as_ref()?.timestamp(&self.context, partition, log)
+    }
+
+    fn start_executing(&self, start: ExecutionStart) {
+        if let Some(callbacks) = &self.failover {
+            callbacks.start_executing(&self.context, start);
+        }
+    }
+
+    fn stop_executing(&self) {
+        if let Some(callbacks) = &self.failover {
+            callbacks.stop_executing(&self.context);
+        }
     }
 }
 

@@ -1,10 +1,11 @@
-//! Submissions, their receipts, and the read barrier.
+//! Submissions, their receipts, promises, and the read barrier.
 
 use std::ffi::{c_char, c_void};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Wake, Waker};
 
+use crate::ffi::boundary::reading;
 use crate::ffi::callbacks::Context;
 use crate::ffi::{exiting, mako_raft_status};
 use crate::helper::{in_callback, inside_callback};
@@ -69,14 +70,35 @@ unsafe fn submit(
 ) -> mako_raft_status {
     // SAFETY: by the caller's promise.
     checked(|| unsafe {
-        let log = elements(log.cast(), length, "log")?;
-        let pending = method(&required(shard, "shard")?.shard, partition, log)?;
+        let shard = &required(shard, "shard")?.shard;
+        let log =
+            elements(log.cast(), length, "log").inspect_err(|_| shard.report_invalid_log())?;
+        let pending = method(shard, partition, log)?;
         let (applied, has_callback) = Default::default();
         store(receipt, || {
             Box::into_raw(Box::new(mako_raft_receipt { pending, applied, has_callback }))
         });
         Ok(())
     })
+}
+
+/// For a host with `failover` callbacks: as mako_raft_promise. For another host it returns
+/// MAKO_RAFT_INVALID.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_promise(
+    shard: *const mako_raft_shard,
+    partition: u32,
+    timestamp: u64,
+) -> mako_raft_status {
+    // SAFETY: null or a live handle.
+    checked(|| unsafe { required(shard, "shard") }?.shard.promise(partition, timestamp))
+}
+
+/// As mako_raft_watermark. It is 0 for null.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_watermark(shard: *const mako_raft_shard) -> u64 {
+    // SAFETY: null or a live handle.
+    reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.watermark()))
 }
 
 /// A receipt has its outcome. It must not block, because it delays the partition's next log.

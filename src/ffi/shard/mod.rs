@@ -3,7 +3,7 @@
 //! - `host.rs`: the host's callbacks, and the streams that they read and write
 //! - `digest.rs`: the digest callback, which the default shard also uses
 //! - `lifecycle.rs`: the handle, from its start to its end
-//! - `logs.rs`: submissions, receipts and the read barrier
+//! - `logs.rs`: submissions, receipts, promises and the read barrier
 //! - `state.rs`: waits for changes of leader and state
 //! - `administration.rs`: status, leadership, members and snapshots
 //! - `registry.rs`: the open handles, which `exit()` and `fork()` must know about
@@ -49,6 +49,9 @@ unsafe fn required<'a, T>(pointer: *const T, name: &str) -> Result<&'a T, Error>
 unsafe fn elements<'a, T>(first: *const T, count: usize, name: &str) -> Result<&'a [T], Error> {
     if count == 0 {
         return Ok(&[]);
+    }
+    if std::alloc::Layout::array::<T>(count).is_err() {
+        return Err(Error::Invalid(format!("{name} has the impossible length {count}")));
     }
     // SAFETY: by the caller's promise.
     not_null(first, name).map(|()| unsafe { std::slice::from_raw_parts(first, count) })

@@ -1,0 +1,119 @@
+//! Failover for the shard of the global functions.
+
+use std::ffi::c_void;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+
+use crate::ffi::boundary::{checked, not_null, reading};
+use crate::ffi::callbacks::{mako_raft_destructor, Context};
+use crate::ffi::mako_raft_status;
+use crate::ffi::modules::Purpose;
+use crate::helper::{self, FailoverHost, FailoverLog, HelperError};
+use crate::ExecutionStart;
+
+use super::callbacks::{mako_raft_failover_callbacks, mako_raft_failover_log, Callbacks, NO_CUT};
+
+/// How many values of [`Registered`] exist.
+static REGISTRATIONS: AtomicUsize = AtomicUsize::new(0);
+
+pub(in crate::ffi) fn is_registered() -> bool {
+    REGISTRATIONS.load(Ordering::Relaxed) > 0
+}
+
+struct Registered {
+    callbacks: Callbacks,
+    context: Context,
+}
+
+impl Registered {
+    fn new(callbacks: Callbacks, context: Context) -> Self {
+        REGISTRATIONS.fetch_add(1, Ordering::Relaxed);
+        Self { callbacks, context }
+    }
+}
+
+impl Drop for Registered {
+    fn drop(&mut self) {
+        REGISTRATIONS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl FailoverHost for Registered {
+    fn timestamp(&self, partition: u32, log: &[u8]) -> Option<u64> {
+        self.callbacks.timestamp(&self.context, partition, log)
+    }
+
+    fn apply(&self, mut call: FailoverLog<'_>) -> Result<(), String> {
+        let length = call.log.bytes().len();
+        // Asking for a mutable pointer copies the log.
+        let bytes = if helper::has_read_only_logs() {
+            call.log.with_nul().as_ptr()
+        } else {
+            call.log.with_nul_mut().as_mut_ptr()
+        };
+        let log = mako_raft_failover_log {
+            partition: call.partition,
+            slot: call.slot,
+            bytes: bytes.cast(),
+            length,
+            is_own: call.is_own,
+            timestamp: call.timestamp.unwrap_or(0),
+            cut: call.cut.unwrap_or(NO_CUT),
+        };
+        self.callbacks.apply(&self.context, &log)
+    }
+
+    fn start_executing(&self, start: ExecutionStart) {
+        self.callbacks.start_executing(&self.context, start);
+    }
+
+    fn stop_executing(&self) {
+        self.callbacks.stop_executing(&self.context);
+    }
+}
+
+/// Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
+/// leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
+/// and the return of the next stop. Any refused log stops execution, and the replica then loads a
+/// snapshot, so register snapshot callbacks too. mako_raft_submit is no longer a cancellation point.
+///
+/// Call it before mako_raft_setup2, on every replica. A clean shutdown forgets it.
+/// Errors: MAKO_RAFT_INVALID for a null callback; MAKO_RAFT_ORDER after mako_raft_setup2.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_register_failover(
+    callbacks: *const mako_raft_failover_callbacks,
+    context: *mut c_void,
+    destructor: mako_raft_destructor,
+) -> mako_raft_status {
+    let context = Context::new(context, destructor);
+    checked(|| {
+        not_null(callbacks, "callbacks")?;
+        // SAFETY: not null, so the caller's structure.
+        let functions = unsafe { *callbacks };
+        let callbacks = Callbacks::new(functions, "callbacks")
+            .and_then(|it| it.ok_or_else(|| "all callbacks are null; give all four".to_owned()))
+            .map_err(HelperError::Invalid)?;
+        let function = functions.apply.map(|apply| apply as *const c_void);
+        let context = context.with(function.unwrap_or_default(), Purpose::Log);
+        helper::register_failover(Arc::new(Registered::new(callbacks, context)))
+    })
+}
+
+/// Promises that all transactions of `partition` that are not submitted yet have timestamps above
+/// `timestamp`. An idle partition holds back the watermark until it promises. Submit its batch first.
+///
+/// It never waits. Errors, which do not affect the database: MAKO_RAFT_NOT_LEADER;
+/// MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_INVALID for an unknown partition; MAKO_RAFT_ORDER before
+/// mako_raft_setup2 or without mako_raft_register_failover.
+#[no_mangle]
+pub extern "C" fn mako_raft_promise(partition: u32, timestamp: u64) -> mako_raft_status {
+    checked(|| helper::promise(partition, timestamp))
+}
+
+/// The transactions that this host has executed since its last takeover survive any failover up to
+/// this timestamp, and may be acknowledged. It is 0 at first, and stands still while another replica
+/// leads. It does not block.
+#[no_mangle]
+pub extern "C" fn mako_raft_watermark() -> u64 {
+    reading(0, helper::watermark)
+}

@@ -1,0 +1,90 @@
+//! The C ABI of [`WorkerGate`].
+
+use std::ptr::null;
+use std::sync::Arc;
+
+use crate::ffi::boundary::infallible;
+use crate::ffi::exiting;
+use crate::WorkerGate;
+
+/// Parks a host's workers between transactions. It needs no setup, and its functions ignore null.
+/// A worker runs:
+///
+/// ```c
+/// while (mako_raft_gate_enter(gate)) {
+///     while (MAKO_RAFT_GATE_IS_OPEN(flag)) execute_one_transaction();
+///     submit_batch();
+///     mako_raft_gate_leave(gate);
+/// }
+/// ```
+pub struct mako_raft_gate(Arc<WorkerGate>);
+
+/// Returns a new gate, which is closed. Never null.
+#[no_mangle]
+pub extern "C" fn mako_raft_gate_new() -> *mut mako_raft_gate {
+    Box::into_raw(Box::new(mako_raft_gate(Arc::default())))
+}
+
+/// Frees a gate. Workers that are parked in it stay parked forever. During exit() this does nothing,
+/// so a static destructor may call it while workers still run.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_free(gate: *mut mako_raft_gate) {
+    if !gate.is_null() && !exiting::is_over() {
+        // SAFETY: made by `Box::into_raw` in mako_raft_gate_new, and given back once.
+        drop(unsafe { Box::from_raw(gate) });
+    }
+}
+
+/// Returns the argument for MAKO_RAFT_GATE_IS_OPEN. It is valid as long as the gate.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_open_flag(gate: *const mako_raft_gate) -> *const u32 {
+    // SAFETY: null or a live gate.
+    unsafe { gate.as_ref() }.map_or(null(), |gate| gate.0.open_flag().as_ptr().cast_const())
+}
+
+/// Lets the workers run. Call it in `start_executing`.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_open(gate: *const mako_raft_gate) {
+    // SAFETY: null or a live gate.
+    unsafe { call(gate, WorkerGate::open) }
+}
+
+/// Closes the gate, and waits until every worker has left. Call it in `stop_executing`. A worker
+/// that has entered must not call it, or shut the library down, because it would wait for itself.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_close(gate: *const mako_raft_gate) {
+    // SAFETY: null or a live gate.
+    unsafe { call(gate, WorkerGate::close) }
+}
+
+/// Closes the gate permanently, and releases the parked workers. Call it before joining them.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_shut_down(gate: *const mako_raft_gate) {
+    // SAFETY: null or a live gate.
+    unsafe { call(gate, WorkerGate::shut_down) }
+}
+
+/// Parks until the gate is open, and counts the caller as a running worker. Returns false, without
+/// counting it, after mako_raft_gate_shut_down. pthread_cancel does not end the wait.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_enter(gate: *const mako_raft_gate) -> bool {
+    // SAFETY: null or a live gate.
+    unsafe { call(gate, WorkerGate::enter) }
+}
+
+/// Stops counting a worker that has entered. It must have submitted everything that it executed.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_gate_leave(gate: *const mako_raft_gate) {
+    // SAFETY: null or a live gate.
+    unsafe { call(gate, WorkerGate::leave) }
+}
+
+/// Holds a reference during the call, because the handle may be freed while a worker is parked.
+///
+/// # Safety
+/// `gate` is null or live when this begins.
+unsafe fn call<T: Default>(gate: *const mako_raft_gate, method: fn(&WorkerGate) -> T) -> T {
+    // SAFETY: by the caller's promise.
+    let gate = unsafe { gate.as_ref() }.map(|gate| gate.0.clone());
+    infallible(T::default(), || gate.as_deref().map(method).unwrap_or_default())
+}

@@ -1,0 +1,10 @@
+//! The C ABI of failover with a watermark. See `docs/failover.md`.
+//!
+//! - `callbacks.rs`: the host's callbacks, for the default shard and for handles. Start here
+//! - `default_shard.rs`: registration, promises and the watermark of the global functions
+//! - `gate.rs`: the gate for workers
+
+// The header keeps this order.
+pub mod callbacks;
+pub mod default_shard;
+pub mod gate;
