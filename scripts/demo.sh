@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs three replicas of a Mako-like host on this machine, under load. The leader is killed, returns
-# after the others have compacted their logs, and loads a snapshot. Then the databases are compared.
+# Runs three replicas of a bank that executes first, as Mako does, on this machine. The leader is killed under load, returns
+# after the others have compacted their logs, and loads a snapshot. Then `mako-raft check` compares the databases.
 # Installs cmake and a C++ compiler if they are missing. The first build takes a few minutes.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh

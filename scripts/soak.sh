@@ -22,12 +22,16 @@
 #   scripts/soak.sh --upgrade            a rolling upgrade from each of the commits d8e1c2c and d6cc33e, and a rollback
 # Each of these three takes --rtt MS, which puts emulated links with that round trip between the replicas.
 #
+# Or failover with the watermark, on a bank:
+#   scripts/soak.sh --bank [MINUTES]     random faults, checks and restored backups (default 30)
+#   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
+#
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
 # and what else the campaign takes: --history H, --memory, --durable, --only FAULT, --plain (docs/testing.md). It ends at
 # the first broken check. scripts/soak.sh --processes --planted runs them on a library with bugs, and ends with 0 if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
-case "${1:-}" in --recovery | --backups | --faults | --upgrade) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
+case "${1:-}" in --recovery | --backups | --faults | --upgrade | --bank | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
 cd "$root_dir"
 
 # The same copy as that of the planted bugs' simulation test.

@@ -12,6 +12,11 @@
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
 #       A rolling upgrade and a rollback. The earlier version (by default d8e1c2c and then d6cc33e) is
 #       built from the git history, or in the given source directory.
+#   scripts/soak.sh --bank [disk|memory] [MINUTES] [--seed N]
+#       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
+#   scripts/soak.sh --slow-scan
+#       The bank with 24 partitions, always on disk and on 50 ms links. A follower scans for a minute, and
+#       one is elected late in another scan.
 #
 # Without a choice of variant, all variants run. With --rtt MS, each mode but --backups runs its replicas on emulated
 # links with that round trip; the exit status is 77 if this machine does not allow the emulation.
@@ -23,18 +28,20 @@ set -euo pipefail
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
 releases=(d8e1c2c d6cc33e) build_type=Release cargo_profile=release
 case $mode in
-  --recovery | --backups | --faults | --upgrade) shift ;;
+  --recovery | --backups | --faults | --upgrade | --bank) shift ;;
+  --slow-scan) rtt=50 && shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
 while [ $# -gt 0 ]; do
   case $mode:$1 in
+    --slow-scan:memory | --slow-scan:--rtt) wrong_line "--slow-scan runs on disk and on 50 ms links only" ;;
     *:disk | *:memory) storages=("$1") ;;
     *:--debug) build_type=Debug cargo_profile=dev ;;
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
-    --faults:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
-    --faults:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
+    --faults:[0-9]* | --bank:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
+    --faults:--seed | --bank:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
     --upgrade:--from)
       [ $# -gt 1 ] || wrong_line "--from needs a value"
       releases=("$2")
@@ -118,7 +125,17 @@ faults() {
   done | xargs -P 4 -L 1 bash -o pipefail -c 'drive faults "$@" 2>&1 | sed -u "s/^/$1, $2: /"' faults
 }
 
+bank() {
+  export root_dir programs build rtt
+  export -f in_network drive
+  # shellcheck disable=SC2016
+  for storage in "${storages[@]}"; do echo "$storage $minutes $seed"; done |
+    xargs -P 2 -L 1 bash -o pipefail -c 'drive bank "$@" 2>&1 | sed -u "s/^/$1: /"' bank
+}
+
 case $mode in
+  --slow-scan) drive slow-scan ;;
+  --bank) bank || { echo "A run failed; its report is above." && exit 1; } ;;
   --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;
   --recovery | --backups)
     for storage in "${storages[@]}"; do

@@ -1,11 +1,16 @@
 # Snapshots with real processes.
 #
 #   host/    a C++ host that behaves like Mako, and checks its database against the log
-#   driver/  snapshot-test, which runs shards of that host: tests, soaks and the demo
+#   bank/    a C++ host that fails over with the watermark
+#   driver/  snapshot-test, which runs shards of these hosts: tests, soaks and the demo
 
 add_executable(snapshot_host host/main.cc)
 target_link_libraries(snapshot_host PRIVATE MakoRaft::raft_impl ${CMAKE_DL_LIBS})
 mako_raft_strict(snapshot_host)
+
+add_executable(bank_host bank/main.cc)
+target_link_libraries(bank_host PRIVATE MakoRaft::helper)
+mako_raft_strict(bank_host)
 
 set(driver "${CMAKE_CURRENT_BINARY_DIR}/snapshot-test")
 mako_raft_run_cargo(build_driver --bin=snapshot-test "snapshot-test=${driver}")
@@ -15,7 +20,7 @@ add_custom_target(snapshot_test ALL
   USES_TERMINAL
   VERBATIM
   COMMENT "mako-raft: snapshot-test")
-add_dependencies(snapshot_test mako_raft_cargo snapshot_host)
+add_dependencies(snapshot_test mako_raft_cargo snapshot_host bank_host)
 
 # Sets `result` to the tests in a directory of the driver: the entries of its `cases!` lists.
 function(mako_raft_driver_cases result directory)

@@ -4,8 +4,6 @@
 
 #include <array>
 #include <cstdint>
-#include <cstdio>
-#include <cstdlib>
 #include <cstring>
 #include <map>
 #include <mutex>
@@ -13,12 +11,7 @@
 #include <utility>
 #include <vector>
 
-// Ends the process, so that a later kill or load cannot hide the violation from the driver.
-inline void require(bool holds, const char* violation) {
-  if (holds) return;
-  std::fprintf(stderr, "host: VIOLATION: %s\n", violation);
-  std::_Exit(70);
-}
+#include "violation.h"
 
 // The beginning of every log. The rest is padding.
 struct Batch {

@@ -7,9 +7,14 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <utility>
 
 class Knobs {
  public:
+  Knobs() = default;
+  // For a host with other knobs than those below.
+  explicit Knobs(std::map<std::string, int64_t> defaults) : values_(std::move(defaults)) {}
+
   int64_t operator[](const std::string& name) const {
     const std::lock_guard<std::mutex> lock(mutex_);
     return values_.at(name);

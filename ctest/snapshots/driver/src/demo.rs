@@ -1,31 +1,33 @@
-//! The main job as a timeline: replicate, fail over, compact, and rebuild the former leader.
+//! The main job as a timeline: replicate, fail over, rebuild the former leader, and compare.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
-use crate::shard::{Plan, MIB};
+use crate::bank::{self, Acknowledged, MONEY};
+use crate::shard::Plan;
 
 /// Returns how long the former leader took from its start to a complete database.
 pub fn run(plan: Plan) -> Duration {
     println!(
-        "Three processes on this machine replicate a shard with 6 partitions, with logs on disk.\n\
-         Like Mako, the host executes transactions before it submits them, and cannot undo them.\n"
+        "Three processes on this machine replicate a bank with 6 partitions, with logs on disk.\n\
+         Like Mako, it executes transfers before it submits them in batches, and cannot undo them.\n\
+         Transfers read across partitions, and the balances must always add up to {MONEY}.\n"
     );
-    let plan = plan.partitions(6).unset(&["preferred_leader"]).knobs("pause=1 ballast=2000000");
-    let mut shard = plan.start();
+    let mut shard = bank::plan(plan).unset(&["preferred_leader"]).knobs("log_bytes=16384").start();
     shard.wait("the preferred leader", || shard[0].get("leads") == 1);
-    shard.say("localhost leads, and submits logs of 16 KiB on all partitions");
-    shard.await_commits(8 * MIB);
+    shard.say("localhost leads, and acknowledges the transfers up to the watermark");
+    bank::await_transfers(&shard, 2_000);
 
-    let committed = shard[0].get("logs");
     shard[0].kill();
-    let killed = Instant::now();
-    shard.say(&format!("localhost is killed (kill -9) after {committed} committed logs"));
-    let stand_in = shard.leader();
-    let name = shard[stand_in].name().to_owned();
-    shard.say(&format!("{name} leads, {} ms after the kill", killed.elapsed().as_millis()));
-    assert!(shard[stand_in].get("logs") >= committed, "committed logs were lost");
-    shard.await_commits(MIB);
+    let (killed, acknowledged) = (Instant::now(), Acknowledged::read(&shard));
+    let count = acknowledged.transfers();
+    shard.say(&format!("localhost is killed (kill -9) after {count} acknowledged transfers"));
+    let successor = shard.leader();
+    let name = shard[successor].name().to_owned();
+    shard.say(&format!("{name} executes, {} ms after the kill", killed.elapsed().as_millis()));
+    assert_eq!(acknowledged.missing_on(&shard[successor]), 0, "acknowledged transfers were lost");
+    let dropped = shard[successor].get("dropped");
+    shard.say(&format!("it has all {count}, and has dropped {dropped} above the watermark"));
+    bank::await_transfers(&shard, 500);
     shard.await_compaction();
     shard.say("p1 and p2 have stored a snapshot and compacted the entries that localhost lacks");
 
@@ -37,27 +39,21 @@ pub fn run(plan: Plan) -> Duration {
     });
     let recovery = restarted.elapsed();
     assert!(shard[0].get("loads") > 0);
-    let bytes = shard[0].part(|it| it.snapshot?.stored).bytes;
-    shard.say(&format!("localhost has fetched and loaded a snapshot of {bytes} bytes"));
-    shard.say(&format!("its recovery took {} ms", recovery.as_millis()));
+    shard.say(&format!("it has fetched and loaded a snapshot in {} ms", recovery.as_millis()));
     shard.wait("the transfer back", || shard[0].get("leads") == 1);
-    let refused = shard[stand_in].get("refused");
-    shard
-        .say(&format!("{name} has paused and transferred leadership back; {refused} logs refused"));
-    shard.await_commits(4 * MIB);
-    shard.converge();
-    shard.say("the load has stopped");
-    assert_eq!(shard[stand_in].get("loads"), 0, "a paused leader needs no reload");
+    shard.say(&format!("{name} has parked its workers and transferred leadership back"));
+    bank::await_transfers(&shard, 1_000);
+    let verdict = bank::audit(&mut shard);
+    shard.say("the load has stopped; money is conserved, and no acknowledged transfer is lost");
+    assert_eq!(shard[successor].get("loads"), 0, "a planned transfer needs no reload");
 
-    println!("\n  replica       logs   saves   loads   database checksum");
+    println!("\n  replica    transfers      money   saves   loads");
     for replica in shard.up() {
-        let [logs, saves, loads] = ["logs", "saves", "loads"].map(|field| replica.get(field));
-        let mut checksum = DefaultHasher::new();
-        replica.tell("")["tables"].as_str().hash(&mut checksum);
-        let (name, checksum) = (replica.name(), checksum.finish());
-        println!("  {name:9} {logs:8} {saves:7} {loads:7}   {checksum:016x}");
+        let [transfers, money, saves, loads] =
+            ["transfers", "money", "finished_saves", "loads"].map(|field| replica.get(field));
+        println!("  {:9} {transfers:10} {money:10} {saves:7} {loads:7}", replica.name());
     }
+    print!("\n$ mako-raft check -f shard.yml\n{verdict}");
     shard.all().rev().for_each(|i| shard[i].shut_down());
-    println!("\nAll three databases are equal, and each equals a replay of the committed log.");
     recovery
 }

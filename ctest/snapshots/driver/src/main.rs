@@ -2,12 +2,14 @@
 //!
 //! - `replica.rs`: one host process and its files
 //! - `shard.rs`: the processes of a shard, and the waits and checks that tests share. Start here
+//! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `status.rs`: the result of `mako-raft status`
 //! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
 
+mod bank;
 mod cases;
 mod demo;
 mod network;
@@ -29,7 +31,10 @@ Usage: snapshot-test list
        snapshot-test HOST MAKO_RAFT recovery disk|memory
        snapshot-test HOST MAKO_RAFT backups disk|memory
        snapshot-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
-       snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST OLD_LEVEL";
+       snapshot-test HOST MAKO_RAFT bank disk|memory MINUTES SEED
+       snapshot-test HOST MAKO_RAFT slow-scan
+       snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST OLD_LEVEL
+The bank is the program bank_host in the directory of HOST.";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -59,6 +64,11 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
             soak::faults::run(plan.storage(storage(place)?), minutes, seed);
         }
+        ["bank", place, minutes, seed] => {
+            let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
+            soak::bank::run(plan.storage(storage(place)?), minutes, seed);
+        }
+        ["slow-scan"] => cases::network::slow_scan::run_whole_minute(plan),
         ["upgrade", place, old, level] => {
             let old = soak::upgrade::Release::new(old.as_ref(), level)?;
             soak::upgrade::run(plan.storage(storage(place)?), old, host.as_ref());

@@ -78,6 +78,11 @@ impl Plan {
         Self { host: host.into(), ..self }
     }
 
+    /// Uses another program from the directory of the present host.
+    pub fn sibling_host(self, name: &str) -> Self {
+        Self { host: self.host.with_file_name(name), ..self }
+    }
+
     pub fn replicas(self, replicas: u16) -> Self {
         Self { replicas, ..self }
     }

@@ -14,6 +14,7 @@ macro_rules! cases {
 }
 
 mod backup;
+mod bank;
 mod bootstrap;
 mod compaction;
 mod damage;
@@ -21,7 +22,7 @@ mod early_logs;
 mod leadership;
 mod member_identity;
 pub mod membership;
-mod network;
+pub mod network;
 mod operator;
 pub mod rebuilds;
 mod recovery_order;
@@ -34,6 +35,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         .into_iter()
         .flatten()
         .chain(backup::CASES)
+        .chain(bank::CASES)
         .chain(bootstrap::CASES)
         .chain(early_logs::CASES)
         .chain(member_identity::CASES)

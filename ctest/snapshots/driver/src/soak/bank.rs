@@ -1,0 +1,121 @@
+//! The bank under random faults, with an audit after every few of them.
+
+use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use mako_raft::shard::report::Role;
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+
+use crate::bank::{self, Acknowledged};
+use crate::shard::{Plan, Shard};
+
+const FAULTS_PER_AUDIT: usize = 6;
+/// The duration of a scan. It changes after every audit.
+const SAVE_MS: [u64; 3] = [500, 50, 3_000];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fault {
+    Kill,
+    ShutDown,
+    Freeze,
+    Transfer,
+    /// `mako-raft check` under load.
+    Check,
+    /// The backup is restored into another shard.
+    Backup,
+    Wipe,
+    /// The next leader is killed at about the time of its takeover.
+    KillTwoLeaders,
+    KillAll,
+}
+
+struct Soak {
+    plan: Plan,
+    shard: Shard,
+    random: SmallRng,
+}
+
+pub fn run(plan: Plan, minutes: u64, seed: u64) {
+    println!("seed {seed}");
+    let plan = bank::plan(plan).rate(40).patience(Duration::from_secs(120));
+    let shard = plan.clone().start_compacted();
+    let mut soak = Soak { plan, shard, random: SmallRng::seed_from_u64(seed) };
+    let end = Instant::now() + Duration::from_secs(60 * minutes);
+    let mut counts = BTreeMap::new();
+    for save_ms in SAVE_MS.into_iter().cycle() {
+        soak.shard.set_knobs(&format!("save_ms={save_ms}"));
+        for _ in 0..FAULTS_PER_AUDIT {
+            *counts.entry(soak.strike()).or_insert(0) += 1;
+        }
+        bank::audit(&mut soak.shard);
+        let transfers = Acknowledged::read(&soak.shard).transfers();
+        soak.shard.say(&format!("the audit has passed after {transfers} acknowledged transfers"));
+        if Instant::now() >= end {
+            break;
+        }
+        soak.shard.start_load();
+    }
+    println!("passed {} faults {counts:?}", counts.values().sum::<u64>());
+}
+
+impl Soak {
+    fn strike(&mut self) -> Fault {
+        use Fault::*;
+        let mut faults =
+            vec![Kill, Kill, Kill, ShutDown, Freeze, Transfer, Transfer, Check, Backup];
+        if self.plan.is_on_disk() {
+            faults.extend([Wipe, KillTwoLeaders, KillTwoLeaders, KillAll]);
+        }
+        let fault = *faults.choose(&mut self.random).unwrap();
+        // On disk, a fault that destroys no data may interrupt the recovery from the previous one.
+        if !self.plan.is_on_disk() || matches!(fault, Wipe | Check | Backup) {
+            self.shard.await_status();
+        }
+        let hits_leader =
+            fault == KillTwoLeaders || fault != Transfer && self.random.gen_ratio(2, 3);
+        let victim = self.shard.roles()[if hits_leader { 0 } else { self.random.gen_range(1..3) }];
+        let role = if hits_leader { "leader" } else { "follower" };
+        self.shard.say(&format!("{fault:?}: {} ({role})", self.shard[victim].name()));
+        self.apply(fault, victim);
+        bank::await_transfers(&self.shard, 100);
+        self.idle(1_000);
+        fault
+    }
+
+    fn apply(&mut self, fault: Fault, victim: usize) {
+        match fault {
+            Fault::Kill => self.shard[victim].kill(),
+            Fault::ShutDown => self.shard[victim].shut_down(),
+            Fault::Wipe => self.shard[victim].wipe(),
+            Fault::Freeze => {
+                self.shard[victim].set_frozen(true);
+                self.idle(6_000);
+                self.shard[victim].set_frozen(false);
+            }
+            Fault::Transfer => self.shard.transfer(victim),
+            Fault::Check => drop(bank::check(&self.shard, 0)),
+            Fault::Backup => bank::audit_backup(&self.plan, &self.shard, victim),
+            Fault::KillTwoLeaders => {
+                self.shard[victim].kill();
+                self.idle(200);
+                let survivors = [1, 2].map(|offset| (victim + offset) % 3);
+                let leads = |&i: &usize| self.shard[i].report().role() == Some(Role::Leader);
+                let next = survivors.into_iter().find(leads).unwrap_or(survivors[0]);
+                self.shard.restart(next);
+            }
+            Fault::KillAll => self.shard.restart_all(),
+        }
+        if !self.shard[victim].is_up() {
+            self.idle(2_000);
+            self.shard.start(victim);
+        }
+    }
+
+    /// Lets the next step fall at a random point of the takeovers, scans and loads.
+    fn idle(&mut self, longest_ms: u64) {
+        sleep(Duration::from_millis(self.random.gen_range(0..longest_ms)));
+    }
+}
