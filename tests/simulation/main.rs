@@ -1,5 +1,6 @@
 //! The simulator as tests: a few hundred seeds, and proof that it is deterministic.
 
+mod bank;
 mod dropped_links;
 mod long_ways;
 mod loaded_links;

@@ -190,6 +190,12 @@ fn describe(figures: &Figures) -> String {
         figures.delivered,
         figures.lost,
         figures.simulated_ms / 1_000,
-        if figures.situations == Default::default() { snapshots.join(", ") } else { figures.situations.to_string() }
+        if figures.bank != Default::default() {
+            figures.bank.to_string()
+        } else if figures.situations != Default::default() {
+            figures.situations.to_string()
+        } else {
+            snapshots.join(", ")
+        }
     )
 }

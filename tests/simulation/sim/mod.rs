@@ -6,6 +6,7 @@
 // Two programs share this module, the tests and the command: each uses its part of it.
 #![allow(dead_code)]
 
+pub mod bank;
 pub mod bridge;
 pub mod careless;
 pub mod condense;

@@ -259,10 +259,12 @@ pub enum Profile {
     Adoption,
     /// An operator changes members, restores, forces and wipes in any order. It has no [`Plan`]: see `careless/`.
     Careless,
+    /// A bank that uses the watermark goes through failovers. It has its own plan: see `bank/`.
+    Bank,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 15] = [
+pub const PROFILES: [(Profile, &str); 16] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -278,6 +280,7 @@ pub const PROFILES: [(Profile, &str); 15] = [
     (Profile::Sick, "sick"),
     (Profile::Adoption, "adoption"),
     (Profile::Careless, "careless"),
+    (Profile::Bank, "bank"),
 ];
 
 impl Profile {
@@ -438,7 +441,7 @@ impl Plan {
         }
         let durable = match profile {
             Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
-            Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless => false,
+            Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless | Profile::Bank => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),

@@ -2,6 +2,7 @@
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
+use super::bank::{self, coverage::Coverage};
 use super::careless::{self, Situations};
 use super::invariants::checks::Violation;
 use super::life::Pulse;
@@ -57,6 +58,8 @@ pub struct Figures {
     pub reads: u64,
     /// What the careless operator has brought about.
     pub situations: Situations,
+    /// What the bank has gone through.
+    pub bank: Coverage,
 }
 
 impl Figures {
@@ -66,6 +69,7 @@ impl Figures {
         self.turns += other.turns;
         self.reads += other.reads;
         self.situations.add(&other.situations);
+        self.bank.add(&other.bank);
         self.lives += other.lives;
         self.accepted += other.accepted;
         self.delivered += other.delivered;
@@ -86,6 +90,9 @@ impl Figures {
 pub fn run(request: Request, detail: Detail) -> Outcome {
     if request.profile == Profile::Careless {
         return careless::run(request, detail);
+    }
+    if request.profile == Profile::Bank {
+        return bank::run(request, detail);
     }
     let mut world = World::new(Plan::new(request), detail);
     let result = catch_unwind(AssertUnwindSafe(|| world.run()));

@@ -58,6 +58,8 @@ pub enum Event {
     Figure8(u32, u8),
     /// Something to look at: the liveness phase's or a transcript's pace.
     Look,
+    /// A thread of the profile `bank` takes a step.
+    Bank(LifeId, super::bank::process::Thread),
 }
 
 /// What is to happen, in order.

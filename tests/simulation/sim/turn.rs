@@ -426,7 +426,7 @@ impl World {
 }
 
 /// An event as a line of the transcript.
-fn line(event: &Output) -> String {
+pub(super) fn line(event: &Output) -> String {
     match event {
         Output::Read(read, result) => format!("ends read {read}: {result:?}"),
         Output::SaveMembers(table) => format!("stores table {}", table.version),

@@ -307,6 +307,7 @@ impl World {
             Event::Move => self.move_on(),
             Event::MemberStep => self.member_step(),
             Event::Look => Ok(()),
+            Event::Bank(..) => unreachable!("the bank has its own loop"),
         }
     }
 

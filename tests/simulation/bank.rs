@@ -1,0 +1,89 @@
+//! The bank under failovers, and proof that its checks find the mistakes they are meant for.
+
+use mako_raft::ids::ProcessId;
+use mako_raft::types::digest::{CheckVerdict, Comparison};
+
+use crate::all_hold;
+use crate::sim::bank::audit::MONEY_IS_CONSERVED;
+use crate::sim::bank::cluster::Cluster;
+use crate::sim::bank::coverage::Situation;
+use crate::sim::bank::host::ReplayBug;
+use crate::sim::bank::plan::Plan;
+use crate::sim::bank::{operator, play};
+use crate::sim::invariants::checks::{Checked, Violation};
+use crate::sim::plan::{Profile, Request};
+use crate::sim::run::run;
+use crate::sim::trace::Detail;
+
+#[test]
+fn the_bank_keeps_its_money_and_its_acknowledged_transfers() {
+    let coverage = all_hold(Profile::Bank, 0..100).bank;
+    assert!(coverage.is_complete(), "{coverage}");
+}
+
+#[test]
+fn equal_seeds_give_equal_traces() {
+    let trace = |seed| run(Request::new(seed, Profile::Bank), Detail::Everything).trace;
+    assert!((0..3).all(|seed| trace(seed) == trace(seed)));
+}
+
+#[test]
+fn replaying_every_committed_log_creates_or_destroys_money() {
+    let loses_money = |&seed: &u64| {
+        let plan = Plan { bug: Some(ReplayBug::IgnoresCut), ..Plan::new(seed) };
+        play(&mut Cluster::new(plan, Detail::Nothing)).is_err_and(|it| it.check == MONEY_IS_CONSERVED)
+    };
+    let failures = (0..20).filter(loses_money).count();
+    assert!(failures >= 8, "only {failures} of 20 seeds");
+}
+
+/// Three replicas under load, led by process 0.
+fn shard(mut plan: Plan) -> Result<Cluster, Violation> {
+    (plan.voters, plan.timing.check_interval_ms) = (3, 0);
+    let mut cluster = Cluster::new(plan, Detail::Nothing);
+    operator::bootstrap(&mut cluster)?;
+    cluster.run_us(1_000_000)?;
+    assert_eq!(cluster.executing(), Some(0));
+    Ok(cluster)
+}
+
+/// Lets `followers` skip the same transaction, and runs a check.
+fn check_with_bug(seed: u64, followers: &[u16]) -> Result<(Cluster, Comparison), Violation> {
+    let mut plan = Plan::new(seed);
+    // No replica falls so far behind that it loads a snapshot for that reason.
+    plan.limits.log_memory_bytes = 1 << 20;
+    let mut cluster = shard(plan)?;
+    let next = cluster.cx.audit.executed();
+    for &id in followers {
+        cluster.with(id, |process, _| process.host.plant(ReplayBug::Skips(next)));
+    }
+    cluster.run_us(3_000_000)?;
+    let comparison = operator::check(&mut cluster, 0, 30_000)?.expect("the check completes");
+    assert_eq!(comparison.verdict(), CheckVerdict::Different, "seed {seed}");
+    Ok((cluster, comparison))
+}
+
+#[test]
+fn a_follower_with_a_replay_bug_is_found_and_rebuilt() -> Checked {
+    for seed in 0..8 {
+        let (mut cluster, comparison) = check_with_bug(seed, &[2])?;
+        assert_eq!(comparison.outvoted(), [ProcessId(2)]);
+        assert_eq!(cluster.run_to(Situation::Load, 30_000)?, Some(2), "seed {seed}");
+        operator::finish(&mut cluster)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn nobody_is_rebuilt_if_both_followers_have_the_replay_bug() -> Checked {
+    for seed in 0..4 {
+        let (mut cluster, comparison) = check_with_bug(seed, &[1, 2])?;
+        assert_eq!(comparison.outvoted(), []);
+        cluster.run_us(10_000_000)?;
+        assert_eq!(cluster.cx.coverage.of(Situation::Load), 0, "seed {seed}");
+        assert_eq!(cluster.executing(), Some(0));
+        let status = cluster.process(0).expect("it runs").replica.status();
+        assert!(status.check.is_some_and(|it| it.difference.is_some()), "the operator is told");
+    }
+    Ok(())
+}

@@ -1,0 +1,102 @@
+//! The invariants of the bank's data. They follow from what the hosts have executed and have been
+//! told, and do not repeat the library's computation of the watermark.
+
+use std::collections::BTreeMap;
+
+use mako_raft::ids::{LogIndex, Term};
+
+use super::database::{Database, TransactionId};
+use crate::sim::invariants::checks::{Checked, Violation};
+
+pub const MONEY_IS_CONSERVED: &str = "money is conserved";
+const NOTHING_IS_DROPPED: &str = "no transaction below the watermark is dropped";
+
+struct Execution {
+    /// The term in which its host was announced as leader.
+    term: Term,
+    read_from: [Option<TransactionId>; 2],
+}
+
+/// The transactions that a host has acknowledged or replayed, each with the lowest commit index at
+/// which that happened. Any history that includes that entry must keep the transaction.
+#[derive(Clone, Default)]
+pub struct Settled(BTreeMap<TransactionId, LogIndex>);
+
+impl Settled {
+    /// The first of them that `database` lacks.
+    pub fn missing_in(&self, database: &Database) -> Option<TransactionId> {
+        self.0.keys().copied().find(|&id| !database.contains(id))
+    }
+
+    pub fn through(&self, index: LogIndex) -> Self {
+        Self(self.0.iter().map(|(&id, &at)| (id, at)).filter(|&(_, at)| at <= index).collect())
+    }
+
+    pub fn newest(&self) -> Option<TransactionId> {
+        self.0.keys().next_back().copied()
+    }
+
+    pub fn count(&self) -> u64 {
+        self.0.len() as u64
+    }
+}
+
+#[derive(Default)]
+pub struct Audit {
+    executions: Vec<Execution>,
+    settled: Settled,
+}
+
+impl Audit {
+    /// Records a new transaction, and returns its number.
+    pub fn execute(&mut self, term: Term, read_from: [Option<TransactionId>; 2]) -> TransactionId {
+        self.executions.push(Execution { term, read_from });
+        self.executed() - 1
+    }
+
+    pub fn executed(&self) -> TransactionId {
+        self.executions.len() as TransactionId
+    }
+
+    pub fn settle(&mut self, id: TransactionId, commit: LogIndex) {
+        let index = self.settled.0.entry(id).or_insert(commit);
+        *index = commit.min(*index);
+    }
+
+    pub fn settled(&self) -> &Settled {
+        &self.settled
+    }
+
+    /// The operator has given up the end of the history, by a restore or `force-new-cluster`.
+    pub fn rewind(&mut self, settled: Settled) {
+        self.settled = settled;
+    }
+
+    /// Checks the database on which the leader of `term` starts to execute. That leader may already
+    /// be deposed, so the transactions of later terms are not required.
+    pub fn check_start(&self, process: u16, database: &Database, term: Term) -> Checked {
+        if database.surplus() != 0 {
+            let text = format!("the balances of p{process} are off by {}", database.surplus());
+            return Violation::new(MONEY_IS_CONSERVED, text);
+        }
+        for id in database.journal() {
+            let mut sources = self.executions[id as usize].read_from.into_iter().flatten();
+            if let Some(source) = sources.find(|&source| !database.contains(source)) {
+                let text = format!("p{process} has transaction {id} without {source}");
+                return Violation::new("a transaction is kept only with those that it read", text);
+            }
+        }
+        for (&id, index) in &self.settled.0 {
+            if self.executions[id as usize].term <= term && !database.contains(id) {
+                let text = format!("p{process} lacks transaction {id}, settled at entry {index}");
+                return Violation::new(NOTHING_IS_DROPPED, text);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a database after everything has been delivered.
+    pub fn check_end(&self, process: u16, database: &Database) -> Checked {
+        self.check_start(process, database, Term(u64::MAX))
+    }
+}

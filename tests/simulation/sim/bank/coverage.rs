@@ -1,0 +1,103 @@
+//! Counts that show which situations the runs have reached.
+
+use std::fmt;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Situation {
+    Election,
+    Takeover,
+    TakeoverInARow,
+    Start,
+    Pause,
+    Retirement,
+    DroppedLog,
+    SplitLog,
+    CutFragments,
+    Promise,
+    Note,
+    Refusal,
+    Spilled,
+    HeldFull,
+    Save,
+    ReplayDuringScan,
+    CancelledScan,
+    DependentSnapshot,
+    Load,
+    Hash,
+    EqualCheck,
+    Read,
+    CrashInTakeover,
+    CrashInStop,
+    CrashInSave,
+    ShardRestart,
+    ForcedCluster,
+    RestoredTakeover,
+    RestoredSnapshot,
+}
+
+const NAMES: [&str; 29] = [
+    "elections",
+    "takeovers",
+    "takeovers directly after another",
+    "starts of execution",
+    "stops for a pause",
+    "stops for a shutdown",
+    "logs dropped at a cut",
+    "logs split by a cut",
+    "fragmented logs above a cut",
+    "promises",
+    "logs without a timestamp",
+    "refusals",
+    "ticks with spilled held logs",
+    "ticks with full held logs",
+    "saves begun",
+    "replays during a scan",
+    "cancelled scans",
+    "stored snapshots that need later entries",
+    "loads begun",
+    "digests begun",
+    "checks that agreed",
+    "read barriers",
+    "crashes during a takeover",
+    "crashes during a clean stop",
+    "crashes during a save",
+    "restarts of the shard",
+    "forced clusters",
+    "restores with a takeover after logs",
+    "restores with a snapshot",
+];
+
+/// How often each [`Situation`] has occurred.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Coverage([u64; NAMES.len()]);
+
+impl Coverage {
+    pub fn count(&mut self, situation: Situation) {
+        self.0[situation as usize] += 1;
+    }
+
+    pub fn count_if(&mut self, has_occurred: bool, situation: Situation) {
+        self.0[situation as usize] += u64::from(has_occurred);
+    }
+
+    pub fn of(&self, situation: Situation) -> u64 {
+        self.0[situation as usize]
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        for (total, count) in self.0.iter_mut().zip(other.0) {
+            *total += count;
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        !self.0.contains(&0)
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counts = self.0.iter().zip(NAMES).map(|(count, name)| format!("{count} {name}"));
+        f.write_str(&counts.collect::<Vec<_>>().join(", "))
+    }
+}

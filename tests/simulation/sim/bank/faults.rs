@@ -1,0 +1,254 @@
+//! Chooses the faults. Many are aimed: they bring a situation about, and strike the process in it.
+
+use mako_raft::ids::ProcessId;
+use mako_raft::replica::output::{Role, Status};
+use mako_raft::types::snapshot::DatabaseState;
+
+use super::backup::Backup;
+use super::cluster::{Cluster, Repair};
+use super::context::Activity;
+use super::coverage::Situation;
+use super::executor::Notification;
+use super::operator::{self, votes};
+use crate::sim::invariants::checks::Checked;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    StrikeAny,
+    StrikeLeader,
+    DuringTakeover,
+    DuringCleanStop,
+    DuringSave,
+    DuringLoad,
+    DuringCheck,
+    Transfer,
+    Shutdown,
+    Refusal,
+    IdlePartition,
+    StalledPartition,
+    Check,
+    RestartShard,
+    ForceNewCluster,
+    Restore,
+}
+
+/// Each fault with its weight.
+const FAULTS: [(Fault, usize); 16] = [
+    (Fault::StrikeAny, 3),
+    (Fault::StrikeLeader, 4),
+    (Fault::DuringTakeover, 4),
+    (Fault::DuringCleanStop, 3),
+    (Fault::DuringSave, 4),
+    (Fault::DuringLoad, 1),
+    (Fault::DuringCheck, 1),
+    (Fault::Transfer, 2),
+    (Fault::Shutdown, 1),
+    (Fault::Refusal, 1),
+    (Fault::IdlePartition, 2),
+    (Fault::StalledPartition, 3),
+    (Fault::Check, 2),
+    (Fault::RestartShard, 2),
+    (Fault::ForceNewCluster, 1),
+    (Fault::Restore, 2),
+];
+
+pub struct Injector<'a> {
+    cluster: &'a mut Cluster,
+    backup: Option<Backup>,
+}
+
+impl<'a> Injector<'a> {
+    pub fn new(cluster: &'a mut Cluster) -> Self {
+        Self { cluster, backup: None }
+    }
+
+    pub fn run(mut self) -> Checked {
+        let weighted: Vec<_> = FAULTS.iter().flat_map(|&(it, weight)| vec![it; weight]).collect();
+        self.cluster.cx.has_faulty_hosts = self.within(0, 2) == 0;
+        for _ in 0..self.within(4, 9) {
+            self.wait_up_to(1_500_000)?;
+            let (reader, source) = (self.any(), self.any());
+            self.cluster.with(reader, |process, cx| process.start_read(cx));
+            if self.within(0, 1) == 0 {
+                let backup = self.cluster.with(source, |process, cx| Backup::take(process, cx));
+                self.backup = backup.flatten().or(self.backup);
+            }
+            let fault = self.cluster.cx.random.pick(&weighted);
+            self.inject(fault)?;
+        }
+        self.wait_up_to(1_000_000)
+    }
+
+    fn inject(&mut self, fault: Fault) -> Checked {
+        let any = self.any();
+        let leader = self.cluster.executing().unwrap_or(any);
+        self.cluster.cx.note(|| format!("{fault:?}, with p{any} or the leader p{leader}"));
+        match fault {
+            Fault::StrikeAny => self.strike(any),
+            Fault::StrikeLeader => self.strike(leader),
+            Fault::DuringTakeover => {
+                self.strike(leader);
+                let moment = [Situation::Election, Situation::Takeover][self.within(0, 1) as usize];
+                self.strike_leader_at(moment, Situation::CrashInTakeover)?;
+            }
+            Fault::DuringCleanStop => {
+                self.transfer(leader, (leader + 1) % self.cluster.cx.plan.voters);
+                self.strike_leader_at(Situation::Pause, Situation::CrashInStop)?;
+            }
+            Fault::DuringSave => {
+                self.cluster.ask(any, |replica| replica.request_snapshot(false));
+                self.disturb(Situation::Save)?;
+            }
+            Fault::DuringLoad => {
+                self.strike(leader);
+                self.disturb(Situation::Load)?;
+            }
+            Fault::DuringCheck => {
+                let request = self.cluster.cx.random.next();
+                self.cluster.ask(leader, |replica| replica.check(request));
+                self.disturb(Situation::Hash)?;
+            }
+            Fault::Transfer => self.transfer(leader, any),
+            Fault::Shutdown => self.shut_down(leader)?,
+            Fault::Refusal => {
+                self.cluster.with(leader, |process, _| process.executor.intakes.refuse_next());
+            }
+            Fault::IdlePartition => self.interrupt_worker(Activity::Idle),
+            Fault::StalledPartition => {
+                self.interrupt_worker(Activity::Stalled);
+                self.wait_up_to(4_000_000)?;
+            }
+            Fault::Check => _ = operator::check_agrees(self.cluster, any, 3_000)?,
+            Fault::RestartShard => self.restart_shard(),
+            Fault::ForceNewCluster => operator::force_new_cluster(self.cluster, any)?,
+            Fault::Restore => {
+                if let Some(backup) = &self.backup {
+                    operator::restore(self.cluster, backup, any)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn within(&mut self, low: u64, high: u64) -> u64 {
+        self.cluster.cx.random.within(low, high)
+    }
+
+    fn any(&mut self) -> u16 {
+        self.cluster.cx.random.below(self.cluster.ids().len()) as u16
+    }
+
+    fn wait_up_to(&mut self, us: u64) -> Checked {
+        let us = self.within(0, us);
+        self.cluster.run_us(us)
+    }
+
+    /// Kills, freezes or isolates a process for a while.
+    fn strike(&mut self, id: u16) {
+        let ms = self.cluster.cx.random.scale(200, 2_500);
+        match self.within(0, 5) {
+            0..=2 if self.tolerates_crash(id) => self.crash(id),
+            0 | 3 => self.cluster.freeze(id, ms),
+            kind => {
+                for other in self.cluster.ids().filter(|&other| other != id) {
+                    // Either one direction fails, or both.
+                    let ways = self.within(0, 3);
+                    if ways != 0 {
+                        self.cluster.block(id, other, ms);
+                    }
+                    if ways != 1 {
+                        self.cluster.block(other, id, ms);
+                    }
+                }
+                if kind != 4 {
+                    self.cluster.disconnect(id);
+                }
+            }
+        }
+    }
+
+    fn crash(&mut self, id: u16) {
+        let ms = self.cluster.cx.random.scale(10, 2_000);
+        self.cluster.kill(id);
+        self.cluster.repair_after(ms, Repair::Start(id));
+    }
+
+    /// A process without a disk loses everything. A majority of the voters must remain, and a clean
+    /// database, because no protocol could recover otherwise.
+    fn tolerates_crash(&self, id: u16) -> bool {
+        if self.cluster.cx.plan.durable {
+            return true;
+        }
+        let others = self.cluster.running().filter(|it| it.id != id && !it.executor.is_retired());
+        let others: Vec<Status> = others.map(|it| it.replica.status()).filter(votes).collect();
+        let keeps_majority = |view: Status| {
+            let counts = |it: &&Status| it.member.is_some_and(|it| view.voter_members.contains(&it));
+            let remaining = others.iter().filter(counts).count();
+            !view.changing_members && 2 * remaining > self.cluster.ids().len()
+        };
+        let views = self.cluster.running().map(|it| it.replica.status());
+        let log_start = self.cluster.running().filter_map(|it| it.replica.holdings());
+        let log_start = log_start.map(|it| it.entries_after).max().unwrap_or_default();
+        views.filter(|it| it.member.is_some()).all(keeps_majority)
+            && others.iter().any(|it| it.snapshot.database == DatabaseState::Clean && it.last >= log_start)
+    }
+
+    /// Strikes a leader while the entry that it proposes at `moment` is being committed.
+    fn strike_leader_at(&mut self, moment: Situation, crash: Situation) -> Checked {
+        let Some(id) = self.cluster.run_to(moment, 1_500)? else { return Ok(()) };
+        self.wait_up_to(2 * self.cluster.cx.plan.latency_us)?;
+        let is_in_time = self.cluster.process(id).is_some_and(|it| {
+            !it.host.is_executing() && it.replica.role() != Role::Follower
+        });
+        self.strike(id);
+        let has_crashed = self.cluster.process(id).is_none();
+        self.cluster.cx.coverage.count_if(is_in_time && has_crashed, crash);
+        Ok(())
+    }
+
+    /// Something happens during a save, a load or a digest, or just after it.
+    fn disturb(&mut self, job: Situation) -> Checked {
+        let Some(id) = self.cluster.run_to(job, 2_500)? else { return Ok(()) };
+        let plan = &self.cluster.cx.plan;
+        self.wait_up_to(plan.table_us * plan.partitions as u64 * 2 / 3)?;
+        let leader = self.cluster.executing().unwrap_or(id);
+        match self.within(0, 9) {
+            0..=2 => self.strike(id),
+            3..=6 => self.strike(leader),
+            7 => self.transfer(leader, id),
+            8 => self.restart_shard(),
+            _ => return operator::force_new_cluster(self.cluster, id),
+        }
+        Ok(())
+    }
+
+    fn transfer(&mut self, leader: u16, to: u16) {
+        self.cluster.ask(leader, |replica| replica.set_preferred(Some(ProcessId(to))));
+    }
+
+    fn shut_down(&mut self, id: u16) -> Checked {
+        if self.tolerates_crash(id) {
+            self.cluster.with(id, |process, _| process.notify(Notification::Retire));
+            self.wait_up_to(300_000)?;
+            self.cluster.poll(10_000, |it| Injector::new(it).tolerates_crash(id))?;
+            self.crash(id);
+        }
+        Ok(())
+    }
+
+    fn restart_shard(&mut self) {
+        if self.cluster.cx.plan.durable {
+            self.cluster.cx.coverage.count(Situation::ShardRestart);
+            for id in self.cluster.ids() {
+                self.crash(id);
+            }
+        }
+    }
+
+    fn interrupt_worker(&mut self, activity: Activity) {
+        let (ms, cx) = (self.within(500, 8_000), &mut self.cluster.cx);
+        let partition = cx.random.below(cx.plan.partitions);
+        cx.activities[partition] = activity;
+        self.cluster.repair_after(ms, Repair::ResumeWorker(partition));
+    }
+}

@@ -1,0 +1,146 @@
+//! The bank as a host: one worker for each partition executes transfers and collects them in a
+//! batch. It cannot undo anything.
+
+use mako_raft::ids::{LogIndex, Term};
+
+use super::audit::Audit;
+use super::database::{Database, Transaction, TransactionId};
+use crate::sim::random::Random;
+
+/// A mistake in the host's replay, which the tests expect to be found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplayBug {
+    /// It replays everything that was committed.
+    IgnoresCut,
+    /// It skips this transaction.
+    Skips(TransactionId),
+}
+
+#[derive(Clone, Default)]
+struct Worker {
+    /// Its later transactions are newer than this.
+    clock: u64,
+    batch: Vec<Transaction>,
+}
+
+pub struct Host {
+    database: Database,
+    workers: Vec<Worker>,
+    /// Between the start callback and the return of the stop callback: the term of its election.
+    executing: Option<Term>,
+    /// The transfers whose clients wait for the watermark.
+    unacknowledged: Vec<(u64, TransactionId)>,
+    bug: Option<ReplayBug>,
+}
+
+impl Host {
+    pub fn new(partitions: usize, bug: Option<ReplayBug>) -> Self {
+        Self {
+            database: Database::new(partitions),
+            workers: vec![Worker::default(); partitions],
+            executing: None,
+            unacknowledged: Vec::new(),
+            bug,
+        }
+    }
+
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
+    pub fn plant(&mut self, bug: ReplayBug) {
+        self.bug = Some(bug);
+    }
+
+    pub fn is_executing(&self) -> bool {
+        self.executing.is_some()
+    }
+
+    pub fn start(&mut self, term: Term, after: u64) {
+        self.executing = Some(term);
+        for worker in &mut self.workers {
+            worker.clock = worker.clock.max(after);
+        }
+    }
+
+    pub fn stop(&mut self) {
+        assert!(self.workers.iter().all(|worker| worker.batch.is_empty()));
+        self.executing = None;
+    }
+
+    /// Moves money between any two accounts. The timestamp is as low as the contract allows, so
+    /// the partitions drift apart and use the same timestamps.
+    pub fn transfer(&mut self, partition: usize, audit: &mut Audit, random: &mut Random) {
+        let count = self.database.account_count();
+        let from = random.below(count);
+        let to = (from + 1 + random.below(count - 1)) % count;
+        let [payer, payee] = [from, to].map(|number| self.database.account(number));
+        let amount = random.within(1, 1_000) as i64;
+        let id = audit.execute(self.term(), [payer.writer, payee.writer]);
+        let worker = &mut self.workers[partition];
+        worker.clock = 1 + worker.clock.max(payer.timestamp).max(payee.timestamp);
+        let writes = [(from, payer.balance - amount), (to, payee.balance + amount)];
+        let transaction = Transaction { id, timestamp: worker.clock, writes };
+        self.database.apply(&transaction);
+        self.unacknowledged.push((worker.clock, id));
+        worker.batch.push(transaction);
+    }
+
+    /// Executes a transaction whose log has no timestamp.
+    pub fn note(&mut self, audit: &mut Audit) -> Transaction {
+        let id = audit.execute(self.term(), [None; 2]);
+        let note = Transaction { id, timestamp: 0, writes: [(0, 0); 2] };
+        self.database.apply(&note);
+        note
+    }
+
+    fn term(&self) -> Term {
+        self.executing.expect("the workers run only between start and stop")
+    }
+
+    pub fn batch_len(&self, partition: usize) -> usize {
+        self.workers[partition].batch.len()
+    }
+
+    pub fn take_batch(&mut self, partition: usize) -> Vec<Transaction> {
+        std::mem::take(&mut self.workers[partition].batch)
+    }
+
+    /// Moves an idle worker's clock to the newest timestamp, and returns it as the promise.
+    pub fn promise(&mut self, partition: usize) -> u64 {
+        assert_eq!(self.batch_len(partition), 0, "the batch is submitted before a promise");
+        let newest = self.workers.iter().map(|worker| worker.clock).max().unwrap_or(0);
+        self.workers[partition].clock = newest;
+        newest
+    }
+
+    /// Answers the clients of the transfers at or below `watermark`.
+    pub fn acknowledge(&mut self, watermark: u64, commit: LogIndex, audit: &mut Audit) {
+        self.unacknowledged.retain(|&(timestamp, id)| {
+            if timestamp <= watermark {
+                audit.settle(id, commit);
+            }
+            timestamp > watermark
+        });
+    }
+
+    pub fn has_waiting_clients(&self) -> bool {
+        !self.unacknowledged.is_empty()
+    }
+
+    pub fn replay(&mut self, transactions: &[Transaction], cut: Option<u64>) {
+        let cut = cut.filter(|_| self.bug != Some(ReplayBug::IgnoresCut)).unwrap_or(u64::MAX);
+        for transaction in transactions.iter().filter(|it| it.timestamp <= cut) {
+            if self.bug != Some(ReplayBug::Skips(transaction.id)) {
+                self.database.apply(transaction);
+            }
+        }
+    }
+
+    /// The waiting clients never get an answer, and the clocks are forgotten with the database.
+    pub fn load(&mut self, partition: usize, part: &[u8]) {
+        self.database.load(partition, part);
+        self.unacknowledged.clear();
+        self.workers[partition].clock = 0;
+    }
+}

@@ -1,0 +1,136 @@
+//! The operator's procedures, and the checks at the end of a run.
+
+use mako_raft::replica::output::{Role, Status};
+use mako_raft::types::digest::{CheckProgress, CheckVerdict, Comparison};
+use mako_raft::types::snapshot::DatabaseState;
+
+use super::backup::Backup;
+use super::cluster::Cluster;
+use super::context::Activity;
+use super::coverage::Situation;
+use crate::sim::invariants::checks::{Checked, Violation};
+
+const DATABASES_ARE_EQUAL: &str = "the databases are equal";
+
+pub fn votes(status: &Status) -> bool {
+    status.member.is_some_and(|id| status.voter_members.contains(&id)) && !status.changing_members
+}
+
+pub fn bootstrap(cluster: &mut Cluster) -> Checked {
+    cluster.ids().try_for_each(|id| cluster.start(id))?;
+    cluster.expect("a new shard serves", |it| it.executing().is_some())
+}
+
+/// Starts the empty processes one at a time, so that they cannot bootstrap a shard of their own.
+fn admit_others(cluster: &mut Cluster) -> Checked {
+    cluster.cx.last_takeover = None;
+    for id in cluster.ids() {
+        cluster.start(id)?;
+        cluster.expect("a new lineage admits the empty processes", |cluster| {
+            cluster.running().all(|it| votes(&it.replica.status()))
+        })?;
+    }
+    Ok(())
+}
+
+/// All others become unreachable. They are wiped if `survivor` agrees to continue alone.
+pub fn force_new_cluster(cluster: &mut Cluster, survivor: u16) -> Checked {
+    cluster.repair_all()?;
+    let others = cluster.ids().filter(|&id| id != survivor);
+    for id in others.clone() {
+        cluster.freeze(id, 4_000);
+    }
+    cluster.disconnect(survivor);
+    let is_forced = |it: &mut Cluster| it.ask(survivor, |it| it.restore_alone()) == Some(Ok(()));
+    if !cluster.poll(3_500, is_forced)? {
+        return cluster.repair_all();
+    }
+    cluster.with(survivor, |process, cx| {
+        cx.audit.rewind(cx.audit.settled().through(process.applied_index()));
+        cx.coverage.count(Situation::ForcedCluster);
+        process.forget_reads();
+    });
+    for id in others {
+        cluster.wipe(id);
+    }
+    cluster.repair_all()?;
+    admit_others(cluster)
+}
+
+pub fn restore(cluster: &mut Cluster, backup: &Backup, first: u16) -> Checked {
+    cluster.repair_all()?;
+    for id in cluster.ids() {
+        cluster.wipe(id);
+    }
+    let disk = backup.restore(first, &mut cluster.cx);
+    let disk = disk.or_else(|why| Violation::new("a backup can be restored", why))?;
+    cluster.disks[usize::from(first)] = Some(disk);
+    cluster.start(first)?;
+    cluster.expect("a restored replica serves", |it| it.executing().is_some())?;
+    admit_others(cluster)
+}
+
+/// `mako-raft check` on the process `id`. Returns `None` if it fails or takes longer than `ms`.
+pub fn check(cluster: &mut Cluster, id: u16, ms: u64) -> Result<Option<Comparison>, Violation> {
+    let (request, mut result) = (cluster.cx.random.next(), None);
+    cluster.poll(ms, |cluster| {
+        let progress = cluster.ask(id, |replica| replica.check(request));
+        cluster.cx.minor(id, || format!("answers the check: {progress:?}"));
+        if let Some(CheckProgress::Done(comparison)) = &progress {
+            result = Some(comparison.clone());
+        }
+        !matches!(progress, Some(CheckProgress::Pending(_)))
+    })?;
+    Ok(result)
+}
+
+/// The same for hosts without a bug, which must never differ. Returns whether all were compared.
+pub fn check_agrees(cluster: &mut Cluster, id: u16, ms: u64) -> Result<bool, Violation> {
+    let Some(comparison) = check(cluster, id, ms)? else { return Ok(false) };
+    if comparison.verdict() == CheckVerdict::Different {
+        return Violation::new(DATABASES_ARE_EQUAL, format!("{comparison:?}"));
+    }
+    let is_equal = comparison.verdict() == CheckVerdict::Equal;
+    cluster.cx.coverage.count_if(is_equal, Situation::EqualCheck);
+    Ok(is_equal)
+}
+
+/// One host executes, and all others follow it with a clean database.
+pub fn is_healthy(cluster: &Cluster) -> bool {
+    let Some(leader) = cluster.executing() else { return false };
+    cluster.running().all(|it| {
+        let state = (it.replica.role(), it.replica.database_state());
+        match it.id == leader {
+            true => state == (Role::Leader, DatabaseState::Speculative),
+            false => state == (Role::Follower, DatabaseState::Clean),
+        }
+    })
+}
+
+/// Ends the faults, and checks that the shard recovers by itself with equal, correct databases.
+pub fn finish(cluster: &mut Cluster) -> Checked {
+    cluster.cx.note(|| "the faults end".into());
+    cluster.cx.has_faulty_hosts = false;
+    cluster.repair_all()?;
+    let executed = cluster.cx.audit.executed();
+    cluster.expect("the shard serves again", |it| it.cx.audit.settled().newest() >= Some(executed))?;
+    cluster.cx.activities.fill(Activity::Idle);
+    cluster.expect("every replica recovers", |it| is_healthy(it))?;
+    cluster.expect("promises release every transaction", |cluster| {
+        let leader = cluster.executing().and_then(|id| cluster.process(id));
+        leader.is_some_and(|it| !it.host.has_waiting_clients())
+    })?;
+    cluster.expect(DATABASES_ARE_EQUAL, |cluster| {
+        let mut pairs = cluster.running().zip(cluster.running().skip(1));
+        is_healthy(cluster) && pairs.all(|(a, b)| a.host.database() == b.host.database())
+    })?;
+    cluster.running().try_for_each(|it| cluster.cx.audit.check_end(it.id, it.host.database()))?;
+    // A transfer to the preferred leader may still cancel a check.
+    for _ in 0..3 {
+        if check_agrees(cluster, 0, 30_000)? {
+            return Ok(());
+        }
+        cluster.run_us(2_000_000)?;
+    }
+    Violation::new("a check of a healthy shard completes", "three attempts have failed".into())
+}

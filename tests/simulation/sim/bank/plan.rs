@@ -1,0 +1,93 @@
+//! What a seed decides about the shard and its bank.
+
+use mako_raft::ids::PartitionId;
+use mako_raft::replica::{Limits, Timing};
+use mako_raft::types::snapshot::SaveMode;
+
+use super::host::ReplayBug;
+use crate::sim::random::Random;
+use crate::sim::world::FIRST_PARTITION;
+
+pub const FRAGMENT_BYTES: usize = 512;
+/// A submitter waits while its partition has this many undecided bytes.
+pub const QUEUE_BYTES: usize = 2 << 10;
+
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub seed: u64,
+    pub voters: u16,
+    pub partitions: usize,
+    pub durable: bool,
+    pub save_mode: SaveMode,
+    /// 0 if nothing is spilled.
+    pub spill_bytes: u64,
+    /// A worker submits when it has executed this many transfers.
+    pub batch: usize,
+    /// The longest times for a message, a disk write and a log callback.
+    pub latency_us: u64,
+    pub disk_us: u64,
+    pub apply_us: u64,
+    /// The longest time to save, load or hash one partition.
+    pub table_us: u64,
+    pub timing: Timing,
+    pub limits: Limits,
+    /// Planted in every host.
+    pub bug: Option<ReplayBug>,
+}
+
+impl Plan {
+    pub fn new(seed: u64) -> Self {
+        use SaveMode::*;
+        let mut random = Random::new(seed ^ 0x6261_6e6b);
+        Self {
+            seed,
+            voters: random.pick(&[3, 3, 3, 3, 5]),
+            partitions: random.pick(&[1, 2, 2, 3, 3, 4]),
+            durable: random.chance(500),
+            save_mode: random.pick(&[Blocking, Blocking, Captured, LiveScan, LiveScan, LiveScan]),
+            spill_bytes: random.pick(&[0, 16 << 10, 1 << 30, 1 << 30]),
+            batch: random.within(1, 6) as usize,
+            latency_us: random.pick(&[200, 2_000, 25_000]),
+            disk_us: random.scale(100, 10_000),
+            apply_us: random.scale(100, 20_000),
+            table_us: random.scale(10_000, 400_000),
+            timing: Timing {
+                tick_ms: 20,
+                heartbeat_ms: 100,
+                slow_member_ms: 1_000,
+                pause_timeout_ms: 1_000,
+                check_interval_ms: random.pick(&[0, 0, 2_000]),
+                ..Timing::default()
+            },
+            limits: Limits {
+                log_memory_bytes: random.pick(&[16 << 10, 16 << 10, 48 << 10, 1 << 20]),
+                log_disk_bytes: random.pick(&[16 << 10, 48 << 10, 1 << 20]),
+                committed_bytes: random.pick(&[1, 2 << 10, 8 << 10]),
+                message_bytes: random.pick(&[256, 4 << 10, 8 << 10]),
+                window_min_bytes: 8 << 10,
+                outbox_bytes: 1 << 10,
+                ..Limits::default()
+            },
+            bug: None,
+        }
+    }
+
+    pub fn partition_ids(&self) -> Vec<PartitionId> {
+        (0..self.partitions).map(partition_id).collect()
+    }
+
+    /// The held logs' share of the memory, and what may be on its way when they reach it: the
+    /// Raft log in memory, and the queues that a stop drains.
+    pub fn held_bytes_max(&self) -> usize {
+        let memory = self.limits.log_memory_bytes;
+        memory / 4 + memory + self.partitions * 4 * QUEUE_BYTES
+    }
+}
+
+pub fn partition_id(partition: usize) -> PartitionId {
+    PartitionId(FIRST_PARTITION + partition as u32)
+}
+
+pub fn position(partition: PartitionId) -> usize {
+    (partition.0 - FIRST_PARTITION) as usize
+}

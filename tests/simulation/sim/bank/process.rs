@@ -1,0 +1,329 @@
+//! One incarnation: the real replica, the bank, and the threads between them.
+
+use std::collections::BTreeMap;
+
+use mako_raft::ids::{GroupId, Levels, LogIndex, ProcessId, RunId, Term, Time};
+use mako_raft::replica::message::PeerMessage;
+use mako_raft::replica::output::{Event, Leadership, Outputs};
+use mako_raft::replica::payload::Origin;
+use mako_raft::replica::{Replica, ReplicaConfig};
+use mako_raft::storage::snapshot::SnapshotStore;
+use mako_raft::types::digest::DigestTask;
+use mako_raft::types::snapshot::{
+    HostProfile, Job, OnStepDown, SnapshotEvent, SnapshotTask, StoreTask,
+};
+
+use super::applier::{digest_key, Applier, Operation, Report};
+use super::audit::Settled;
+use super::context::Context;
+use super::coverage::Situation;
+use super::executor::{Executor, Notification};
+use super::host::Host;
+use super::plan::position;
+use crate::sim::disk::Disk;
+use crate::sim::invariants::checks::{Checked, Violation};
+use crate::sim::schedule::{self, LifeId};
+use crate::sim::snapshot::spill::MemorySpill;
+use crate::sim::turn::line;
+
+/// Each thread takes one step at a time, after a random delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Thread {
+    Timer,
+    EventLoop,
+    LogWriter,
+    Notifier,
+    Worker(usize),
+    ApplyWorker(usize),
+    Store,
+    Job(Job),
+}
+
+pub struct Process {
+    pub id: u16,
+    pub life: LifeId,
+    pub replica: Replica,
+    pub host: Host,
+    pub executor: Executor,
+    pub applier: Applier,
+    pub is_frozen: bool,
+    /// The messages that the network has yet to take.
+    pub outgoing: Vec<(ProcessId, PeerMessage)>,
+    scheduled: Vec<Thread>,
+    needs_turn: bool,
+    term: Term,
+    acknowledged: u64,
+    last_write: u64,
+    persisted: u64,
+    /// What each read barrier must find in the database.
+    reads: BTreeMap<u64, Settled>,
+}
+
+pub fn run_id(life: LifeId) -> RunId {
+    RunId(life as u64 + 1)
+}
+
+impl Process {
+    pub fn start(
+        id: u16,
+        life: LifeId,
+        disk: Option<&mut Disk>,
+        cx: &mut Context,
+    ) -> Result<Self, Violation> {
+        let Context { plan, random, schedule, .. } = cx;
+        let (mut recovered, mut older, mut store) = (None, None, None);
+        if let Some(disk) = disk {
+            let opened = disk.open(id, |random| random.scale(1, 8 << 10), random)?;
+            (recovered, older) = (opened.recovered, Some(opened.older));
+            store = disk.snapshot_store();
+        }
+        let spill = MemorySpill::new(plan.spill_bytes, random.fork(0));
+        let origin = Origin { process: ProcessId(id), run: run_id(life) };
+        let config = ReplicaConfig {
+            group: GroupId(0),
+            me: origin.process,
+            run: origin.run,
+            voters: (0..plan.voters).map(ProcessId).collect(),
+            learners: Vec::new(),
+            former: None,
+            members: None,
+            levels: Levels::OURS,
+            partitions: plan.partition_ids(),
+            own_partitions: plan.partition_ids(),
+            designated: Some(ProcessId(0)),
+            preferred: None,
+            campaign_at_start: true,
+            durable: older.is_some(),
+            older,
+            spill: (plan.spill_bytes > 0).then(|| Box::new(spill) as _),
+            restore: None,
+            start: Default::default(),
+            timing: plan.timing.clone(),
+            limits: plan.limits.clone(),
+            seed: random.next(),
+            now: Time(schedule.now),
+        };
+        let mut replica = Replica::new(config, recovered)
+            .or_else(|error| Violation::new("a replica starts", format!("p{id}: {error}")))?;
+        replica.set_host_profile(HostProfile {
+            partitions: plan.partition_ids(),
+            on_step_down: OnStepDown::Reload,
+            can_pause: true,
+            uses_watermark: true,
+            save_mode: plan.save_mode,
+            has_digest: true,
+            ..HostProfile::default()
+        });
+        let store = store.unwrap_or_else(|| SnapshotStore::temporary(None));
+        Ok(Self {
+            id,
+            life,
+            replica,
+            host: Host::new(plan.partitions, plan.bug),
+            executor: Executor::new(origin, plan.partitions),
+            applier: Applier::new(id, plan.partitions, store),
+            is_frozen: false,
+            outgoing: Vec::new(),
+            scheduled: Vec::new(),
+            needs_turn: true,
+            term: Term(0),
+            acknowledged: 0,
+            last_write: 0,
+            persisted: 0,
+            reads: BTreeMap::new(),
+        })
+    }
+
+    /// Gives the replica an input, on which its next turn acts.
+    pub fn input<T>(&mut self, cx: &mut Context, input: impl FnOnce(&mut Replica) -> T) -> T {
+        self.replica.begin_turn(Time(cx.schedule.now));
+        self.needs_turn = true;
+        self.schedule_threads(cx);
+        input(&mut self.replica)
+    }
+
+    pub fn start_read(&mut self, cx: &mut Context) {
+        let read = self.input(cx, |replica| replica.start_read(2_000));
+        self.reads.insert(read, cx.audit.settled().clone());
+    }
+
+    /// `force-new-cluster` has given up transactions that the open read barriers would require.
+    pub fn forget_reads(&mut self) {
+        self.reads.clear();
+    }
+
+    pub fn notify(&mut self, notification: Notification) {
+        self.executor.notify(notification, self.replica.watermark().highest);
+    }
+
+    /// Schedules the next step of every thread that has work.
+    pub fn schedule_threads(&mut self, cx: &mut Context) {
+        let Context { plan, random, schedule, has_faulty_hosts, .. } = cx;
+        let mut wake = |has_work: bool, thread, shortest_us, mut longest_us| {
+            if has_work && !self.is_frozen && !self.scheduled.contains(&thread) {
+                let late_permille = match thread {
+                    Thread::Notifier => 60,
+                    Thread::ApplyWorker(_) => 1,
+                    _ => 0,
+                };
+                if *has_faulty_hosts && random.chance(late_permille) {
+                    longest_us = 2_000 * plan.timing.pause_timeout_ms;
+                }
+                self.scheduled.push(thread);
+                let delay = random.within(shortest_us, longest_us);
+                schedule.after(delay, schedule::Event::Bank(self.life, thread));
+            }
+        };
+        let tick_us = 1_000 * plan.timing.tick_ms;
+        wake(true, Thread::Timer, tick_us, tick_us);
+        wake(self.needs_turn || !self.applier.reports.is_empty(), Thread::EventLoop, 1, 300);
+        wake(self.persisted < self.last_write, Thread::LogWriter, 20, plan.disk_us);
+        wake(self.executor.has_notifications(), Thread::Notifier, 1, 10_000);
+        wake(self.applier.has_tasks(), Thread::Store, 20, 2 * plan.disk_us);
+        for it in 0..plan.partitions {
+            wake(self.host.is_executing(), Thread::Worker(it), 100, 160_000);
+            wake(self.applier.can_apply(it), Thread::ApplyWorker(it), 1, plan.apply_us);
+        }
+        for (job, is_long) in self.applier.ready_jobs() {
+            wake(true, Thread::Job(job), 1, if is_long { plan.table_us } else { 1_000 });
+        }
+    }
+
+    pub fn step(&mut self, thread: Thread, disk: Option<&mut Disk>, cx: &mut Context) -> Checked {
+        self.scheduled.retain(|&it| it != thread);
+        match thread {
+            _ if self.is_frozen => {}
+            Thread::Timer => self.tick(cx),
+            Thread::EventLoop => self.turn(disk, cx)?,
+            Thread::LogWriter => {
+                let disk = disk.expect("only a durable replica writes");
+                let through = self.last_write;
+                disk.append(through, false, &mut cx.random)
+                    .or_else(|error| Violation::new("the disk takes what it is given", error))?;
+                self.persisted = through;
+                self.input(cx, |replica| replica.persisted(through));
+                self.replica.set_log_on_disk(disk.log_bytes());
+            }
+            Thread::Notifier => {
+                let event = self.executor.run_notifier(&mut self.host, cx)?;
+                self.applier.reports.extend(event.map(Report::Snapshot));
+                self.needs_turn = true;
+            }
+            Thread::Worker(partition) => {
+                self.executor.run_worker(partition, &mut self.host, cx);
+                self.needs_turn = true;
+            }
+            Thread::ApplyWorker(it) => self.applier.run_worker(it, &mut self.host, cx)?,
+            Thread::Store => self.applier.run_store(cx),
+            Thread::Job(job) => self.applier.run_job(job, &mut self.host, cx),
+        }
+        self.schedule_threads(cx);
+        self.applier.check_overlap(&self.host)
+    }
+
+    fn tick(&mut self, cx: &mut Context) {
+        let (now, held) = (Time(cx.schedule.now), self.replica.watermark());
+        self.input(cx, |replica| replica.tick(now));
+        cx.ticks += 1;
+        cx.coverage.count_if(held.spilled_bytes > 0, Situation::Spilled);
+        let is_full = held.held_bytes > cx.plan.limits.log_memory_bytes / 4;
+        cx.coverage.count_if(is_full, Situation::HeldFull);
+    }
+
+    fn turn(&mut self, mut disk: Option<&mut Disk>, cx: &mut Context) -> Checked {
+        self.replica.begin_turn(Time(cx.schedule.now));
+        self.feed(cx);
+        let mut out = Outputs::default();
+        self.replica.advance(&mut out);
+        self.outgoing.append(&mut out.messages);
+        for write in out.writes {
+            self.last_write = write.id;
+            disk.as_mut().expect("only a durable replica writes").write(write);
+        }
+        let watermark = self.replica.watermark();
+        if !out.deliveries.is_empty() || watermark.acknowledged != self.acknowledged {
+            let commit = self.applied_index();
+            for item in out.deliveries {
+                self.applier.push(item, commit);
+            }
+            self.acknowledged = watermark.acknowledged;
+            self.host.acknowledge(watermark.acknowledged, commit, &mut cx.audit);
+        }
+        for event in out.events {
+            self.handle(event, cx)?;
+        }
+        self.needs_turn = self.replica.has_work();
+        if watermark.held_bytes > cx.plan.held_bytes_max() {
+            let text = format!("p{}: {watermark:?}", self.id);
+            return Violation::new("the memory of held logs is bounded", text);
+        }
+        Ok(())
+    }
+
+    pub fn applied_index(&self) -> LogIndex {
+        self.replica.holdings().map_or(LogIndex(0), |holdings| holdings.commit)
+    }
+
+    fn feed(&mut self, cx: &mut Context) {
+        let is_pause = |it: &Report| matches!(it, Report::Snapshot(SnapshotEvent::Paused(_)));
+        let everything = self.executor.is_retired() || self.applier.reports.iter().any(is_pause);
+        self.executor.intakes.drain(&mut self.replica, everything);
+        if self.executor.is_retired() {
+            self.replica.host_retired();
+            self.replica.say_goodbye();
+        }
+        for report in self.applier.reports.drain(..) {
+            cx.minor(self.id, || format!("is told: {:.160}", format!("{report:?}")));
+            match report {
+                Report::Delivered(partition, slot) => self.replica.delivered(partition, slot),
+                Report::Snapshot(event) => self.replica.snapshot_event(event),
+                Report::Digests(job, result) => self.replica.digest_finished(job, result),
+            }
+        }
+    }
+
+    fn handle(&mut self, event: Event, cx: &mut Context) -> Checked {
+        cx.story(self.id, || line(&event));
+        match event {
+            Event::Gate(gate) => self.executor.intakes.set_gate(gate, &mut self.replica),
+            Event::Released { partition, bytes } => {
+                self.executor.intakes.release(position(partition), bytes);
+            }
+            Event::Leader { term, leader } => {
+                self.term = term;
+                cx.coverage.count_if(leader == Some(ProcessId(self.id)), Situation::Election);
+            }
+            Event::Leadership(Leadership::Lost) => self.notify(Notification::Lost),
+            Event::Leadership(_) => self.notify(Notification::Gained(self.term)),
+            Event::Snapshot(task) => self.start_task(task, cx),
+            Event::Digest(DigestTask::Start(job)) => self.applier.start_job(digest_key(job), Operation::Hash),
+            Event::Digest(DigestTask::Cancel(job)) => self.applier.end_job(digest_key(job)),
+            Event::Read(read, result) => {
+                let required = self.reads.remove(&read).filter(|_| result.is_ok());
+                cx.coverage.count_if(required.is_some(), Situation::Read);
+                if let Some(id) = required.and_then(|it| it.missing_in(self.host.database())) {
+                    let text = format!("p{} lacks transaction {id}", self.id);
+                    return Violation::new("a read sees every acknowledged transaction", text);
+                }
+            }
+            Event::Notice(_, text) => cx.observe_notice(&text),
+            Event::Fatal(text) => return Violation::new("nothing is fatal", text),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn start_task(&mut self, task: SnapshotTask, cx: &Context) {
+        match task {
+            SnapshotTask::Store(task) => self.applier.push_task(task),
+            SnapshotTask::Save(job, draft) => {
+                self.applier.push_task(StoreTask::Create(job, draft));
+                self.applier.start_job(job, Operation::Save(cx.plan.save_mode));
+            }
+            SnapshotTask::Load(job, id) => self.applier.start_job(job, Operation::Load(id)),
+            SnapshotTask::Loaded(slots) => self.applier.continue_after(&slots),
+            SnapshotTask::Pause(job) => self.notify(Notification::Pause(job)),
+            SnapshotTask::Resume => self.notify(Notification::Resume),
+        }
+    }
+}
