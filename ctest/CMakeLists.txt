@@ -9,6 +9,7 @@
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
 #   foreign/   mako-raft used from another CMake project
+#   mako_stand_in/ the header for Mako, compiled and run against a stand-in
 #
 # Shell scripts start their replicas with launcher.sh, and C++ drivers with driver/replica.h.
 
@@ -274,6 +275,8 @@ foreach(surface helper raft_impl)
     COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/last_tree/run.sh" $<TARGET_FILE:last_tree_${surface}>)
   set_tests_properties(surface.the_last_tree_in_cxx_${surface} PROPERTIES TIMEOUT 120)
 endforeach()
+
+add_subdirectory(mako_stand_in)
 
 mako_raft_surface_program(network_clients surface/network_clients.cc MakoRaft::helper)
 add_test(NAME surface.network_clients_reach_the_getters COMMAND network_clients)

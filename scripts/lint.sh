@@ -50,7 +50,7 @@ while read -r file; do
   has_format "$file" clang-format --assume-filename="$file"
 done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
 # In the background, because clang-tidy uses one core, and so does clippy for much of its time.
-linted '*.cc' | xargs -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude 2>/dev/null &
+linted '*.cc' | xargs -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null &
 tidy=$!
 mapfile -t scripts < <(linted '*.sh' .ci/run)
 shellcheck -x "${scripts[@]}" || failed=1
