@@ -171,7 +171,11 @@ impl RuntimeHost for Adapter {
         }
     }
 
-    fn digest(&self, partition: PartitionId, cancellation: &Cancellation) -> Option<Result<Digest, String>> {
+    fn digest(
+        &self,
+        partition: PartitionId,
+        cancellation: &Cancellation,
+    ) -> Option<Result<Digest, String>> {
         Some(self.host.digest(partition.0, cancellation).map_err(|error| error.to_string()))
     }
 

@@ -3,8 +3,8 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::runtime::ExecutionStart;
 use crate::runtime::Cancellation;
+use crate::runtime::ExecutionStart;
 use crate::types::digest::Digest;
 use crate::types::snapshot::{OnStepDown, SaveMode};
 

@@ -38,9 +38,9 @@ pub mod status;
 mod usable_memory;
 
 #[doc(inline)]
-pub use crate::runtime::{ExecutionStart, Worker, WorkerGate};
-#[doc(inline)]
 pub use crate::runtime::Cancellation;
+#[doc(inline)]
+pub use crate::runtime::{ExecutionStart, Worker, WorkerGate};
 #[doc(inline)]
 pub use crate::types::digest::Digest;
 #[doc(inline)]

@@ -31,7 +31,8 @@ fn equal_seeds_give_equal_traces() {
 fn replaying_every_committed_log_creates_or_destroys_money() {
     let loses_money = |&seed: &u64| {
         let plan = Plan { bug: Some(ReplayBug::IgnoresCut), ..Plan::new(seed) };
-        play(&mut Cluster::new(plan, Detail::Nothing)).is_err_and(|it| it.check == MONEY_IS_CONSERVED)
+        play(&mut Cluster::new(plan, Detail::Nothing))
+            .is_err_and(|it| it.check == MONEY_IS_CONSERVED)
     };
     let failures = (0..20).filter(loses_money).count();
     assert!(failures >= 8, "only {failures} of 20 seeds");

@@ -12,7 +12,9 @@ use crate::ffi::snapshot::save_mode_of;
 use crate::ffi::step_down::{self, mako_raft_pause_callback};
 use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::shard::OnStepDown;
-use crate::{Cancellation, Digest, Error, Execution, ExecutionStart, Host, HostError, Log, SaveMode};
+use crate::{
+    Cancellation, Digest, Error, Execution, ExecutionStart, Host, HostError, Log, SaveMode,
+};
 
 use super::digest::{mako_raft_digest_callback, DigestFunction};
 use super::{checked, elements, not_null, required};

@@ -13,7 +13,8 @@ use crate::helper::directory;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::{
-    Applier, Cancellation, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost, StateReader, StateWriter,
+    Applier, Cancellation, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost, StateReader,
+    StateWriter,
 };
 use crate::types::digest::Digest;
 use crate::types::snapshot::{HostProfile, OnStepDown};
@@ -167,7 +168,11 @@ impl RuntimeHost for Callbacks {
         }
     }
 
-    fn digest(&self, partition: PartitionId, cancellation: &Cancellation) -> Option<Result<Digest, String>> {
+    fn digest(
+        &self,
+        partition: PartitionId,
+        cancellation: &Cancellation,
+    ) -> Option<Result<Digest, String>> {
         Some(self.partitions.get(&partition)?.digest()?(partition.0, cancellation))
     }
 

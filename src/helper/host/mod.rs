@@ -14,6 +14,8 @@ mod step_down;
 
 pub use callbacks::Callbacks;
 pub use failover::{FailoverHost, FailoverLog};
-pub use partition::{CallbackRole, DigestCallback, HostDatabase, LogCall, LogCallback, PartitionCallbacks};
+pub use partition::{
+    CallbackRole, DigestCallback, HostDatabase, LogCall, LogCallback, PartitionCallbacks,
+};
 pub use slots::{ElectionCallback, ElectionSlot, Outcome, OutcomeCallback, OutcomeSlot};
 pub use step_down::{PauseCallbacks, StepDownSlot};

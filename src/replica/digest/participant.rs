@@ -104,7 +104,8 @@ impl Participant {
     /// Raft has applied the entry of `round`. Returns whether delivery should stop there.
     pub fn entry_applied(&mut self, round: RoundId, index: LogIndex, view: &View) -> bool {
         let can_start = self.can_start(view);
-        let is_awaited = |it: &&mut Part| it.invitation.round == round && it.stage == Stage::Invited;
+        let is_awaited =
+            |it: &&mut Part| it.invitation.round == round && it.stage == Stage::Invited;
         let Some(part) = self.part.as_mut().filter(is_awaited) else { return false };
         part.stage = if can_start { Stage::Marked(index, view.now) } else { Stage::Missed };
         can_start
@@ -155,7 +156,9 @@ impl Participant {
         match (&part.stage, view.local.obstacle) {
             (_, Some(obstacle)) => self.give_up(obstacle),
             (Stage::Hashing, _) if !view.local.is_still => {
-                self.give_up("its host submitted a log, or lost its database, while it was hashing");
+                self.give_up(
+                    "its host submitted a log, or lost its database, while it was hashing",
+                );
             }
             (&Stage::Marked(_, since), _) if view.ms_since(since) >= HELD_MS_MAX => {
                 self.give_up("the watermark does not advance");
@@ -186,7 +189,9 @@ impl Participant {
         let busy = |reason: &str| Answer::Busy(reason.to_owned());
         let answer = match &part.stage {
             Stage::Invited => match view.local.delay {
-                _ if self.callbacks.is_some() => busy("an earlier digest callback is still running"),
+                _ if self.callbacks.is_some() => {
+                    busy("an earlier digest callback is still running")
+                }
                 Some(delay) => busy(delay),
                 None if view.delivered < part.invitation.after => busy("it is catching up"),
                 None => Answer::Ready,
@@ -197,7 +202,10 @@ impl Participant {
         };
         if part.answered.as_ref() != Some(&answer) {
             part.answered = Some(answer.clone());
-            out.push(Action::Send(part.leader, CheckMessage::Answer(part.invitation.round, answer)));
+            out.push(Action::Send(
+                part.leader,
+                CheckMessage::Answer(part.invitation.round, answer),
+            ));
         }
     }
 }

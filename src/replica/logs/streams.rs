@@ -503,7 +503,7 @@ mod tests {
         let mut streams = Streams::new(&[P], &[P]);
         streams.begin_entry(LogIndex(1), Term(1));
         let payload = Payload::parse(&logs(HERE, PartitionId(9), &[b"a"]).bytes).unwrap();
-        assert!(streams.apply(payload, HERE, true).unwrap_err().contains("partition 9"));
+        assert!(streams.apply(payload, HERE).unwrap_err().contains("partition 9"));
     }
 
     /// The start of a log that goes on behind what `applier` has applied.

@@ -146,7 +146,12 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_check_message(&mut self, from: ProcessId, lineage: u64, message: CheckMessage) {
+    pub(super) fn on_check_message(
+        &mut self,
+        from: ProcessId,
+        lineage: u64,
+        message: CheckMessage,
+    ) {
         if self.lineage_id() == Some(lineage) && self.config.levels.know(Level::WATERMARK) {
             self.with_checks(|checks, view| checks.receive(from, message, view));
         }
@@ -155,7 +160,8 @@ impl Replica {
     pub(super) fn apply_check(&mut self, number: u32) {
         let (index, term) = self.dispatcher.head().last_applied();
         let round = RoundId { term, number };
-        if self.checks.is_active() && self.with_checks(|it, view| it.entry_applied(round, index, view))
+        if self.checks.is_active()
+            && self.with_checks(|it, view| it.entry_applied(round, index, view))
         {
             self.dispatcher.mark(Marker::Check(index));
         }

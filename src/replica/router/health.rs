@@ -20,7 +20,9 @@ impl Replica {
         Health {
             database: policy.database_state(&view),
             is_unrecoverable: self.compactor.is_recoverable(policy, &view) == Some(false),
-            has_stuck_callbacks: self.has_stuck_log_callback() || policy.saver.is_hung(view.now) || self.checks.participant().is_hung(view.now),
+            has_stuck_callbacks: self.has_stuck_log_callback()
+                || policy.saver.is_hung(view.now)
+                || self.checks.participant().is_hung(view.now),
             waits_for_disk: self.node().is_some_and(|node| !node.is_written()),
             has_faulty_link: self.links.is_suspected(),
             stored_voters: self.node().map_or(0, Node::stored_voters),

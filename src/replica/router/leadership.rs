@@ -152,7 +152,9 @@ impl Replica {
                         leading.set_takeover(None);
                     }
                 }
-                Event::Leadership(Leadership::Lost) => { self.snapshots.lost_leadership(self.checks.participant().wants_pause()); }
+                Event::Leadership(Leadership::Lost) => {
+                    self.snapshots.lost_leadership(self.checks.participant().wants_pause());
+                }
                 _ => {}
             }
         }

@@ -186,7 +186,10 @@ impl Replica {
     /// The current state, for the operator.
     pub fn status(&self) -> Status {
         let watermark = self.uses_watermark().then(|| self.watermark());
-        Status { watermark, ..Status { check: self.check_status(), ..status::report(&self.status_view()) } }
+        Status {
+            watermark,
+            ..Status { check: self.check_status(), ..status::report(&self.status_view()) }
+        }
     }
 
     /// The role in [`Replica::status`]. This does not allocate.

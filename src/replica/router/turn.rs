@@ -242,7 +242,7 @@ impl Replica {
             Control::Takeover => self.apply_takeover(index),
             Control::CleanStop => self.dispatcher.stop_cleanly(),
             Control::Members(table) => self.apply_member_table(&table, index),
-            Control::Level(level) => self.raise_level(level),
+            Control::Level(level) => self.apply_level(level),
             Control::Adopt(_) | Control::AdoptSnapshot(_) => self.apply_adoption(&control, index),
         }
     }
@@ -253,12 +253,12 @@ impl Replica {
             && needs_watermark_level(&entry.data)
             && self.node().is_some_and(|node| node.level() < Level::WATERMARK)
         {
-            self.raise_level(Level::WATERMARK);
+            self.apply_level(Level::WATERMARK);
         }
     }
 
     /// An entry may name a lower level than the shard has, which must not let older releases in.
-    fn raise_level(&mut self, level: Level) {
+    fn apply_level(&mut self, level: Level) {
         if let Some(node) = self.phase.node_mut() {
             node.raise_level(level);
             self.out.events.push(Event::Level(node.level()));

@@ -59,7 +59,13 @@ pub struct Adoption {
 
 impl Adoption {
     pub fn by_operator(view: &View) -> Self {
-        Self { stage: Stage::Draining, since: view.now, last_submission: None, is_logged: true, resolves_difference: false }
+        Self {
+            stage: Stage::Draining,
+            since: view.now,
+            last_submission: None,
+            is_logged: true,
+            resolves_difference: false,
+        }
     }
 
     pub fn after_force_new_cluster(view: &View) -> Self {
@@ -132,7 +138,9 @@ impl Adoption {
             Stage::Verifying if catalog.is_verifying() => {}
             Stage::Verifying if catalog.is_usable(view) => return Step::Unnecessary,
             Stage::Verifying => (self.stage, self.since) = (Stage::Draining, view.now),
-            Stage::Pausing if pause.has_returned() || !(database.can_pause() && database.is_leading()) => {
+            Stage::Pausing
+                if pause.has_returned() || !(database.can_pause() && database.is_leading()) =>
+            {
                 (self.stage, self.since) = (Stage::Draining, view.now);
             }
             Stage::Pausing if pause.is_backing_off(view) => {

@@ -102,7 +102,8 @@ impl Catalog {
     /// The stored snapshot, if an adoption entry could still name it.
     pub fn candidate(&self) -> Option<SnapshotId> {
         let is_open = |stored: &&Stored| {
-            (stored.manifest.start.provenance == Provenance::Candidate || self.nominee == Some(stored.id))
+            (stored.manifest.start.provenance == Provenance::Candidate
+                || self.nominee == Some(stored.id))
                 && stored.id.index >= self.epoch.entry
         };
         self.held().filter(is_open).map(|stored| stored.id)
@@ -110,7 +111,8 @@ impl Catalog {
 
     /// The current snapshot is marked as not clean.
     pub fn is_speculative(&self) -> bool {
-        self.current().is_some_and(|it| it.manifest.start.provenance == Provenance::Speculative) && self.id() != self.epoch.adopted
+        self.current().is_some_and(|it| it.manifest.start.provenance == Provenance::Speculative)
+            && self.id() != self.epoch.adopted
     }
 
     pub fn id(&self) -> Option<SnapshotId> {

@@ -315,7 +315,9 @@ impl Snapshots {
             }
             SnapshotMessage::Save(..) => {}
             SnapshotMessage::Fetch(number, id, offsets) => {
-                let Some(stored) = self.catalog.held().filter(|it| it.id == id && !self.catalog.is_suspect()) else {
+                let Some(stored) =
+                    self.catalog.held().filter(|it| it.id == id && !self.catalog.is_suspect())
+                else {
                     let reason = "it no longer has that snapshot".to_owned();
                     return out.send_step(from, number, StateMessage::Refused(reason));
                 };
@@ -501,8 +503,8 @@ impl Snapshots {
     /// Starts a command that [`Policy::check_request`] has allowed.
     pub fn request_snapshot(&mut self, adopt: bool, view: &View) {
         if adopt && view.check.has_difference {
- self.adoption = Some(Adoption::after_difference(view));
- } else if adopt {
+            self.adoption = Some(Adoption::after_difference(view));
+        } else if adopt {
             self.adoption = Some(Adoption::by_operator(view));
         } else if *self.request.state() == RequestState::Running {
             return self.request.extend(view);
@@ -605,7 +607,8 @@ impl Snapshots {
         if !self.sender.is_idle() {
             adoption.note_transfer(view);
         }
-        let failure = match adoption.poll(&self.database, &self.catalog, &self.pause, is_free, view) {
+        let failure = match adoption.poll(&self.database, &self.catalog, &self.pause, is_free, view)
+        {
             Step::Wait if is_obsolete && !adoption.resolves_difference() => {
                 Some("a clean database or a usable snapshot has returned".to_owned())
             }

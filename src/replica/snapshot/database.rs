@@ -239,7 +239,7 @@ impl Database {
 
     pub fn needs_reload(&self) -> bool {
         self.has_snapshots() && self.policy() == OnStepDown::Reload && self.taint != Taint::None
- || self.is_outvoted && self.may_load()
+            || self.is_outvoted && self.may_load()
     }
 
     /// How a diverged database becomes clean again.
@@ -253,7 +253,8 @@ impl Database {
 
     /// This replica should lead only if no other can.
     pub fn is_unfit_to_lead(&self) -> bool {
-        let is_diverged = self.is_outvoted || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
+        let is_diverged = self.is_outvoted
+            || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
         self.has_lost_logs() || is_diverged || self.needs_reload() || self.must_not_execute()
     }
 

@@ -375,7 +375,8 @@ impl Policy<'_> {
     fn oldest_allowed(&self) -> LogIndex {
         let allowed = self.recovery.oldest_allowed(self.database, self.catalog.epoch());
         let trusted = self.catalog.trusted_from();
-        let has_better = |its: &Advert| can_save(its) || its.snapshot.is_some_and(|id| id.index >= trusted);
+        let has_better =
+            |its: &Advert| can_save(its) || its.snapshot.is_some_and(|id| id.index >= trusted);
         // A suspect snapshot is better than none, but it cannot repair an outvoted database.
         if trusted > allowed && (self.database.is_outvoted() || self.sources.any(has_better)) {
             trusted
@@ -490,7 +491,8 @@ impl Policy<'_> {
             return None;
         }
         if let Some((adopter, id)) = self.sources.adopter() {
-            let is_as_good = self.nominee() == Some(id) && (view.entries_after..=view.applied).contains(&id.index);
+            let is_as_good = self.nominee() == Some(id)
+                && (view.entries_after..=view.applied).contains(&id.index);
             // A snapshot that can rebuild a database is not given up for one that may never be adopted.
             let is_needed = self.catalog.is_verifying()
                 || self.is_store_unknown(view)

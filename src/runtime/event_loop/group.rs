@@ -248,7 +248,9 @@ impl Group {
                 log::info!("{prefix}joined lineage {lineage:016x} as {member}");
             }
             Event::Snapshot(task) => self.start_snapshot_task(task, notifications),
-            Event::Digest(task) => self.state.digests().handle(task, self.partitions.iter().count()),
+            Event::Digest(task) => {
+                self.state.digests().handle(task, self.partitions.iter().count())
+            }
             Event::Members(table) => self.set_members(&table, network),
             Event::SaveMembers(table) => self.observe(|it| it.save_members(&table)),
             Event::SaveLineage(record) => self.observe(|it| it.save_lineage(record)),

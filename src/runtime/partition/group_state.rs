@@ -33,7 +33,9 @@ impl GroupState {
             database: 0.into(),
             watermark: 0.into(),
             inbox,
-            jobs, digests, wakeup,
+            jobs,
+            digests,
+            wakeup,
             failure,
         }
     }

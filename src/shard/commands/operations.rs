@@ -60,7 +60,9 @@ impl Instance {
         match progress.map_err(|why| unanswered("check", &self.runtime, why))? {
             CheckProgress::Pending(what) => Ok(Err(what)),
             CheckProgress::Failed(reason) => Err(Error::Refused(reason)),
-            CheckProgress::Done(result) => Ok(Ok(Comparison::of(&result, &self.live.get().topology))),
+            CheckProgress::Done(result) => {
+                Ok(Ok(Comparison::of(&result, &self.live.get().topology)))
+            }
         }
     }
 }

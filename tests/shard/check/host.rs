@@ -85,11 +85,15 @@ impl Host for Sums {
         while self.is_slow.load(SeqCst) && !cancellation.is_cancelled() {
             std::thread::sleep(Duration::from_millis(1));
         }
-        self.cancellations.fetch_add((partition == 0 && cancellation.is_cancelled()).into(), SeqCst);
+        self.cancellations
+            .fetch_add((partition == 0 && cancellation.is_cancelled()).into(), SeqCst);
         if self.digest_fails.load(SeqCst) {
             return Err("the table is locked".into());
         }
-        Ok(Digest { value: self.contents()[partition as usize], version: self.version.load(SeqCst) })
+        Ok(Digest {
+            value: self.contents()[partition as usize],
+            version: self.version.load(SeqCst),
+        })
     }
 
     fn execution(&self) -> Execution {
@@ -197,7 +201,8 @@ impl Plan {
 
     pub fn member(&self, name: &str) -> Member {
         let Self { ref layout, execution, lacks_snapshots, .. } = *self;
-        let mut builder = if self.is_durable { layout.builder(name) } else { layout.in_memory(name) };
+        let mut builder =
+            if self.is_durable { layout.builder(name) } else { layout.in_memory(name) };
         builder = builder.set("control_socket", self.socket(name).to_str().unwrap());
         for &(key, value) in self.settings {
             builder = builder.set(key, value);

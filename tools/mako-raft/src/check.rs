@@ -82,7 +82,8 @@ fn conclusion(comparison: &Comparison) -> Result<String, Unfinished> {
         let replicas = comparison.replicas.iter().filter(holds);
         replicas.map(|it| printable(&it.process)).collect::<Vec<_>>().join(", ")
     };
-    let (outvoted, left_out) = (names(|it| it.outvoted), names(|it| it.voter && it.digest.is_none()));
+    let (outvoted, left_out) =
+        (names(|it| it.outvoted), names(|it| it.voter && it.digest.is_none()));
     let index = comparison.index;
     match comparison.verdict.known() {
         Some(CheckVerdict::Equal) => {

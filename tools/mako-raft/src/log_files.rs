@@ -261,8 +261,12 @@ fn content(entry: &Entry) -> String {
             Ok(Control::Check(_)) => "the replicas hash their databases".to_owned(),
             Ok(Control::Finding(finding)) => match finding {
                 digest::Finding::Equal(index, _) => format!("the digests agree at entry {index}"),
-                digest::Finding::Different(index, _) => format!("the digests differ at entry {index}"),
-                digest::Finding::Outvoted(index, process) => format!("{process} is outvoted at entry {index}"),
+                digest::Finding::Different(index, _) => {
+                    format!("the digests differ at entry {index}")
+                }
+                digest::Finding::Outvoted(index, process) => {
+                    format!("{process} is outvoted at entry {index}")
+                }
             },
             Ok(Control::Level(level)) => format!("the shard goes over to {level}"),
             Ok(Control::Members(table)) => {

@@ -186,7 +186,9 @@ fn adoption_warning(name: &str, status: &Report) -> String {
     }
     let has_difference = status.checks.as_ref().is_some_and(|it| it.difference_index.is_some());
     text + match status.snapshot.as_ref().map(|snapshot| snapshot.sources) {
-        Some(1..) if !has_difference => "The shard still has a snapshot source, so --yes would be refused.",
+        Some(1..) if !has_difference => {
+            "The shard still has a snapshot source, so --yes would be refused."
+        }
         _ => "To go ahead, repeat the command with --yes.",
     }
 }

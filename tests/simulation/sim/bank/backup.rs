@@ -103,7 +103,9 @@ impl Backup {
         if let Some((start, store)) = start.zip(disk.snapshot_store()) {
             let draft = Draft { lineage, start, partitions, expected_bytes: 0, expected_id: None };
             store.run(StoreTask::Create(JOB, Box::new(draft)));
-            pieces.iter().try_for_each(|(partition, bytes)| store.append(JOB, *partition, bytes))?;
+            pieces
+                .iter()
+                .try_for_each(|(partition, bytes)| store.append(JOB, *partition, bytes))?;
             if let Some(SnapshotEvent::Failed(_, why)) = store.run(StoreTask::Commit(JOB)) {
                 return Err(why);
             }

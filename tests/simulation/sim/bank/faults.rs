@@ -182,7 +182,8 @@ impl<'a> Injector<'a> {
         let others = self.cluster.running().filter(|it| it.id != id && !it.executor.is_retired());
         let others: Vec<Status> = others.map(|it| it.replica.status()).filter(votes).collect();
         let keeps_majority = |view: Status| {
-            let counts = |it: &&Status| it.member.is_some_and(|it| view.voter_members.contains(&it));
+            let counts =
+                |it: &&Status| it.member.is_some_and(|it| view.voter_members.contains(&it));
             let remaining = others.iter().filter(counts).count();
             !view.changing_members && 2 * remaining > self.cluster.ids().len()
         };
@@ -190,16 +191,19 @@ impl<'a> Injector<'a> {
         let log_start = self.cluster.running().filter_map(|it| it.replica.holdings());
         let log_start = log_start.map(|it| it.entries_after).max().unwrap_or_default();
         views.filter(|it| it.member.is_some()).all(keeps_majority)
-            && others.iter().any(|it| it.snapshot.database == DatabaseState::Clean && it.last >= log_start)
+            && others
+                .iter()
+                .any(|it| it.snapshot.database == DatabaseState::Clean && it.last >= log_start)
     }
 
     /// Strikes a leader while the entry that it proposes at `moment` is being committed.
     fn strike_leader_at(&mut self, moment: Situation, crash: Situation) -> Checked {
         let Some(id) = self.cluster.run_to(moment, 1_500)? else { return Ok(()) };
         self.wait_up_to(2 * self.cluster.cx.plan.latency_us)?;
-        let is_in_time = self.cluster.process(id).is_some_and(|it| {
-            !it.host.is_executing() && it.replica.role() != Role::Follower
-        });
+        let is_in_time = self
+            .cluster
+            .process(id)
+            .is_some_and(|it| !it.host.is_executing() && it.replica.role() != Role::Follower);
         self.strike(id);
         let has_crashed = self.cluster.process(id).is_none();
         self.cluster.cx.coverage.count_if(is_in_time && has_crashed, crash);

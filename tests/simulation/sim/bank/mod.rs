@@ -41,7 +41,9 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster)));
     if let Ok(Err(_)) = result {
         for id in cluster.ids() {
-            cluster.with(id, |it, cx| cx.story(id, || format!("at the end: {:?}", it.replica.status())));
+            cluster.with(id, |it, cx| {
+                cx.story(id, || format!("at the end: {:?}", it.replica.status()))
+            });
         }
     }
     let panicked = |panic: Box<_>| Violation::new("nothing panics", panic_text(&*panic));

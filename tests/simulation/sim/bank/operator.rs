@@ -113,7 +113,8 @@ pub fn finish(cluster: &mut Cluster) -> Checked {
     cluster.cx.has_faulty_hosts = false;
     cluster.repair_all()?;
     let executed = cluster.cx.audit.executed();
-    cluster.expect("the shard serves again", |it| it.cx.audit.settled().newest() >= Some(executed))?;
+    cluster
+        .expect("the shard serves again", |it| it.cx.audit.settled().newest() >= Some(executed))?;
     cluster.cx.activities.fill(Activity::Idle);
     cluster.expect("every replica recovers", |it| is_healthy(it))?;
     cluster.expect("promises release every transaction", |cluster| {

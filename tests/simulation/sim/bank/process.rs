@@ -296,7 +296,9 @@ impl Process {
             Event::Leadership(Leadership::Lost) => self.notify(Notification::Lost),
             Event::Leadership(_) => self.notify(Notification::Gained(self.term)),
             Event::Snapshot(task) => self.start_task(task, cx),
-            Event::Digest(DigestTask::Start(job)) => self.applier.start_job(digest_key(job), Operation::Hash),
+            Event::Digest(DigestTask::Start(job)) => {
+                self.applier.start_job(digest_key(job), Operation::Hash)
+            }
             Event::Digest(DigestTask::Cancel(job)) => self.applier.end_job(digest_key(job)),
             Event::Read(read, result) => {
                 let required = self.reads.remove(&read).filter(|_| result.is_ok());

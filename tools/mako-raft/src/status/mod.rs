@@ -114,7 +114,9 @@ fn voters(answers: &Answers<'_>) -> Option<Voters> {
 fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
     check_service(answers)?;
     // The process may hold the only correct database, unless it is known to be the wrong one.
-    let is_diverged = |(it, answer): (String, &Report)| it == name && answer.database_state == DatabaseState::Diverged;
+    let is_diverged = |(it, answer): (String, &Report)| {
+        it == name && answer.database_state == DatabaseState::Diverged
+    };
     if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
         return Err(Unfinished::NotYet(format!("Do not stop {name}. {problem}")));
     }
@@ -272,7 +274,8 @@ pub fn snapshot_notes(answer: &Report) -> Vec<String> {
     let Some(snapshot) = &answer.snapshot else { return Vec::new() };
     let mut notes: Vec<String> = snapshot.progress.iter().map(|it| word(&it.description)).collect();
     let hashing = answer.checks.as_ref().and_then(|it| it.hashing_seconds);
-    notes.extend(hashing.map(|seconds| format!("hashing its database for a check: {seconds:.0} s")));
+    notes
+        .extend(hashing.map(|seconds| format!("hashing its database for a check: {seconds:.0} s")));
     if let entries @ 1.. = snapshot.backlog_entries {
         notes.push(format!("{entries} entries in the backlog"));
     }

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use mako_raft::Digest;
 use mako_raft::helper::{self, HostDatabase, PauseCallbacks, StateReader, StateWriter};
 use mako_raft::ids::{PartitionId, Slot};
+use mako_raft::Digest;
 
 /// While the test holds a lock on this file, saves do not finish.
 pub const SAVE_LOCK: &str = "save.lock";
@@ -58,5 +58,9 @@ impl PauseCallbacks for NoWorkers {
 pub fn register_digest(file: PathBuf) {
     let value = move || std::fs::read_to_string(&file).unwrap().parse().unwrap();
     helper::register_pause(Some(Arc::new(NoWorkers)));
-    helper::register_digest(0, Some(Arc::new(move |_, _| Ok(Digest { value: value(), version: 3 })))).unwrap();
+    helper::register_digest(
+        0,
+        Some(Arc::new(move |_, _| Ok(Digest { value: value(), version: 3 }))),
+    )
+    .unwrap();
 }
