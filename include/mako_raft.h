@@ -108,8 +108,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
+// The cut of a mako_raft_failover_log all of whose transactions are replayed.
+#define MAKO_RAFT_NO_CUT UINT64_MAX
+
+// Whether a gate is open, at the cost of one relaxed load. See mako_raft_gate_open_flag.
+#define MAKO_RAFT_GATE_IS_OPEN(flag) (__atomic_load_n((flag), __ATOMIC_RELAXED) != 0)
+
 // "Nobody knows", where a site id is returned.
 #define MAKO_RAFT_UNKNOWN_SITE 65535
+
+// For mako_raft_set_save_mode: delivery stops until the save callbacks have returned.
+#define MAKO_RAFT_SAVE_BLOCKING 0
+
+// Delivery stops only while the host captures a point, which it then writes on another thread.
+#define MAKO_RAFT_SAVE_CAPTURED 1
+
+// The host reads its live database on another thread. After a load, the logs since the start of the
+// scan are delivered again, so applying them must be idempotent.
+#define MAKO_RAFT_SAVE_LIVE_SCAN 2
 
 // For mako_raft_set_on_step_down: the host promises nothing. A former leader never loads a
 // snapshot, and needs a restart if one of its logs was lost or refused.
@@ -207,6 +223,18 @@ enum mako_raft_status
 typedef int32_t mako_raft_status;
 #endif // __cplusplus
 
+// Parks a host's workers between transactions. It needs no setup, and its functions ignore null.
+// A worker runs:
+//
+// ```c
+// while (mako_raft_gate_enter(gate)) {
+//     while (MAKO_RAFT_GATE_IS_OPEN(flag)) execute_one_transaction();
+//     submit_batch();
+//     mako_raft_gate_leave(gate);
+// }
+// ```
+typedef struct mako_raft_gate mako_raft_gate;
+
 // Process names and their addresses, sorted by name. Made by mako_raft_get_hosts, given back by
 // mako_raft_hosts_free.
 typedef struct mako_raft_hosts mako_raft_hosts;
@@ -286,7 +314,7 @@ typedef void (*mako_raft_outcome_callback)(void *context,
 // Called on the partition's own thread. No log of any partition is delivered here meanwhile: the
 // callbacks of all partitions have returned for the same point of the shard's log, and wait there until
 // every partition's save callback has returned. A host that can keep a copy of that moment returns at
-// once, and writes from a thread of its own.
+// once, and writes from a thread of its own. To read the live database there, see mako_raft_set_save_mode.
 //
 // `writer` is the host's, until it gives it to mako_raft_state_finish, here or later.
 typedef void (*mako_raft_save_callback)(void *context,
@@ -310,6 +338,71 @@ typedef bool (*mako_raft_load_callback)(void *context,
 // Stops or restarts the host's workers. See mako_raft_register_pause.
 typedef void (*mako_raft_pause_callback)(void *context);
 
+// Returns the timestamp of the newest transaction in a log, or 0 if it has none. It runs inside
+// each submission, on the submitting thread, and must not call the library.
+typedef uint64_t (*mako_raft_timestamp_callback)(void *context,
+                                                 uint32_t partition,
+                                                 const char *log,
+                                                 size_t length);
+
+// A committed log that the watermark has passed, or that a takeover has cut. It and its bytes are
+// valid during the call of `apply`.
+typedef struct mako_raft_failover_log {
+    // The partition that it was submitted to.
+    uint32_t partition;
+    // Its number there: 1, 2, 3 and so on, the same on every replica.
+    uint64_t slot;
+    // What was submitted. It is read-only for a shard handle. For the default shard, the rules of
+    // mako_raft_log_callback apply.
+    const char *bytes;
+    // The number of bytes.
+    size_t length;
+    // This database has already executed the log.
+    bool is_own;
+    // What the `timestamp` callback returned on the leader; 0 means none.
+    uint64_t timestamp;
+    // Replay only the transactions whose timestamp is at most this. It is MAKO_RAFT_NO_CUT unless
+    // a takeover has dropped some or all of them.
+    uint64_t cut;
+} mako_raft_failover_log;
+
+// Replays a log up to its cut, unless it is the host's own, and returns null. It runs on the
+// partition's thread. Any other result stops this replica, and is the reason: a string that the
+// library copies at once and does not free.
+typedef const char *(*mako_raft_failover_apply_callback)(void *context,
+                                                         const struct mako_raft_failover_log *log);
+
+// Lets the host's workers run, with timestamps above `after`. With `is_takeover`, this replica has
+// just become the leader, and must never acknowledge its earlier transactions that are still pending.
+typedef void (*mako_raft_start_callback)(void *context, uint64_t after, bool is_takeover);
+
+// Returns once every worker has submitted its batch and parked.
+typedef void (*mako_raft_stop_callback)(void *context);
+
+// The callbacks of a host that executes transactions before it submits their logs, and cannot undo
+// them. All four are required. See docs/failover.md.
+typedef struct mako_raft_failover_callbacks {
+    // Timestamps rise within a partition, and exceed those of everything that a transaction read.
+    mako_raft_timestamp_callback timestamp;
+    // It gets no log of another replica between a start and the return of the next stop.
+    mako_raft_failover_apply_callback apply;
+    // Starts and stops alternate, on one thread of the library.
+    mako_raft_start_callback start_executing;
+    // An orderly shutdown calls it. exit() does not.
+    mako_raft_stop_callback stop_executing;
+} mako_raft_failover_callbacks;
+
+// Stores a hash of the partition's database in `*digest`, and the version of the hash function in
+// `*version`. Equal contents must give equal digests on every replica, and only digests of the same
+// version are compared. After false, this replica is left out of the check.
+//
+// Called on the partition's own thread, while no log of any partition is delivered and a leading host
+// is paused. If it takes long, it should poll mako_raft_digest_is_cancelled.
+typedef bool (*mako_raft_digest_callback)(void *context,
+                                          uint32_t partition,
+                                          uint64_t *digest,
+                                          uint32_t *version);
+
 // A committed log. It and its bytes are valid during the call of `apply`.
 typedef struct mako_raft_committed_log {
     // The partition that it was submitted to.
@@ -330,8 +423,8 @@ typedef void (*mako_raft_apply_callback)(void *context,
                                          const struct mako_raft_committed_log *log,
                                          struct mako_raft_output *response);
 
-// Writes the state of a partition, while no log of any partition is applied. After false, the
-// snapshot is discarded and another one is attempted later.
+// Writes the state of a partition. Unless the host sets `save_mode`, no log of any partition is
+// applied meanwhile. After false, the snapshot is discarded and another one is attempted later.
 typedef bool (*mako_raft_write_state_callback)(void *context,
                                                uint32_t partition,
                                                struct mako_raft_output *output);
@@ -352,7 +445,7 @@ typedef struct mako_raft_host {
     void *context;
     // Called once: by mako_raft_shard_free, or before a start that fails returns.
     mako_raft_destructor destructor;
-    // Required, unless the host has `try_apply`.
+    // Required, unless the host has `try_apply` or `failover`.
     mako_raft_apply_callback apply;
     // Give both `save` and `load`, or neither. Without them the log on disk is compacted only up to
     // the host's own files, if it has any.
@@ -455,6 +548,10 @@ typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
 // Returns the last slot of a partition that the host's own files hold, or 0.
 typedef uint64_t (*mako_raft_persisted_callback)(void *context, uint32_t partition);
 
+// Begins a save of a partition, while no log of any partition is applied. One call of `save` follows
+// every call that returns true, even if the save has been cancelled meanwhile.
+typedef bool (*mako_raft_capture_callback)(void *context, uint32_t partition);
+
 // A host with further callbacks. Zero it, set `base.size` to sizeof(mako_raft_extended_host), and
 // pass `&base` to the start.
 typedef struct mako_raft_extended_host {
@@ -468,6 +565,17 @@ typedef struct mako_raft_extended_host {
     // and before the handle exists. Delivery continues after that slot. It is called again after
     // each `load`, on that thread. See mako_raft_shard_set_persisted.
     mako_raft_persisted_callback persisted;
+    // One of MAKO_RAFT_SAVE_.... Unless it is MAKO_RAFT_SAVE_BLOCKING, `base.save` runs on a second
+    // thread of the partition while logs are applied, and must return as soon as a write fails.
+    int32_t save_mode;
+    // Required with MAKO_RAFT_SAVE_CAPTURED, to keep the state that `base.save` then writes.
+    // Optional with MAKO_RAFT_SAVE_LIVE_SCAN.
+    mako_raft_capture_callback capture;
+    // Optional. It is called for every partition; see mako_raft_shard_check.
+    mako_raft_digest_callback digest;
+    // Turns on failover with a watermark, as mako_raft_register_failover does. It replaces `apply`,
+    // `try_apply`, `pause`, `resume` and `on_step_down`. Receipts then have an empty response.
+    struct mako_raft_failover_callbacks failover;
 } mako_raft_extended_host;
 
 #ifdef __cplusplus
@@ -766,6 +874,18 @@ mako_raft_status mako_raft_register_database(uint32_t partition,
                                              void *context,
                                              mako_raft_destructor destructor);
 
+// Declares how the callbacks of mako_raft_register_database save, as one of MAKO_RAFT_SAVE_....
+//
+// Unless the mode is MAKO_RAFT_SAVE_BLOCKING, the save callback passes its writer to a thread of the
+// host and returns. That thread calls mako_raft_state_finish once it has stopped reading, and does so
+// promptly after a write has failed. A load, a shutdown and exit() wait for that call. After a live
+// scan, so do the announcement of leadership and the end of a pause, unless the host saves as leader.
+//
+// Call it before the first mako_raft_register_database. Forgotten by a clean shutdown.
+// Errors: MAKO_RAFT_INVALID for any other value; MAKO_RAFT_ORDER if callbacks have already been
+// registered under another mode.
+mako_raft_status mako_raft_set_save_mode(int32_t mode);
+
 // For a host that keeps its database in files of its own: they have all logs of `partition` through `slot`.
 //
 // Before mako_raft_setup2 it says from where on the host wants logs: its callbacks get the next one first. All
@@ -789,6 +909,10 @@ mako_raft_status mako_raft_set_persisted(uint32_t partition,
 mako_raft_status mako_raft_state_write(struct mako_raft_state_writer *writer,
                                        const void *bytes,
                                        size_t length);
+
+// Whether the save has ended, so that a write would fail. For a scan whose writes can be far apart,
+// because a failover may be waiting for it. True for a null writer.
+bool mako_raft_state_is_cancelled(const struct mako_raft_state_writer *writer);
 
 // The same without a copy and without a wait: `bytes` belong to the library until it calls
 // `destructor(context)`, from any thread. That is called exactly once, also on an error.
@@ -853,9 +977,78 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
+// Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
+// leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
+// and the return of the next stop. Any refused log stops execution, and the replica then loads a
+// snapshot, so register snapshot callbacks too. mako_raft_submit is no longer a cancellation point.
+//
+// Call it before mako_raft_setup2, on every replica. A clean shutdown forgets it.
+// Errors: MAKO_RAFT_INVALID for a null callback; MAKO_RAFT_ORDER after mako_raft_setup2.
+mako_raft_status mako_raft_register_failover(const struct mako_raft_failover_callbacks *callbacks,
+                                             void *context,
+                                             mako_raft_destructor destructor);
+
+// Promises that all transactions of `partition` that are not submitted yet have timestamps above
+// `timestamp`. An idle partition holds back the watermark until it promises. Submit its batch first.
+//
+// It never waits. Errors, which do not affect the database: MAKO_RAFT_NOT_LEADER;
+// MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_INVALID for an unknown partition; MAKO_RAFT_ORDER before
+// mako_raft_setup2 or without mako_raft_register_failover.
+mako_raft_status mako_raft_promise(uint32_t partition,
+                                   uint64_t timestamp);
+
+// The transactions that this host has executed since its last takeover survive any failover up to
+// this timestamp, and may be acknowledged. It is 0 at first, and stands still while another replica
+// leads. It does not block.
+uint64_t mako_raft_watermark(void);
+
+// Returns a new gate, which is closed. Never null.
+struct mako_raft_gate *mako_raft_gate_new(void);
+
+// Frees a gate. Workers that are parked in it stay parked forever. During exit() this does nothing,
+// so a static destructor may call it while workers still run.
+void mako_raft_gate_free(struct mako_raft_gate *gate);
+
+// Returns the argument for MAKO_RAFT_GATE_IS_OPEN. It is valid as long as the gate.
+const uint32_t *mako_raft_gate_open_flag(const struct mako_raft_gate *gate);
+
+// Lets the workers run. Call it in `start_executing`.
+void mako_raft_gate_open(const struct mako_raft_gate *gate);
+
+// Closes the gate, and waits until every worker has left. Call it in `stop_executing`. A worker
+// that has entered must not call it, or shut the library down, because it would wait for itself.
+void mako_raft_gate_close(const struct mako_raft_gate *gate);
+
+// Closes the gate permanently, and releases the parked workers. Call it before joining them.
+void mako_raft_gate_shut_down(const struct mako_raft_gate *gate);
+
+// Parks until the gate is open, and counts the caller as a running worker. Returns false, without
+// counting it, after mako_raft_gate_shut_down. pthread_cancel does not end the wait.
+bool mako_raft_gate_enter(const struct mako_raft_gate *gate);
+
+// Stops counting a worker that has entered. It must have submitted everything that it executed.
+void mako_raft_gate_leave(const struct mako_raft_gate *gate);
+
+// Whether the digest that this thread is computing is no longer wanted, because of an election, a
+// timeout or a shutdown. The callback should then return at once; its result is ignored. False
+// outside a digest callback. It takes no lock.
+bool mako_raft_digest_is_cancelled(void);
+
+// Registers the digest callback of a partition of the default shard, for `mako-raft check` and
+// raft.check_interval_ms. One registration may stand for the whole database. All processes of the
+// shard register the same partitions.
+//
+// Allowed at any time; the last registration of a partition wins, and a null callback removes it.
+// Forgotten by a clean shutdown. Errors: MAKO_RAFT_INVALID for an unknown partition; the destructor
+// has then been called.
+mako_raft_status mako_raft_register_digest(uint32_t partition,
+                                           mako_raft_digest_callback callback,
+                                           void *context,
+                                           mako_raft_destructor destructor);
+
 // Appends a copy of `length` bytes to a response or to a saved state.
 //
-// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed.
+// Errors: MAKO_RAFT_UNFINISHED if the save has been cancelled or has failed, even if `length` is 0.
 mako_raft_status mako_raft_output_write(struct mako_raft_output *output,
                                         const void *bytes,
                                         size_t length);
@@ -931,6 +1124,15 @@ mako_raft_status mako_raft_shard_try_submit(const struct mako_raft_shard *shard,
                                             size_t length,
                                             struct mako_raft_receipt **receipt);
 
+// For a host with `failover` callbacks: as mako_raft_promise. For another host it returns
+// MAKO_RAFT_INVALID.
+mako_raft_status mako_raft_shard_promise(const struct mako_raft_shard *shard,
+                                         uint32_t partition,
+                                         uint64_t timestamp);
+
+// As mako_raft_watermark. It is 0 for null.
+uint64_t mako_raft_shard_watermark(const struct mako_raft_shard *shard);
+
 // For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
 // would no longer block. That happens inside this call if the outcome is known, and otherwise on
 // another thread, even if the receipt has been freed. The callback may read and free the receipt.
@@ -999,7 +1201,8 @@ mako_raft_status mako_raft_shard_status(const struct mako_raft_shard *shard,
 // as its file. Free it with mako_raft_text_free.
 mako_raft_status mako_raft_shard_members(const struct mako_raft_shard *shard, char **yaml);
 
-// Frees the text of mako_raft_shard_status or mako_raft_shard_members. Null is ignored.
+// Frees the text of mako_raft_shard_status, mako_raft_shard_members or mako_raft_shard_check. Null is
+// ignored.
 void mako_raft_text_free(char *text);
 
 // Creates a new, empty shard, and waits until it has a leader. With raft.bootstrap: manual, call it
@@ -1054,6 +1257,17 @@ mako_raft_status mako_raft_shard_remove_member(const struct mako_raft_shard *sha
 mako_raft_status mako_raft_shard_snapshot(const struct mako_raft_shard *shard,
                                           int64_t timeout_ms,
                                           uint64_t *index);
+
+// Compares the digests of all replicas, as `mako-raft check` does. Any member may ask. `*is_equal` is
+// true only if every configured voter was compared and all agree. If `json` is not null, it receives
+// the details on success; free them with mako_raft_text_free.
+//
+// Errors: MAKO_RAFT_ORDER without a digest callback, if an election has cancelled the check, and inside
+// a callback; MAKO_RAFT_UNFINISHED after the timeout.
+mako_raft_status mako_raft_shard_check(const struct mako_raft_shard *shard,
+                                       int64_t timeout_ms,
+                                       bool *is_equal,
+                                       char **json);
 
 // Writes a backup for `mako-raft restore`, with everything applied here so far. The file appears only
 // when it is complete and durable. `*index` is its last entry of the Raft log; `index` may be null.
