@@ -72,6 +72,8 @@ struct NameChange {
 struct Faults {
     write: Option<u64>,
     sync: Option<u64>,
+    /// The file whose next sync fails.
+    sync_of: Option<u64>,
     allocation: Option<u64>,
     stop: Option<u64>,
     stopped: bool,
@@ -196,6 +198,12 @@ impl SimulatedFiles {
     /// what it should have made durable is lost at the next crash, even if later syncs succeed.
     pub fn fail_sync(&self, nth: u64) {
         self.disk.lock().faults.sync = Some(nth);
+    }
+
+    /// Like [`Self::fail_sync`] for the next sync of one existing file, whatever other threads sync first.
+    pub fn fail_sync_of(&self, path: &Path) {
+        let mut disk = self.disk.lock();
+        disk.faults.sync_of = Some(disk.names[path]);
     }
 
     /// Before the `nth` read from now on (1 is the next) the system drops all from its memory that does not wait to be
@@ -675,7 +683,7 @@ impl LogFile for SimulatedFile {
         hook.into_iter().for_each(|hook| hook());
         let mut disk = self.disk()?;
         disk.count()?;
-        let failed = strikes(&mut disk.faults.sync);
+        let failed = strikes(&mut disk.faults.sync) | disk.faults.sync_of.take_if(|file| *file == self.file).is_some();
         let contents = disk.files.get_mut(&self.file).expect("open files are kept until a crash");
         let unsynced = std::mem::take(&mut contents.unsynced);
         if failed {

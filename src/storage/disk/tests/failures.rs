@@ -203,8 +203,7 @@ fn os_log_with_a_segment_that_could_not_be_synced(prepare: Prepare) -> (Simulate
     let files = SimulatedFiles::new();
     let (_, mut log) = open_with(&files, DiskOptions { durability: Durability::Os, prepare, ..options() }).unwrap();
     log.append(&[first_write()]).unwrap();
-    // Behind that of the second segment's header.
-    files.fail_sync(2);
+    files.fail_sync_of(std::path::Path::new("/log/segment-0000000001.log"));
     let mut errors = (1..=90).map(|index| log.append(&[one(index)]).err());
     let accepted = errors.by_ref().take_while(Option::is_none).count() as u64;
     let later = errors.next().expect("three segments take no 90 entries").expect("an error");
