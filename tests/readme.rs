@@ -32,6 +32,8 @@ fn every_link_of_the_pages_leads_somewhere() {
     let mut links = 0;
     for page in pages.chain(["README.md", "CONTRIBUTING.md"].map(|page| root.join(page))) {
         let (text, folder) = (std::fs::read_to_string(&page).unwrap(), page.parent().unwrap());
+        // A C++ lambda in a code block looks like a link.
+        let text: String = text.split("```").step_by(2).collect();
         let targets = text.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
         for link in targets.map(|(link, _)| link).filter(|link| !link.contains("://")) {
             let (file, heading) = link.split_once('#').unwrap_or((link, ""));
