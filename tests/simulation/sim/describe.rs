@@ -38,6 +38,7 @@ pub fn describe(message: &PeerMessage) -> String {
             format!("{} committed entries from {:?}", entries.len(), entries.first().map(|entry| entry.index))
         }
         PeerMessage::State(number, step) => format!("transfer {number}: {step:?}"),
+        PeerMessage::Check(_, message) => format!("check: {message:?}"),
     }
 }
 

@@ -458,6 +458,7 @@ impl Life {
         let delivery = match item {
             WorkItem::Deliver(delivery) => delivery,
             WorkItem::Lost { .. } | WorkItem::Unknown { .. } => return None,
+            WorkItem::Digest { .. } => unreachable!("only the bank has a digest"),
             WorkItem::Save { number, .. } | WorkItem::Load { number, .. } => {
                 self.workers[index].waiting.push_back(Work::Snapshot(Job(*number)));
                 return None;

@@ -751,6 +751,7 @@ fn choose_timing(seed: u64, random: &mut Random) -> Timing {
         adapts_election: seed % 5 < 2,
         fast_failover: !seed.is_multiple_of(7),
         pause_timeout_ms: 500,
+        check_interval_ms: 0,
         tick_ms: 10,
         heartbeat_ms: random.pick(&[30, 50, 50, 100]),
         election_ms: random.pick(&[200, 300, 300, 500]),

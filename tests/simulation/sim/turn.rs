@@ -158,7 +158,7 @@ impl World {
             }
             WorkItem::Lost { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, true)?,
             WorkItem::Unknown { partition, logs } => self.lose(id, partition.0 - FIRST_PARTITION, *logs, false)?,
-            WorkItem::Save { .. } | WorkItem::Load { .. } => {}
+            WorkItem::Save { .. } | WorkItem::Load { .. } | WorkItem::Digest { .. } => {}
         }
         if let Some(partition) = self.lives[id].hand_over(&item, effect) {
             self.worker_on(id, partition);
@@ -238,6 +238,7 @@ impl World {
                 let generation = life.replica.status().lineage.map_or(0, |(generation, _)| generation);
                 self.checks.joined(generation, lineage);
             }
+            Output::Digest(_) => unreachable!("only the bank has a digest"),
             Output::Fatal(text) => return Violation::new("nothing is fatal", text),
         }
         Ok(())
@@ -464,6 +465,7 @@ pub(super) fn line(event: &Output) -> String {
             format!("tells its store: {job:?} has {} more bytes of partition {partition}", bytes.len())
         }
         Output::Snapshot(SnapshotTask::Store(task)) => format!("tells its store: {:.160}", format!("{task:?}")),
+        Output::Digest(task) => format!("digest: {task:?}"),
         Output::Fatal(text) => format!("STOPS ITSELF: {text}"),
     }
 }

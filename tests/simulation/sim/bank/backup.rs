@@ -23,7 +23,7 @@ use crate::sim::disk::Disk;
 const JOB: Job = Job(1);
 
 struct ProcessSource<'a> {
-    process: &'a Process,
+    process: &'a mut Process,
     holdings: Holdings,
     finished_parts: BTreeSet<PartitionId>,
 }
@@ -55,7 +55,7 @@ pub struct Backup {
 
 impl Backup {
     /// `None` if the library finds that this replica cannot supply a complete backup.
-    pub fn take(process: &Process, cx: &Context) -> Option<Self> {
+    pub fn take(process: &mut Process, cx: &Context) -> Option<Self> {
         let (holdings, mut file) = (process.replica.holdings()?, Vec::new());
         let required = holdings.commit;
         let mut source = ProcessSource { process, holdings, finished_parts: BTreeSet::new() };
