@@ -60,7 +60,8 @@ impl Replica {
                 && !is_adopting,
             refusal: self.check_refusal(leader),
             applied: snapshots.applied,
-            delivered: self.dispatcher.streams().delivered_index(),
+            // The release of held logs must not look like a lag, which would cancel the pause.
+            delivered: snapshots.processed,
             members: digest::members(&self.view(), snapshots.lineage),
             local: Local::of(policy, &snapshots),
         }

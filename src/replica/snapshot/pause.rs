@@ -51,7 +51,12 @@ impl Pause {
 
     /// A pause timed out, and no other is attempted yet.
     pub fn is_backing_off(&self, view: &View) -> bool {
-        !self.backoff.is_ready(view.now) || matches!(self.stage, Stage::Cancelled(_))
+        self.has_timed_out(view) || matches!(self.stage, Stage::Cancelled(_))
+    }
+
+    /// Unlike [`Pause::is_backing_off`], this ignores a pause that was merely no longer wanted.
+    pub fn has_timed_out(&self, view: &View) -> bool {
+        !self.backoff.is_ready(view.now)
     }
 
     /// Pauses or resumes the host, depending on whether any operation wants it paused.
