@@ -392,6 +392,9 @@ typedef struct mako_raft_failover_callbacks {
     mako_raft_stop_callback stop_executing;
 } mako_raft_failover_callbacks;
 
+// The replica has stopped itself. `reason` is valid during the call.
+typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
+
 // Stores a hash of the partition's database in `*digest`, and the version of the hash function in
 // `*version`. Equal contents must give equal digests on every replica, and only digests of the same
 // version are compared. After false, this replica is left out of the check.
@@ -541,9 +544,6 @@ typedef void (*mako_raft_log_sink)(void *context,
 typedef bool (*mako_raft_try_apply_callback)(void *context,
                                              const struct mako_raft_committed_log *log,
                                              struct mako_raft_output *response);
-
-// The replica has stopped itself. `reason` is valid during the call.
-typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
 
 // Returns the last slot of a partition that the host's own files hold, or 0.
 typedef uint64_t (*mako_raft_persisted_callback)(void *context, uint32_t partition);
@@ -981,10 +981,12 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
 // leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
 // and the return of the next stop. Any refused log stops execution, and the replica then loads a
 // snapshot, so register snapshot callbacks too. mako_raft_submit is no longer a cancellation point.
+// `replica_failed` may be null. It is the last call on the thread that starts and stops the host.
 //
 // Call it before mako_raft_setup2, on every replica. A clean shutdown forgets it.
 // Errors: MAKO_RAFT_INVALID for a null callback; MAKO_RAFT_ORDER after mako_raft_setup2.
 mako_raft_status mako_raft_register_failover(const struct mako_raft_failover_callbacks *callbacks,
+                                             mako_raft_failure_callback replica_failed,
                                              void *context,
                                              mako_raft_destructor destructor);
 

@@ -89,6 +89,8 @@ class FailoverHost {
   virtual void start_executing(uint64_t after, bool is_takeover) = 0;
   // Returns once every worker has submitted its batch and parked.
   virtual void stop_executing() = 0;
+  // The replica has stopped itself, and the host is no longer executing. Only a restart helps.
+  virtual void replica_failed(const char* /*reason*/) {}
 };
 
 namespace detail {
@@ -119,6 +121,10 @@ class __attribute__((visibility("hidden"))) FailoverCallbacks {
 
   static void stop(void* context) noexcept {
     or_terminate("stop_executing", [&] { host(context).stop_executing(); });
+  }
+
+  static void failed(void* context, const char* reason) noexcept {
+    or_terminate("replica_failed", [&] { host(context).replica_failed(reason); });
   }
 
   static void destroy(void* context) noexcept {
@@ -168,7 +174,8 @@ __attribute__((visibility("hidden"))) inline void register_failover(
   const mako_raft_failover_callbacks callbacks = {&Functions::timestamp, &Functions::apply,
                                                   &Functions::start, &Functions::stop};
   void* const context = new std::shared_ptr<FailoverHost>(std::move(host));
-  if (mako_raft_register_failover(&callbacks, context, &Functions::destroy) != MAKO_RAFT_OK) {
+  if (mako_raft_register_failover(&callbacks, &Functions::failed, context, &Functions::destroy) !=
+      MAKO_RAFT_OK) {
     throw std::runtime_error(mako_raft_last_error());
   }
 }

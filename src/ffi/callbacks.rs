@@ -8,6 +8,10 @@ use crate::helper::{self, inside_callback, ElectionCallback, LogCall, LogCallbac
 use super::exiting;
 use super::modules::{Hold, Purpose};
 
+/// The replica has stopped itself. `reason` is valid during the call.
+pub type mako_raft_failure_callback =
+    Option<unsafe extern "C" fn(context: *mut c_void, reason: *const c_char)>;
+
 /// Called once per committed log of a partition.
 ///
 /// `log` points at `len` bytes with a NUL one byte past them; it is never null, also where `len` is

@@ -83,7 +83,7 @@ static void begin(bool has_handle, const char *data_dir) {
     CHECK(start_handle((mako_raft_extended_host){.failover = callbacks}, data_dir) == MAKO_RAFT_OK);
   } else {
     set_up_lone_replica();
-    CHECK(mako_raft_register_failover(&callbacks, &destroyed, post) == MAKO_RAFT_OK);
+    CHECK(mako_raft_register_failover(&callbacks, NULL, &destroyed, post) == MAKO_RAFT_OK);
     CHECK(mako_raft_setup2(0, 0) == MAKO_RAFT_OK);
   }
   sem_wait(&started);
@@ -195,14 +195,15 @@ static void wrong_registrations_are_refused(void) {
   const mako_raft_extended_host mixed = {.base = {.pause = stop, .resume = stop},
                                          .failover = callbacks};
   CHECK(mako_raft_promise(0, 1) == MAKO_RAFT_ORDER && mako_raft_watermark() == 0);
-  expect_error(mako_raft_register_failover(NULL, &destroyed, post), MAKO_RAFT_INVALID, "null");
-  expect_error(mako_raft_register_failover(&partial, &destroyed, post), MAKO_RAFT_INVALID,
+  expect_error(mako_raft_register_failover(NULL, NULL, &destroyed, post), MAKO_RAFT_INVALID,
+               "null");
+  expect_error(mako_raft_register_failover(&partial, NULL, &destroyed, post), MAKO_RAFT_INVALID,
                "callbacks.stop_executing");
   expect_error(start_handle((mako_raft_extended_host){.failover = partial}, NULL),
                MAKO_RAFT_INVALID, "host.failover.stop_executing");
   expect_error(start_handle(mixed, NULL), MAKO_RAFT_INVALID, "replaces");
   begin(false, NULL);
-  expect_error(mako_raft_register_failover(&callbacks, &destroyed, post), MAKO_RAFT_ORDER,
+  expect_error(mako_raft_register_failover(&callbacks, NULL, &destroyed, post), MAKO_RAFT_ORDER,
                "before setup2");
   end();
 }

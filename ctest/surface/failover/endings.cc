@@ -50,6 +50,9 @@ class Host : public mako_raft::FailoverHost {
   void stop_executing() override {
     require(!is_gate_destroyed);
     gate.close();
+  }
+  void replica_failed(const char* reason) override {
+    require(std::strstr(reason, "no such table") != nullptr);
     sem_post(&stopped);
   }
 };

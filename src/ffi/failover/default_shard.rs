@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
 
 use crate::ffi::boundary::{checked, not_null, reading};
-use crate::ffi::callbacks::{mako_raft_destructor, Context};
-use crate::ffi::mako_raft_status;
+use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_failure_callback, Context};
 use crate::ffi::modules::Purpose;
+use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::helper::{self, FailoverHost, FailoverLog, HelperError};
 use crate::ExecutionStart;
 
@@ -22,13 +22,18 @@ pub(in crate::ffi) fn is_registered() -> bool {
 
 struct Registered {
     callbacks: Callbacks,
+    replica_failed: mako_raft_failure_callback,
     context: Context,
 }
 
 impl Registered {
-    fn new(callbacks: Callbacks, context: Context) -> Self {
+    fn new(
+        callbacks: Callbacks,
+        replica_failed: mako_raft_failure_callback,
+        context: Context,
+    ) -> Self {
         REGISTRATIONS.fetch_add(1, Ordering::Relaxed);
-        Self { callbacks, context }
+        Self { callbacks, replica_failed, context }
     }
 }
 
@@ -70,18 +75,27 @@ impl FailoverHost for Registered {
     fn stop_executing(&self) {
         self.callbacks.stop_executing(&self.context);
     }
+
+    fn replica_failed(&self, reason: &str) {
+        let Some(failed) = self.replica_failed.filter(|_| !exiting::is_over()) else { return };
+        let reason = c_text::own(reason);
+        // SAFETY: the host gave the function for this context, and the text outlives the call.
+        exiting::call_host(|| unsafe { failed(self.context.pointer(), reason.as_ptr()) });
+    }
 }
 
 /// Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
 /// leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
 /// and the return of the next stop. Any refused log stops execution, and the replica then loads a
 /// snapshot, so register snapshot callbacks too. mako_raft_submit is no longer a cancellation point.
+/// `replica_failed` may be null. It is the last call on the thread that starts and stops the host.
 ///
 /// Call it before mako_raft_setup2, on every replica. A clean shutdown forgets it.
 /// Errors: MAKO_RAFT_INVALID for a null callback; MAKO_RAFT_ORDER after mako_raft_setup2.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_register_failover(
     callbacks: *const mako_raft_failover_callbacks,
+    replica_failed: mako_raft_failure_callback,
     context: *mut c_void,
     destructor: mako_raft_destructor,
 ) -> mako_raft_status {
@@ -95,7 +109,7 @@ pub unsafe extern "C" fn mako_raft_register_failover(
             .map_err(HelperError::Invalid)?;
         let function = functions.apply.map(|apply| apply as *const c_void);
         let context = context.with(function.unwrap_or_default(), Purpose::Log);
-        helper::register_failover(Arc::new(Registered::new(callbacks, context)))
+        helper::register_failover(Arc::new(Registered::new(callbacks, replica_failed, context)))
     })
 }
 

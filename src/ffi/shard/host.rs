@@ -5,7 +5,9 @@ use std::io::{self, Read, Write};
 use std::mem::{offset_of, MaybeUninit};
 use std::sync::atomic::AtomicBool;
 
-use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_election_callback, Context};
+use crate::ffi::callbacks::{
+    mako_raft_destructor, mako_raft_election_callback, mako_raft_failure_callback, Context,
+};
 use crate::ffi::failover::callbacks::{self as failover, mako_raft_failover_callbacks};
 use crate::ffi::modules::Purpose;
 use crate::ffi::snapshot::save_mode_of;
@@ -59,10 +61,6 @@ pub type mako_raft_try_apply_callback = Option<
         response: *mut mako_raft_output<'_>,
     ) -> bool,
 >;
-
-/// The replica has stopped itself. `reason` is valid during the call.
-pub type mako_raft_failure_callback =
-    Option<unsafe extern "C" fn(context: *mut c_void, reason: *const c_char)>;
 
 /// Returns the last slot of a partition that the host's own files hold, or 0.
 pub type mako_raft_persisted_callback =

@@ -85,6 +85,12 @@ impl RuntimeHost for Callbacks {
         }
     }
 
+    fn failed(&self, reason: &str) {
+        if let Some(host) = &self.failover {
+            host.replica_failed(reason);
+        }
+    }
+
     fn profile_version(&self) -> u64 {
         self.partitions.values().map(|it| it.database_version()).sum::<u64>()
             + self.step_down.version()

@@ -22,6 +22,9 @@ pub trait FailoverHost: Send + Sync {
 
     /// As [`crate::Host::stop_executing`].
     fn stop_executing(&self);
+
+    /// As [`crate::Host::replica_failed`].
+    fn replica_failed(&self, _reason: &str) {}
 }
 
 /// A committed log.
