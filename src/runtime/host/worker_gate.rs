@@ -30,6 +30,8 @@ pub struct WorkerGate {
 struct State {
     inside: usize,
     is_shut_down: bool,
+    /// A worker has panicked inside the gate.
+    is_poisoned: bool,
 }
 
 impl WorkerGate {
@@ -46,10 +48,16 @@ impl WorkerGate {
     }
 
     /// Returns once every worker has parked or left.
+    ///
+    /// # Panics
+    /// If a worker has panicked inside the gate, because its batch may be lost. In the stop callback
+    /// this stops the replica, and the next leader drops what may depend on that batch.
     pub fn close(&self) {
         let state = locked(&self.state);
         self.is_open.store(0, Ordering::Relaxed);
-        drop(self.changed.wait_while(state, |state| state.inside > 0));
+        let waited = self.changed.wait_while(state, |state| state.inside > 0);
+        let is_poisoned = waited.unwrap_or_else(PoisonError::into_inner).is_poisoned;
+        assert!(!is_poisoned, "a worker has panicked, and may not have submitted its transactions");
     }
 
     /// Closes the gate for good, and tells the workers to end. It does not wait for them.
@@ -119,6 +127,7 @@ impl Worker<'_> {
 impl Drop for Worker<'_> {
     fn drop(&mut self) {
         if self.is_inside {
+            locked(&self.gate.state).is_poisoned |= std::thread::panicking();
             self.gate.leave();
         }
     }
@@ -128,6 +137,16 @@ impl Drop for Worker<'_> {
 mod tests {
     use super::*;
     use std::sync::atomic::Ordering::Relaxed;
+
+    #[test]
+    #[should_panic(expected = "a worker has panicked")]
+    fn a_worker_that_panics_does_not_count_as_parked() {
+        let gate = WorkerGate::new();
+        gate.open();
+        let work = || gate.join().map(|_worker| panic!("with an unsubmitted batch"));
+        assert!(std::panic::catch_unwind(work).is_err());
+        gate.close();
+    }
 
     #[test]
     fn a_closed_gate_has_no_unsubmitted_transaction() {
