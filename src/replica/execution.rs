@@ -24,6 +24,8 @@ pub struct Execution {
     highest_accepted: u64,
     /// The pause whose stop callback has returned. It is complete once the clean stop is committed.
     pause: Option<Job>,
+    /// A shutdown has asked the host to stop.
+    is_retiring: bool,
     /// The host has stopped for good.
     is_retired: bool,
     /// The clean stop that follows the last accepted log.
@@ -66,10 +68,11 @@ impl Execution {
         })
     }
 
-    /// The cut itself is not acknowledged, because it may lie above transactions that this host
-    /// lost in an earlier tenure, and the host may not have been told yet.
+    /// The watermark may lie above transactions that this host lost in an earlier tenure. Only a log
+    /// or a promise of this tenure shows that the host has been told about the takeover.
     pub fn committed(&mut self, watermark: u64) {
-        if self.tenure.as_ref().is_some_and(|tenure| watermark > tenure.cut) {
+        let is_own = |tenure: &Tenure| watermark > tenure.cut && !tenure.submitted.is_empty();
+        if self.tenure.as_ref().is_some_and(is_own) {
             self.acknowledged = watermark;
         }
     }
@@ -87,6 +90,14 @@ impl Execution {
 
     pub fn paused(&mut self, job: Job) {
         self.pause = Some(job);
+    }
+
+    pub fn begin_retiring(&mut self) {
+        self.is_retiring = true;
+    }
+
+    pub fn is_retiring(&self) -> bool {
+        self.is_retiring
     }
 
     pub fn retired(&mut self) {
@@ -111,5 +122,25 @@ impl Execution {
 
     pub fn has_stopped_cleanly(&self, applied: LogIndex) -> bool {
         self.clean_stop.is_some_and(|index| index <= applied)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{ProcessId, RunId};
+    use crate::replica::payload::Origin;
+
+    #[test]
+    fn a_clean_stop_acknowledges_nothing_for_a_host_that_was_never_started() {
+        let mut execution = Execution::default();
+        execution.announced(&Timestamps::new([(PartitionId(0), 4)], 9));
+        execution.committed(9);
+        assert_eq!(execution.acknowledged(), 0);
+
+        let origin = Origin { process: ProcessId(0), run: RunId(1) };
+        execution.accepted(&Chunk::promise(origin, PartitionId(0), 10));
+        execution.committed(10);
+        assert_eq!(execution.acknowledged(), 10);
     }
 }

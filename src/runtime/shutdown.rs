@@ -44,12 +44,13 @@ impl Shutdown {
         self.notifier.mute();
         let (began, timeout) = (Instant::now(), self.drain_wait.min(QUIET_TIMEOUT));
         // The stop callback submits the last batches, so the intakes are still open.
-        if self.notifier.retire_host(timeout) {
+        self.event_loop.requests().tell(|event_loop| event_loop.replica().host_retires());
+        if self.notifier.retire_host(self.drain_wait / 2) {
             self.event_loop.requests().tell(EventLoop::host_retired);
         } else {
             log::warn!(
-                "drain: the host has not stopped executing, so its transactions above the \
-                 watermark will be dropped"
+                "drain: the host has not stopped executing within half of raft.drain_ms, so its \
+                 transactions above the watermark will be dropped"
             );
         }
         self.stop_intakes();

@@ -264,9 +264,11 @@ impl Threads {
                 jobs.wait_for_last_save();
             }
         };
+        let submitted =
+            move || partitions.iter().map(|it| it.highest_timestamp()).fold(0, u64::max);
         roster.spawn_for_host("mako-raft-elect".into(), move || {
             signals.take_on();
-            notifier.run(&*host, &failure, |event| inbox.push(event), wait_for_saves);
+            notifier.run(&*host, &failure, |event| inbox.push(event), submitted, wait_for_saves);
         })?;
         roster.spawn("mako-raft-loop".into(), move || {
             let _teardown = teardown;

@@ -9,6 +9,7 @@ use mako_raft::config::Builder;
 use mako_raft::shard::report::Watermark;
 use mako_raft::shard::DatabaseState;
 use mako_raft::{Applied, Error, Execution, ExecutionStart, Host, Log, Pending, Shard};
+use mako_raft::{Cancellation, Digest, HostError};
 use parking_lot::Mutex;
 
 use crate::fixture::{eventually, shut_down, wait_for_voters, Layout, NAMES};
@@ -51,6 +52,14 @@ impl Host for Numbers {
     fn load(&self, _: u32, input: &mut dyn Read) -> io::Result<()> {
         *self.all.lock() = parse(io::read_to_string(input)?.as_bytes()).collect();
         Ok(())
+    }
+
+    fn has_digest(&self) -> bool {
+        true
+    }
+
+    fn digest(&self, _: u32, _: &Cancellation) -> Result<Digest, HostError> {
+        Ok(Digest { value: self.all.lock().iter().sum(), version: 1 })
     }
 
     fn start_executing(&self, start: ExecutionStart) {
@@ -181,6 +190,35 @@ fn a_transfer_and_a_shutdown_drop_nothing() {
 }
 
 #[test]
+fn a_host_that_stops_too_slowly_continues_above_its_last_log() {
+    let layout = Layout::new();
+    let replicas @ [a, ..] =
+        &start(|at| layout.in_memory(NAMES[at]).set("pause_timeout_ms", "200"));
+    let blocks_stop = a.host.executing.lock();
+    let check = format!("{:?}", a.shard.check(SOON));
+    assert!(check.contains("raft.pause_timeout_ms"), "{check}");
+    a.execute(0, "7").unwrap();
+    a.shard.promise(1, 8).unwrap();
+    drop(blocks_stop);
+    let restart = || a.host.executing.lock().filter(|start| !start.is_takeover);
+    assert_eq!(eventually(|| restart().ok_or("it has not been started again")).after, 8);
+    stop(replicas);
+}
+
+#[test]
+fn a_repeated_promise_adds_no_entry() {
+    let alone = Builder::new("a").partitions(2).member("a", &Layout::new().address(0));
+    let replicas = [Replica::start(alone)];
+    let (a, _) = leader(&replicas);
+    let commit_after = |log| {
+        a.shard.promise(1, 9).unwrap();
+        a.execute(0, log).unwrap().wait_timeout(SOON).unwrap();
+        a.shard.report().replica.unwrap().commit_index
+    };
+    assert_eq!(commit_after("1") + 1, commit_after("2"));
+}
+
+#[test]
 fn the_watermark_never_passes_a_refused_log() {
     let layout = Layout::new();
     let replicas @ [a, ..] = &start(|at| layout.in_memory(NAMES[at]).set("max_log_bytes", "1MiB"));
@@ -209,16 +247,22 @@ fn a_shard_that_is_held_at_an_earlier_level_says_why_nothing_executes() {
 
 const LOGS: u64 = 100;
 
+fn little_memory(layout: &Layout, at: usize, spill_bytes: &str) -> Builder {
+    let builder = layout.builder(NAMES[at]).set("log_disk_bytes", "1GiB");
+    let builder = builder.set("log_memory_bytes", "2MiB").set("fragment_bytes", "32KiB");
+    builder.set("spill_bytes", spill_bytes)
+}
+
 /// Submits ten times the memory for held logs, in fragments, while partition 1 is idle.
-fn stall(layout: &Layout, spill_bytes: &str) -> [Replica; 3] {
-    let replicas = start(|at| {
-        let builder = layout.builder(NAMES[at]).set("log_disk_bytes", "1GiB");
-        let builder = builder.set("log_memory_bytes", "2MiB").set("fragment_bytes", "32KiB");
-        builder.set("spill_bytes", spill_bytes)
-    });
+fn execute_long_logs(leader: &Replica) {
     for timestamp in 1..=LOGS {
-        replicas[0].execute(0, &format!("{timestamp:50000}")).unwrap();
+        leader.execute(0, &format!("{timestamp:50000}")).unwrap();
     }
+}
+
+fn stall(layout: &Layout, spill_bytes: &str) -> [Replica; 3] {
+    let replicas = start(|at| little_memory(layout, at, spill_bytes));
+    execute_long_logs(&replicas[0]);
     replicas
 }
 
@@ -246,5 +290,23 @@ fn without_a_spill_only_the_partition_that_is_ahead_waits() {
     assert!(held.held_bytes < 3 << 20, "{held:?}");
     a.shard.promise(1, LOGS).unwrap();
     replicas.iter().for_each(|it| it.wait_for(1..=LOGS));
+    stop(replicas);
+}
+
+#[test]
+fn a_shutdown_lets_a_waiting_partition_submit_its_last_logs() {
+    let layout = Layout::new();
+    let replicas @ [a, b, _] = &start(|at| {
+        little_memory(&layout, at, "0").set("queue_bytes", "1MiB").set("drain_ms", "60000")
+    });
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let _blocks_stop = a.host.executing.lock();
+            execute_long_logs(a);
+        });
+        a.wait_for_held(|it| it.held_bytes > 512 << 10);
+        a.shard.shutdown().unwrap();
+    });
+    b.wait_for(1..=LOGS);
     stop(replicas);
 }

@@ -388,6 +388,11 @@ impl Replica {
             self.remind("timestamps", "", Severity::Error, text);
         }
         let is_promise = chunk.is_promise();
+        let committed = || self.dispatcher.head().timestamps().of(chunk.partition);
+        // An idle host repeats its promises, which must not fill the log.
+        if is_promise && chunk.timestamp() <= Some(committed()) {
+            return;
+        }
         self.outbox.push(chunk);
         if !is_promise && self.snapshots.log_accepted() {
             self.with_snapshots(Snapshots::invalidate);

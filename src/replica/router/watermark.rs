@@ -35,6 +35,11 @@ impl Replica {
         self.execution.acknowledged()
     }
 
+    /// A shutdown waits for the stop callback, so no partition may be throttled any more.
+    pub fn host_retires(&mut self) {
+        self.execution.begin_retiring();
+    }
+
     /// The host has stopped executing for good, and all its logs and refusals have been reported.
     pub fn host_retired(&mut self) {
         self.execution.retired();
@@ -124,7 +129,9 @@ impl Replica {
     /// The host is being stopped, so all its logs must be committed whatever memory they need.
     pub(super) fn is_stopping_host(&self) -> bool {
         self.uses_watermark()
-            && (self.snapshots.policy().pause.is_active() || self.incarnation.is_shutting_down)
+            && (self.snapshots.policy().pause.is_active()
+                || self.execution.is_retiring()
+                || self.incarnation.is_shutting_down)
     }
 
     // Held logs.

@@ -127,18 +127,21 @@ impl Notifier {
         self.changed.notify_all();
     }
 
-    /// The thread's body. `report` takes the results for the replica. At the end, `wait_for_saves`
-    /// keeps the host from resuming, and a shutdown from returning, while a save reads the database.
+    /// The thread's body. `report` takes the results for the replica, and `submitted` returns the
+    /// highest timestamp in the intakes. At the end, `wait_for_saves` keeps the host from resuming,
+    /// and a shutdown from returning, while a save reads the database.
     pub fn run(
         &self,
         host: &dyn RuntimeHost,
         failure: &Failure,
         report: impl Fn(SnapshotEvent),
+        submitted: impl Fn() -> u64,
         wait_for_saves: impl FnOnce(),
     ) {
         let mut thread = NotifierThread {
             notifier: self,
             host,
+            submitted: &submitted,
             is_leader: false,
             resume: None,
             is_takeover: false,
@@ -185,6 +188,7 @@ impl Notifier {
 struct NotifierThread<'a> {
     notifier: &'a Notifier,
     host: &'a dyn RuntimeHost,
+    submitted: &'a dyn Fn() -> u64,
     is_leader: bool,
     /// Present while the host is paused.
     resume: Option<Resume>,
@@ -225,6 +229,8 @@ impl NotifierThread<'_> {
         (state.is_executing, self.owes_stop) = (true, true);
         let (after, is_takeover) = (state.highest_timestamp, std::mem::take(&mut self.is_takeover));
         drop(state);
+        // The replica cancels a pause without waiting for the last batches.
+        let after = after.max((self.submitted)());
         self.host.start_executing(ExecutionStart { after, is_takeover });
     }
 
@@ -258,6 +264,9 @@ impl NotifierThread<'_> {
             let _call = self.notifier.begin_call().ok_or("this process is shutting down")?;
             self.resume = Some(if self.host.uses_watermark() {
                 self.stop_host();
+                if locked(&self.notifier.state).is_executing {
+                    return Err("this process is exiting");
+                }
                 Box::new(|| ())
             } else {
                 self.host.pause().ok_or("the host has removed its pause callback")?

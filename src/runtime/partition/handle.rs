@@ -69,6 +69,11 @@ impl Partition {
         self.group.watermark()
     }
 
+    /// The highest timestamp that the host has submitted or promised here.
+    pub(in crate::runtime) fn highest_timestamp(&self) -> u64 {
+        self.intake.highest_timestamp()
+    }
+
     /// Its number.
     pub fn id(&self) -> PartitionId {
         self.id

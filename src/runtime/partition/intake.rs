@@ -86,11 +86,17 @@ struct Queue {
     closings: u64,
     chunks: Chunks,
     waiters: Waiters,
+    /// Of all accepted logs and promises.
+    highest_timestamp: u64,
     /// The count of queued bytes has been reset for good.
     is_discarded: bool,
 }
 
 impl Queue {
+    fn note_timestamp(&mut self, timestamp: u64) {
+        self.highest_timestamp = self.highest_timestamp.max(timestamp);
+    }
+
     /// Why a submission that began after this many closings cannot succeed.
     fn refusal(&self, closings: u64) -> Option<Refusal> {
         match self.gate {
@@ -161,11 +167,16 @@ impl Intake {
         self.timestamp_source.is_some()
     }
 
+    pub(super) fn highest_timestamp(&self) -> u64 {
+        locked(&self.queue).highest_timestamp
+    }
+
     pub(super) fn promise(&self, timestamp: u64) -> Result<(), Refusal> {
         let mut queue = locked(&self.queue);
         if !matches!(queue.gate, Some(Gate::Open | Gate::Suspended)) {
             return Err(queue.refusal(queue.closings).unwrap_or(Refusal::NotLeader(None)));
         }
+        queue.note_timestamp(timestamp);
         queue.chunks.push_promise(Chunk::promise(self.origin, self.partition, timestamp));
         self.is_filled.store(true, Ordering::Relaxed);
         drop(queue);
@@ -249,6 +260,7 @@ impl Intake {
         let mut queue = self.admit(log, cost(log), attempt, wait)?;
         self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
         let timestamp = attempt.timestamp.unwrap_or(0);
+        queue.note_timestamp(timestamp);
         queue.chunks.push_short(log, timestamp, self.origin, self.partition, &self.buffers.short);
         self.is_filled.store(true, Ordering::Relaxed);
         Ok(self.ledger.accept())
@@ -270,6 +282,7 @@ impl Intake {
         let mut queue =
             self.admit(log, 0, &mut rest, wait).inspect_err(|_| self.give_back(cost(log)))?;
         attempt.deadline = rest.deadline;
+        queue.note_timestamp(attempt.timestamp.unwrap_or(0));
         queue.chunks.extend(chunks);
         self.is_filled.store(true, Ordering::Relaxed);
         Ok(self.ledger.accept())

@@ -80,7 +80,13 @@ fn run(
         }
         report.send(event).unwrap();
     };
-    notifier.run(&Recorder { calls, hook: &|call| hook(call, &failure) }, &failure, report, || ());
+    notifier.run(
+        &Recorder { calls, hook: &|call| hook(call, &failure) },
+        &failure,
+        report,
+        || 0,
+        || (),
+    );
     (recorded.try_iter().collect(), events.try_iter().collect())
 }
 
