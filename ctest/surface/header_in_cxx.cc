@@ -1,7 +1,10 @@
 // The headers compile in one C++ file, and default arguments come from ours: each is left out once here.
 #include "mako_raft.h"
+#include "mako_raft/digest.h"
+#include "mako_raft/failover.h"
 #include "mako_raft/raft_impl.h"
 #include "mako_raft/raft_main_helper.h"
+#include "mako_raft/streamed_snapshots.h"
 
 #ifndef MAKO_USE_RAFT
 #error "MakoRaft::helper must define MAKO_USE_RAFT"

@@ -33,6 +33,30 @@ void for_each_word(const std::string& line, const Action& action) {
   for (int64_t value = 0; std::getline(words >> std::ws, name, '=') >> value;) action(name, value);
 }
 
+// Measures the longest time between two deliveries.
+class DeliveryGaps {
+ public:
+  void note_delivery() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    const Clock::time_point now = Clock::now();
+    longest_ = std::max(longest_, now - last_);
+    last_ = now;
+  }
+
+  // Covers the gaps that have ended since the last call.
+  uint64_t take_longest_ms() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return std::exchange(longest_, {}) / std::chrono::milliseconds(1);
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  std::mutex mutex_;
+  Clock::time_point last_ = Clock::now();
+  Clock::duration longest_{};
+};
+
 class Bank : public mako_raft::FailoverHost {
  public:
   explicit Bank(std::map<std::string, int64_t> knobs) : knobs_(std::move(knobs)) {}
@@ -45,6 +69,7 @@ class Bank : public mako_raft::FailoverHost {
   void apply(const mako_raft::CommittedLog& log) override {
     require(log.timestamp == timestamp(log.partition, log.data, log.size), "a wrong timestamp");
     require(!is_loading_, "a log is delivered during a load");
+    gaps_.note_delivery();
     if (log.is_own) {
       require(log.cut == MAKO_RAFT_NO_CUT, "a log that this database has executed is cut");
       return;
@@ -131,6 +156,8 @@ class Bank : public mako_raft::FailoverHost {
       workers_.act(value, [](Partition& it) { it.submit_with_negative_length(); });
     } else if (name == "promise") {
       workers_.act(value, [](Partition& it) { it.promise(); });
+    } else if (name == "measure_gap") {
+      gap_ms_ = gaps_.take_longest_ms();
     } else if (name == "list_sessions") {
       lists_sessions_ = true;
     } else {
@@ -162,6 +189,7 @@ class Bank : public mako_raft::FailoverHost {
     field("saves", saves_);
     field("finished_saves", finished_saves_);
     field("loads", loads_);
+    field("gap_ms", gap_ms_);
     std::cout << "}\n" << std::flush;
   }
 
@@ -193,6 +221,8 @@ class Bank : public mako_raft::FailoverHost {
   std::atomic<bool> is_executing_{false}, is_saving_{false}, is_loading_{false};
   std::atomic<uint64_t> saves_{0}, finished_saves_{0}, loads_{0};
   std::atomic<uint64_t> dropped_{0};  // Committed transfers above a cut.
+  DeliveryGaps gaps_;
+  uint64_t gap_ms_ = 0;
   uint32_t payer_ = 0;
   bool lists_sessions_ = false;  // In the next answer.
 };

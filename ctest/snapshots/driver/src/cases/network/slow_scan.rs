@@ -19,10 +19,15 @@ fn a_follower_of_the_bank_that_is_elected_discards_its_scan(plan: Plan) {
 /// The soak: one scan runs to its end and rebuilds a replica, and the next is interrupted late.
 pub fn run_whole_minute(plan: Plan) {
     let mut shard = start(plan.patience(Duration::from_secs(180)));
+    bank::await_transfers(&shard, 1_000);
+    shard.tell_all("measure_gap=1");
+    assert_eq!(shard.total("saves"), 0, "the scan began before the measurement");
     let saver = shard.await_any("saving");
+    bank::await_transfers(&shard, 1_000);
+    report_gaps(&shard, saver, "the scan has begun");
     watch_scan(&shard, saver, || shard[saver].get("finished_saves") > 0);
     shard.wait("the snapshot", || shard[saver].part(|it| it.snapshot).stored.is_some());
-    shard.say("the snapshot is stored");
+    report_gaps(&shard, saver, "the snapshot is stored");
 
     let third = 3 - shard.leader() - saver;
     shard[third].wipe();
@@ -40,6 +45,15 @@ fn start(plan: Plan) -> Shard {
     network().set_links(50, 0);
     let plan = bank::plan(plan).partitions(24).rate(20).knobs("save_ms=60000");
     plan.set("log_memory_bytes", "32MiB").start()
+}
+
+/// The watermark releases logs in bursts, so the other follower shows the gap without a save.
+fn report_gaps(shard: &Shard, saver: usize, event: &str) {
+    let [with, without] = [saver, 3 - shard.leader() - saver]
+        .map(|i| shard[i].tell("measure_gap=1")["gap_ms"].take());
+    shard.say(&format!(
+        "{event}; longest gap in delivery: {with} ms on the saver, {without} ms on the other follower"
+    ));
 }
 
 /// Checks that the saver keeps replaying and keeps counting as a voter, until `is_over` holds.
