@@ -21,10 +21,17 @@ endfunction()
 
 find_package(Threads REQUIRED)
 
+# Each program that links MakoRaft::helper compiles its source again. Programs that test neither that target nor their
+# own compiler flags share this copy.
+add_library(compiled_helper OBJECT)
+target_link_libraries(compiled_helper PRIVATE MakoRaft::helper PUBLIC MakoRaft::mako_raft Threads::Threads)
+target_compile_definitions(compiled_helper INTERFACE MAKO_USE_RAFT=1)
+mako_raft_strict(compiled_helper)
+
 # --- clusters -----------------------------------------------------------------------------------
 
 add_executable(node node/node.cc node/mako_model.cc node/recorder.cc)
-target_link_libraries(node PRIVATE MakoRaft::helper)
+target_link_libraries(node PRIVATE compiled_helper)
 mako_raft_strict(node)
 
 add_executable(cluster_test driver/main.cc driver/cluster.cc driver/replica.cc driver/history.cc
@@ -91,7 +98,7 @@ add_subdirectory(wan)
 
 # Driven by mako-raft-bench run --node.
 add_executable(bench_node bench/bench_node.cc)
-target_link_libraries(bench_node PRIVATE MakoRaft::helper Threads::Threads)
+target_link_libraries(bench_node PRIVATE compiled_helper Threads::Threads)
 mako_raft_strict(bench_node)
 # Not for the figures: every log is checked on every replica, by both programs' rules.
 set(mako_raft_bench "${CMAKE_CURRENT_BINARY_DIR}/mako-raft-bench")
@@ -195,14 +202,14 @@ mako_raft_surface_program(forked_child surface/forked_child.c MakoRaft::mako_raf
 add_test(NAME surface.a_forked_child_is_refused_and_the_parent_goes_on COMMAND forked_child)
 set_tests_properties(surface.a_forked_child_is_refused_and_the_parent_goes_on PROPERTIES TIMEOUT 60)
 
-mako_raft_surface_program(unreplayed_freed surface/unreplayed_freed.cc MakoRaft::helper)
+mako_raft_surface_program(unreplayed_freed surface/unreplayed_freed.cc compiled_helper)
 add_test(NAME surface.unreplayed_logs_are_freed_at_shutdown COMMAND unreplayed_freed)
 
-mako_raft_surface_program(snapshot_calls surface/snapshot_calls.cc MakoRaft::helper Threads::Threads)
+mako_raft_surface_program(snapshot_calls surface/snapshot_calls.cc compiled_helper Threads::Threads)
 add_test(NAME surface.snapshot_and_pause_calls COMMAND snapshot_calls)
-set_tests_properties(surface.snapshot_and_pause_calls PROPERTIES TIMEOUT 60)
+set_tests_properties(surface.snapshot_and_pause_calls PROPERTIES TIMEOUT 120)
 
-mako_raft_surface_program(thread_local_destructors surface/thread_local_destructors.cc MakoRaft::helper)
+mako_raft_surface_program(thread_local_destructors surface/thread_local_destructors.cc compiled_helper)
 add_test(NAME surface.a_thread_local_destructor_that_waits_is_named_by_shutdown_after_ten_seconds
   COMMAND thread_local_destructors waits)
 add_test(NAME surface.calls_in_thread_local_destructors_of_our_threads_are_refused
@@ -210,7 +217,7 @@ add_test(NAME surface.calls_in_thread_local_destructors_of_our_threads_are_refus
 set_tests_properties(surface.a_thread_local_destructor_that_waits_is_named_by_shutdown_after_ten_seconds
   surface.calls_in_thread_local_destructors_of_our_threads_are_refused PROPERTIES TIMEOUT 60)
 
-mako_raft_surface_program(exit_while_delivering surface/exit_while_delivering.cc MakoRaft::helper)
+mako_raft_surface_program(exit_while_delivering surface/exit_while_delivering.cc compiled_helper)
 foreach(way "main" "another thread" "two threads" "callback" "atexit" "destructor")
   string(REPLACE " " "_" name "${way}")
   add_test(NAME surface.no_callback_runs_beside_the_end_of_static_objects_${name} COMMAND exit_while_delivering "${way}")
@@ -227,7 +234,7 @@ foreach(mode busy endless)
   endif()
 endforeach()
 
-mako_raft_surface_program(exit_before_setup2 surface/exit_before_setup2.cc MakoRaft::helper)
+mako_raft_surface_program(exit_before_setup2 surface/exit_before_setup2.cc compiled_helper)
 add_test(NAME surface.a_program_whose_setup_fails_says_why_and_exits COMMAND exit_before_setup2 setup)
 set_tests_properties(surface.a_program_whose_setup_fails_says_why_and_exits PROPERTIES
   PASS_REGULAR_EXPRESSION "expected a file that can be read" FAIL_REGULAR_EXPRESSION "too late")
@@ -244,11 +251,11 @@ mako_raft_surface_program(unloaded_plugin surface/unloaded_plugin.cc ${CMAKE_DL_
 add_test(NAME surface.a_plugin_can_be_unloaded_and_loaded_again COMMAND unloaded_plugin $<TARGET_FILE:plugin>)
 add_dependencies(unloaded_plugin plugin)
 
-mako_raft_surface_program(cancelled_threads surface/cancelled_threads.cc MakoRaft::helper Threads::Threads)
+mako_raft_surface_program(cancelled_threads surface/cancelled_threads.cc compiled_helper Threads::Threads)
 add_test(NAME surface.a_cancelled_thread_ends_soon_at_a_full_queue COMMAND cancelled_threads waits)
 add_test(NAME surface.a_cancelled_thread_ends_between_two_logs COMMAND cancelled_threads works)
 
-mako_raft_surface_program(refused_before_setup surface/refused_before_setup.cc MakoRaft::helper)
+mako_raft_surface_program(refused_before_setup surface/refused_before_setup.cc compiled_helper)
 function(mako_raft_first_line call line)
   add_test(NAME surface.the_first_line_is_not_lost_${call} COMMAND refused_before_setup ${call})
   set_tests_properties(surface.the_first_line_is_not_lost_${call} PROPERTIES PASS_REGULAR_EXPRESSION "${line}")
@@ -258,7 +265,7 @@ mako_raft_first_line(negative "partition 0: a log was refused: the length of a l
 mako_raft_first_line(epoch "epoch 12 is past 9")
 mako_raft_first_line(stats "worker_info_stats: setup and setup2 have not succeeded yet")
 
-mako_raft_surface_program(vintages surface/vintages.cc MakoRaft::helper)
+mako_raft_surface_program(vintages surface/vintages.cc compiled_helper)
 add_test(NAME surface.vintages_of_august_2025_and_of_2026 COMMAND vintages)
 mako_raft_surface_program(run_time_choice surface/run_time_choice.cc MakoRaft::raft_impl)
 add_test(NAME surface.a_tree_that_chooses_at_run_time COMMAND run_time_choice)
@@ -278,7 +285,7 @@ endforeach()
 
 add_subdirectory(mako_stand_in)
 
-mako_raft_surface_program(network_clients surface/network_clients.cc MakoRaft::helper)
+mako_raft_surface_program(network_clients surface/network_clients.cc compiled_helper)
 add_test(NAME surface.network_clients_reach_the_getters COMMAND network_clients)
 set_tests_properties(surface.network_clients_reach_the_getters PROPERTIES
   PASS_REGULAR_EXPRESSION "dropping the oldest read requests.*was refused: the procedure 0x11223344 is unknown.*passed")

@@ -9,7 +9,7 @@ target_link_libraries(snapshot_host PRIVATE MakoRaft::raft_impl ${CMAKE_DL_LIBS}
 mako_raft_strict(snapshot_host)
 
 add_executable(bank_host bank/main.cc)
-target_link_libraries(bank_host PRIVATE MakoRaft::helper)
+target_link_libraries(bank_host PRIVATE compiled_helper)
 mako_raft_strict(bank_host)
 
 set(driver "${CMAKE_CURRENT_BINARY_DIR}/snapshot-test")
