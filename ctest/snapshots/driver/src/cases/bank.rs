@@ -14,7 +14,7 @@ cases! {
     the_check_finds_a_replay_bug_in_the_bank,
 }
 
-/// The exit status of `mako-raft check` if databases differ.
+/// The exit status of `mako-raft check` and `status` if databases differ.
 const DIFFERENT: i32 = 4;
 
 fn the_bank_survives_kills_of_its_leader_in_memory(plan: Plan) {
@@ -129,6 +129,9 @@ fn the_check_finds_a_replay_bug_in_the_bank(plan: Plan) {
     replay_wrongly(&mut shard, &[first]);
     bank::check(&shard, DIFFERENT);
     shard.wait("the wrong follower to be rebuilt", || shard[first].get("loads") == 1);
+    // The status reports the difference until a check agrees.
+    shard.tool(leader, "status -f shard.yml", DIFFERENT);
+    bank::check(&shard, 0);
     bank::audit(&mut shard);
 
     // The majority is wrong and the leader is right, so nobody may be rebuilt.
