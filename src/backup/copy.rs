@@ -16,6 +16,10 @@ use crate::types::snapshot::Epoch;
 pub trait Source {
     /// Its snapshot, if any, belongs to its lineage.
     fn holdings(&self) -> &Holdings;
+    /// Whether some of its entries are known to need level 7, before they have been read.
+    fn has_timed_entries(&self) -> bool {
+        false
+    }
     /// At least one of the entries that follow `after`.
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String>;
     /// The next piece of a part of the snapshot, or `None` at its end.
@@ -55,7 +59,7 @@ pub fn copy(
         .into());
     }
     holdings.commit = holdings.commit.max(base);
-    let mut writer = Writer::new(output, &holdings);
+    let mut writer = Writer::new(output, &holdings, source.has_timed_entries());
     let snapshot = holdings.snapshot.as_ref();
     let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
     while writer.last() < holdings.commit {

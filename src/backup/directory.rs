@@ -25,6 +25,7 @@ pub struct DirectorySource {
     holdings: Holdings,
     parts: BTreeMap<PartitionId, PartReader>,
     idle_time: Option<Duration>,
+    has_timed_entries: bool,
 }
 
 impl DirectorySource {
@@ -64,7 +65,14 @@ impl DirectorySource {
             commit: history.commit(),
             snapshot,
         };
-        Ok(Self { history, holdings, parts: parts.unwrap_or_default(), idle_time })
+        let has_timed_entries = history.has_timed_entries(holdings.snapshot_index())?;
+        Ok(Self {
+            history,
+            holdings,
+            parts: parts.unwrap_or_default(),
+            idle_time,
+            has_timed_entries,
+        })
     }
 
     /// How long the Raft log had not been modified when it was opened.
@@ -108,6 +116,10 @@ fn survey(directory: &Path, mut required: Option<LogIndex>) -> Result<Survey, St
 impl Source for DirectorySource {
     fn holdings(&self) -> &Holdings {
         &self.holdings
+    }
+
+    fn has_timed_entries(&self) -> bool {
+        self.has_timed_entries
     }
 
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {

@@ -13,8 +13,8 @@
 //! previous record's checksum, so a missing or moved record is noticed too. The entries come before
 //! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
 //!
-//! The line names version 2 if the snapshot or the first entries need level 7. A stream cannot go
-//! back, so if only later entries do, earlier releases refuse the backup at its first TIMED record.
+//! The line names version 2 if the snapshot or any entry needs level 7. If the first such entry
+//! is committed while the backup is written, earlier releases refuse it at its TIMED record.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -98,15 +98,17 @@ pub struct Writer<W> {
     checksum: u64,
     summary: Summary,
     has_begun: bool,
+    expects_timed: bool,
 }
 
 impl<W: Write> Writer<W> {
-    pub fn new(output: W, holdings: &Holdings) -> Self {
+    pub fn new(output: W, holdings: &Holdings, expects_timed: bool) -> Self {
         Self {
             output,
             checksum: 0,
             summary: Summary::new(holdings.clone(), now()),
             has_begun: false,
+            expects_timed,
         }
     }
 
@@ -114,6 +116,7 @@ impl<W: Write> Writer<W> {
     fn begin(&mut self, first: u8) -> io::Result<()> {
         let Summary { created_at, holdings, .. } = &self.summary;
         let is_level_7 = first == TIMED
+            || self.expects_timed
             || holdings.snapshot.as_ref().is_some_and(|it| it.start.needs_watermark_level());
         self.output.write_all(&[MAGIC, if is_level_7 { VERSION_2 } else { VERSION }].concat())?;
         self.record(HEADER, &created_at.to_le_bytes(), &holdings.encode())

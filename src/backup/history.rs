@@ -11,11 +11,14 @@ use crate::storage::disk::survey::Survey;
 use crate::storage::snapshot::GapFile;
 use crate::types::backup::BATCH_BYTES;
 use crate::types::control::Control;
-use crate::types::payload::Payload;
+use crate::types::digest;
+use crate::types::payload::{needs_watermark_level, Payload};
 use crate::types::snapshot::{Epoch, GapSpan, Manifest, Provenance};
 
 const REMEDY: &str = "Start the replica with this version while the rest of the shard runs, which \
                       repairs this, or use another replica";
+const REPLACEMENT: &str = "A running replica replaces that snapshot by itself; wait for that with \
+                           `mako-raft snapshot`, and try again";
 
 /// The committed entries of a data directory.
 pub struct History {
@@ -77,6 +80,14 @@ impl History {
     /// Checks that the entries continue the stored `snapshot`, or else begin with the first.
     pub fn examine(&self, snapshot: Option<&Manifest>) -> Result<Finding, String> {
         let unusable = snapshot.map(|it| self.objection(it)).transpose()?.flatten();
+        if let Some(entry) = snapshot.map(|it| self.outvoting_after(it)).transpose()?.flatten() {
+            let reason = format!(
+                "the check at entry {entry} found a wrong database, from which the stored \
+                 snapshot may stem"
+            );
+            let problem = self.examine(None)?.problem.map(|_| format!("{reason}. {REPLACEMENT}"));
+            return Ok(Finding { unusable: Some(reason), problem });
+        }
         let usable = snapshot.filter(|_| unusable.is_none()).map(|it| it.start.index);
         let first = self.survey.first_index;
         let problem = match usable {
@@ -101,6 +112,37 @@ impl History {
             }),
         };
         Ok(Finding { unusable, problem: problem.map(|problem| format!("{problem}. {REMEDY}")) })
+    }
+
+    /// Whether a committed entry after this one has data of level 7.
+    pub fn has_timed_entries(&self, after: LogIndex) -> Result<bool, String> {
+        let found = self.find_at_level_7(after, |it| needs_watermark_level(&it.data).then_some(()));
+        Ok(found?.is_some())
+    }
+
+    /// The entry of a later check that has outvoted a replica, which may have saved `snapshot`.
+    fn outvoting_after(&self, snapshot: &Manifest) -> Result<Option<LogIndex>, String> {
+        self.find_at_level_7(snapshot.start.index, |entry| match control(entry) {
+            Ok(Some(Control::Finding(digest::Finding::Outvoted(index, _)))) => Some(index),
+            _ => None,
+        })
+    }
+
+    fn find_at_level_7<T>(
+        &self,
+        after: LogIndex,
+        pick: impl Fn(&Entry) -> Option<T>,
+    ) -> Result<Option<T>, String> {
+        let mut after = self.entries_after().max(after);
+        while self.survey.is_at_watermark_level && after < self.commit() {
+            for entry in self.read(after)? {
+                after = LogIndex(entry.index);
+                if let (EntryType::EntryNormal, Some(found)) = (entry.entry_type, pick(&entry)) {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(None)
     }
 
     fn objection(&self, snapshot: &Manifest) -> Result<Option<String>, String> {

@@ -69,6 +69,11 @@ impl Source for MemorySource<'_> {
         &self.holdings
     }
 
+    /// An earlier release refuses the request, and has no such entries.
+    fn has_timed_entries(&self) -> bool {
+        (self.fetch)("timed").is_ok_and(|answer| *answer == [1])
+    }
+
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
         let Some(batch) = self.spool.as_ref().and_then(|spool| spool.read(after)) else {
             return decode_batch(self.fetch_batch(after)?);

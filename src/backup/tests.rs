@@ -140,7 +140,7 @@ fn a_backup_includes_the_entries_that_its_snapshot_needs() {
     assert!(back_up(scanned(15), 10).unwrap_err().contains("needs the entries through 15"));
 
     let mut bytes = Vec::new();
-    let mut writer = format::Writer::new(&mut bytes, &scanned(11).holdings);
+    let mut writer = format::Writer::new(&mut bytes, &scanned(11).holdings, false);
     writer.piece(PART, b"database").unwrap();
     writer.finish().unwrap();
     assert!(read(&bytes).unwrap_err().contains("ends before the last entry"));

@@ -40,6 +40,7 @@ impl Backups {
     /// |---|---|
     /// | `holdings` | the encoded [`Holdings`] |
     /// | `directory` | the absolute path of the data directory, or nothing |
+    /// | `timed` | one byte, which is 1 if the entries may need level 7 |
     /// | `begin` | the session's id (u64), and the holdings whose snapshot it keeps open |
     /// | `ID/entries/INDEX` | a batch of the entries after that one |
     /// | `ID/part/PARTITION` | the next piece of that part, or nothing at its end |
@@ -55,6 +56,10 @@ impl Backups {
                 .flat_map(|it| it.as_os_str().as_bytes())
                 .copied()
                 .collect()),
+            ["timed"] => {
+                let is_timed = runtime.ask(|replica| replica.has_timed_entries());
+                Ok(vec![is_timed.map_err(|silence| silence.to_string())?.into()])
+            }
             ["begin"] => self.begin(runtime),
             [id, "entries", after] => {
                 let (lineage, after) = (self.session(number(id)?)?.lineage, number(after)?);

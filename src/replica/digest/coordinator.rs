@@ -109,6 +109,10 @@ impl Checks {
         self.findings.resolve(index);
     }
 
+    pub fn database_replaced(&mut self) {
+        self.participant.database_replaced();
+    }
+
     pub fn log_restarted(&mut self) {
         self.findings.forget();
         self.participant.give_up("it has fallen too far behind the leader");

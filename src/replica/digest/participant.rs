@@ -85,6 +85,10 @@ impl Participant {
         self.last_hashed == Some(index)
     }
 
+    pub fn database_replaced(&mut self) {
+        self.last_hashed = None;
+    }
+
     pub fn invited(&mut self, leader: ProcessId, invitation: Invitation, view: &View) {
         if view.leader != Some(leader) || view.term != invitation.round.term {
             return;

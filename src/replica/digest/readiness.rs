@@ -21,7 +21,9 @@ pub fn members(view: &membership::View, lineage: u64) -> Vec<Member> {
         _ if process == config.me => None,
         None => Some("it is not connected"),
         Some(peer) if peer.is_leaving() => Some("it is shutting down"),
-        Some(peer) if peer.member_in(lineage).is_none() => Some("it has not joined the shard"),
+        Some(peer) if peer.standing.is_some() && peer.member_in(lineage).is_none() => {
+            Some("it has not joined the shard")
+        }
         Some(peer) if !peer.knows(Level::WATERMARK) => Some("it runs an earlier release"),
         Some(_) => None,
     };

@@ -180,9 +180,18 @@ impl Replica {
 
     /// Also called in the replay after a load, since the snapshot may be of the outvoted database.
     pub(super) fn apply_outvoting(&mut self, finding: Finding, entry: LogIndex) {
-        if let Finding::Outvoted(index, process) = finding {
-            let has_hashed = self.checks.participant().has_hashed(index);
-            self.with_snapshots(|it, view| it.outvoted(process, entry, has_hashed, view));
+        let (participant, me) = (self.checks.participant(), self.config.me);
+        match finding {
+            Finding::Outvoted(index, process) => {
+                let has_hashed = participant.has_hashed(index);
+                self.with_snapshots(|it, view| it.outvoted(process, entry, has_hashed, view));
+            }
+            // A learner may have been absent.
+            Finding::Equal(index, None) if self.config.voters.contains(&me) => {
+                let has_hashed = participant.has_hashed(index);
+                self.with_snapshots(|it, _| it.confirmed(has_hashed));
+            }
+            Finding::Equal(..) | Finding::Different(..) => {}
         }
     }
 }

@@ -33,6 +33,9 @@ impl Replica {
         self.hold = Hold::of(&node).filter(|_| self.config.start.inquires);
         snapshot.iter().for_each(|it| self.snapshots.found_on_disk(it, node.lineage()));
         host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
+        if !host_has.is_empty() {
+            self.snapshots.host_resumed();
+        }
         self.compactor.set_host_claim(host_has);
         if let Some(start) = &start {
             // A replica compacts past an adoption only after the load. A leader's log start is

@@ -87,6 +87,12 @@ impl Replica {
         })
     }
 
+    /// Whether a backup may meet timestamps or takeovers.
+    pub fn has_timed_entries(&self) -> bool {
+        let is_at_level = self.node().is_some_and(|node| node.level() >= Level::WATERMARK);
+        is_at_level && self.uses_watermark() || !self.dispatcher.head().timestamps().is_empty()
+    }
+
     /// One batch of the committed entries of `lineage` that follow `after`.
     ///
     /// # Errors
@@ -251,6 +257,7 @@ impl Replica {
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
                 Action::DeliverFrom(start) => {
                     self.compactor.forget_host_claim();
+                    self.checks.database_replaced();
                     self.dispatcher.rewind(&start);
                 }
                 Action::SyncCommit(index) => {

@@ -10,6 +10,7 @@ use crate::types::snapshot::Epoch;
 
 use super::compaction::Compaction;
 use super::context::View;
+use super::database::Trust;
 use super::host_files::HostFiles;
 use super::policy::Policy;
 
@@ -191,6 +192,11 @@ impl Compactor {
             }
         } else {
             policy.catalog.completed_index(view).unwrap_or_default()
+        };
+        let covered = match policy.database.trust() {
+            // The wrong database outlasts a restart, so the finding against it must too.
+            Trust::Outvoted(entry) if self.host_files.exist() => covered.min(LogIndex(entry.0 - 1)),
+            _ => covered,
         };
         policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))
     }

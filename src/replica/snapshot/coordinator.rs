@@ -17,7 +17,7 @@ use super::adoption::{Adoption, Step};
 use super::backfill::{Backfill, Demand};
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
-use super::database::Database;
+use super::database::{Database, Trust};
 use super::loader::Loader;
 use super::pause::Pause;
 use super::policy::Policy;
@@ -442,7 +442,7 @@ impl Snapshots {
     }
 
     /// The leader and a majority have agreed against `process`, as recorded at `entry`. Snapshots do not
-    /// say who saved them, so all earlier ones are suspect. `has_hashed`: this incarnation took part.
+    /// say who saved them, so all earlier ones are suspect. `has_hashed`: this database took part.
     pub fn outvoted(&mut self, process: ProcessId, entry: LogIndex, has_hashed: bool, view: &View) {
         let reason = "a check has found a wrong database, from which the snapshot may stem";
         self.catalog.distrust_before(entry);
@@ -452,10 +452,21 @@ impl Snapshots {
         if self.receiver.index().is_some_and(|index| index < entry) {
             self.receiver.cancel(reason, &mut self.out);
         }
-        // A later incarnation has that database again only if it has loaded an earlier snapshot.
-        let is_affected = self.recovery.base().map_or(has_hashed, |base| base.index < entry);
-        if process == view.me && is_affected && !view.has_gap && !self.database.is_outvoted() {
-            self.database.outvoted();
+        if view.has_gap || self.database.is_outvoted() {
+            return;
+        }
+        let is_older = self.recovery.base().is_some_and(|base| base.index < entry);
+        let was_compared = has_hashed || self.database.is_resumed();
+        if process != view.me && is_older && !was_compared {
+            self.database.set_trust(Trust::Suspect);
+            self.saver.cancel(reason, &mut self.out);
+            let text = format!(
+                "this database was loaded from a snapshot that {process} may have saved, and a \
+                 check has found that replica wrong; it is reloaded if another replica can save"
+            );
+            self.out.push(Action::Log(Severity::Warning, text));
+        } else if process == view.me && (is_older || was_compared) {
+            self.database.set_trust(Trust::Outvoted(entry));
             let text = format!(
                 "the database has diverged: its digest differs from that of the leader and a \
                  majority; {}",
@@ -463,6 +474,20 @@ impl Snapshots {
             );
             self.out.push(Action::Log(Severity::Error, text));
         }
+    }
+
+    /// A check that included this process has found all digests equal. After a restart from the
+    /// host's own files, only this shows that they have been repaired since they were outvoted.
+    pub fn confirmed(&mut self, has_hashed: bool) {
+        if self.database.trust() != Trust::Full && (has_hashed || self.database.is_resumed()) {
+            self.database.set_trust(Trust::Full);
+            self.out.info("a later check has found this database equal to the others".to_owned());
+        }
+    }
+
+    /// The host continues with the database in its own files.
+    pub fn host_resumed(&mut self) {
+        self.database.set_resumed();
     }
 
     /// The host's own files reflect every adoption up to the entry `index`.
@@ -636,6 +661,7 @@ impl Snapshots {
             self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
         }
         self.recovery.note_time(view);
+        self.database.set_trust(self.policy().trust(view));
         if self.policy().may_start_load(view) {
             if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
                 self.catalog.verify();

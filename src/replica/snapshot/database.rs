@@ -3,7 +3,7 @@
 //! Events are recorded as facts and interpreted by the host's declaration only when the state is
 //! read, because the host may register its callbacks at any time.
 
-use crate::ids::PartitionId;
+use crate::ids::{LogIndex, PartitionId};
 use crate::types::snapshot::{
     DatabaseState, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility, SaveMode,
 };
@@ -27,6 +27,19 @@ enum Taint {
     Lost,
 }
 
+/// What checks have shown about the database.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Trust {
+    #[default]
+    Full,
+    /// It was not compared, and descends from a snapshot that an outvoted replica may have saved.
+    Suspect,
+    /// The same, and a better snapshot is stored.
+    Replaceable,
+    /// The leader and a majority have agreed against it, as recorded at this entry.
+    Outvoted(LogIndex),
+}
+
 /// What is known about the contents of a database that has all delivered logs.
 #[derive(Debug, Default)]
 pub struct Database {
@@ -39,8 +52,9 @@ pub struct Database {
     has_accepted: bool,
     /// It descends from a snapshot that is marked as speculative.
     is_inherited_speculative: bool,
-    /// In a check, the leader and a majority have agreed against it.
-    is_outvoted: bool,
+    trust: Trust,
+    /// An earlier incarnation has left it in the host's own files.
+    is_resumed: bool,
 }
 
 impl Database {
@@ -93,7 +107,7 @@ impl Database {
     /// Further transactions could depend on one that is not in the log, and the watermark would
     /// pass them.
     pub fn must_not_execute(&self) -> bool {
-        self.uses_watermark() && (self.taint != Taint::None || self.is_outvoted)
+        self.uses_watermark() && (self.taint != Taint::None || self.is_outvoted())
     }
 
     pub fn follows_at_once(&self) -> bool {
@@ -162,12 +176,29 @@ impl Database {
         self.taint = self.taint.max(Taint::Stale);
     }
 
-    pub fn outvoted(&mut self) {
-        self.is_outvoted = true;
+    pub fn set_resumed(&mut self) {
+        self.is_resumed = true;
+    }
+
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed
+    }
+
+    pub fn trust(&self) -> Trust {
+        self.trust
+    }
+
+    pub fn set_trust(&mut self, trust: Trust) {
+        self.trust = trust;
+    }
+
+    /// Because of a check, a later snapshot must replace the database.
+    pub fn needs_repair(&self) -> bool {
+        self.is_outvoted() || self.trust == Trust::Replaceable
     }
 
     pub fn is_outvoted(&self) -> bool {
-        self.is_outvoted
+        matches!(self.trust, Trust::Outvoted(_))
     }
 
     pub fn log_lost(&mut self) {
@@ -176,7 +207,7 @@ impl Database {
 
     /// A snapshot has replaced the database. The workers of an undeclared host may still run.
     pub fn loaded(&mut self, provenance: Provenance) {
-        self.is_outvoted = false;
+        (self.trust, self.is_resumed) = (Trust::Full, false);
         self.is_inherited_speculative = provenance == Provenance::Speculative;
         let is_undeclared = self.policy() == OnStepDown::Unknown;
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
@@ -196,7 +227,7 @@ impl Database {
     fn state_at_rest(&self) -> DatabaseState {
         use {DatabaseState::*, OnStepDown::*};
         let state = match (self.policy(), self.taint) {
-            _ if self.is_outvoted => Diverged,
+            _ if self.is_outvoted() => Diverged,
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
             (_, Taint::Lost | Taint::Dropped) => Diverged,
@@ -239,13 +270,15 @@ impl Database {
 
     pub fn needs_reload(&self) -> bool {
         self.has_snapshots() && self.policy() == OnStepDown::Reload && self.taint != Taint::None
-            || self.is_outvoted && self.may_load()
+            || self.needs_repair() && self.may_load()
     }
 
     /// How a diverged database becomes clean again.
     pub fn remedy(&self) -> &'static str {
         if self.needs_reload() {
             "it will be reloaded from a snapshot"
+        } else if self.is_outvoted() {
+            "delete the host's own files, if it has any, and restart this process"
         } else {
             "restart this process"
         }
@@ -253,7 +286,7 @@ impl Database {
 
     /// This replica should lead only if no other can.
     pub fn is_unfit_to_lead(&self) -> bool {
-        let is_diverged = self.is_outvoted
+        let is_diverged = self.is_outvoted()
             || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
         self.has_lost_logs() || is_diverged || self.needs_reload() || self.must_not_execute()
     }

@@ -11,7 +11,7 @@ use super::adoption::Adoption;
 use super::backfill::Backfill;
 use super::catalog::Catalog;
 use super::context::View;
-use super::database::Database;
+use super::database::{Database, Trust};
 use super::loader::Loader;
 use super::pause::Pause;
 use super::recovery::{self, Recovery};
@@ -180,6 +180,7 @@ impl Policy<'_> {
             || view.is_stuck
             || !view.has_all_partitions
             || !self.database.has_snapshots()
+            || self.withholds_suspect_database(view)
         {
             return Unable;
         }
@@ -202,6 +203,22 @@ impl Policy<'_> {
             _ if is_backing_off && backoff.failures() >= PERSISTENT_FAILURES => Unable,
             _ if is_backing_off || is_occupied => Later,
             ability => ability,
+        }
+    }
+
+    /// Its snapshot would count as trusted. The leader may be suspect too, but somebody has to save.
+    fn withholds_suspect_database(&self, view: &View) -> bool {
+        let leader = || view.leader.and_then(|leader| self.sources.get(leader));
+        self.database.trust() != Trust::Full && !view.is_leader() && leader().is_none_or(can_save)
+    }
+
+    /// A suspect database is given up only for a stored snapshot, and never while it leads.
+    pub fn trust(&self, view: &View) -> Trust {
+        match (self.database.trust(), self.catalog.trusted()) {
+            (settled @ (Trust::Full | Trust::Outvoted(_)), _) => settled,
+            (_, Some(stored)) if stored.source == view.me => Trust::Full,
+            (_, Some(_)) if !view.is_leader() => Trust::Replaceable,
+            _ => Trust::Suspect,
         }
     }
 
@@ -378,7 +395,7 @@ impl Policy<'_> {
         let has_better =
             |its: &Advert| can_save(its) || its.snapshot.is_some_and(|id| id.index >= trusted);
         // A suspect snapshot is better than none, but it cannot repair an outvoted database.
-        if trusted > allowed && (self.database.is_outvoted() || self.sources.any(has_better)) {
+        if trusted > allowed && (self.database.needs_repair() || self.sources.any(has_better)) {
             trusted
         } else {
             allowed

@@ -93,10 +93,10 @@ impl Recovery {
     }
 
     /// The oldest snapshot that the host may load. Only a host that declared `reload` sees a slot
-    /// twice, unless an adoption has replaced the history that it saw or it was outvoted.
+    /// twice, unless an adoption has replaced the history that it saw or a check distrusts it.
     pub fn oldest_allowed(&self, database: &Database, epoch: Epoch) -> LogIndex {
         let may_rewind = database.policy() == OnStepDown::Reload
-            || database.is_outvoted()
+            || database.needs_repair()
             || self.is_superseded(epoch);
         let seen = if may_rewind { LogIndex(0) } else { self.seen_through };
         seen.max(epoch.first_index()).max(LogIndex(1))

@@ -58,6 +58,10 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
             "no snapshot source remains: start a replica with a clean database, or declare one \
              database the truth with `mako-raft snapshot --adopt`"
         }
+        DatabaseState::Diverged if !database.needs_reload() && database.is_outvoted() => {
+            "a check has found this database wrong: delete the host's own files, if it has any, \
+             and restart this process"
+        }
         DatabaseState::Diverged if !database.needs_reload() => {
             "the database has diverged from the log: restart this process"
         }

@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, HardState};
 use rustix::fs::{Mode, OFlags};
 
 use super::beginning;
-use super::directory::meta::Meta;
+use super::directory::meta::{Meta, FORMAT_WITH_WATERMARK};
 use super::directory::read_only::{refused, ReadableDirectory};
 use super::directory::Directory;
 use super::error::DiskError;
@@ -51,6 +51,8 @@ pub struct Survey {
     pub damage: Option<DiskError>,
     /// The stored snapshot, if there is one and it was read.
     pub snapshot: Option<SnapshotSurvey>,
+    /// Its format allows entries of level 7.
+    pub is_at_watermark_level: bool,
     is_compacted: bool,
     entries: Shared,
 }
@@ -138,6 +140,7 @@ impl Survey {
             group: GroupId(meta.group as u16),
             segments,
             snapshot: None,
+            is_at_watermark_level: meta.format >= FORMAT_WITH_WATERMARK,
             is_compacted: found.is_compacted(),
             start: found.log_start,
             membership: found.membership,

@@ -7,18 +7,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mako_raft::shard::report::{Checks, Comparison, Health, RequestPhase};
-use mako_raft::{Cancellation, Digest, Execution, ExecutionStart, Host, HostError, Log, Shard};
+use mako_raft::{
+    Cancellation, Digest, Execution, ExecutionStart, Host, HostError, Log, SaveMode, Shard,
+};
 use parking_lot::Mutex;
 
-use crate::fixture::{eventually, Layout, NAMES, PARTITIONS};
+use crate::fixture::{eventually, wait_for_voters, Layout, NAMES, PARTITIONS};
 use crate::golden::exchange;
 use crate::harness::SOON;
+use crate::network::Network;
+
+#[derive(Clone, Copy, Default)]
+struct Row {
+    sum: u64,
+    /// The last slot, which makes the replay idempotent.
+    slot: u64,
+}
 
 #[derive(Default)]
 pub struct Sums {
     execution: Execution,
     lacks_snapshots: bool,
-    sums: [AtomicU64; PARTITIONS as usize],
+    save_mode: SaveMode,
+    has_files: bool,
+    rows: [Mutex<Row>; PARTITIONS as usize],
     /// The last timestamp, which is also the number that a transaction adds.
     clock: AtomicU64,
     /// Locked during a transaction.
@@ -28,7 +40,10 @@ pub struct Sums {
     pub is_slow: AtomicBool,
     pub digest_fails: AtomicBool,
     pub save_fails: AtomicBool,
+    /// While set, saves end only if they are cancelled.
+    pub saves_slowly: AtomicBool,
     /// The calls for partition 0.
+    pub saves: AtomicU32,
     pub digests: AtomicU32,
     pub cancellations: AtomicU32,
     pub loads: AtomicU32,
@@ -41,33 +56,60 @@ fn number(log: &[u8]) -> u64 {
 
 impl Sums {
     pub fn contents(&self) -> [u64; 2] {
-        self.sums.each_ref().map(|sum| sum.load(SeqCst))
+        self.rows.each_ref().map(|row| row.lock().sum)
     }
 
     pub fn corrupt(&self) {
-        self.sums[1].fetch_add(1 << 40, SeqCst);
+        self.rows[1].lock().sum += 1 << 40;
     }
 }
 
 impl Host for Sums {
     fn apply(&self, log: Log<'_>) -> Vec<u8> {
+        let mut row = self.rows[log.partition as usize].lock();
+        if self.save_mode == SaveMode::LiveScan && log.slot <= row.slot {
+            return Vec::new();
+        }
         if (self.execution == Execution::AfterCommit || !log.is_own) && log.cut.is_none() {
-            self.sums[log.partition as usize].fetch_add(number(log.bytes), SeqCst);
+            row.sum += number(log.bytes);
+        }
+        row.slot = log.slot;
+        if self.has_files {
+            log.mark_persisted();
         }
         Vec::new()
+    }
+
+    fn persisted(&self, partition: u32) -> u64 {
+        if self.has_files {
+            self.rows[partition as usize].lock().slot
+        } else {
+            0
+        }
+    }
+
+    fn save_mode(&self) -> SaveMode {
+        self.save_mode
     }
 
     fn save(&self, partition: u32, output: &mut dyn Write) -> io::Result<()> {
         if self.save_fails.load(SeqCst) {
             return Err(io::Error::other("the test forbids saves"));
         }
-        output.write_all(&self.contents()[partition as usize].to_le_bytes())
+        self.saves.fetch_add((partition == 0).into(), SeqCst);
+        while self.saves_slowly.load(SeqCst) {
+            output.flush()?;
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        let Row { sum, slot } = *self.rows[partition as usize].lock();
+        output.write_all([sum, slot].map(u64::to_le_bytes).as_flattened())
     }
 
     fn load(&self, partition: u32, input: &mut dyn Read) -> io::Result<()> {
-        let mut bytes = [0; 8];
+        let mut bytes = [0; 16];
         input.read_exact(&mut bytes)?;
-        self.sums[partition as usize].store(number(&bytes), SeqCst);
+        *self.rows[partition as usize].lock() =
+            Row { sum: number(&bytes), slot: number(&bytes[8..]) };
         self.loads.fetch_add((partition == 0).into(), SeqCst);
         Ok(())
     }
@@ -139,7 +181,7 @@ impl Member {
         let number = host.clock.fetch_add(1, SeqCst) + 1;
         let partition = number as u32 % PARTITIONS;
         if host.execution != Execution::AfterCommit {
-            host.sums[partition as usize].fetch_add(number, SeqCst);
+            host.rows[partition as usize].lock().sum += number;
         }
         let mut log = number.to_le_bytes().to_vec();
         log.resize(length, 0);
@@ -169,6 +211,18 @@ impl Member {
         assert!(comparison.is_equal(), "{comparison:#?}");
     }
 
+    /// Returns once it has heard from the leader, and has applied all that is committed.
+    pub fn catch_up(&self) {
+        eventually(|| self.shard.read_barrier(SOON).wait());
+    }
+
+    /// Returns the commit index once all its logs are delivered.
+    pub fn wait_for_commit(&self) -> u64 {
+        let is_done = || self.shard.report().partitions.iter().all(|it| it.outstanding == 0);
+        eventually(|| is_done().then_some(()).ok_or("logs are outstanding"));
+        self.shard.status().unwrap().commit_index
+    }
+
     pub fn checks(&self) -> Checks {
         self.shard.report().checks.unwrap()
     }
@@ -186,13 +240,34 @@ pub struct Plan {
     pub execution: Execution,
     pub is_durable: bool,
     pub lacks_snapshots: bool,
+    pub save_mode: SaveMode,
+    /// The rows stand in for the host's own files.
+    pub has_files: bool,
+    pub is_proxied: bool,
     pub settings: &'static [(&'static str, &'static str)],
 }
 
 impl Plan {
     pub fn new(execution: Execution) -> Self {
         let layout = Layout::new();
-        Self { layout, execution, is_durable: true, lacks_snapshots: false, settings: &[] }
+        Self {
+            layout,
+            execution,
+            is_durable: true,
+            lacks_snapshots: false,
+            save_mode: SaveMode::Blocking,
+            has_files: false,
+            is_proxied: false,
+            settings: &[],
+        }
+    }
+
+    pub fn behind_proxies(self) -> (Self, Arc<Network>) {
+        let network = Arc::new(Network::default());
+        for at in 0..NAMES.len() {
+            network.forward(&self.layout.address(at), self.layout.address(at + 100));
+        }
+        (Self { is_proxied: true, ..self }, network)
     }
 
     fn socket(&self, name: &str) -> std::path::PathBuf {
@@ -200,23 +275,51 @@ impl Plan {
     }
 
     pub fn member(&self, name: &str) -> Member {
-        let Self { ref layout, execution, lacks_snapshots, .. } = *self;
+        self.launch(name, Default::default())
+    }
+
+    /// Restarts a member with the database that it has.
+    pub fn resume(&self, old: &Member) -> Member {
+        let name = old.shard.report().process;
+        old.shard.shutdown().unwrap();
+        self.launch(&name, old.host.rows.each_ref().map(|row| Mutex::new(*row.lock())))
+    }
+
+    pub fn is_compacted(&self, name: &str) -> bool {
+        !self.layout.directory.path().join(name).join("group-0/segment-0000000001.log").exists()
+    }
+
+    fn launch(&self, name: &str, rows: [Mutex<Row>; 2]) -> Member {
+        let Self { ref layout, execution, lacks_snapshots, save_mode, has_files, .. } = *self;
         let mut builder =
             if self.is_durable { layout.builder(name) } else { layout.in_memory(name) };
         builder = builder.set("control_socket", self.socket(name).to_str().unwrap());
+        if let Some(at) = NAMES.iter().position(|&it| it == name).filter(|_| self.is_proxied) {
+            builder = builder.set("listen", &layout.address(at + 100));
+        }
         for &(key, value) in self.settings {
             builder = builder.set(key, value);
         }
         let is_stopped = Mutex::new(execution == Execution::WithWatermark);
-        let host = Arc::new(Sums { execution, lacks_snapshots, is_stopped, ..Sums::default() });
+        let host = Arc::new(Sums {
+            execution,
+            lacks_snapshots,
+            save_mode,
+            has_files,
+            rows,
+            is_stopped,
+            ..Sums::default()
+        });
         Member { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
     }
 
-    /// Returns once `a` leads a healthy shard, and has run a few transactions.
+    /// Returns once `a` leads three voters, and has run a few transactions.
     pub fn start(&self) -> [Member; 3] {
         let members = NAMES.map(|name| self.member(name));
         (0..4).for_each(|_| members[0].execute(8));
-        members[0].wait_until_healthy();
+        for member in &members {
+            wait_for_voters(&member.shard, &NAMES);
+        }
         members
     }
 

@@ -4,10 +4,11 @@ mod host;
 mod repair;
 
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
 
 use mako_raft::shard::report::CheckVerdict;
 use mako_raft::shard::{DatabaseState, OnStepDown};
-use mako_raft::{Error, Execution};
+use mako_raft::{Error, Execution, SaveMode};
 
 use crate::fixture::{eventually, Layout, Replica};
 use crate::harness::SOON;
@@ -34,7 +35,7 @@ fn shut_down<const N: usize>(members: [&Member; N]) {
 #[test]
 fn equal_databases_agree_under_load_and_only_a_leader_that_executes_first_stops() {
     for execution in KINDS {
-        let plan = Plan::new(execution);
+        let plan = Plan { is_durable: false, ..Plan::new(execution) };
         let [a, b, c] = plan.start();
         a.under_load(|| [&a, &b, &c].map(Member::assert_equal));
         let stops = if execution == Execution::AfterCommit { 0 } else { 3 };
@@ -103,7 +104,8 @@ fn a_check_is_refused_without_a_callback_or_below_its_level() {
 #[test]
 fn the_periodic_check_compares_the_followers_and_rebuilds_nobody() {
     for execution in KINDS {
-        let plan = Plan { settings: &[("check_interval_ms", "10")], ..Plan::new(execution) };
+        let settings = &[("check_interval_ms", "10")];
+        let plan = Plan { settings, is_durable: false, ..Plan::new(execution) };
         let [a, b, c] = plan.start();
         a.under_load(|| {
             wait_for("agreement", || a.checks().equal >= 5);
@@ -136,7 +138,7 @@ fn an_election_cancels_the_callbacks_and_a_replayed_entry_calls_none() {
         wait_for("the cancellation", || member.host.cancellations.load(SeqCst) == 1);
     }
     let a = plan.member("a");
-    eventually(|| a.shard.read_barrier(SOON).wait());
+    a.catch_up();
     assert_eq!((a.host.contents(), a.host.digests.load(SeqCst)), (b.host.contents(), 0));
     shut_down([&a, &b, &c]);
 }
@@ -151,8 +153,14 @@ fn slow_followers_spill_their_backlog_and_stay_healthy_while_the_leader_commits(
         set_slow([&b, &c], true);
         scope.spawn(|| a.assert_equal());
         wait_for("the digest", || b.host.digests.load(SeqCst) == 1);
-        (0..200).for_each(|_| a.execute(100_000));
-        wait_for("commits", || a.shard.report().partitions.iter().all(|it| it.outstanding == 0));
+        // On a busy machine, one burst could outrun a follower whether or not it hashes.
+        for _ in 0..20 {
+            (0..10).for_each(|_| a.execute(100_000));
+            let commit = a.wait_for_commit();
+            for follower in [&b, &c] {
+                wait_for("appends", || follower.shard.status().unwrap().commit_index >= commit);
+            }
+        }
         wait_for("a spill", || b.shard.report().snapshot.unwrap().spilled_bytes > 10_000_000);
         wait_for("more than raft.slow_member_ms", || b.checks().hashing_seconds > Some(1.3));
         a.wait_until_healthy();
@@ -178,5 +186,34 @@ fn a_backlog_that_fits_nowhere_costs_the_digest_and_not_the_database() {
     c.host.is_slow.store(false, SeqCst);
     a.assert_equal();
     assert_eq!(c.host.loads.load(SeqCst), 0);
+    shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn a_check_waits_for_a_live_scan_while_the_watermark_host_keeps_executing() {
+    let plan = Plan { save_mode: SaveMode::LiveScan, ..Plan::new(Execution::WithWatermark) };
+    let [a, b, c] = plan.start();
+    let slow_saves = |is_slow| [&b, &c].map(|it| it.host.saves_slowly.store(is_slow, SeqCst));
+    a.under_load(|| {
+        slow_saves(true);
+        assert!(matches!(a.shard.snapshot(Duration::ZERO), Err(Error::Unfinished(_))));
+        let is_scanning = |it: &&Member| it.host.saves.load(SeqCst) == 1;
+        let scanner = eventually(|| [&b, &c].into_iter().find(is_scanning).ok_or("no scan"));
+        wait_for("the reason", || {
+            let waiting = a.shard.check(Duration::from_millis(300)).unwrap_err();
+            waiting.to_string().contains("it is saving a snapshot")
+        });
+        let before = scanner.host.contents();
+        wait_for("delivery", || scanner.host.contents() > before);
+        assert_eq!([&a.host.stops, &scanner.host.digests].map(|it| it.load(SeqCst)), [0, 0]);
+        slow_saves(false);
+        a.assert_equal();
+        assert_eq!(scanner.shard.report().snapshot.unwrap().counters.saves, 1);
+
+        // A refused log makes it load what it has scanned.
+        assert!(scanner.shard.submit(0, &[1; 8]).is_err());
+        wait_for("the load", || scanner.host.loads.load(SeqCst) == 1);
+        a.assert_equal();
+    });
     shut_down([&a, &b, &c]);
 }

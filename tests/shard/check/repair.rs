@@ -60,29 +60,96 @@ fn an_outvoted_follower_is_rebuilt_and_its_snapshot_is_replaced_everywhere() {
     }
 }
 
-#[test]
-fn a_restart_does_not_make_the_outvoted_database_clean() {
-    let plan = Plan::new(Execution::AfterCommit);
+fn state(member: &Member) -> DatabaseState {
+    member.shard.status().unwrap().database
+}
+
+fn write_until_compacted(plan: &Plan, leader: &Member, names: &[&str]) {
+    wait_for("compaction", || {
+        leader.execute(200_000);
+        leader.wait_for_commit();
+        names.iter().all(|name| plan.is_compacted(name))
+    });
+}
+
+/// Every directory rebuilds only the database of `c`, which is outvoted. No other is saved until
+/// the test ends the slow saves.
+fn with_only_the_wrong_snapshot(plan: &Plan) -> [Member; 3] {
     let [a, b, c] = plan.start();
     c.host.corrupt();
     b.host.save_fails.store(true, SeqCst);
     a.host.save_fails.store(true, SeqCst);
-    // After compaction, the directory of `c` rebuilds only its wrong database.
-    let segment = plan.layout.directory.path().join("c/group-0/segment-0000000001.log");
-    wait_for("compaction", || {
-        a.execute(50_000);
-        !segment.exists()
-    });
+    write_until_compacted(plan, &a, &NAMES);
+    a.host.saves_slowly.store(true, SeqCst);
+    a.host.save_fails.store(false, SeqCst);
     assert_eq!(outvoted(&a), ["c"]);
-    let state = |member: &Member| member.shard.status().unwrap().database;
     wait_for("the mark", || state(&c) == DatabaseState::Diverged);
     assert_eq!(c.host.loads.load(SeqCst), 0);
+    [a, b, c]
+}
+
+#[test]
+fn neither_a_restart_nor_a_backup_brings_the_outvoted_database_back() {
+    let plan = Plan::new(Execution::AfterCommit);
+    let [a, b, c] = with_only_the_wrong_snapshot(&plan);
+    let refusal = a.shard.backup_to(&mut Vec::new(), SOON).unwrap_err().to_string();
+    assert!(refusal.contains("found a wrong database"), "{refusal}");
     shut_down([&c]);
     let c = plan.member("c");
-    wait_for("the finding", || c.checks().difference_index.is_some());
-    b.host.save_fails.store(false, SeqCst);
-    a.host.save_fails.store(false, SeqCst);
+    wait_for("the leader", || c.shard.status().unwrap().leader.is_some());
+    a.host.saves_slowly.store(false, SeqCst);
     a.assert_equal();
+    a.shard.backup_to(&mut Vec::new(), SOON).unwrap();
+    shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn a_replica_that_had_to_load_the_suspect_snapshot_reloads_when_there_is_a_better_one() {
+    let (plan, network) = Plan::new(Execution::AfterCommit).behind_proxies();
+    let [a, b, c] = with_only_the_wrong_snapshot(&plan);
+    b.catch_up();
+    shut_down([&b]);
+    network.isolate(Some(1));
+    let b = plan.member("b");
+    wait_for("the wrong database", || b.host.contents() == c.host.contents());
+    network.isolate(None);
+    b.catch_up();
+    a.host.saves_slowly.store(false, SeqCst);
+    wait_for("the reload", || b.host.loads.load(SeqCst) == 2);
+    a.assert_equal();
+    shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn a_database_in_the_hosts_own_files_stays_diverged_until_they_are_replaced() {
+    let plan = Plan { has_files: true, lacks_snapshots: true, ..Plan::new(Execution::AfterCommit) };
+    let [a, b, c] = plan.start();
+    let restart = |old: &Member| {
+        let new = plan.resume(old);
+        let commit = a.shard.status().unwrap().commit_index;
+        wait_for("the replay", || new.shard.status().unwrap().applied_index >= commit);
+        new
+    };
+    c.host.corrupt();
+    assert_eq!(outvoted(&a), ["c"]);
+    let c = restart(&c);
+    assert_eq!(state(&c), DatabaseState::Diverged);
+    assert!(c.shard.report().snapshot.unwrap().advice.unwrap().contains("own files"));
+
+    shut_down([&c]);
+    let c = plan.member("c");
+    c.catch_up();
+    a.assert_equal();
+    let c = restart(&c);
+    assert_eq!(state(&c), DatabaseState::Clean);
+
+    // Compaction must not remove the finding.
+    c.catch_up();
+    c.host.corrupt();
+    assert_eq!(outvoted(&a), ["c"]);
+    write_until_compacted(&plan, &a, &["a", "b"]);
+    let c = restart(&c);
+    assert_eq!(state(&c), DatabaseState::Diverged);
     shut_down([&a, &b, &c]);
 }
 

@@ -137,3 +137,38 @@ fn a_survivor_drops_what_is_above_the_watermark_of_its_log() {
     machine.until(0, "force-new-cluster -f b -P b --yes", "b goes on alone");
     assert_eq!(survivor.next_start(), (2, vec![1]));
 }
+
+#[test]
+fn a_backup_names_its_version_even_if_its_first_batches_predate_the_watermark() {
+    struct Plain;
+    impl Host for Plain {
+        fn apply(&self, _: Log<'_>) -> Vec<u8> {
+            Vec::new()
+        }
+
+        fn save(&self, _: u32, _: &mut dyn Write) -> io::Result<()> {
+            Ok(())
+        }
+
+        fn load(&self, _: u32, _: &mut dyn Read) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let machine = Machine::new();
+    let builder = machine.builder("a", &["a"]).partitions(2).data_dir(machine.path("a"));
+    let plain = Shard::start(builder.build().unwrap(), Arc::new(Plain)).unwrap();
+    machine.until(0, "init -f a", "Created the shard");
+    plain.wait_until(SOON, |state| state.is_leader).unwrap();
+    for _ in 0..8 {
+        plain.submit(0, &vec![0; 300_000]).unwrap().wait_timeout(SOON).unwrap();
+    }
+    plain.shutdown().unwrap();
+    machine.until(0, "backup -r a -o plain.backup", "no snapshot");
+    assert!(fs::read(machine.path("plain.backup")).unwrap().starts_with(b"mako-raft backup 1\n"));
+
+    let replica = Replica::start(&machine, "a", &["a"]);
+    replica.next_start();
+    machine.until(0, "backup -f a -o b.backup", "no snapshot");
+    drop(replica);
+    assert_eq!(Replica::restore(&machine, "b").next_start(), (0, vec![0]));
+}
