@@ -30,7 +30,7 @@ impl Replica {
     /// Returns an index at or after that of the log.
     fn write(&self, word: &str) -> u64 {
         self.shard.submit(0, word.as_bytes()).unwrap().wait_timeout(SOON).unwrap();
-        self.shard.status().unwrap().applied_index
+        self.shard.status().unwrap().commit_index
     }
 
     fn read(&self) -> Vec<String> {
@@ -170,11 +170,9 @@ fn a_leader_stays_paused_until_its_scan_has_ended_even_in_a_shutdown() {
     leader.request_snapshot();
     leader.host.wait_for("save");
     let exit = leader.host.exit.lock();
-    let seen = leader.shard.state().unwrap().version;
-    let change = leader.shard.state_changed(seen + 1_000);
     std::thread::scope(|scope| {
         scope.spawn(|| leader.shard.shutdown().unwrap());
-        assert_eq!(change.wait_timeout(SOON).unwrap_err(), Error::ShutDown);
+        assert_eq!(leader.shard.wait_until(SOON, |_| false).unwrap_err(), Error::ShutDown);
         drop(exit);
     });
     let events = ["leader", "pause", "save", "cancelled", "returned", "resume"];
