@@ -44,8 +44,8 @@ fn wait(target: &Target, timeout: Duration) -> Result<String, Unfinished> {
         };
         if start.elapsed() >= timeout {
             return Err(Unfinished::NotYet(format!(
-                "After {} s, the check still waits for {awaited}. It is being cancelled; repeat it \
-                 with a longer --timeout.",
+                "After {} s, the check still waits for {awaited}. It is being cancelled. See \
+                 `mako-raft status`, or repeat it with a longer --timeout.",
                 timeout.as_secs()
             )));
         }
@@ -99,6 +99,9 @@ fn conclusion(comparison: &Comparison) -> Result<String, Unfinished> {
              {outvoted}. A diverged database is rebuilt from a new snapshot, unless `mako-raft \
              status` asks for a restart. Repeat the check afterwards."
         ))),
+        _ if comparison.replicas.iter().filter(|it| it.digest.is_some()).count() < 2 => {
+            Err(Unfinished::NotYet(format!("Nothing was compared: there is no digest of {left_out}.")))
+        }
         _ if left_out.is_empty() => Err(Unfinished::NotYet(
             "Not every voter was compared, because their digests have different versions or cover \
              different partitions. Repeat the check when all run the same host."

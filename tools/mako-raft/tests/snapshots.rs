@@ -168,6 +168,8 @@ fn check_exits_with_0_only_if_all_voters_agree_and_status_reports_a_difference()
     shard.set_digest("p1", 0xc);
     drop(third);
     shard.once(3, &["check"], &["there is no digest of p2."]);
+    shard.set_digest("p1", replicas::database::NO_DIGEST);
+    shard.once(3, &["check"], &["the table is locked", "Nothing was compared"]);
 }
 
 #[test]

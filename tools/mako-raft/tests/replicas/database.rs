@@ -12,6 +12,8 @@ use mako_raft::Digest;
 pub const SAVE_LOCK: &str = "save.lock";
 /// While this file exists, saves fail with its contents as the reason.
 pub const SAVE_FAILURE: &str = "save.failure";
+/// Instead of reporting this digest, the callback fails.
+pub const NO_DIGEST: u64 = 0;
 
 pub struct Database {
     directory: PathBuf,
@@ -60,7 +62,10 @@ pub fn register_digest(file: PathBuf) {
     helper::register_pause(Some(Arc::new(NoWorkers)));
     helper::register_digest(
         0,
-        Some(Arc::new(move |_, _| Ok(Digest { value: value(), version: 3 }))),
+        Some(Arc::new(move |_, _| match value() {
+            NO_DIGEST => Err("the table is locked".to_owned()),
+            value => Ok(Digest { value, version: 3 }),
+        })),
     )
     .unwrap();
 }
