@@ -174,6 +174,7 @@ inline void run() {
   initWithDB();  // sets up Mako's allocator; the empty database that it returns is not needed
 
   const auto host = std::make_shared<Host>();
+  mako_raft_set_read_only_logs(true);  // unlike Mako's replay, ours does not write into a log
   register_failover(host);
   register_streamed_snapshots(
       0, SaveMode::kLiveScan, [host](SnapshotWriter& writer) { host->save(writer); },
