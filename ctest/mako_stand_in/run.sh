@@ -67,3 +67,8 @@ echo 'site: {server: [["a:17001"], ["b:17002"]]}
 process: {a: localhost, b: localhost}
 host: {localhost: '"$address"'}' >"$work/shard.yml"
 exits_with "timestamps are used up" 1 2 419999300
+
+export MAKO_RAFT_DATA_DIR=$work/alone
+SUBMIT_BAD_LOG=1 DIE_WHILE_LOADING=1 "$program" "$work/shard.yml" localhost >"$work/alone.log" 2>&1
+exits_with "dbtest: the replica failed"
+echo "a replica that cannot replay a log exits"

@@ -83,10 +83,15 @@ inline void work(abstract_db* database) {
 
 }  // namespace stand_in
 
-// With DIE_WHILE_LOADING, the process exits once half of the initial rows are committed.
+// With DIE_WHILE_LOADING, the process exits once half of the initial rows are committed. With
+// SUBMIT_BAD_LOG, it commits a log that cannot be replayed.
 inline void bench_loader::run() {
   const stand_in::ThreadScope scope(*database, true);
   str_arena arena;
+  if (std::getenv("SUBMIT_BAD_LOG")) {
+    const std::string truncated(12, '\0');
+    add_log_to_nc(truncated.data(), static_cast<int>(truncated.size()), TThread::partition, 0);
+  }
   for (size_t row = 0; row < stand_in::kInitialRows; ++row) {
     if (row == stand_in::kInitialRows / 2 && std::getenv("DIE_WHILE_LOADING")) {
       wait_for_submit(TThread::partition);

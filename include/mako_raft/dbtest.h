@@ -33,6 +33,10 @@
 namespace mako_raft {
 namespace dbtest {
 
+constexpr const char* kReplicaFailed = "the replica failed; see the messages above";
+constexpr const char* kTimestampsUsedUp =
+    "Mako's 32-bit timestamps are used up after 420 million transactions; create a new shard";
+
 // Wakes the main thread when the process should end.
 class ExitRequest {
  public:
@@ -90,6 +94,9 @@ class Host : public FailoverHost {
 
   void stop_executing() override { workload_.stop(); }
 
+  // The library has logged the reason.
+  void replica_failed(const char*) override { exit_with(kReplicaFailed); }
+
   // A live scan is safe because replay keeps the newest write and stores deletions as rows.
   void save(SnapshotWriter& writer) {
     Tables::attach_thread(kSaveThread);
@@ -110,11 +117,7 @@ class Host : public FailoverHost {
 
   void finish() {
     workload_.finish();
-    if (is_exhausted_) {
-      throw std::runtime_error(
-          "Mako's 32-bit timestamps are used up after 420 million transactions; create a new "
-          "shard");
-    }
+    if (const char* const failure = failure_) throw std::runtime_error(failure);
   }
 
  private:
@@ -123,10 +126,14 @@ class Host : public FailoverHost {
   // After a wrap, followers would ignore every update. The margin lets the workers stop in time.
   static constexpr uint64_t kLastTimestamp = 4'200'000'000;
 
+  void exit_with(const char* failure) {
+    failure_ = failure;
+    ExitRequest::post();
+  }
+
   bool exit_if_exhausted(uint64_t newest) {
     if (newest <= kLastTimestamp) return false;
-    is_exhausted_ = true;
-    ExitRequest::post();
+    exit_with(kTimestampsUsedUp);
     return true;
   }
 
@@ -137,7 +144,7 @@ class Host : public FailoverHost {
   Workload workload_;
   Tables tables_{workload_.database()};
   std::atomic<uint32_t> newest_stored_{0};
-  std::atomic<bool> is_exhausted_{false};
+  std::atomic<const char*> failure_{nullptr};
 };
 
 inline void set_up_library(const BenchmarkConfig& settings) {
@@ -189,7 +196,7 @@ inline void run() {
   // Before the report, which takes a second, so that the next leader need not wait for it.
   const bool is_clean = ::shutdown_paxos() == 0;
   host->finish();
-  if (!is_clean) throw std::runtime_error("the replica failed; see the messages above");
+  if (!is_clean) throw std::runtime_error(kReplicaFailed);
 }
 
 }  // namespace dbtest
