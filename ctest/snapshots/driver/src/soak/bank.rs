@@ -36,13 +36,15 @@ struct Soak {
     plan: Plan,
     shard: Shard,
     random: SmallRng,
+    /// The target of the last transfer.
+    preferred: Option<usize>,
 }
 
 pub fn run(plan: Plan, minutes: u64, seed: u64) {
     println!("seed {seed}");
     let plan = bank::plan(plan).rate(40).patience(Duration::from_secs(120));
     let shard = plan.clone().start_compacted();
-    let mut soak = Soak { plan, shard, random: SmallRng::seed_from_u64(seed) };
+    let mut soak = Soak { plan, shard, random: SmallRng::seed_from_u64(seed), preferred: None };
     let end = Instant::now() + Duration::from_secs(60 * minutes);
     let mut counts = BTreeMap::new();
     for save_ms in SAVE_MS.into_iter().cycle() {
@@ -50,6 +52,7 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
         for _ in 0..FAULTS_PER_AUDIT {
             *counts.entry(soak.strike()).or_insert(0) += 1;
         }
+        soak.await_preferred_leader();
         bank::audit(&mut soak.shard);
         let transfers = Acknowledged::read(&soak.shard).transfers();
         soak.shard.say(&format!("the audit has passed after {transfers} acknowledged transfers"));
@@ -95,8 +98,14 @@ impl Soak {
                 self.idle(6_000);
                 self.shard[victim].set_frozen(false);
             }
-            Fault::Transfer => self.shard.transfer(victim),
-            Fault::Check => drop(bank::check(&self.shard, 0)),
+            Fault::Transfer => {
+                self.shard.transfer(victim);
+                self.preferred = Some(victim);
+            }
+            Fault::Check => {
+                self.await_preferred_leader();
+                bank::check(&self.shard, 0);
+            }
             Fault::Backup => bank::audit_backup(&self.plan, &self.shard, victim),
             Fault::KillTwoLeaders => {
                 self.shard[victim].kill();
@@ -111,6 +120,13 @@ impl Soak {
         if !self.shard[victim].is_up() {
             self.idle(2_000);
             self.shard.start(victim);
+        }
+    }
+
+    /// Leadership returns to it after a fault, and that transfer cancels a check by design.
+    fn await_preferred_leader(&self) {
+        if let Some(i) = self.preferred {
+            self.shard.wait("the preferred leader", || self.shard[i].get("leads") == 1);
         }
     }
 
