@@ -58,7 +58,8 @@ struct DigestFunction {
 // throws, this replica is left out of the check. An empty function removes the registration.
 //
 // Call this after setup. Throws std::runtime_error if the registration is refused.
-static inline void register_digest(uint32_t partition, uint32_t version, std::function<uint64_t()> hash) {
+static inline void register_digest(uint32_t partition, uint32_t version,
+                                   std::function<uint64_t()> hash) {
   typedef detail::DigestFunction Function;
   detail::withdraw_when_unloaded();
   const mako_raft_status status =

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use mako_raft::shard::report::DatabaseState;
+use mako_raft::shard::report::{DatabaseState, Role};
 
 use super::network;
 use crate::bank::{self, Acknowledged};
@@ -91,13 +91,16 @@ fn elect_during_scan(shard: &mut Shard, delay: Duration) {
     assert_eq!((shard[saver].get("saving"), scans(shard)), (1, before), "the scan has ended early");
     let loads = shard[saver].get("loads");
     shard[leader].kill();
-    let (acknowledged, killed) = (Acknowledged::read(shard), Instant::now());
+    let acknowledged = Acknowledged::read(shard);
     // A new scan of this replica must not be mistaken for the old one.
     shard[saver].tell("save_ms=60000");
     shard.start(third);
 
+    shard.await_role(saver, Role::Leader);
+    let elected = Instant::now();
     assert_eq!(shard.leader(), saver);
-    shard.say(&format!("the saver executes {} ms after the kill", killed.elapsed().as_millis()));
+    let delay = elected.elapsed().as_millis();
+    shard.say(&format!("the saver executes {delay} ms after its status showed the election"));
     assert_eq!(scans(shard)[1], before[1], "the scan was finished");
     assert_eq!(shard[saver].part(|it| it.snapshot).counters.saves, saved, "the scan was stored");
     assert_eq!(shard[saver].get("loads"), loads);
