@@ -306,7 +306,7 @@ __attribute__((noinline)) void* operator new(size_t bytes) {
 __attribute__((noinline)) void operator delete(void* memory) noexcept { free(memory); }
 __attribute__((noinline)) void operator delete(void* memory, size_t) noexcept { free(memory); }
 
-int main() {
+int main() try {
   char directory[] = "/tmp/mako-raft-snapshot-XXXXXX";
   CHECK(mkdtemp(directory) != nullptr);
   const std::string file = std::string(directory) + "/one.yml";
@@ -328,4 +328,7 @@ int main() {
   CHECK(nftw(directory, remove_entry, 8, FTW_DEPTH) == 0);
   puts("passed");
   return 0;
+} catch (const std::exception& error) {
+  fprintf(stderr, "%s\n", error.what());
+  return 1;
 }
