@@ -455,6 +455,12 @@ impl Replica {
         self.with_node(|node| node.delay_commits(false));
     }
 
+    /// Writes the commit index without waiting for a tick. A backup of the stopped replica's
+    /// directory ends there.
+    pub fn write_commit_index(&mut self) {
+        self.out.writes.extend(self.phase.node_mut().and_then(|node| node.commit_write()));
+    }
+
     /// Whether the undecided logs can no longer be committed, so that waiting for them is useless.
     pub fn drain_is_hopeless(&self) -> bool {
         let Some(node) = self.node().filter(|_| !self.is_excluded()) else { return true };

@@ -264,6 +264,7 @@ impl EventLoop {
 
     /// Ends the loop after this turn.
     pub fn stop(&mut self) {
+        self.groups.each(|group| group.replica_mut().write_commit_index());
         self.phase = Phase::Stopped;
     }
 }
