@@ -235,6 +235,8 @@ pub struct Limits {
     pub log_disk_bytes: u64,
     /// Waiting in the outbox of one partition before [`super::Replica::wants`] says no.
     pub outbox_bytes: usize,
+    /// The limit that the runtime puts on the undecided logs of one partition.
+    pub queue_bytes: usize,
 }
 
 impl Limits {
@@ -270,6 +272,7 @@ impl Default for Limits {
             state_bytes_per_s: 256 << 20,
             log_disk_bytes: 4 << 30,
             outbox_bytes: 1 << 20,
+            queue_bytes: 64 << 20,
         }
     }
 }

@@ -51,6 +51,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
             log_disk_bytes: settings.log_disk_bytes,
             // Only a learner can be in several groups.
             log_memory_bytes: size(memory.log_bytes) / groups.len().max(1),
+            queue_bytes: size(memory.queue_bytes),
             ..Limits::default()
         },
         groups,

@@ -169,18 +169,22 @@ impl Dispatcher {
     pub fn refuses_appends(&self, node: &Node, history: &History) -> bool {
         let lags = || history.is_blocked() || self.held_index() < node.commit_index();
         let is_full = || self.memory(Some(node)).is_full() && lags();
-        !node.is_leader() && (self.backlog.is_outpaced() || is_full())
+        !node.is_leader() && (self.backlog.is_outpaced() || self.held.awaits_spill() || is_full())
     }
 
     /// Entries on disk wait until the apply workers need more, and after a failed read. Those in
     /// memory never wait.
     pub fn applying(&self, node: &Node) -> Applying {
-        let is_busy = || !self.backlog.is_active() && (self.workers_have_enough() || self.lags());
+        let is_busy = || !self.backlog.is_active() && self.is_congested();
         if node.applies_from_disk() && (is_busy() || node.log().has_put_off()) {
             Applying::Waits
         } else {
             Applying::Goes
         }
+    }
+
+    fn is_congested(&self) -> bool {
+        self.workers_have_enough() || self.lags() || self.held.awaits_spill()
     }
 
     fn workers_have_enough(&self) -> bool {
@@ -270,6 +274,19 @@ impl Dispatcher {
     /// Held logs wait for the host.
     pub fn lags(&self) -> bool {
         self.lags_since.is_some()
+    }
+
+    /// The held logs take too much memory, and only the watermark can free it.
+    pub fn needs_watermark(&self) -> bool {
+        self.held.is_overfull() && !self.lags() && !self.held.awaits_spill()
+    }
+
+    /// The held logs exceed what a leader without a spill would have let through. It may commit the
+    /// queues twice after its limit: once because they are in flight, and once to stop its host.
+    pub fn has_overflowed(&self, config: &ReplicaConfig) -> bool {
+        let queue = config.limits.queue_bytes + self.held.largest_bytes();
+        let limit = self.memory_limit + 2 * config.partitions.len() * queue;
+        self.needs_watermark() && self.held.memory_bytes() > limit
     }
 
     /// [`Dispatcher::release`] returns `marker` after the logs applied or replayed so far.
@@ -369,7 +386,7 @@ impl Dispatcher {
     }
 
     pub fn has_space_to_replay(&self) -> bool {
-        !self.is_postponed && !self.workers_have_enough() && !self.lags()
+        !self.is_postponed && !self.is_congested()
     }
 
     pub fn allow_retry(&mut self) {

@@ -13,7 +13,7 @@ use super::outbox::Decided;
 use crate::ids::{LogIndex, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::output::Delivery;
-use crate::types::snapshot::Spill;
+use crate::types::snapshot::{Spill, SpillError};
 
 /// The spill is read in pieces of this size.
 const READ_BYTES: u64 = 256 << 10;
@@ -71,12 +71,20 @@ struct BufferSpill {
     spill: Box<dyn Spill>,
     pushed: u64,
     read_ahead: VecDeque<Entry>,
+    /// The last push will succeed if it is repeated later.
+    is_busy: bool,
 }
 
 impl BufferSpill {
+    fn new(spill: Box<dyn Spill>) -> Self {
+        Self { spill, pushed: 0, read_ahead: VecDeque::new(), is_busy: false }
+    }
+
     fn push(&mut self, data: &Bytes) -> bool {
         let entry = Entry { index: self.pushed + 1, data: data.clone(), ..Entry::default() };
-        self.spill.push(&entry).inspect(|()| self.pushed += 1).is_ok()
+        let result = self.spill.push(&entry);
+        self.is_busy = result == Err(SpillError::Busy);
+        result.inspect(|()| self.pushed += 1).is_ok()
     }
 
     fn pop(&mut self) -> io::Result<Bytes> {
@@ -97,6 +105,8 @@ pub struct HeldLogs {
     saves: usize,
     memory_bytes: usize,
     memory_limit: usize,
+    /// The size of the largest item so far.
+    largest_bytes: usize,
     spill: Option<BufferSpill>,
     /// The items before this position stay where they are, because the spill is read in order.
     next_to_spill: usize,
@@ -106,8 +116,7 @@ pub struct HeldLogs {
 
 impl HeldLogs {
     pub fn new(spill: Option<Box<dyn Spill>>, memory_limit: usize) -> Self {
-        let spill = spill.map(|spill| BufferSpill { spill, pushed: 0, read_ahead: [].into() });
-        Self { spill, memory_limit, ..Self::default() }
+        Self { spill: spill.map(BufferSpill::new), memory_limit, ..Self::default() }
     }
 
     pub fn set_memory_limit(&mut self, bytes: usize) {
@@ -122,7 +131,9 @@ impl HeldLogs {
         }
         self.saves += usize::from(matches!(item, Item::Marker(Marker::Save(..))));
         self.own_logs += item.own_logs();
-        self.memory_bytes += item.memory_bytes();
+        let bytes = item.memory_bytes();
+        self.memory_bytes += bytes;
+        self.largest_bytes = self.largest_bytes.max(bytes);
         self.queue.push_back(Waiting { item, index, timestamp, spilled: 0 });
         self.spill_excess();
     }
@@ -130,6 +141,7 @@ impl HeldLogs {
     /// Spilling begins at half the limit, which leaves time for a busy disk.
     fn spill_excess(&mut self) {
         let Some(spill) = &mut self.spill else { return };
+        spill.is_busy = false;
         while self.memory_bytes > self.memory_limit / 2 {
             let Some(waiting) = self.queue.get_mut(self.next_to_spill) else { return };
             for buffer in &mut waiting.item.buffers()[waiting.spilled..] {
@@ -215,6 +227,20 @@ impl HeldLogs {
     /// The spill is missing, full or too slow.
     pub fn is_full(&self) -> bool {
         self.memory_bytes > self.memory_limit
+    }
+
+    /// The logs of the slowest partitions have filled the memory a second time.
+    pub fn is_overfull(&self) -> bool {
+        self.memory_bytes > 2 * self.memory_limit
+    }
+
+    /// The memory is full, but only until the spill has written what it has.
+    pub fn awaits_spill(&self) -> bool {
+        self.is_full() && self.spill.as_ref().is_some_and(|it| it.is_busy)
+    }
+
+    pub fn largest_bytes(&self) -> usize {
+        self.largest_bytes
     }
 
     pub fn has_save(&self) -> bool {

@@ -208,6 +208,7 @@ impl Replica {
             has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
+            needs_clean_stop: self.dispatcher.needs_watermark(),
             check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),

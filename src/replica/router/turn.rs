@@ -60,6 +60,7 @@ impl Replica {
                 break;
             }
         }
+        self.limit_held_logs();
         self.save_if_due();
         self.poll_checks();
         self.checkpoint_if_due();

@@ -170,12 +170,31 @@ impl Replica {
         }
     }
 
-    /// If the held logs fit nowhere, only the partitions that can release them may continue.
+    /// If the held logs fit nowhere, only the partitions that can release them may continue. If
+    /// that does not help, all wait for the clean stop that `View::needs_clean_stop` asks for.
     pub(super) fn throttle_partitions(&mut self) {
         if self.uses_watermark() {
             let (held, timestamps) = (self.dispatcher.held(), self.dispatcher.head().timestamps());
             let throttles = held.is_full() && !self.is_stopping_host();
-            self.outbox.throttle(|it| throttles && timestamps.of(it) >= held.awaited_timestamp());
+            let is_ahead = |partition| timestamps.of(partition) >= held.awaited_timestamp();
+            self.outbox.throttle(|it| throttles && (held.is_overfull() || is_ahead(it)));
+        }
+    }
+
+    /// A follower that can spill less than its leader cannot slow it down, so it gives up its
+    /// database. It does not if that is the last source of a snapshot.
+    pub(super) fn limit_held_logs(&mut self) {
+        if !self.dispatcher.has_overflowed(&self.config) || self.leads() {
+            return;
+        }
+        let policy = self.snapshots.policy();
+        if policy.has_clean_peer(&self.snapshot_view()) || !policy.database.has_snapshots() {
+            let reason = "the logs that wait for the watermark fit neither in memory nor on disk";
+            let text = format!(
+                "giving up the database, because {reason}; free disk space or raise raft.spill_bytes"
+            );
+            self.log(Severity::Warning, text);
+            self.drop_database(reason);
         }
     }
 
@@ -190,8 +209,8 @@ impl Replica {
             }
             _ if self.snapshots.database().must_not_execute() => {
                 "the host cannot execute, because its database has transactions that are not in \
-                 the log; if no other replica takes over and no snapshot is loaded, restart this \
-                 process or run `mako-raft snapshot --adopt`"
+                 the log; if no other replica takes over and no snapshot is loaded, start a \
+                 replica with a clean database or run `mako-raft snapshot --adopt`"
             }
             _ => "the host cannot execute until the takeover is committed and applied",
         })

@@ -60,6 +60,8 @@ pub struct View {
     /// A log callback or the disk has stood still for `raft.slow_member_ms`. The replica then offers
     /// nothing to its peers and asks nothing of them.
     pub is_stuck: bool,
+    /// Held logs take too much memory. A clean stop would release them all.
+    pub needs_clean_stop: bool,
     pub check: CheckView,
     /// The log on disk is compacted up to snapshots, so the stored one must be kept.
     pub compacts_by_snapshot: bool,

@@ -326,6 +326,7 @@ impl Policy<'_> {
         let may_step_down = view.is_transferring || !view.is_leader() && !view.is_retired;
         self.saver.wants_pause()
             || view.check.wants_pause
+            || can_pause && view.needs_clean_stop
             || can_pause && self.adoption.is_some_and(Adoption::resolves_difference)
             || can_pause && may_step_down && self.pause.has_returned()
             || can_pause && successor.is_some_and(|to| self.is_successor_ready(to, view))
