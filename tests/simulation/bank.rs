@@ -6,6 +6,7 @@ use mako_raft::types::digest::{CheckVerdict, Comparison};
 use crate::all_hold;
 use crate::sim::bank::audit::MONEY_IS_CONSERVED;
 use crate::sim::bank::cluster::Cluster;
+use crate::sim::bank::context::Activity;
 use crate::sim::bank::coverage::Situation;
 use crate::sim::bank::host::ReplayBug;
 use crate::sim::bank::plan::Plan;
@@ -48,6 +49,41 @@ fn shard(mut plan: Plan) -> Result<Cluster, Violation> {
     Ok(cluster)
 }
 
+/// Holds the watermark back for 15 s under long logs. Every turn checks the memory of held logs.
+fn stall(mut plan: Plan, activity: Activity) -> Result<Cluster, Violation> {
+    (plan.partitions, plan.batch, plan.long_permille) = (2, 1, 1_000);
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (64 << 10, 1 << 30);
+    let mut cluster = shard(plan)?;
+    cluster.cx.activities[0] = activity;
+    cluster.run_us(15_000_000)?;
+    cluster.cx.activities[0] = Activity::Busy;
+    Ok(cluster)
+}
+
+#[test]
+fn a_leader_stops_cleanly_if_logs_without_a_timestamp_fill_the_memory() -> Checked {
+    for durable in [false, true] {
+        let plan = Plan { durable, spill_bytes: 0, ..Plan::new(0) };
+        let mut cluster = stall(plan, Activity::Untimed)?;
+        let coverage = cluster.cx.coverage;
+        assert!(coverage.of(Situation::Pause) > 0, "{coverage}");
+        assert_eq!(coverage.of(Situation::Load) + coverage.of(Situation::DroppedLog), 0);
+        operator::finish(&mut cluster)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
+    for durable in [false, true] {
+        let plan = Plan { durable, spill_bytes: 1 << 30, without_spill: Some(2), ..Plan::new(0) };
+        let mut cluster = stall(plan, Activity::Stalled)?;
+        assert!(cluster.cx.coverage.of(Situation::Overflow) > 0, "{}", cluster.cx.coverage);
+        operator::finish(&mut cluster)?;
+    }
+    Ok(())
+}
+
 /// Lets `followers` skip the same transaction, and runs a check.
 fn check_with_bug(seed: u64, followers: &[u16]) -> Result<(Cluster, Comparison), Violation> {
     let mut plan = Plan::new(seed);
@@ -55,6 +91,7 @@ fn check_with_bug(seed: u64, followers: &[u16]) -> Result<(Cluster, Comparison),
     plan.limits.log_memory_bytes = 1 << 20;
     let mut cluster = shard(plan)?;
     let next = cluster.cx.audit.executed();
+    cluster.cx.has_planted_bug = true;
     for &id in followers {
         cluster.with(id, |process, _| process.host.plant(ReplayBug::Skips(next)));
     }
@@ -68,7 +105,7 @@ fn check_with_bug(seed: u64, followers: &[u16]) -> Result<(Cluster, Comparison),
 fn a_follower_with_a_replay_bug_is_found_and_rebuilt() -> Checked {
     for seed in 0..8 {
         let (mut cluster, comparison) = check_with_bug(seed, &[2])?;
-        assert_eq!(comparison.outvoted(), [ProcessId(2)]);
+        assert_eq!(comparison.outvoted(), [ProcessId(2)], "seed {seed}: {comparison:?}");
         assert_eq!(cluster.run_to(Situation::Load, 30_000)?, Some(2), "seed {seed}");
         operator::finish(&mut cluster)?;
     }

@@ -9,6 +9,7 @@ use super::database::{Database, TransactionId};
 use crate::sim::invariants::checks::{Checked, Violation};
 
 pub const MONEY_IS_CONSERVED: &str = "money is conserved";
+pub const DATABASES_ARE_EQUAL: &str = "the databases are equal";
 const NOTHING_IS_DROPPED: &str = "no transaction below the watermark is dropped";
 
 struct Execution {

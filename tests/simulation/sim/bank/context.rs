@@ -1,9 +1,12 @@
 //! What all processes of a run share.
 
-use super::audit::Audit;
+use mako_raft::replica::output::Severity;
+
+use super::audit::{Audit, DATABASES_ARE_EQUAL};
 use super::coverage::{Coverage, Situation};
 use super::database::TransactionId;
 use super::plan::Plan;
+use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::random::Random;
 use crate::sim::schedule::Schedule;
 use crate::sim::trace::{Detail, Trace};
@@ -16,6 +19,8 @@ pub enum Activity {
     Idle,
     /// It keeps its batch and promises nothing, so the watermark stands still.
     Stalled,
+    /// The same, but it keeps submitting logs without a timestamp.
+    Untimed,
 }
 
 pub struct Context {
@@ -29,6 +34,7 @@ pub struct Context {
     pub activities: Vec<Activity>,
     /// Callbacks sometimes return late or fail.
     pub has_faulty_hosts: bool,
+    pub has_planted_bug: bool,
     pub ticks: u64,
     /// The entry of the newest takeover, and the number of transactions executed before it.
     pub last_takeover: Option<(u64, TransactionId)>,
@@ -46,6 +52,7 @@ impl Context {
             coverage: Coverage::default(),
             activities: vec![Activity::Busy; plan.partitions],
             has_faulty_hosts: false,
+            has_planted_bug: plan.bug.is_some(),
             ticks: 0,
             last_takeover: None,
             plan,
@@ -68,8 +75,22 @@ impl Context {
         self.has_faulty_hosts && self.random.chance(permille)
     }
 
+    /// A rebuild would otherwise hide a difference that an unattended check has found.
+    pub fn observe_notice(&mut self, severity: Severity, text: &str) -> Checked {
+        if severity == Severity::Error && text.contains("differ") && !self.has_planted_bug {
+            return Violation::new(DATABASES_ARE_EQUAL, text.into());
+        }
+        if severity == Severity::Error && text.contains("a log has timestamp") {
+            return Violation::new("a host is started above all timestamps", text.into());
+        }
+        self.coverage.count_if(text.starts_with("giving up the database"), Situation::Overflow);
+        self.coverage.count_if(text.starts_with("adopted this database"), Situation::Adoption);
+        self.count_takeover(text);
+        Ok(())
+    }
+
     /// Counts a takeover when the first replica logs it.
-    pub fn observe_notice(&mut self, text: &str) {
+    fn count_takeover(&mut self, text: &str) {
         let rest = text.strip_prefix("takeover at entry ");
         let Some(index) = rest.and_then(|it| it.split(':').next()?.parse().ok()) else { return };
         if self.last_takeover.is_none_or(|(last, _)| last < index) {

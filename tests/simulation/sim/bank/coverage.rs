@@ -33,9 +33,13 @@ pub enum Situation {
     ForcedCluster,
     RestoredTakeover,
     RestoredSnapshot,
+    // The rest are rare, and have their own tests.
+    Overflow,
+    Adoption,
+    LastSourceLost,
 }
 
-const NAMES: [&str; 29] = [
+const NAMES: [&str; 32] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -65,6 +69,9 @@ const NAMES: [&str; 29] = [
     "forced clusters",
     "restores with a takeover after logs",
     "restores with a snapshot",
+    "databases given up for held logs",
+    "adoptions",
+    "losses of the last snapshot source",
 ];
 
 /// How often each [`Situation`] has occurred.
@@ -90,8 +97,9 @@ impl Coverage {
         }
     }
 
+    /// All but the rare situations have occurred.
     pub fn is_complete(&self) -> bool {
-        !self.0.contains(&0)
+        !self.0[..Situation::Overflow as usize].contains(&0)
     }
 }
 

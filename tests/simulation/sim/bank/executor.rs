@@ -96,10 +96,11 @@ impl Executor {
         }
         let may_start = !self.is_paused && !self.is_retired && !host.is_executing();
         if let Some(term) = self.leads_in.filter(|_| may_start) {
-            cx.story(self.process, || format!("starts executing after {}", self.highest_timestamp));
+            let after = self.highest_timestamp.max(self.intakes.highest_timestamp());
+            cx.story(self.process, || format!("starts executing after {after}"));
             cx.coverage.count(Situation::Start);
             cx.audit.check_start(self.process, host.database(), term)?;
-            host.start(term, self.highest_timestamp);
+            host.start(term, after);
         }
         Ok(event)
     }
@@ -108,6 +109,11 @@ impl Executor {
         match cx.activities[partition] {
             _ if !host.is_executing() || self.is_stopping => {}
             Activity::Stalled => {}
+            Activity::Untimed => {
+                for _ in 0..3 {
+                    self.submit_note(partition, host, cx);
+                }
+            }
             Activity::Idle => {
                 if self.flush(partition, host, cx) {
                     let timestamp = host.promise(partition);
@@ -122,10 +128,8 @@ impl Executor {
 
     fn run_burst(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {
         for _ in 0..cx.random.within(1, 4) {
-            if cx.random.chance(20) && !self.intakes.would_block(partition) {
-                let note = host.note(&mut cx.audit);
-                self.submit(partition, &[note], cx);
-                cx.coverage.count(Situation::Note);
+            if cx.random.chance(20) {
+                self.submit_note(partition, host, cx);
             }
             if host.batch_len(partition) < cx.plan.batch {
                 host.transfer(partition, &mut cx.audit, &mut cx.random);
@@ -133,6 +137,14 @@ impl Executor {
             if host.batch_len(partition) == cx.plan.batch {
                 self.flush(partition, host, cx);
             }
+        }
+    }
+
+    fn submit_note(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {
+        if !self.intakes.would_block(partition) {
+            let note = host.note(&mut cx.audit);
+            self.submit(partition, &[note], cx);
+            cx.coverage.count(Situation::Note);
         }
     }
 
@@ -145,7 +157,8 @@ impl Executor {
     }
 
     fn submit(&mut self, partition: usize, batch: &[Transaction], cx: &mut Context) {
-        let most = if cx.random.chance(100) { 4 * FRAGMENT_BYTES } else { FRAGMENT_BYTES / 2 };
+        let is_long = cx.random.chance(cx.plan.long_permille);
+        let most = if is_long { 4 * FRAGMENT_BYTES } else { FRAGMENT_BYTES / 2 };
         let log = encode_log(batch, cx.random.below(most));
         let timestamp = batch.last().expect("a batch is not empty").timestamp;
         let is_accepted = self.intakes.submit(partition, &log, timestamp);

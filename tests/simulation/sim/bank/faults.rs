@@ -115,7 +115,12 @@ impl<'a> Injector<'a> {
             }
             Fault::IdlePartition => self.interrupt_worker(Activity::Idle),
             Fault::StalledPartition => {
-                self.interrupt_worker(Activity::Stalled);
+                let is_untimed = self.within(0, 2) == 0;
+                self.interrupt_worker(if is_untimed {
+                    Activity::Untimed
+                } else {
+                    Activity::Stalled
+                });
                 self.wait_up_to(4_000_000)?;
             }
             Fault::Check => _ = operator::check_agrees(self.cluster, any, 3_000)?,

@@ -32,13 +32,19 @@ pub struct Intakes {
     queues: Vec<Queue>,
     refuses_next: bool,
     has_refused: bool,
+    highest_timestamp: u64,
 }
 
 impl Intakes {
     pub fn new(origin: Origin, partitions: usize) -> Self {
         let queues = (0..partitions).map(|_| Queue::default()).collect();
         let gate = Gate::Closed { leader: None };
-        Self { origin, gate, queues, refuses_next: false, has_refused: false }
+        Self { origin, gate, queues, refuses_next: false, has_refused: false, highest_timestamp: 0 }
+    }
+
+    /// Of all accepted logs and promises.
+    pub fn highest_timestamp(&self) -> u64 {
+        self.highest_timestamp
     }
 
     pub fn set_gate(&mut self, gate: Gate, replica: &mut Replica) {
@@ -71,6 +77,7 @@ impl Intakes {
             self.has_refused = true;
             return false;
         }
+        self.highest_timestamp = self.highest_timestamp.max(timestamp);
         let (origin, id) = (self.origin, partition_id(partition));
         let (queue, allocate) = (&mut self.queues[partition], BytesMut::with_capacity);
         if log.len() > FRAGMENT_BYTES {
@@ -90,6 +97,7 @@ impl Intakes {
     pub fn promise(&mut self, partition: usize, timestamp: u64) -> bool {
         let is_accepted = matches!(self.gate, Gate::Open | Gate::Suspended);
         if is_accepted {
+            self.highest_timestamp = self.highest_timestamp.max(timestamp);
             let promise = Chunk::promise(self.origin, partition_id(partition), timestamp);
             self.queues[partition].seal_and_extend([promise]);
         }

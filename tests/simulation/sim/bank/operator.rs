@@ -4,13 +4,15 @@ use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::digest::{CheckProgress, CheckVerdict, Comparison};
 use mako_raft::types::snapshot::DatabaseState;
 
+use super::audit::DATABASES_ARE_EQUAL;
 use super::backup::Backup;
 use super::cluster::Cluster;
 use super::context::Activity;
 use super::coverage::Situation;
 use crate::sim::invariants::checks::{Checked, Violation};
 
-const DATABASES_ARE_EQUAL: &str = "the databases are equal";
+/// The operator adopts a database only after the shard has been down for this long.
+const ADOPT_AFTER_MS: u64 = 20_000;
 
 pub fn votes(status: &Status) -> bool {
     status.member.is_some_and(|id| status.voter_members.contains(&id)) && !status.changing_members
@@ -107,14 +109,28 @@ pub fn is_healthy(cluster: &Cluster) -> bool {
     })
 }
 
-/// Ends the faults, and checks that the shard recovers by itself with equal, correct databases.
+/// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
+/// the command if any snapshot source remains. A shard on disk must recover by itself.
+fn adopt_last_database(cluster: &mut Cluster) {
+    let leader = cluster.running().find(|it| it.replica.role() == Role::Leader).map(|it| it.id);
+    if let Some(id) = leader.filter(|_| !cluster.cx.plan.durable) {
+        let answer = cluster.ask(id, |replica| replica.request_snapshot(true));
+        cluster.cx.story(id, || format!("is asked to adopt its database: {answer:?}"));
+        cluster.cx.coverage.count_if(answer == Some(Ok(())), Situation::LastSourceLost);
+    }
+}
+
+/// Ends the faults, and checks that the shard recovers with equal, correct databases.
 pub fn finish(cluster: &mut Cluster) -> Checked {
     cluster.cx.note(|| "the faults end".into());
     cluster.cx.has_faulty_hosts = false;
     cluster.repair_all()?;
     let executed = cluster.cx.audit.executed();
-    cluster
-        .expect("the shard serves again", |it| it.cx.audit.settled().newest() >= Some(executed))?;
+    let serves = |it: &mut Cluster| it.cx.audit.settled().newest() >= Some(executed);
+    if !cluster.poll(ADOPT_AFTER_MS, serves)? {
+        adopt_last_database(cluster);
+    }
+    cluster.expect("the shard serves again", serves)?;
     cluster.cx.activities.fill(Activity::Idle);
     cluster.expect("every replica recovers", |it| is_healthy(it))?;
     cluster.expect("promises release every transaction", |cluster| {

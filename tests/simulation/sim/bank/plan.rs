@@ -21,6 +21,10 @@ pub struct Plan {
     pub save_mode: SaveMode,
     /// 0 if nothing is spilled.
     pub spill_bytes: u64,
+    /// This process has no spill, whatever the others have.
+    pub without_spill: Option<u16>,
+    /// The share of logs that may be long enough to be fragmented.
+    pub long_permille: u64,
     /// A worker submits when it has executed this many transfers.
     pub batch: usize,
     /// The longest times for a message, a disk write and a log callback.
@@ -66,8 +70,11 @@ impl Plan {
                 message_bytes: random.pick(&[256, 4 << 10, 8 << 10]),
                 window_min_bytes: 8 << 10,
                 outbox_bytes: 1 << 10,
+                queue_bytes: QUEUE_BYTES,
                 ..Limits::default()
             },
+            without_spill: random.pick(&[None, None, None, Some(0), Some(2)]),
+            long_permille: random.pick(&[100, 100, 100, 100, 900]),
             bug: None,
         }
     }
@@ -76,11 +83,9 @@ impl Plan {
         (0..self.partitions).map(partition_id).collect()
     }
 
-    /// The held logs' share of the memory, and what may be on its way when they reach it: the
-    /// Raft log in memory, and the queues that a stop drains.
+    /// The limit in the manual, and the Raft log in memory, which slow callbacks may add to it.
     pub fn held_bytes_max(&self) -> usize {
-        let memory = self.limits.log_memory_bytes;
-        memory / 4 + memory + self.partitions * 4 * QUEUE_BYTES
+        2 * self.limits.log_memory_bytes + 2 * self.partitions * (QUEUE_BYTES + 5 * FRAGMENT_BYTES)
     }
 }
 

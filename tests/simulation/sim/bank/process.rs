@@ -78,6 +78,7 @@ impl Process {
             store = disk.snapshot_store();
         }
         let spill = MemorySpill::new(plan.spill_bytes, random.fork(0));
+        let has_spill = plan.spill_bytes > 0 && plan.without_spill != Some(id);
         let origin = Origin { process: ProcessId(id), run: run_id(life) };
         let config = ReplicaConfig {
             group: GroupId(0),
@@ -95,7 +96,7 @@ impl Process {
             campaign_at_start: true,
             durable: older.is_some(),
             older,
-            spill: (plan.spill_bytes > 0).then(|| Box::new(spill) as _),
+            spill: has_spill.then(|| Box::new(spill) as _),
             restore: None,
             start: Default::default(),
             timing: plan.timing.clone(),
@@ -153,6 +154,9 @@ impl Process {
     }
 
     pub fn notify(&mut self, notification: Notification) {
+        if notification == Notification::Retire {
+            self.replica.host_retires();
+        }
         self.executor.notify(notification, self.replica.watermark().highest);
     }
 
@@ -308,7 +312,7 @@ impl Process {
                     return Violation::new("a read sees every acknowledged transaction", text);
                 }
             }
-            Event::Notice(_, text) => cx.observe_notice(&text),
+            Event::Notice(severity, text) => cx.observe_notice(severity, &text)?,
             Event::Fatal(text) => return Violation::new("nothing is fatal", text),
             _ => {}
         }
