@@ -2,6 +2,7 @@
 
 use mako_raft::ids::ProcessId;
 use mako_raft::types::digest::{CheckVerdict, Comparison};
+use mako_raft::types::snapshot::RefusalKind;
 
 use crate::all_hold;
 use crate::sim::bank::audit::MONEY_IS_CONSERVED;
@@ -84,6 +85,47 @@ fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
     Ok(())
 }
 
+/// The throttle is lifted for a stop, and a late stop callback once let held logs grow without limit.
+#[test]
+fn a_leader_gives_up_if_its_host_fills_the_memory_instead_of_stopping() {
+    for seed in [2_262, 2_519, 3_127] {
+        let coverage = all_hold(Profile::Bank, seed..seed + 1).bank;
+        assert!(coverage.of(Situation::LateStop) > 0, "seed {seed}: {coverage}");
+    }
+}
+
+/// A shard in memory that has written more than 16 KiB of logs.
+fn shard_in_memory(log_memory_bytes: usize) -> Result<Cluster, Violation> {
+    let mut plan = Plan { durable: false, partitions: 3, batch: 1, ..Plan::new(0) };
+    (plan.latency_us, plan.limits.log_memory_bytes) = (200, log_memory_bytes);
+    let mut cluster = shard(plan)?;
+    cluster.run_us(2_000_000)?;
+    Ok(cluster)
+}
+
+#[test]
+fn a_diverged_survivor_is_adopted_only_if_the_log_cannot_rebuild_the_shard() -> Checked {
+    for (log_memory_bytes, adoptions) in [(16 << 10, 1), (1 << 20, 0)] {
+        let mut cluster = shard_in_memory(log_memory_bytes)?;
+        cluster.with(0, |process, _| process.executor.intakes.refuse_next());
+        operator::force_new_cluster(&mut cluster, 0)?;
+        operator::finish(&mut cluster)?;
+        let situations = [Situation::ForcedCluster, Situation::Adoption, Situation::LastSourceLost];
+        assert_eq!(situations.map(|it| cluster.cx.coverage.of(it)), [1, adoptions, 0]);
+    }
+    Ok(())
+}
+
+#[test]
+fn the_operator_adopts_the_last_database_if_it_diverges() -> Checked {
+    let mut cluster = shard_in_memory(16 << 10)?;
+    operator::force_new_cluster(&mut cluster, 1)?;
+    cluster.ask(1, |replica| replica.log_refused(RefusalKind::Error));
+    operator::finish(&mut cluster)?;
+    assert_eq!(cluster.cx.coverage.of(Situation::LastSourceLost), 1);
+    Ok(())
+}
+
 /// Lets `followers` skip the same transaction, and runs a check.
 fn check_with_bug(seed: u64, followers: &[u16]) -> Result<(Cluster, Comparison), Violation> {
     let mut plan = Plan::new(seed);
@@ -106,8 +148,9 @@ fn a_follower_with_a_replay_bug_is_found_and_rebuilt() -> Checked {
     for seed in 0..8 {
         let (mut cluster, comparison) = check_with_bug(seed, &[2])?;
         assert_eq!(comparison.outvoted(), [ProcessId(2)], "seed {seed}: {comparison:?}");
-        assert_eq!(cluster.run_to(Situation::Load, 30_000)?, Some(2), "seed {seed}");
         operator::finish(&mut cluster)?;
+        let loads = cluster.running().map(|it| it.replica.status().snapshot.counters.loads);
+        assert_eq!(loads.collect::<Vec<_>>(), [0, 0, 1], "seed {seed}");
     }
     Ok(())
 }

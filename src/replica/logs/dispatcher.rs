@@ -281,11 +281,10 @@ impl Dispatcher {
         self.held.is_overfull() && !self.lags() && !self.held.awaits_spill()
     }
 
-    /// The held logs exceed what a leader without a spill would have let through. It may commit the
-    /// queues twice after its limit: once because they are in flight, and once to stop its host.
-    pub fn has_overflowed(&self, config: &ReplicaConfig) -> bool {
+    /// The held logs exceed the Raft log's memory by more than this many `queues` of each partition.
+    pub fn has_overflowed(&self, queues: usize, config: &ReplicaConfig) -> bool {
         let queue = config.limits.queue_bytes + self.held.largest_bytes();
-        let limit = self.memory_limit + 2 * config.partitions.len() * queue;
+        let limit = self.memory_limit + queues * config.partitions.len() * queue;
         self.needs_watermark() && self.held.memory_bytes() > limit
     }
 

@@ -13,6 +13,13 @@ use crate::types::status::WatermarkStatus;
 /// A new leader gets this long to start its host.
 const WARN_AFTER_MS: u64 = 5_000;
 
+/// After it has throttled, a leader commits each queue once because it is in flight, and once more
+/// to stop its host.
+const LEADER_QUEUES: usize = 2;
+/// A follower also gets what was in flight when its leader gave up.
+const FOLLOWER_QUEUES: usize = LEADER_QUEUES + 1;
+const OVERFLOW: &str = "the logs that wait for the watermark fit neither in memory nor on disk";
+
 impl Replica {
     /// The watermark, and the logs that wait for it.
     pub fn watermark(&self) -> WatermarkStatus {
@@ -181,20 +188,28 @@ impl Replica {
         }
     }
 
-    /// A follower that can spill less than its leader cannot slow it down, so it gives up its
-    /// database. It does not if that is the last source of a snapshot.
+    /// The last resorts, if throttling has not bounded the held logs.
     pub(super) fn limit_held_logs(&mut self) {
-        if !self.dispatcher.has_overflowed(&self.config) || self.leads() {
+        if !self.dispatcher.has_overflowed(LEADER_QUEUES, &self.config) {
             return;
         }
+        let warning = |event| {
+            format!("{event}, because {OVERFLOW}; free disk space or raise raft.spill_bytes")
+        };
         let policy = self.snapshots.policy();
-        if policy.has_clean_peer(&self.snapshot_view()) || !policy.database.has_snapshots() {
-            let reason = "the logs that wait for the watermark fit neither in memory nor on disk";
-            let text = format!(
-                "giving up the database, because {reason}; free disk space or raise raft.spill_bytes"
-            );
-            self.log(Severity::Warning, text);
-            self.drop_database(reason);
+        if self.leads() {
+            // The host keeps submitting instead of stopping, so only a takeover can release them.
+            if self.gate.is_announced() && self.execution.pause().is_none() {
+                self.log(Severity::Warning, warning("dropping the unacknowledged transactions"));
+                self.note_loss(true);
+                self.update_gate();
+            }
+        } else if self.dispatcher.has_overflowed(FOLLOWER_QUEUES, &self.config)
+            && (policy.has_clean_peer(&self.snapshot_view()) || !policy.database.has_snapshots())
+        {
+            // The leader can spill more. The last source of a snapshot is never given up.
+            self.log(Severity::Warning, warning("giving up the database"));
+            self.drop_database(OVERFLOW);
         }
     }
 

@@ -85,6 +85,7 @@ impl Context {
         }
         self.coverage.count_if(text.starts_with("giving up the database"), Situation::Overflow);
         self.coverage.count_if(text.starts_with("adopted this database"), Situation::Adoption);
+        self.coverage.count_if(text.starts_with("dropping the unack"), Situation::LateStop);
         self.count_takeover(text);
         Ok(())
     }

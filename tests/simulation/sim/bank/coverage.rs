@@ -35,11 +35,12 @@ pub enum Situation {
     RestoredSnapshot,
     // The rest are rare, and have their own tests.
     Overflow,
+    LateStop,
     Adoption,
     LastSourceLost,
 }
 
-const NAMES: [&str; 32] = [
+const NAMES: [&str; 33] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -70,13 +71,20 @@ const NAMES: [&str; 32] = [
     "restores with a takeover after logs",
     "restores with a snapshot",
     "databases given up for held logs",
+    "leaderships given up for held logs",
     "adoptions",
     "losses of the last snapshot source",
 ];
 
 /// How often each [`Situation`] has occurred.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coverage([u64; NAMES.len()]);
+
+impl Default for Coverage {
+    fn default() -> Self {
+        Self([0; NAMES.len()])
+    }
+}
 
 impl Coverage {
     pub fn count(&mut self, situation: Situation) {

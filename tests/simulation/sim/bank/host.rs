@@ -28,6 +28,8 @@ pub struct Host {
     workers: Vec<Worker>,
     /// Between the start callback and the return of the stop callback: the term of its election.
     executing: Option<Term>,
+    /// The last term in which it executed on this database.
+    last_term: Option<Term>,
     /// The transfers whose clients wait for the watermark.
     unacknowledged: Vec<(u64, TransactionId)>,
     bug: Option<ReplayBug>,
@@ -39,6 +41,7 @@ impl Host {
             database: Database::new(partitions),
             workers: vec![Worker::default(); partitions],
             executing: None,
+            last_term: None,
             unacknowledged: Vec::new(),
             bug,
         }
@@ -56,8 +59,12 @@ impl Host {
         self.executing.is_some()
     }
 
+    pub fn last_term(&self) -> Option<Term> {
+        self.last_term
+    }
+
     pub fn start(&mut self, term: Term, after: u64) {
-        self.executing = Some(term);
+        (self.executing, self.last_term) = (Some(term), Some(term));
         for worker in &mut self.workers {
             worker.clock = worker.clock.max(after);
         }
@@ -141,6 +148,7 @@ impl Host {
     pub fn load(&mut self, partition: usize, part: &[u8]) {
         self.database.load(partition, part);
         self.unacknowledged.clear();
+        self.last_term = None;
         self.workers[partition].clock = 0;
     }
 }

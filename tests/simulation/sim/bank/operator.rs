@@ -112,8 +112,10 @@ pub fn is_healthy(cluster: &Cluster) -> bool {
 /// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
 /// the command if any snapshot source remains. A shard on disk must recover by itself.
 fn adopt_last_database(cluster: &mut Cluster) {
-    let leader = cluster.running().find(|it| it.replica.role() == Role::Leader).map(|it| it.id);
-    if let Some(id) = leader.filter(|_| !cluster.cx.plan.durable) {
+    let diverged =
+        cluster.running().filter(|it| it.replica.database_state() == DatabaseState::Diverged);
+    let last = diverged.max_by_key(|it| it.host.last_term()).map(|it| it.id);
+    if let Some(id) = last.filter(|_| !cluster.cx.plan.durable) {
         let answer = cluster.ask(id, |replica| replica.request_snapshot(true));
         cluster.cx.story(id, || format!("is asked to adopt its database: {answer:?}"));
         cluster.cx.coverage.count_if(answer == Some(Ok(())), Situation::LastSourceLost);

@@ -85,7 +85,7 @@ impl Plan {
 
     /// The limit in the manual, and the Raft log in memory, which slow callbacks may add to it.
     pub fn held_bytes_max(&self) -> usize {
-        2 * self.limits.log_memory_bytes + 2 * self.partitions * (QUEUE_BYTES + 5 * FRAGMENT_BYTES)
+        2 * self.limits.log_memory_bytes + 3 * self.partitions * (QUEUE_BYTES + 5 * FRAGMENT_BYTES)
     }
 }
 
