@@ -57,6 +57,15 @@ void replay_keeps_the_newest_write_up_to_the_cut() {
   CHECK(throws([&] { database.replay(encode(40, {{kLastTable + 1, "a", "value"}})); }));
 }
 
+void a_row_can_outgrow_its_buffer() {
+  Database database;
+  database.tables.overwrite(1, {"a", kTombstone, 20});
+  database.tables.overwrite(1, {"a", std::string(100, 'x'), 10});
+  CHECK(database.value("a") == std::string(100, 'x'));
+  database.replay(encode(30, {{1, "a", std::string(1000, 'y')}}));
+  CHECK(database.value("a") == std::string(1000, 'y'));
+}
+
 void a_load_replaces_any_contents() {
   Database source;
   Database target;
@@ -121,6 +130,7 @@ void delivery_finds_the_oldest_order_from_a_stale_cursor() {
 int main(int argc, char** argv) {
   if (argc < 3) {
     replay_keeps_the_newest_write_up_to_the_cut();
+    a_row_can_outgrow_its_buffer();
     a_load_replaces_any_contents();
     the_digest_covers_every_part_of_a_row();
     delivery_finds_the_oldest_order_from_a_stale_cursor();

@@ -13,6 +13,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 constexpr int MAX_THREADS = 64;
@@ -38,6 +39,7 @@ inline void setSingleWatermark(uint32_t) {}
 namespace TThread {
 inline thread_local int partition = 0;
 inline thread_local bool hides_tombstones = true;
+inline thread_local bool must_abort = false;
 inline void set_id(int) {}
 inline void set_pid(int value) { partition = value; }
 inline int getPartitionID() { return partition; }
@@ -103,7 +105,12 @@ struct abstract_ordered_index {
 
   void put_mbta(void*, const std::string& key, bool (*wins)(const std::string&, const std::string&),
                 const std::string& value) {
-    if (wins == nullptr || rows.count(key) == 0 || wins(value, rows[key])) rows[key] = value;
+    std::string& row = rows.try_emplace(key, value).first->second;
+    if (wins != nullptr && !wins(value, row)) return;
+    // As in Mako, a write that has to enlarge its row does only that, and its commit aborts.
+    TThread::must_abort = value.size() > row.capacity();
+    if (TThread::must_abort) return row.reserve(value.size());
+    row = value;
   }
 
   // Like Mako's scan, it gives up after ten hidden tombstones.
@@ -158,7 +165,11 @@ struct abstract_db {
     transaction_mutex.unlock();
     return true;
   }
-  void commit_txn_no_paxos(void*) { transaction_mutex.unlock(); }
+  struct abstract_abort_exception {};
+  void commit_txn_no_paxos(void*) {
+    transaction_mutex.unlock();
+    if (std::exchange(TThread::must_abort, false)) throw abstract_abort_exception();
+  }
   void abort_txn_local(void*) { transaction_mutex.unlock(); }
 };
 

@@ -67,7 +67,7 @@ class RowChunk : private abstract_ordered_index::scan_callback {
 
 // Mako compares timestamps before it locks a row, so two partitions that replay the same row could
 // leave the older value. Its scans fail on a locked row. The locks here rule out both, and so these
-// transactions never abort.
+// transactions never conflict.
 class Tables {
  public:
   explicit Tables(abstract_db& database) : database_(database), locks_(kLastTable + 1) {}
@@ -134,10 +134,18 @@ class Tables {
 
     abstract_ordered_index& rows = index(table);
     const std::lock_guard<std::mutex> guard(locks_[table].of_key(row.key));
-    void* const transaction = begin();
-    rows.put_mbta(transaction, lcdf::Str(row.key.data(), static_cast<int>(row.key.size())),
-                  condition, stored);
-    database_.commit_txn_no_paxos(transaction);
+    const auto write = [&] {
+      void* const transaction = begin();
+      rows.put_mbta(transaction, lcdf::Str(row.key.data(), static_cast<int>(row.key.size())),
+                    condition, stored);
+      database_.commit_txn_no_paxos(transaction);
+    };
+    try {
+      write();
+    } catch (const abstract_db::abstract_abort_exception&) {
+      // If the value does not fit, Mako moves the row to a larger buffer and then aborts.
+      write();
+    }
   }
 
   abstract_ordered_index& index(int table) {
