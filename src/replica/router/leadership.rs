@@ -337,6 +337,7 @@ impl Replica {
             has_backlog: self.dispatcher.backlog().is_active() || self.awaits_end_of_scan(),
             is_held_up_by_host: self.is_held_up_by_host(self.unannounced_ms()),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),
+            has_takeovers: database.uses_watermark(),
             is_settled: self.outbox.is_settled(),
             is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
             followers: transfer::followers(node, &view, &self.snapshots, keeps_up),

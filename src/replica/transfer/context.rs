@@ -33,6 +33,8 @@ pub struct View {
     pub is_held_up_by_host: bool,
     /// The first entry of the term. A follower that has delivered it could be announced at once.
     pub first_index: LogIndex,
+    /// The hosts use a watermark, so a takeover follows that entry.
+    pub has_takeovers: bool,
     /// Every proposed log has been committed or lost.
     pub is_settled: bool,
     /// Every log that was accepted here has been committed or lost.

@@ -36,6 +36,12 @@ impl Successor<'_> {
             || self.matched().0 >= view.commit.0.min(start.saturating_add(CAUGHT_UP_ENTRIES))
     }
 
+    /// A former leader learns only from the takeover whether its transactions were dropped.
+    fn knows_its_losses(&self, view: &View) -> bool {
+        let takeover = LogIndex(view.first_index.0 + 1).min(view.commit);
+        !view.has_takeovers || self.report.lost_accepted || self.report.delivered >= takeover
+    }
+
     /// A follower that lost accepted logs ignores the request to campaign.
     fn may_be_asked(&self, view: &View, stages: &Stages) -> bool {
         !self.report.lost_accepted && !stages.must_wait(self.follower.member, view.now)
@@ -66,7 +72,7 @@ pub fn preferred(view: &View) -> Option<(Target, Report)> {
     let process = view.preferred.filter(|&process| process != view.me && view.is_announced)?;
     successors(view)
         .find(|it| it.follower.process == process && it.is_caught_up && !it.report.is_witness)
-        .filter(|it| it.receives_entries(view))
+        .filter(|it| it.receives_entries(view) && it.knows_its_losses(view))
         .map(|it| (it.target(), it.report))
 }
 

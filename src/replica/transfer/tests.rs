@@ -47,6 +47,7 @@ fn view() -> View {
         is_settled: true,
         is_held_up_by_host: false,
         first_index: LogIndex(60),
+        has_takeovers: false,
         followers: vec![follower(target(1)), follower(target(2))],
     }
 }
@@ -99,6 +100,15 @@ fn a_preferred_leader_that_is_not_ready_is_not_chosen() {
     let mut view = view();
     report(&mut view.followers[1]).lost_accepted = true;
     assert!(matches!(first_plan(&view)[..], [Action::Warn(..), Action::Prepare(None)]));
+}
+
+#[test]
+fn a_report_from_before_the_takeover_does_not_show_that_the_preferred_leader_is_clean() {
+    let mut view = View { has_takeovers: true, first_index: LogIndex(95), ..view() };
+    for (delivered, expected) in [(95, None), (96, Some(target(2)))] {
+        report(&mut view.followers[1]).delivered = LogIndex(delivered);
+        assert_eq!(first_plan(&view), [Action::Prepare(expected)]);
+    }
 }
 
 #[test]
