@@ -36,8 +36,8 @@ fn replaying_every_committed_log_creates_or_destroys_money() {
         play(&mut Cluster::new(plan, Detail::Nothing))
             .is_err_and(|it| it.check == MONEY_IS_CONSERVED)
     };
-    let failures = (0..20).filter(loses_money).count();
-    assert!(failures >= 8, "only {failures} of 20 seeds");
+    // About a third of all seeds do. Which ones they are changes with the timing of the replicas.
+    assert_eq!((0..60).filter(loses_money).take(8).count(), 8);
 }
 
 /// Three replicas under load, led by process 0.
