@@ -163,6 +163,10 @@ impl Replica {
             self.lose_early_logs();
         }
         self.propose_takeover();
+        // A takeover raises the level itself. Any other host could be saved before the next tick.
+        if !self.uses_watermark() {
+            self.raise_level_for_scans();
+        }
         self.throttle_partitions();
     }
 

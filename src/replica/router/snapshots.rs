@@ -364,7 +364,7 @@ impl Replica {
     }
 
     /// Below that level a snapshot cannot record `complete_at`, so a scan has to hold delivery.
-    fn raise_level_for_scans(&mut self) {
+    pub(super) fn raise_level_for_scans(&mut self) {
         let database = self.snapshots.database();
         if database.has_snapshots()
             && database.save_mode() == SaveMode::LiveScan

@@ -180,6 +180,16 @@ fn a_leader_stays_paused_until_its_scan_has_ended_even_in_a_shutdown() {
 }
 
 #[test]
+fn the_level_for_scans_is_raised_before_the_first_tick() {
+    let builder = Builder::new("a").member("a", &Layout::new().address(0));
+    let builder =
+        builder.set("tick_ms", "100").set("heartbeat_ms", "100").set("election_ms", "1000");
+    let leader = Replica::start(builder, SaveMode::LiveScan, PAUSES);
+    leader.shard.wait_until(SOON, |state| state.is_leader).unwrap();
+    assert_eq!(leader.write("first"), 3, "it follows the term's empty entry and the level");
+}
+
+#[test]
 fn below_level_7_a_scan_holds_delivery_and_needs_no_later_entries() {
     let layout = Layout::new();
     let replicas = start(|name| layout.in_memory(name).set("level_max", "6"), SaveMode::LiveScan);
