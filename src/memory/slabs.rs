@@ -1,9 +1,9 @@
 //! Slabs that are cut from front to back and then reused.
 //!
-//! The log drops its entries in the order in which they were made, so slabs become free in the
-//! order in which they were filled, and reusing one takes a look at the oldest only. The allocator
-//! is asked only while the log grows. Otherwise an allocator that returns freed pages to the
-//! kernel, as jemalloc does, would cause a page fault for every page of the log.
+//! The log drops its entries in the order in which they were made, so slabs become free in about
+//! the order in which they were filled. The one that became free last is reused first, because it
+//! is the most likely to be cached. The allocator is asked only while the log grows. Otherwise an
+//! allocator that returns freed pages to the kernel would cause a fault for every page of the log.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ const RESERVE_BYTES: usize = 32 << 20;
 /// A small share of the memory does not reduce a slab below these.
 const SLAB_BYTES_MIN: usize = 256 << 10;
 const PIECES_PER_SLAB_MIN: usize = 4;
+/// Taking a slab looks past this many that are still held. A trim looks at all.
+const HELD_SLABS_SKIPPED: usize = 16;
 /// Below this rate of growth, commit latency matters more than the CPU time for page faults.
 const FAST_BYTES_PER_S: f64 = 100e6;
 
@@ -38,6 +40,8 @@ struct Shelf {
     open: BytesMut,
     /// The empty ends of the filled slabs, oldest first. A slab is free once only its end is left.
     retired: VecDeque<BytesMut>,
+    /// The slabs that can be reused, in the order in which they became free.
+    free: Vec<BytesMut>,
     /// New slabs whose pages exist already.
     reserve: VecDeque<BytesMut>,
     /// The slabs taken since the last trim.
@@ -66,6 +70,11 @@ impl Slabs {
         slabs
     }
 
+    /// The largest piece that is cut from a slab.
+    pub fn piece_bytes_max(&self) -> usize {
+        self.piece_bytes_max
+    }
+
     /// A whole, empty slab for the caller alone.
     pub fn take(&self) -> BytesMut {
         self.take_from(&mut self.shelf.lock())
@@ -73,11 +82,9 @@ impl Slabs {
 
     fn take_from(&self, shelf: &mut Shelf) -> BytesMut {
         shelf.wanted += 1;
-        if let Some(mut oldest) = shelf.retired.pop_front() {
-            if oldest.try_reclaim(self.slab_bytes) {
-                return oldest;
-            }
-            shelf.retired.push_front(oldest);
+        shelf.collect(self.slab_bytes, HELD_SLABS_SKIPPED);
+        if let Some(slab) = shelf.free.pop() {
+            return slab;
         }
         shelf.grow(self.slab_bytes, Instant::now());
         let reserved = shelf.reserve.pop_front();
@@ -146,17 +153,16 @@ impl Slabs {
         let mut shelf = self.shelf.lock();
         let wanted = std::mem::take(&mut shelf.wanted).min(self.idle_max().max(1));
         shelf.grown_before = std::mem::take(&mut shelf.grown);
+        shelf.collect(self.slab_bytes, usize::MAX);
         let mut surplus = VecDeque::new();
         if shelf.grown_before > 0 {
-            shelf.put_free_first(self.slab_bytes);
             let kept = shelf.reserve.len().min(self.idle_max());
             surplus = shelf.reserve.split_off(kept);
         } else {
             surplus.append(&mut shelf.reserve);
         }
-        let is_held = |slab: &mut BytesMut| !slab.try_reclaim(self.slab_bytes);
-        let free = shelf.retired.iter_mut().position(is_held).unwrap_or(shelf.retired.len());
-        surplus.extend(shelf.retired.drain(..free.saturating_sub(wanted)));
+        let unwanted = shelf.free.len().saturating_sub(wanted);
+        surplus.extend(shelf.free.drain(..unwanted));
         drop(shelf);
         drop(surplus);
     }
@@ -177,18 +183,17 @@ impl Shelf {
         }
     }
 
-    /// A slab that is held for long, by a stalled peer for example, must not block the others.
-    fn put_free_first(&mut self, slab_bytes: usize) {
-        let (mut free, mut held) = (VecDeque::new(), VecDeque::new());
-        for mut slab in self.retired.drain(..) {
+    /// Finds the slabs that have become free. It passes up to `skipped_max` that are still held, so
+    /// that a stalled peer or callback does not block the others.
+    fn collect(&mut self, slab_bytes: usize, skipped_max: usize) {
+        let mut held = 0;
+        while let Some(slab) = self.retired.get_mut(held).filter(|_| held <= skipped_max) {
             if slab.try_reclaim(slab_bytes) {
-                free.push_back(slab)
+                self.free.extend(self.retired.remove(held));
             } else {
-                held.push_back(slab)
+                held += 1;
             }
         }
-        free.append(&mut held);
-        self.retired = free;
     }
 }
 
@@ -213,7 +218,8 @@ mod tests {
     }
 
     fn retired(slabs: &Slabs) -> usize {
-        slabs.shelf.lock().retired.len()
+        let shelf = slabs.shelf.lock();
+        shelf.retired.len() + shelf.free.len()
     }
 
     #[test]
@@ -274,15 +280,14 @@ mod tests {
     }
 
     #[test]
-    fn one_that_is_held_for_long_keeps_the_others_from_use_until_the_next_trim_only() {
+    fn the_last_slab_to_become_free_is_reused_first_even_if_an_older_one_is_held() {
         let slabs = new_slabs();
         let held = filled(&slabs);
-        let places: Vec<*const u8> =
-            (0..3).map(|_| filled(&slabs)).collect::<Vec<_>>().iter().map(|b| b.as_ptr()).collect();
-        assert_eq!(retired(&slabs), 4);
-        slabs.trim();
-        let used: Vec<*const u8> = (0..3).map(|_| slabs.take()).map(|slab| slab.as_ptr()).collect();
-        assert_eq!(used, places);
+        let log = [(); 3].map(|()| filled(&slabs));
+        let [first, second, third] = log.map(|slab| slab.as_ptr());
+        assert_eq!(filled(&slabs).as_ptr(), third);
+        let used = [(); 3].map(|()| slabs.take());
+        assert_eq!(used.map(|slab| slab.as_ptr()), [third, second, first]);
         assert_eq!(held[0], 1);
     }
 

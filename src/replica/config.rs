@@ -220,6 +220,8 @@ pub struct Timing {
 pub struct Limits {
     /// The Raft log in memory; beyond it the part that all live members have delivered is dropped.
     pub log_memory_bytes: usize,
+    /// This much of it stays in memory even if nobody needs it (`logs/trimming.rs`).
+    pub log_tail_bytes: usize,
     /// The smallest window of a peer (`flow/`), which is all that a local network needs.
     pub window_min_bytes: usize,
     /// One append message carries at most so much payload, and always at least one entry.
@@ -265,6 +267,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             log_memory_bytes: 1 << 30,
+            log_tail_bytes: 16 << 20,
             window_min_bytes: 8 << 20,
             message_bytes: MESSAGE_BYTES_MAX,
             reads_per_turn: 2,

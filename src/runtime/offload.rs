@@ -43,6 +43,10 @@ impl OffloadThreads {
         &self.prefaulter
     }
 
+    pub fn received(&self) -> &Arc<Slabs> {
+        &self.received
+    }
+
     /// The transport's share.
     pub fn offload(&self) -> Offload {
         Offload { slabs: Some(self.received.clone()), compression: self.compression.clone() }

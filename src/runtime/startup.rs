@@ -144,7 +144,8 @@ impl Parts {
 
         let failure = self.handle.failure();
         let state = Arc::new(GroupState::new(layout.id, self.wakeup.clone(), failure.clone()));
-        let buffers = Arc::new(Buffers::new(config.fragment_bytes, self.offload.prefaulter()));
+        let buffers = Buffers::new(config.fragment_bytes, self.offload.prefaulter());
+        let buffers = Arc::new(buffers.sharing(self.offload.received()));
         let origin = Origin { process: config.me, run: config.run };
         let partition = |(id, slot)| {
             let partition =

@@ -10,3 +10,4 @@ mod order;
 mod slow_lines;
 mod streams;
 mod tolerance;
+mod trimming;

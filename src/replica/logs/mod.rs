@@ -7,6 +7,7 @@
 //! - `backlog.rs`: the entries that wait for a save or a load
 //! - `history.rs`: evicts old entries from memory, and reads them again
 //! - `memory.rs`, `retention.rs`, `refused.rs`: how much of the Raft log stays in memory, and for whom
+//! - `trimming.rs`: what may leave memory before the limit is reached
 
 pub(super) mod backlog;
 pub(super) mod dispatcher;
@@ -19,3 +20,4 @@ pub(super) mod retention;
 pub(super) mod streams;
 #[cfg(test)]
 mod tests;
+pub(super) mod trimming;

@@ -1,6 +1,6 @@
 //! How much of the log stays in memory (contract section 8, `log_memory_bytes`).
 //!
-//! The log is kept from its beginning, so that a replica that returns without memory gets all of it. Beyond the bound it is
+//! Unless `trimming.rs` applies, the log is kept from its beginning, so that a replica that returns without memory gets all of it. Beyond the bound it is
 //! cut, and only complete databases decide where: what each of them has delivered may go. A process whose port refuses
 //! connections has probably died, so nobody waits for it; its entries are spilled for a while in case it has not. One that is silent or slow holds submitters up for `slow_member_ms`; then
 //! the log is cut behind it and it becomes a witness. That is done only while another complete database is in reach beside the

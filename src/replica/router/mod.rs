@@ -3,6 +3,7 @@
 //!
 //! - `inputs.rs`: time, links, messages and submissions
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
+//! - `memory.rs`: which entries leave memory, and when
 //! - `leadership.rs`: elections, leadership transfer and changes of role
 //! - `health.rs`: this replica's own disk, callbacks and links
 //! - `lineage.rs`: how this process joins and leaves a lineage
@@ -19,6 +20,7 @@ mod inputs;
 mod leadership;
 mod lineage;
 mod membership;
+mod memory;
 mod snapshots;
 mod turn;
 mod watermark;
@@ -38,6 +40,7 @@ use super::logs::dispatcher::Dispatcher;
 use super::logs::history::History;
 use super::logs::outbox::Outbox;
 use super::logs::retention::Retention;
+use super::logs::trimming::Trimmer;
 use super::membership::contacts::Contacts;
 use super::membership::peers::Peers;
 use super::membership::registry::Registry;
@@ -117,6 +120,7 @@ pub struct Replica {
     dispatcher: Dispatcher,
     history: History,
     retention: Retention,
+    trimmer: Trimmer,
     barriers: Barriers,
 
     snapshots: Snapshots,
@@ -164,6 +168,7 @@ impl Replica {
             dispatcher: Dispatcher::new(&config),
             history: History::new(config.spill.take()),
             retention: Retention::default(),
+            trimmer: Trimmer::default(),
             barriers: Barriers::default(),
             snapshots: Snapshots::new(&config.timing, &config.limits, is_alone),
             compactor: Compactor::new(&config),

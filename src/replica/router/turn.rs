@@ -8,16 +8,14 @@ use crate::ids::{Level, LogIndex, MemberId, Term};
 use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::Content;
-use crate::replica::logs::history;
 use crate::replica::logs::outbox::{Decided, Outbox};
-use crate::replica::logs::retention::Rule;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
 use crate::replica::payload::needs_watermark_level;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::windows;
-use crate::replica::snapshot::{self, Retained};
+use crate::replica::snapshot;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
 const PASSES_PER_TURN: u32 = 8;
@@ -354,82 +352,6 @@ impl Replica {
             }
             Vec::new()
         })
-    }
-
-    // The log in memory.
-
-    /// Called on each tick of a member.
-    pub(super) fn tick_log(&mut self) {
-        let droppable = self.retention.droppable();
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        let kept = parts.leading.and_then(|it| it.refused.update(node, droppable, &view));
-        let Some(node) = self.phase.node_mut() else { return };
-        node.keep_after(kept, || self.history.another_spill());
-        if let Some(leading) = &mut self.leading {
-            leading.note_backlogs(node, &self.peers, self.snapshots.policy().sources);
-        }
-        self.decide_retention();
-        self.evict_entries();
-        if let Some(node) = self.phase.node() {
-            self.dispatcher.tick(node, self.clock.last_tick());
-        }
-    }
-
-    /// A leader decides up to where all members may drop entries.
-    fn decide_retention(&mut self) {
-        // A witness takes no logs while it leads, and the last database may need all that is left.
-        let Some(followers) = self.followers().filter(|_| self.has_database()) else { return };
-        let (node, log) = (followers.node, followers.node.log());
-        let (is_on_disk, dropped) = (log.has_older(), LogIndex(log.first_in_memory() - 1));
-        let (gone, is_full) =
-            self.dispatcher.memory(Some(node)).pressure(is_on_disk, dropped, followers.droppable);
-        // Every member compacts its disk only as far as this allows, however much memory it has.
-        let is_full = is_full || self.compactor.is_far_behind(followers.droppable);
-        let mut others = followers.standpoints();
-        let rule = Rule::of(node, &mut others, &followers.view);
-        let (own, now) = (self.dispatcher.held_index(), self.now());
-        let abandoned = self.retention.decide(own, &others, gone, is_full, rule, now);
-        // With the log on disk, that member loses nothing.
-        if let Some(member) = abandoned.filter(|_| !is_on_disk) {
-            let text = format!(
-                "no longer waiting for {member}, which has kept the log at its memory limit for {} \
-                 ms; it becomes a witness if it needs a compacted entry",
-                rule.patience_ms
-            );
-            self.log(Severity::Warning, text);
-        }
-    }
-
-    /// Drops the oldest entries from memory once it is nearly full.
-    fn evict_entries(&mut self) {
-        let (memory, has_snapshots) =
-            (self.dispatcher.memory(self.node()), self.snapshots.database().has_snapshots());
-        let uses_backlog =
-            self.snapshots.database().uses_backlog() || self.dispatcher.backlog().is_active();
-        let may_spill = uses_backlog && !self.config.durable;
-        let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
-            self.snapshots.policy().retained(&self.snapshot_view())
-        } else {
-            Retained::default()
-        };
-        self.history.keep_after(retained.desired);
-        let Some(node) = self.phase.node_mut().filter(|_| memory.is_nearly_full()) else { return };
-        let through = self.dispatcher.evictable_through(node, self.retention.droppable());
-        let eviction = self.history.evict(node, through, memory.log_target(), retained);
-        if let Some(limit) = eviction.dropped_desired {
-            let text = format!("dropping entries that were kept for use with a snapshot: {limit}");
-            self.remind("spill", "", Severity::Warning, text);
-        }
-        if let Some(limit) = eviction.overflowed {
-            self.checks.backlog_overflowed(&limit);
-            self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
-        }
-        if eviction.is_first {
-            let elapsed_ms = self.now().millis_since(self.config.now);
-            let (severity, text) = history::first_eviction_notice(elapsed_ms, has_snapshots);
-            self.log(severity, text);
-        }
     }
 
     // Read barriers.

@@ -546,6 +546,21 @@ impl Policy<'_> {
         Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
     }
 
+    /// A new snapshot can take the place of the old entries, even if the leader fails: both the
+    /// leader and another replica can save, and this one could if it led.
+    pub fn can_replace_log(&self, view: &View) -> bool {
+        let has_second_source = match view.leader {
+            _ if view.is_leader() => view.peers == 0 || self.sources.any(can_save),
+            leader => leader.and_then(|it| self.sources.get(it)).is_some_and(can_save),
+        };
+        has_second_source
+            && self.database.can_save_as_leader()
+            && !view.has_gap
+            && !self.loader.is_active()
+            && self.ability(view) != SaveAbility::Unable
+            && self.saver.backoff().failures() < PERSISTENT_FAILURES
+    }
+
     pub fn retained(&self, view: &View) -> Retained {
         let required = lowest([view.cursor, self.recovery_target(view)]);
         let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(can_save);

@@ -29,4 +29,13 @@ impl Buffers {
             long: Slabs::new(long_slab_bytes, piece_bytes_max, prefaulter),
         }
     }
+
+    /// Takes long logs from the slabs for received entries, if they fit. A follower that is elected
+    /// then continues with the pages that it already has.
+    pub fn sharing(mut self, received: &Arc<Slabs>) -> Self {
+        if received.piece_bytes_max() >= self.long.piece_bytes_max() {
+            self.long = received.clone();
+        }
+        self
+    }
 }

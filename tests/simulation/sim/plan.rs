@@ -420,6 +420,7 @@ impl Plan {
     /// The run that `request` stands for.
     pub fn new(request: Request) -> Self {
         let mut plan = Self::of_profile(request);
+        plan.limits.log_tail_bytes = choose_log_tail(request.seed);
         let faults = snapshot_faults(&plan);
         plan.faults = plan.faults.and_also(faults);
         plan.leaders_change_in_order &= faults == FaultSet::default();
@@ -758,6 +759,11 @@ fn choose_timing(seed: u64, random: &mut Random) -> Timing {
         form_wait_ms: random.pick(&[500, 2_000, 5_000]),
         absent_ms: random.pick(&[1_000, 3_000, 10_000]),
     }
+}
+
+/// Half of the runs trim the log in memory. The others let it reach its limit.
+pub fn choose_log_tail(seed: u64) -> usize {
+    Random::new(seed ^ 0x7461_696c).pick(&[0, 2 << 10, usize::MAX, usize::MAX])
 }
 
 fn choose_limits(random: &mut Random, faults: FaultSet) -> Limits {

@@ -5,6 +5,7 @@ use mako_raft::replica::{Limits, Timing};
 use mako_raft::types::snapshot::SaveMode;
 
 use super::host::ReplayBug;
+use crate::sim::plan::choose_log_tail;
 use crate::sim::random::Random;
 use crate::sim::world::FIRST_PARTITION;
 
@@ -68,6 +69,7 @@ impl Plan {
                 log_disk_bytes: random.pick(&[16 << 10, 48 << 10, 1 << 20]),
                 committed_bytes: random.pick(&[1, 2 << 10, 8 << 10]),
                 message_bytes: random.pick(&[256, 4 << 10, 8 << 10]),
+                log_tail_bytes: choose_log_tail(seed),
                 window_min_bytes: 8 << 10,
                 outbox_bytes: 1 << 10,
                 queue_bytes: QUEUE_BYTES,

@@ -1,0 +1,108 @@
+//! Drops the entries that nobody needs long before the Raft log reaches its memory limit, so that
+//! their memory is reused instead of new pages being touched.
+//!
+//! A replica trims only if something else can rebuild a member: its data directory, or a snapshot
+//! that the leader could save. Trimming never gives up a member that the leader waits for, and
+//! never spills. Both happen only at the limit (`retention.rs`).
+
+use std::collections::BTreeMap;
+
+use crate::ids::{Level, LogIndex, ProcessId, RunId};
+use crate::replica::membership::peers::{Peer, Peers};
+use crate::replica::membership::View;
+use crate::replica::node::Node;
+use crate::replica::snapshot::Sources;
+use crate::types::snapshot::SaveAbility;
+
+/// The log may take this fraction of its limit for members that are unlikely to return.
+const UNLIKELY_SHARE: usize = 8;
+
+/// The last entry that may be dropped, as far as the other members are concerned.
+#[derive(Clone, Copy, Debug)]
+pub struct Unneeded {
+    by_anyone: LogIndex,
+    /// Ignores the members that are unlikely to return.
+    by_expected: LogIndex,
+}
+
+impl Unneeded {
+    fn through(index: LogIndex) -> Self {
+        Self { by_anyone: index, by_expected: index }
+    }
+
+    /// Each index up to which entries may be dropped, with the size that the log keeps anyway.
+    pub fn steps(self, view: &View) -> [(LogIndex, usize); 2] {
+        let limits = &view.config.limits;
+        let share = (limits.log_memory_bytes / UNLIKELY_SHARE).max(limits.log_tail_bytes);
+        [(self.by_anyone, limits.log_tail_bytes), (self.by_expected, share)]
+    }
+}
+
+/// What a replica remembers about peers that may be away when it decides.
+#[derive(Debug, Default)]
+pub struct Trimmer {
+    /// The last incarnation of each process that has shown snapshot callbacks.
+    loaders: BTreeMap<ProcessId, RunId>,
+    /// The last leader other than this replica.
+    predecessor: Option<ProcessId>,
+}
+
+impl Trimmer {
+    /// Called on each tick.
+    pub fn observe(&mut self, node: &Node, peers: &Peers, sources: &Sources) {
+        for (process, advert) in sources.all() {
+            let has_callbacks = advert.ability != SaveAbility::Unable || advert.need.is_some();
+            let run = peers.get(process).and_then(|peer| peer.run).filter(|_| has_callbacks);
+            self.loaders.extend(run.map(|run| (process, run)));
+        }
+        if !node.is_leader() {
+            self.predecessor = peers.leader_of(node).or(self.predecessor);
+        }
+    }
+
+    /// Every other process could be given a log start and load a snapshot. The level is not raised
+    /// for this, because that would end the chance to roll back.
+    pub fn can_all_load(&self, node: &Node, peers: &Peers) -> bool {
+        let can_load = |(process, peer): (ProcessId, &Peer)| {
+            self.loaders.get(&process).is_some_and(|&run| peer.last_run == Some(run))
+        };
+        node.level() >= Level::LOG_STARTS && peers.all().all(can_load)
+    }
+
+    /// `None` if this replica cannot tell what the others need.
+    pub fn unneeded(&self, node: &Node, sources: &Sources, view: &View) -> Option<Unneeded> {
+        if node.is_leader() {
+            Some(self.unneeded_by_followers(node, view))
+        } else if node.log().has_older() {
+            Some(Unneeded::through(node.last_index()))
+        } else {
+            // It may be elected, so it keeps whatever its leader keeps.
+            Some(Unneeded::through(sources.get(view.peers.leader_of(node)?)?.entries_after))
+        }
+    }
+
+    fn unneeded_by_followers(&self, node: &Node, view: &View) -> Unneeded {
+        let mut unneeded = Unneeded::through(node.last_index());
+        for member in node.configured_members() {
+            let Some(peer) = view.peers.get(member.process) else { continue };
+            let is_recent =
+                peer.was_heard_before_refusing(&member, view.now, view.config.timing.absent_ms);
+            // A connected member that has been outrun needs the entries after its log start.
+            let is_connected = is_recent && peer.run.is_some();
+            if !is_connected && (node.log().has_older() || node.has_outrun(member.id)) {
+                continue;
+            }
+            // This is 0 until it has answered this leader, and it may need all that is left.
+            let matched = node.matched(member.id);
+            // Growing the whole log for a crashed leader would slow down every failover.
+            let has_crashed_as_leader = peer.has_ended
+                && matched == LogIndex(0)
+                && self.predecessor == Some(member.process);
+            unneeded.by_anyone = unneeded.by_anyone.min(matched);
+            if is_recent && !has_crashed_as_leader {
+                unneeded.by_expected = unneeded.by_expected.min(matched);
+            }
+        }
+        unneeded
+    }
+}

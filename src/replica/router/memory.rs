@@ -1,0 +1,121 @@
+//! Decides which entries of the Raft log leave memory, and when.
+
+use super::Replica;
+use crate::ids::LogIndex;
+use crate::replica::logs::history;
+use crate::replica::logs::retention::Rule;
+use crate::replica::output::Severity;
+use crate::replica::snapshot::Retained;
+
+impl Replica {
+    /// Called on each tick of a member.
+    pub(super) fn tick_log(&mut self) {
+        let droppable = self.retention.droppable();
+        let (view, parts) = self.with_view();
+        let Some(node) = parts.phase.node() else { return };
+        let kept = parts.leading.and_then(|it| it.refused.update(node, droppable, &view));
+        let Some(node) = self.phase.node_mut() else { return };
+        node.keep_after(kept, || self.history.another_spill());
+        self.trimmer.observe(node, &self.peers, self.snapshots.policy().sources);
+        if let Some(leading) = &mut self.leading {
+            leading.note_backlogs(node, &self.peers, self.snapshots.policy().sources);
+        }
+        self.decide_retention();
+        self.evict_entries();
+        self.trim_log();
+        if let Some(node) = self.phase.node() {
+            self.dispatcher.tick(node, self.clock.last_tick());
+        }
+    }
+
+    /// A leader decides up to where all members may drop entries.
+    fn decide_retention(&mut self) {
+        // A witness takes no logs while it leads, and the last database may need all that is left.
+        let Some(followers) = self.followers().filter(|_| self.has_database()) else { return };
+        let (node, log) = (followers.node, followers.node.log());
+        let (is_on_disk, dropped) = (log.has_older(), LogIndex(log.first_in_memory() - 1));
+        let (gone, is_full) =
+            self.dispatcher.memory(Some(node)).pressure(is_on_disk, dropped, followers.droppable);
+        // Every member compacts its disk only as far as this allows, however much memory it has.
+        let is_full = is_full || self.compactor.is_far_behind(followers.droppable);
+        let mut others = followers.standpoints();
+        let rule = Rule::of(node, &mut others, &followers.view);
+        let (own, now) = (self.dispatcher.held_index(), self.now());
+        let abandoned = self.retention.decide(own, &others, gone, is_full, rule, now);
+        // With the log on disk, that member loses nothing.
+        if let Some(member) = abandoned.filter(|_| !is_on_disk) {
+            let text = format!(
+                "no longer waiting for {member}, which has kept the log at its memory limit for {} \
+                 ms; it becomes a witness if it needs a compacted entry",
+                rule.patience_ms
+            );
+            self.log(Severity::Warning, text);
+        }
+    }
+
+    /// Drops the oldest entries from memory once it is nearly full.
+    pub(super) fn evict_entries(&mut self) {
+        let (memory, has_snapshots) =
+            (self.dispatcher.memory(self.node()), self.snapshots.database().has_snapshots());
+        let uses_backlog =
+            self.snapshots.database().uses_backlog() || self.dispatcher.backlog().is_active();
+        let may_spill = uses_backlog && !self.config.durable;
+        let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
+            self.snapshots.policy().retained(&self.snapshot_view())
+        } else {
+            Retained::default()
+        };
+        self.history.keep_after(retained.desired);
+        let Some(node) = self.phase.node_mut().filter(|_| memory.is_nearly_full()) else { return };
+        let through = self.dispatcher.evictable_through(node, self.retention.droppable());
+        let eviction = self.history.evict(node, through, memory.log_target(), retained);
+        if let Some(limit) = eviction.dropped_desired {
+            let text = format!("dropping entries that were kept for use with a snapshot: {limit}");
+            self.remind("spill", "", Severity::Warning, text);
+        }
+        if let Some(limit) = eviction.overflowed {
+            self.checks.backlog_overflowed(&limit);
+            self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
+        }
+        if eviction.is_first {
+            let elapsed_ms = self.now().millis_since(self.config.now);
+            let (severity, text) = history::first_eviction_notice(elapsed_ms, has_snapshots);
+            self.log(severity, text);
+        }
+    }
+
+    /// Drops the entries that nobody needs, however much memory is left.
+    fn trim_log(&mut self) {
+        for (through, target) in self.trim_steps().into_iter().flatten() {
+            let Some(node) = self.phase.node_mut() else { return };
+            if self.history.evict(node, through, target, Retained::default()).is_first {
+                let text = "compacting the log in memory for the first time (the leader can save \
+                            a snapshot): from now on, a replica that restarts without data must \
+                            load a snapshot";
+                self.log(Severity::Info, text);
+            }
+        }
+    }
+
+    fn trim_steps(&self) -> Option<[(LogIndex, usize); 2]> {
+        let node = self.node()?;
+        // The spill file must join the log in memory without a gap.
+        if node.log().bytes() < self.config.limits.log_tail_bytes || self.history.has_spilled() {
+            return None;
+        }
+        let (policy, snapshots, view) =
+            (self.snapshots.policy(), self.snapshot_view(), self.view());
+        let kept_after = if node.log().has_older() {
+            snapshots.cursor
+        } else if self.trimmer.can_all_load(node, &self.peers) && policy.can_replace_log(&snapshots)
+        {
+            policy.retained(&snapshots).desired
+        } else {
+            return None;
+        };
+        let delivered = self.retention.droppable().min(self.dispatcher.held_index());
+        let limit = kept_after.map_or(delivered, |index| index.min(delivered));
+        let steps = self.trimmer.unneeded(node, policy.sources, &view)?.steps(&view);
+        Some(steps.map(|(through, target)| (through.min(limit), target)))
+    }
+}
