@@ -4,7 +4,7 @@
 #   bench/     a replica for mako-raft-bench on the C++ surface
 #   node/      the replica that it starts, which knows Mako's declarations only
 #   snapshots/ a host that behaves like Mako, and the snapshot tests, soaks and demo that use it
-#   wan/       an emulated wide-area network, and the benchmark that runs on it
+#   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
 #   examples/  what the README does by hand with the programs of examples/
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++

@@ -8,18 +8,25 @@
 #                                           compares the work tree with a commit in interleaved runs (options of
 #                                           `mako-raft-bench compare`); reports the differences that exceed the noise
 #   scripts/bench.sh --wan [OPTION]... [CELL]...
-#                                           measures three replicas on an emulated wide-area network; prints a table and
-#                                           writes no report (see docs/performance-wan.md)
+#                                           measures three replicas on an emulated wide-area network, and updates their
+#                                           rows in docs/performance-wan.md (options of `mako-raft-bench wan`)
 #
 # Options of --wan:
 #   --library FILE        measures this libmako_raft.so instead of building one
-#   --seconds N           the duration of a cell, warm-up included (12)
-#   --outstanding-mb N    the limit on submitted and uncommitted logs (96, or 32 on slow links)
-#   --snapshot-mb N       the size of the snapshot (800)
+#   --runs N              the number of runs of each cell (5)
+#   --seconds N           the duration of a run (12)
+#   --rate MB_PER_S       replaces the offered rate of the cells that have one
+#   --timeline            prints throughput, latency, CPU use and connections for every quarter second
+#   --outstanding-mb N    the limit on submitted and uncommitted logs (96 in most cells)
+#   --snapshot-mb N       the size of a snapshot (1000 in production, 800 in snapshot)
 #   --keep DIRECTORY      keeps the replicas' log files there
+#   --data DIRECTORY      a directory on the disk to measure (target)
+#   --out DIRECTORY       saves the results and the tables there (docs, or target/wan with --library)
 # Cells of --wan (all by default):
-#   saturated-50 saturated-100 loss latency-full latency-growing latency-growing-half latency-light near-far
-#   near-far-saturated elections-300 elections-loss tpcc-off tpcc-lz4 tpcc-zstd snapshot tls tls-latency reads
+#   cold-start failover saturated-cold tls production saturated-50 saturated-100 loss latency-full latency-growing
+#   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
+#   tpcc-lz4 tpcc-zstd reads snapshot
+# If WAN_DRIVER is the path of a mako-raft-bench, --wan uses it instead of building one.
 #
 # The C++ API is measured if cmake and a C++ compiler are installed. Mako's allocator is measured if libjemalloc.so.2
 # is installed (Debian: libjemalloc2).
@@ -90,7 +97,11 @@ against() { # COMMIT [OPTION]...
 
 # Builds the programs of ctest/wan without CMake, which would build the library too.
 build_wan() { # DIRECTORY LIBRARY
-  local compile=("${CXX:-c++}" -std=c++14 -O2 -pthread -ffunction-sections -Iinclude) source object
+  local compile=("${CXX:-c++}" -std=c++14 -O2 -pthread -ffunction-sections -Iinclude) source object stubs=()
+  if ! command -v "${compile[0]}" >/dev/null; then
+    echo "error: ${compile[0]} is not installed (Debian: g++)" >&2
+    exit 77
+  fi
   mkdir -p "$1"
   for source in ctest/wan/{link_emulator,wan_replica,wan_reader}.cc include/mako_raft/raft_main_helper.cc; do
     object=$1/$(basename "$source" .cc).o
@@ -101,9 +112,10 @@ build_wan() { # DIRECTORY LIBRARY
   # A copy, so that the library may be rebuilt during a run.
   install "$2" "$1/libmako_raft.so.0"
   "${compile[@]}" -o "$1/link_emulator" "$1/link_emulator.o"
+  grep -q mako_raft_register_database "$2" || stubs=(ctest/wan/first_release.cc)
   # Without the unused functions of the helper, the replica also links against earlier versions of the library.
   # RPATH, unlike RUNPATH, takes precedence over LD_LIBRARY_PATH.
-  "${compile[@]}" -o "$1/wan_replica" "$1/wan_replica.o" "$1/raft_main_helper.o" "$1/libmako_raft.so.0" \
+  "${compile[@]}" -o "$1/wan_replica" "$1/wan_replica.o" "$1/raft_main_helper.o" "${stubs[@]}" "$1/libmako_raft.so.0" \
     "-Wl,--gc-sections,--disable-new-dtags,-rpath,\$ORIGIN"
   rm -f "$1/wan_reader"
   if grep -q mako_raft_shard_read_barrier "$2"; then
@@ -117,6 +129,8 @@ wan() { # [OPTION]... [CELL]...
     if [ "$1" = --library ]; then
       [ -f "${2-}" ] || wrong_line "--library needs the path of a libmako_raft.so, not \"${2-}\""
       library=$2
+      # The manual describes the work tree, so the results of another library go elsewhere by default.
+      arguments=(--label "$(basename "$2")" --out "$target/wan" "${arguments[@]}")
       shift
     else
       arguments+=("$1")
@@ -130,7 +144,8 @@ wan() { # [OPTION]... [CELL]...
     library=$target/release/libmako_raft.so
   fi
   build_wan "$target/wan" "$library"
-  exec ctest/wan/bench.sh "$target/wan" "${arguments[@]}"
+  if [ -z "${WAN_DRIVER-}" ]; then build_bench . "$target"; fi
+  exec "${WAN_DRIVER:-$bench}" wan --programs "$target/wan" --data "$target" "${arguments[@]}"
 }
 
 case "${1-}" in

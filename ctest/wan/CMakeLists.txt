@@ -1,11 +1,11 @@
-# An emulated wide-area network, and the benchmark that runs on it.
+# An emulated wide-area network, and the programs that `mako-raft-bench wan` runs on it.
 #
 #   link_emulator.cc  delays, rate-limits and drops packets between network namespaces
 #   network.sh        shell functions that create three hosts on it
 #   wan_replica.cc    a replica that submits logs (load.h) and checks them (log_series.h, tpcc_logs.h)
 #   wan_reader.cc     a follower that also offers read barriers
-#   shard.sh          shell functions that run three of these replicas
-#   bench.sh          the cells of scripts/bench.sh --wan
+#   first_release.cc  lets wan_replica link against the first release
+#   shard.sh          shell functions that run three of these replicas for smoke_test.sh
 
 add_executable(link_emulator link_emulator.cc)
 mako_raft_strict(link_emulator)

@@ -25,7 +25,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <chrono>
 #include <cstdint>
@@ -52,7 +51,12 @@ constexpr int kReadsPerTurn = 16;
 constexpr std::chrono::milliseconds kShortestQueue{5};
 constexpr std::chrono::milliseconds kLongestWait{500};
 
-using Buffer = std::array<uint8_t, kOffloadHeaderBytes + 65536>;
+constexpr size_t kBufferBytes = kOffloadHeaderBytes + 65536;
+// A packet up to this size is copied out of its buffer. Otherwise every acknowledgement in flight
+// would hold a whole buffer, and the emulator would need about twice the memory.
+constexpr size_t kSmallPacketBytes = 2048;
+
+using Buffer = std::unique_ptr<uint8_t[]>;
 
 [[noreturn]] void fail(const std::string& message) {
   std::cerr << "link_emulator: " << message << '\n';
@@ -65,7 +69,7 @@ int checked(int result, const std::string& action) {
 }
 
 struct Packet {
-  std::unique_ptr<Buffer> buffer;
+  Buffer buffer;
   size_t length;
   Clock::time_point due;
 };
@@ -84,7 +88,7 @@ class Link {
     return is_full || loss_(*random);
   }
 
-  void push(std::unique_ptr<Buffer> buffer, size_t length, Clock::time_point now) {
+  void push(Buffer buffer, size_t length, Clock::time_point now) {
     const double sending_ns = ns_per_byte_ * static_cast<double>(length);
     idle_at_ = std::max(now, idle_at_) + nanoseconds(static_cast<int64_t>(sending_ns));
     packets_.push_back({std::move(buffer), length, idle_at_ + delay_});
@@ -153,8 +157,8 @@ class Network {
       while (link.next_due() <= now) {
         Packet packet = link.pop();
         // The write fails if the host has taken its device down. The packet is then lost.
-        (void)!write(inputs_[index % hosts_].fd, packet.buffer->data(), packet.length);
-        spare_.push_back(std::move(packet.buffer));
+        (void)!write(inputs_[index % hosts_].fd, packet.buffer.get(), packet.length);
+        if (packet.length > kSmallPacketBytes) spare_.push_back(std::move(packet.buffer));
       }
       next_due = std::min(next_due, link.next_due());
     }
@@ -163,20 +167,30 @@ class Network {
 
   void receive(size_t from) {
     for (int reads = 0; reads < kReadsPerTurn; ++reads) {
-      // Not zeroed, so that a buffer which holds only acknowledgements occupies one page.
-      if (spare_.empty()) spare_.emplace_back(new Buffer);
-      const ssize_t length = read(inputs_[from].fd, spare_.back()->data(), sizeof(Buffer));
+      if (spare_.empty()) spare_.emplace_back(new uint8_t[kBufferBytes]);
+      const ssize_t length = read(inputs_[from].fd, spare_.back().get(), kBufferBytes);
       if (length < static_cast<ssize_t>(kOffloadHeaderBytes + kIpHeaderBytes)) return;
-      const uint8_t* ip_header = spare_.back()->data() + kOffloadHeaderBytes;
+      const uint8_t* ip_header = spare_.back().get() + kOffloadHeaderBytes;
       const bool is_ipv4 = ip_header[0] >> 4 == 4;
       const size_t to = ip_header[kIpHeaderBytes - 1] - size_t{1};
       if (!is_ipv4 || to >= hosts_) continue;
       Link& link = links_[from * hosts_ + to];
       const Clock::time_point now = Clock::now();
       if (link.drops(now, &random_)) continue;
-      link.push(std::move(spare_.back()), length, now);
-      spare_.pop_back();
+      link.push(take_packet(length), length, now);
     }
+  }
+
+  // Takes the packet that was just read into the last spare buffer.
+  Buffer take_packet(size_t length) {
+    if (length <= kSmallPacketBytes) {
+      Buffer copy(new uint8_t[length]);
+      std::memcpy(copy.get(), spare_.back().get(), length);
+      return copy;
+    }
+    Buffer buffer = std::move(spare_.back());
+    spare_.pop_back();
+    return buffer;
   }
 
   // Returns false at the end of the input. Reads single bytes, so that poll sees the next line.
@@ -202,7 +216,7 @@ class Network {
   const size_t hosts_;
   std::vector<pollfd> inputs_;  // The device of each host, then standard input.
   std::vector<Link> links_;     // Indexed by from * hosts_ + to.
-  std::vector<std::unique_ptr<Buffer>> spare_;
+  std::vector<Buffer> spare_;
   std::mt19937 random_{std::random_device{}()};
 };
 

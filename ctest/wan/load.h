@@ -17,10 +17,20 @@
 
 using Clock = std::chrono::steady_clock;
 
+inline int64_t to_us(Clock::duration time) { return time / std::chrono::microseconds(1); }
+
 // Its threads run until the process exits, so it must not be destroyed.
 class Load {
  public:
   Load(Shape shape, uint32_t partitions) : shape_(shape), partitions_(partitions) {}
+
+  // Continues a partition after the logs of earlier leaders. Call it before the first start.
+  void skip(uint32_t id, uint64_t logs) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    partitions_[id].first_number = logs;
+    submitted_ += logs;
+    committed_ += logs;
+  }
 
   // Starts a new schedule, which forgets how late the previous one was. A rate of 0 submits as fast
   // as the limit on outstanding logs allows.
@@ -45,43 +55,52 @@ class Load {
 
   // Call from the leader callback.
   void committed(uint32_t id) {
-    const std::lock_guard<std::mutex> lock(mutex_);
+    std::unique_lock<std::mutex> lock(mutex_);
     std::deque<Clock::time_point>& outstanding = partitions_[id].outstanding;
     if (outstanding.empty()) return;  // A repeated log, which the checker reports.
-    latencies_.push_back(Clock::now() - outstanding.front());
+    const Clock::time_point now = Clock::now();
+    commits_.push_back({now, now - outstanding.front()});
+    least_latency_ = std::min(least_latency_, commits_.back().latency);
     outstanding.pop_front();
     ++committed_;
+    lock.unlock();
     may_submit_.notify_one();
   }
 
-  void forget_latencies() {
+  void print(std::ostream& out) const {
     const std::lock_guard<std::mutex> lock(mutex_);
-    latencies_.clear();
+    out << " submitted=" << submitted_ << " refused=" << refused_
+        << " least_us=" << to_us(least_latency_);
   }
 
-  void print(std::ostream& out) const {
-    std::unique_lock<std::mutex> lock(mutex_);
-    out << " submitted=" << submitted_ << " refused=" << refused_;
-    std::vector<Clock::duration> sorted = latencies_;
-    lock.unlock();
-    std::sort(sorted.begin(), sorted.end());
-    const auto percentile_us = [&sorted](size_t percent) {
-      if (sorted.empty()) return int64_t{0};
-      return int64_t{sorted[sorted.size() * percent / 100] / std::chrono::microseconds(1)};
-    };
-    out << " least_us=" << percentile_us(0) << " p50_us=" << percentile_us(50)
-        << " p99_us=" << percentile_us(99);
+  // Prints TIME_US:LATENCY_US for each commit since the previous call.
+  void print_new_commits(std::ostream& out) {
+    std::vector<Commit> commits;
+    {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      commits.swap(commits_);
+    }
+    out << " commits=";
+    for (const Commit& commit : commits) {
+      out << to_us(commit.at.time_since_epoch()) << ':' << to_us(commit.latency) << ',';
+    }
   }
 
  private:
+  struct Commit {
+    Clock::time_point at;
+    Clock::duration latency;
+  };
+
   struct Partition {
+    uint64_t first_number = 0;
     Clock::time_point next_due;
     std::deque<Clock::time_point> outstanding;  // When each uncommitted log was due.
   };
 
   void submit_forever(uint32_t id) {
     LogSeries series(shape_, id);
-    for (uint64_t number = 0;; ++number) {
+    for (uint64_t number = partitions_[id].first_number;; ++number) {
       wait_for_turn(&partitions_[id]);
       const std::string& log = series.log(number);
       if (!raft_impl::add_log_to_nc(log.data(), kLogBytes, id, 1, nullptr)) break;
@@ -115,7 +134,8 @@ class Load {
   mutable std::mutex mutex_;
   std::condition_variable may_submit_;
   std::vector<Partition> partitions_;
-  std::vector<Clock::duration> latencies_;
+  std::vector<Commit> commits_;
+  Clock::duration least_latency_ = Clock::duration::max();
   Clock::duration interval_{};  // Between two logs of the whole shard.
   uint64_t outstanding_limit_ = 0, submitted_ = 0, committed_ = 0, refused_ = 0;
   bool has_threads_ = false;

@@ -3,6 +3,7 @@
 #ifndef WAN_LOG_SERIES_H
 #define WAN_LOG_SERIES_H
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <cstring>
@@ -19,16 +20,15 @@ enum class Shape : uint8_t { kRandom, kTpcc };
 
 class LogSeries {
  public:
-  LogSeries(Shape shape, uint32_t partition) {
+  LogSeries(Shape shape, uint32_t partition) : shape_(shape), seed_(std::mt19937_64(partition)()) {
     if (shape == Shape::kTpcc) {
       // Several bodies, so that a compressor finds no copy of a log within its window.
       TpccLogs generator(partition);
       for (int i = 0; i < 3; ++i) bodies_.push_back(generator.next(kLogBytes));
       return;
     }
-    std::mt19937_64 random(partition);
     bodies_.emplace_back(kLogBytes, '\0');
-    for (size_t at = 0; at < kLogBytes; at += sizeof(uint64_t)) put(&bodies_[0], at, random());
+    for (size_t at = 0; at < kLogBytes; at += kWord) put(&bodies_[0], at, filler(at));
   }
 
   // Returns log `number`, valid until the next call. Generating it would take too much CPU time, so
@@ -36,17 +36,54 @@ class LogSeries {
   const std::string& log(uint64_t number) {
     std::string& body = bodies_[number % bodies_.size()];
     for (size_t at = 0; at < kLogBytes; at += kStampDistance) put(&body, at, number);
-    put(&body, kLogBytes - sizeof number, number);
+    put(&body, kLastStamp, number);
     return body;
   }
 
+  // Compares every byte. Computing the filler is cheaper than reading a second copy from memory.
+  bool matches(uint64_t number, const char* bytes) {
+    if (shape_ == Shape::kTpcc) return std::memcmp(bytes, log(number).data(), kLogBytes) == 0;
+    for (size_t at = 0; at < kLogBytes; at += kStampDistance) {
+      const size_t next_stamp = std::min(at + kStampDistance, size_t{kLastStamp});
+      if (get(bytes, at) != number || !is_filler(bytes, at + kWord, next_stamp)) return false;
+    }
+    return get(bytes, kLastStamp) == number;
+  }
+
  private:
+  static constexpr size_t kWord = sizeof(uint64_t);
   static constexpr size_t kStampDistance = 16384;
+  static constexpr size_t kLastStamp = kLogBytes - kWord;
+  // An odd step, so that no word repeats and neither LZ4 nor zstd finds a match.
+  static constexpr uint64_t kStep = 0x9e3779b97f4a7c15;
+
+  uint64_t filler(size_t at) const { return seed_ + at / kWord * kStep; }
+
+  bool is_filler(const char* bytes, size_t at, size_t end) const {
+    using Pair = uint64_t __attribute__((vector_size(2 * kWord)));
+    Pair expected = {filler(at), filler(at + kWord)}, difference = {0, 0};
+#pragma GCC unroll 4
+    for (; at + sizeof(Pair) <= end; at += sizeof(Pair)) {
+      Pair actual;
+      std::memcpy(&actual, bytes + at, sizeof actual);
+      difference |= actual ^ expected;
+      expected += 2 * kStep;
+    }
+    return (difference[0] | difference[1]) == 0 && (at == end || get(bytes, at) == filler(at));
+  }
+
+  static uint64_t get(const char* bytes, size_t at) {
+    uint64_t word = 0;
+    std::memcpy(&word, bytes + at, sizeof word);
+    return word;
+  }
 
   static void put(std::string* body, size_t at, uint64_t word) {
     std::memcpy(&(*body)[at], &word, sizeof word);
   }
 
+  Shape shape_;
+  uint64_t seed_;
   std::vector<std::string> bodies_;
 };
 
@@ -56,8 +93,7 @@ class Checker {
   Checker(Shape shape, uint32_t partition) : series_(shape, partition) {}
 
   bool is_next(const char* log, size_t length) {
-    const std::string& expected = series_.log(position_);
-    return length == expected.size() && std::memcmp(log, expected.data(), length) == 0;
+    return length == kLogBytes && series_.matches(position_, log);
   }
 
   uint64_t position() const { return position_; }

@@ -6,9 +6,7 @@
 #   network_start PATH_OF_LINK_EMULATOR
 #   network_links 50                     a round trip of 50 ms between all hosts
 #   network_link 1 3 150 200 0.1         150 ms, 200 Mbit/s and 0.1 % loss between hosts 1 and 3
-#   start_on_host 2 iperf3 -s            runs in the background, and sets $!
-#   on_host 1 iperf3 -c 10.77.0.2
-#   network_stop                         needed only before another network_start
+#   on_host 1 ping 10.77.0.2
 
 network_hosts=(1 2 3)
 
@@ -47,7 +45,6 @@ network_start() {
   pipes=$(mktemp -d)
   mkfifo "$pipes/commands" "$pipes/answers"
   "$1" "${#network_hosts[@]}" <"$pipes/commands" >"$pipes/answers" &
-  network_emulator_pid=$!
   exec {network_commands}>"$pipes/commands" {network_answers}<"$pipes/answers"
   rm -r "$pipes"
   read -r -u "$network_answers" -a network_namespaces || {
@@ -64,13 +61,6 @@ network_start() {
       echo 4096 16384 4194304 >/proc/sys/net/ipv4/tcp_wmem
       echo 4096 131072 6291456 >/proc/sys/net/ipv4/tcp_rmem" || exit 1
   done
-}
-
-# network_stop: removes the links. The caller ends the processes that it started on the hosts.
-network_stop() {
-  kill "$network_emulator_pid"
-  wait "$network_emulator_pid" || true
-  exec {network_commands}>&- {network_answers}<&-
 }
 
 # network_direction FROM TO ROUND_TRIP_MS [MBIT_PER_S [LOSS_PERCENT]]: configures one direction, also while it is in use.
@@ -102,11 +92,4 @@ on_host() {
 # The command runs at a lower priority than the emulator. A real link does not wait for a CPU, and a starved emulator would add delay and loss.
 set_host_prefix() {
   host_prefix=(nice -n 10 nsenter --net="${network_namespaces[$1 - 1]}")
-}
-
-# start_on_host HOST COMMAND...: unlike after `on_host ... &`, $! is the command itself and not a subshell.
-start_on_host() {
-  local host_prefix
-  set_host_prefix "$1"
-  "${host_prefix[@]}" "${@:2}" <&0 &
 }

@@ -4,15 +4,14 @@
 . "$(dirname "${BASH_SOURCE[0]}")/../launcher.sh"
 
 shard_partitions=24
-shard_status_port=18000
 # If this is the path of wan_reader, host 3 runs that program.
 shard_reader=
 # The last answer of each replica: ${state[HOST.NAME]}. wan_replica.cc has the names.
 declare -A state
 
-# shard_start WAN_REPLICA DIRECTORY [SHAPE [SNAPSHOT_MB]]: returns once host 1 leads and all replicas have joined.
+# shard_start WAN_REPLICA DIRECTORY: returns once host 1 leads and all replicas have joined.
 shard_start() {
-  shard_program=$1 shard_directory=$2 shard_shape=${3:-random} shard_snapshot_mb=${4:-0}
+  shard_program=$1 shard_directory=$2
   launcher_init "$shard_directory"
   shard_file "$shard_partitions" 10.77.0.{1,2,3} >"$shard_directory/shard.yml"
   local host
@@ -30,8 +29,8 @@ host_start_replica() {
   local name=${shard_processes[$1 - 1]} host_prefix=() program=$shard_program
   [ "$1" != 3 ] || program=${shard_reader:-$program}
   set_host_prefix "$1"
-  MAKO_RAFT_CONTROL_PORT=$shard_status_port MAKO_RAFT_CONTROL_SOCKET=off \
-    replica_start "$name" "${host_prefix[@]}" "$program" "${2:-$shard_shape}" "$shard_snapshot_mb" \
+  MAKO_RAFT_CONTROL_SOCKET=off \
+    replica_start "$name" "${host_prefix[@]}" "$program" "${2:-random}" 0 \
     -f "$shard_directory/shard.yml" -P "$name"
 }
 

@@ -10,7 +10,6 @@
 #include <atomic>
 #include <chrono>
 #include <cstdlib>
-#include <ctime>
 #include <deque>
 #include <iostream>
 #include <string>
@@ -74,8 +73,7 @@ int main(int argc, char** argv) {
     }
     const uint64_t delivered = database.delivered;
     std::cout << "time_us=" << now_us() << " read_us=" << now_us() - start_us
-              << " cpu_us=" << std::clock() * (1000000 / CLOCKS_PER_SEC) << " database=" << has_read
-              << " delivered=" << delivered << " delivered_bytes=" << delivered * kLogBytes
+              << " database=" << has_read << " delivered=" << delivered
               << " wrong=" << database.wrong << '\n'
               << std::flush;
   }

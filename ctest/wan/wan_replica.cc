@@ -5,16 +5,16 @@
 // With a SNAPSHOT_MB of 0 it has no snapshot callbacks. Each line of standard input is a command,
 // and is answered with the replica's state as NAME=NUMBER words:
 //
-//   load MB_PER_S OUTSTANDING_MB   see Load::start
-//   stop                           stops submitting
-//   measure                        forgets the latencies so far
-//   state                          does nothing
+//   load MB_PER_S OUTSTANDING_MB      see Load::start
+//   standby MB_PER_S OUTSTANDING_MB   starts that load when this replica is elected
+//   stop                              stops submitting
+//   commits                           also prints the commits since the last such command
+//   state                             does nothing
 #include <mako_raft.h>
 #include <mako_raft/raft_main_helper.h>
 
 #include <atomic>
 #include <cstdlib>
-#include <ctime>
 #include <iostream>
 #include <sstream>
 
@@ -58,25 +58,26 @@ class Replica {
     words >> command;
     if (command == "load" && words >> mb_per_s >> outstanding_mb) {
       if (step_downs_ == 0) load_.start(mb_per_s, outstanding_mb);
+    } else if (command == "standby" && words >> standby_mb_per_s_ >> standby_outstanding_mb_) {
+      is_standby_ = true;
     } else if (command == "stop") {
+      is_standby_ = false;
       load_.stop();
-    } else if (command == "measure") {
-      load_.forget_latencies();
     } else {
-      return command == "state";
+      return command == "state" || command == "commits";
     }
     return true;
   }
 
-  void print_state() const {
+  void print_state(bool with_commits) {
     uint64_t delivered = 0;
     for (const Checker& checker : checkers_) delivered += checker.position();
-    std::cout << "time_us=" << Clock::now().time_since_epoch() / std::chrono::microseconds(1)
-              << " cpu_us=" << std::clock() * (1000000 / CLOCKS_PER_SEC) << " leads=" << leads_
+    std::cout << "time_us=" << to_us(Clock::now().time_since_epoch()) << " leads=" << leads_
               << " step_downs=" << step_downs_ << " database=" << get_database_state(0)
-              << " delivered=" << delivered << " delivered_bytes=" << delivered * kLogBytes
-              << " wrong=" << wrong_ << " snapshot_bytes=" << snapshot_bytes_;
+              << " delivered=" << delivered << " wrong=" << wrong_
+              << " snapshot_bytes=" << snapshot_bytes_;
     load_.print(std::cout);
+    if (with_commits) load_.print_new_commits(std::cout);
     std::cout << '\n' << std::flush;
   }
 
@@ -93,6 +94,11 @@ class Replica {
 
   // The load does not resume after a step-down, so lost logs show as missing and not as wrong.
   void set_leading(bool leads) {
+    if (leads && is_standby_.exchange(false)) {
+      // Every log of the previous leader has been delivered before this announcement.
+      for (uint32_t id = 0; id < checkers_.size(); ++id) load_.skip(id, checkers_[id].position());
+      load_.start(standby_mb_per_s_, standby_outstanding_mb_);
+    }
     if (!leads_.exchange(leads) || leads) return;
     ++step_downs_;
     load_.stop();
@@ -105,9 +111,15 @@ class Replica {
       const uint64_t position = checker.position();
       mako_raft_state_write(writer, &position, sizeof position);
     }
+    // Like a host with a large database, this one writes while delivery continues.
+    std::thread(write_blocks, writer, self.snapshot_blocks_).detach();
+  }
+
+  static void write_blocks(mako_raft_state_writer* writer, uint64_t count) {
     std::vector<LogSeries> blocks = snapshot_series();
-    for (uint64_t number = 0; number < self.snapshot_blocks_; ++number) {
-      mako_raft_state_write(writer, blocks[number % blocks.size()].log(number).data(), kLogBytes);
+    for (uint64_t number = 0; number < count; ++number) {
+      const std::string& block = blocks[number % blocks.size()].log(number);
+      if (mako_raft_state_write(writer, block.data(), kLogBytes) != MAKO_RAFT_OK) break;
     }
     mako_raft_state_finish(writer, nullptr);
   }
@@ -123,7 +135,7 @@ class Replica {
     std::string block(kLogBytes, '\0');
     for (uint64_t number = 0; number < self.snapshot_blocks_; ++number) {
       if (!read_exactly(reader, &block[0], kLogBytes)) return false;
-      if (block != blocks[number % blocks.size()].log(number)) ++self.wrong_;
+      if (!blocks[number % blocks.size()].matches(number, block.data())) ++self.wrong_;
     }
     size_t excess = 0;
     if (mako_raft_state_read(reader, &block[0], 1, &excess) != MAKO_RAFT_OK) return false;
@@ -142,7 +154,8 @@ class Replica {
   const uint64_t snapshot_blocks_;
   Load load_;
   std::deque<Checker> checkers_;
-  std::atomic<bool> leads_{false};
+  double standby_mb_per_s_ = 0, standby_outstanding_mb_ = 0;
+  std::atomic<bool> is_standby_{false}, leads_{false};
   std::atomic<uint64_t> step_downs_{0}, wrong_{0};
   std::atomic<uint64_t> snapshot_bytes_{0};  // Of the snapshot that was loaded, if any.
 };
@@ -160,7 +173,7 @@ int main(int argc, char** argv) {
   Replica replica(shape == "tpcc" ? Shape::kTpcc : Shape::kRandom,
                   std::strtoull(argv[2], nullptr, 10));
   if (setup2() != 0) std::_Exit(1);
-  for (std::string line; std::getline(std::cin, line); replica.print_state()) {
+  for (std::string line; std::getline(std::cin, line); replica.print_state(line == "commits")) {
     if (!replica.obey(line)) {
       std::cerr << "wan_replica: unknown command \"" << line << "\"\n";
       std::_Exit(2);

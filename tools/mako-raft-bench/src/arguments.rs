@@ -11,6 +11,7 @@ use crate::floor::{FloorKind, ReceiverOptions};
 use crate::node::NodeOptions;
 use crate::run_options::RunOptions;
 use crate::suite::SuiteOptions;
+use crate::wan::WanOptions;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,6 +44,8 @@ pub enum Command {
     Suite(SuiteOptions),
     /// Full load for long, and its section of the report: are latency, rate and memory flat?
     Endure(EndureOptions),
+    /// Three replicas on an emulated wide-area network, and the tables of performance-wan.md
+    Wan(WanOptions),
     /// The report anew from its files, without measuring
     Report {
         /// Where performance.json and the folder performance/ lie
@@ -85,6 +88,8 @@ pub enum Command {
 pub enum Wrong {
     /// Two options don't fit together, or name nothing. Nothing was begun.
     Line(String),
+    /// A privilege or a program is missing.
+    Unavailable(String),
     /// A figure or a file.
     Run(String),
 }

@@ -2,7 +2,7 @@
 //!
 //! Three replicas are three processes on loopback, each a copy of this program (`node`) or any other that
 //! speaks its lines. Open `run.rs` for how one figure comes about, `suite/plan.rs` for which ones are taken, and
-//! `report/` for what is made of them.
+//! `report/` for what is made of them. `wan/` measures replicas on an emulated wide-area network instead.
 
 #[macro_use]
 mod stdout;
@@ -26,6 +26,7 @@ mod run_options;
 mod scratch;
 mod suite;
 mod usage;
+mod wan;
 mod words;
 
 use std::process::ExitCode;
@@ -54,6 +55,10 @@ fn main() -> ExitCode {
             eprintln!("error: {what}\n\nFor more information, try '--help'.");
             ExitCode::from(2)
         }
+        Err(Wrong::Unavailable(what)) => {
+            eprintln!("error: {what}");
+            ExitCode::from(77)
+        }
         Err(Wrong::Run(what)) => {
             eprintln!("mako-raft-bench {}: {what}", std::env::args().nth(1).unwrap_or_default());
             ExitCode::FAILURE
@@ -70,7 +75,11 @@ fn obey(command: Command) -> Result<(), Wrong> {
             options.check().map_err(Wrong::Line)?;
             endure::run(&options)?;
         }
-        Command::Report { folder } => report::write(&folder)?,
+        Command::Wan(options) => wan::run(&options)?,
+        Command::Report { folder } => {
+            report::write(&folder)?;
+            wan::regenerate_report(&folder)?;
+        }
         Command::Compare(options) => {
             options.check().map_err(Wrong::Line)?;
             compare::run(&options)?;

@@ -65,7 +65,8 @@ pub fn resident_kib(process: u32) -> u64 {
     field(&status, "VmRSS:").unwrap_or(0)
 }
 
-fn field(status: &str, name: &str) -> Option<u64> {
+/// The number after `name` in the text of a `status` file.
+pub fn field(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find(|line| line.starts_with(name))?;
     line[name.len()..].split_whitespace().next()?.parse().ok()
 }

@@ -149,6 +149,10 @@ fn a_wrong_line_is_answered_with_what_is_wrong() {
         ("failover 0 1", "unexpected argument '1'"),
         ("comeback often", "invalid value 'often' for '[COUNT]'"),
         ("soak long", "invalid value 'long' for '[MINUTES]'"),
+        ("wan cold", "a similar value exists: 'cold-start'"),
+        ("wan --runs 0", "1 to 1000"),
+        ("wan --rate 0", "invalid value '0' for '--rate <MB_PER_S>'"),
+        ("wan --programs src", "link_emulator: there is no such file"),
         ("report docs more", "unexpected argument 'more'"),
     ] {
         let output = bench(&line.split_whitespace().collect::<Vec<_>>());
@@ -164,9 +168,10 @@ fn a_wrong_line_is_answered_with_what_is_wrong() {
 #[test]
 fn help_names_each_command_and_what_it_takes() {
     let all = printed(&["--help"]);
-    for command in
-        ["run", "floor", "suite", "endure", "report", "compare", "failover", "comeback", "soak"]
-    {
+    for command in [
+        "run", "floor", "suite", "endure", "report", "compare", "failover", "comeback", "soak",
+        "wan",
+    ] {
         assert!(all.contains(&format!("\n  {command} ")), "no {command} in\n{all}");
         assert!(
             printed(&[command, "--help"]).contains(&format!("Usage: mako-raft-bench {command}"))

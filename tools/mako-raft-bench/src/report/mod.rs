@@ -150,7 +150,7 @@ fn pictures(out: &Path, pictures: &[Picture]) -> Result<String, String> {
 }
 
 /// Writes a file, and its folder where that is missing.
-fn save(path: &Path, text: &str) -> Result<(), String> {
+pub fn save(path: &Path, text: &str) -> Result<(), String> {
     path.parent()
         .map_or(Ok(()), fs::create_dir_all)
         .and_then(|()| fs::write(path, text))
@@ -158,7 +158,7 @@ fn save(path: &Path, text: &str) -> Result<(), String> {
 }
 
 /// Reads a JSON file; `None` where there is none.
-fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
+pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),

@@ -1,0 +1,130 @@
+//! Three hosts joined by the link emulator. Their network namespaces have no route out and no names, so they
+//! disappear with their last process.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::net::Ipv4Addr;
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+use std::{env, io, thread};
+
+use rustix::thread::{move_into_link_name_space, LinkNameSpaceType};
+
+use super::process::{self, Coprocess, Tool};
+
+/// Hosts are numbered from 0. Host 0 leads at the start.
+pub const HOSTS: usize = 3;
+pub const LAST_HOST: usize = HOSTS - 1;
+
+pub const TOOLS: [Tool; 4] = [
+    ("setpriv", "util-linux"),
+    ("unshare", "util-linux"),
+    ("nsenter", "util-linux"),
+    ("ip", "iproute2"),
+];
+
+/// The emulated links.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Links {
+    /// Between hosts 0 and 1.
+    pub round_trip_ms: f64,
+    /// Between the last host and the others.
+    pub far_round_trip_ms: f64,
+    /// 0 is unlimited.
+    pub mbit_per_s: f64,
+    pub loss_percent: f64,
+    /// Whether the programs on the hosts run at a lower priority than the emulator.
+    pub favours_emulator: bool,
+}
+
+pub fn address(host: usize) -> Ipv4Addr {
+    Ipv4Addr::new(10, 77, 0, host as u8 + 1)
+}
+
+/// Checks that a network can be created. Without root, this restarts the program in a user namespace.
+pub fn acquire_privileges() -> Result<(), String> {
+    let is_root = rustix::process::geteuid().is_root();
+    let mut probe = process::command("unshare");
+    probe.args((!is_root).then_some("--map-root-user"));
+    process::execute(probe.args("--net ip tuntap add mode tun".split(' '))).map_err(|error| {
+        format!("the emulated network needs /dev/net/tun and the right to create namespaces; run it as root ({error})")
+    })?;
+    if is_root {
+        return Ok(());
+    }
+    let error = Command::new("unshare").arg("--map-root-user").args(env::args_os()).exec();
+    Err(format!("cannot enter a user namespace: {error}"))
+}
+
+pub struct Network {
+    emulator: Coprocess,
+    namespaces: Vec<String>,
+    favours_emulator: bool,
+}
+
+impl Network {
+    pub fn start(programs: &Path, links: Links) -> Result<Self, String> {
+        let mut command = process::command(programs.join("link_emulator"));
+        command.arg(HOSTS.to_string());
+        let mut emulator = Coprocess::spawn("the link emulator", command)?;
+        let namespaces = emulator.read_line()?.split_whitespace().map(String::from).collect();
+        let mut network = Self { emulator, namespaces, favours_emulator: links.favours_emulator };
+        let Links { mbit_per_s, loss_percent, .. } = links;
+        for from in 0..HOSTS {
+            network.configure_host(from)?;
+            for to in (0..HOSTS).filter(|&to| to != from) {
+                let is_far = from == LAST_HOST || to == LAST_HOST;
+                let delay = if is_far { links.far_round_trip_ms } else { links.round_trip_ms };
+                let line = format!("{} {} {delay} {mbit_per_s} {loss_percent}", from + 1, to + 1);
+                network.emulator.ask(&line)?;
+            }
+        }
+        Ok(network)
+    }
+
+    fn configure_host(&self, host: usize) -> Result<(), String> {
+        // A new namespace inherits the machine's TCP buffer limits. These are Linux's long-standing defaults.
+        let script = format!(
+            "ip link set lo up
+             ip address add {}/32 dev wan
+             ip link set wan txqueuelen 5000 up
+             ip route add 10.77.0.0/29 dev wan congctl cubic
+             echo 4096 16384 4194304 >/proc/sys/net/ipv4/tcp_wmem
+             echo 4096 131072 6291456 >/proc/sys/net/ipv4/tcp_rmem",
+            address(host)
+        );
+        process::execute(self.command(host, "sh").args(["-ec", &script]))
+            .map_err(|error| format!("cannot configure the emulated network: {error}"))
+    }
+
+    pub fn emulator_id(&self) -> u32 {
+        self.emulator.id()
+    }
+
+    /// A command that runs on `host`.
+    pub fn command(&self, host: usize, program: impl AsRef<OsStr>) -> Command {
+        let mut command = process::command("nsenter");
+        command.arg(format!("--net={}", self.namespaces[host]));
+        if self.favours_emulator {
+            command.args(["nice", "-n", "10"]);
+        }
+        command.arg(program);
+        command
+    }
+
+    /// Calls `action` on a thread in the namespace of `host`, which is much cheaper than starting a program there.
+    pub fn on_host<T: Send>(
+        &self,
+        host: usize,
+        action: impl FnOnce() -> io::Result<T> + Send,
+    ) -> io::Result<T> {
+        let namespace = File::open(&self.namespaces[host])?;
+        let enter = || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+            action()
+        };
+        thread::scope(|scope| scope.spawn(enter).join().expect("the action does not panic"))
+    }
+}

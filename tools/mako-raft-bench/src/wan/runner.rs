@@ -1,0 +1,144 @@
+//! Prepares each run of a cell, and shares baselines between cells.
+
+use std::fs;
+use std::path::Path;
+
+use crate::scratch::Scratch;
+
+use super::baseline;
+use super::cells::{Cell, Load, Reference, SATURATED_COLD};
+use super::metric::{Metric, Run};
+use super::network::Links;
+use super::options::WanOptions;
+use super::recorder::Recorder;
+use super::scenario::{self, Parameters};
+use super::shard::{Shard, PROCESSES};
+
+const LOG_LINES_AFTER_FAILURE: usize = 6;
+
+struct Baseline {
+    reference: Reference,
+    links: Links,
+    round: usize,
+    mb_per_s: f64,
+}
+
+pub struct Runner<'a> {
+    options: &'a WanOptions,
+    directory: &'a Path,
+    round: usize,
+    baselines: Vec<Baseline>,
+}
+
+impl<'a> Runner<'a> {
+    pub fn new(options: &'a WanOptions, directory: &'a Path) -> Self {
+        Self { options, directory, round: 0, baselines: Vec::new() }
+    }
+
+    pub fn start_round(&mut self) {
+        self.round += 1;
+    }
+
+    pub fn run(&mut self, cell: &Cell) -> Result<Run, String> {
+        let reference = cell.reference(self.options.rate.is_some());
+        let baseline = reference.map(|reference| self.baseline(reference, cell)).transpose()?;
+        let run = self.measure(cell, baseline)?;
+        if cell.name == SATURATED_COLD.name && run.problems().is_empty() {
+            self.remember(Reference::Plaintext, cell.links, run.get(Metric::Throughput));
+        }
+        Ok(run)
+    }
+
+    /// A baseline for a comparison is measured in every round. One that only sets the rate is measured once.
+    fn baseline(&mut self, reference: Reference, cell: &Cell) -> Result<f64, String> {
+        let known = self.baselines.iter().find(|known| {
+            (known.reference, known.links) == (reference, cell.links)
+                && (known.round == self.round || cell.load != Load::Saturated)
+        });
+        if let Some(known) = known {
+            return Ok(known.mb_per_s);
+        }
+        let WanOptions { programs, seconds, .. } = self.options;
+        let mb_per_s = match reference {
+            Reference::Iperf => {
+                baseline::link_rate(programs, self.directory, cell.links, *seconds)?
+            }
+            Reference::Disk => baseline::disk_rate(self.directory)?,
+            Reference::Plaintext => {
+                let run = self.measure(&SATURATED_COLD, None)?;
+                if let Some(problem) = run.problems().first() {
+                    return Err(format!("in the plaintext baseline, {problem}"));
+                }
+                run.get(Metric::Throughput)
+            }
+        };
+        self.remember(reference, cell.links, mb_per_s);
+        Ok(mb_per_s)
+    }
+
+    fn remember(&mut self, reference: Reference, links: Links, mb_per_s: f64) {
+        self.baselines.push(Baseline { reference, links, round: self.round, mb_per_s });
+    }
+
+    fn measure(&self, cell: &Cell, baseline: Option<f64>) -> Result<Run, String> {
+        let options = self.options;
+        let parameters = Parameters {
+            seconds: options.seconds.into(),
+            rate: offered_rate(cell.load, options.rate, baseline),
+            outstanding_mb: options.outstanding_mb.unwrap_or(cell.outstanding_mb),
+            baseline,
+        };
+        let mut setup = cell.setup;
+        if setup.snapshot_mb > 0 {
+            setup.snapshot_mb = options.snapshot_mb.unwrap_or(setup.snapshot_mb);
+        }
+        let scratch = Scratch::new(Some(self.directory))?;
+        let result =
+            Shard::start(&options.programs, scratch.path(), cell.links, setup).and_then(|shard| {
+                scenario::run(cell, parameters, Recorder::new(shard, options.timeline))
+            });
+        for name in PROCESSES {
+            let Ok(log) = fs::read_to_string(scratch.path().join(format!("{name}.log"))) else {
+                continue;
+            };
+            if !result.as_ref().is_ok_and(|run| run.problems().is_empty()) {
+                let earlier = log.lines().count().saturating_sub(LOG_LINES_AFTER_FAILURE);
+                for line in log.lines().skip(earlier) {
+                    eprintln!("{name}: {line}");
+                }
+            }
+            if let Some(keep) = &options.keep {
+                crate::report::save(
+                    &keep.join(format!("{}.{}/{name}.log", cell.name, self.round)),
+                    &log,
+                )?;
+            }
+        }
+        result
+    }
+}
+
+/// In MB/s, or `None` for a saturating load.
+fn offered_rate(load: Load, given: Option<u32>, baseline: Option<f64>) -> Option<f64> {
+    match (load, given) {
+        (Load::Saturated, _) => None,
+        (_, Some(rate)) => Some(rate.into()),
+        (Load::MbPerS(rate), None) => Some(rate),
+        (Load::Share { fraction, limit }, None) => baseline.map(|rate| limit.min(fraction * rate)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_given_rate_replaces_every_load_but_a_saturating_one() {
+        let share = Load::Share { fraction: 0.6, limit: 240.0 };
+        assert_eq!(offered_rate(share, None, Some(100.0)), Some(60.0));
+        assert_eq!(offered_rate(share, None, Some(500.0)), Some(240.0));
+        assert_eq!(offered_rate(share, Some(300), None), Some(300.0));
+        assert_eq!(offered_rate(Load::MbPerS(240.0), Some(180), None), Some(180.0));
+        assert_eq!(offered_rate(Load::Saturated, Some(180), Some(500.0)), None);
+    }
+}

@@ -1,0 +1,111 @@
+//! The counters of all processes at one moment, and the figures between two such moments.
+
+use super::commits::LOG_MB;
+use super::metric::{Metric, Run};
+use super::replica::ReplicaState;
+use super::resources::{MachineUsage, ProcessUsage};
+
+#[derive(Clone, Debug, Default)]
+pub struct ReplicaSample {
+    pub host: usize,
+    pub state: ReplicaState,
+    pub usage: ProcessUsage,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Sample {
+    /// When the sample was due. Each replica's state has the time of its answer.
+    pub at: f64,
+    /// The running replicas.
+    pub replicas: Vec<ReplicaSample>,
+    pub emulator: ProcessUsage,
+    pub machine: MachineUsage,
+}
+
+impl Sample {
+    pub fn leader(&self) -> Option<&ReplicaSample> {
+        self.replicas.iter().find(|replica| replica.state.leads)
+    }
+
+    pub fn has_step_down(&self) -> bool {
+        self.replicas.iter().any(|replica| replica.state.step_downs > 0)
+    }
+
+    pub fn committed_mb(&self) -> f64 {
+        self.delivered_mb().fold(0.0, f64::max)
+    }
+
+    pub fn follower_lag_mb(&self) -> f64 {
+        self.committed_mb() - self.delivered_mb().fold(f64::INFINITY, f64::min)
+    }
+
+    fn delivered_mb(&self) -> impl Iterator<Item = f64> + '_ {
+        self.replicas.iter().map(|replica| replica.state.delivered as f64 * LOG_MB)
+    }
+
+    pub fn page_faults(&self) -> f64 {
+        self.replicas.iter().map(|replica| replica.usage.page_faults).sum()
+    }
+
+    pub fn peak_mb(&self) -> f64 {
+        self.replicas.iter().map(|replica| replica.usage.peak_mb).fold(0.0, f64::max)
+    }
+
+    /// Rates and costs since `earlier`, which must have the same replicas.
+    pub fn figures_since(&self, earlier: &Sample) -> Run {
+        let mut run = Run::default();
+        let gigabytes = (self.committed_mb() - earlier.committed_mb()) / 1e3;
+        let (mut slowest, mut follower_cpu) = (f64::INFINITY, 0.0);
+        for (now, then) in self.replicas.iter().zip(&earlier.replicas) {
+            let logs = now.state.delivered.saturating_sub(then.state.delivered);
+            let rate = logs as f64 * LOG_MB / (now.state.at - then.state.at);
+            let cpu = (now.usage.cpu_seconds - then.usage.cpu_seconds) / gigabytes;
+            slowest = slowest.min(rate);
+            if now.state.leads {
+                run.set(Metric::Committed, rate);
+                run.set(Metric::LeaderCpu, cpu);
+            } else {
+                follower_cpu += cpu;
+            }
+        }
+        let emulator_seconds = self.emulator.cpu_seconds - earlier.emulator.cpu_seconds;
+        run.set(Metric::Throughput, slowest);
+        run.set(Metric::FollowerCpu, follower_cpu);
+        run.set(Metric::EmulatorCpu, emulator_seconds / gigabytes);
+        run.set(Metric::Idle, self.machine.idle_percent_since(earlier.machine));
+        run.set(Metric::FollowerLag, self.follower_lag_mb());
+        run
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The delivered logs and CPU seconds of each replica. Host 1 leads.
+    fn sample(at: f64, replicas: [(u64, f64); 3], emulator_seconds: f64) -> Sample {
+        let usage = |cpu_seconds| ProcessUsage { cpu_seconds, ..ProcessUsage::default() };
+        let replicas = replicas.into_iter().enumerate().map(|(host, (delivered, cpu))| {
+            let state = ReplicaState { at, delivered, leads: host == 1, ..ReplicaState::default() };
+            ReplicaSample { host, state, usage: usage(cpu) }
+        });
+        Sample {
+            at,
+            replicas: replicas.collect(),
+            emulator: usage(emulator_seconds),
+            ..Sample::default()
+        }
+    }
+
+    #[test]
+    fn throughput_is_that_of_the_slowest_replica_and_costs_are_per_committed_gigabyte() {
+        // 6,988 logs are 2 GB.
+        let before = sample(10.0, [(100, 1.0); 3], 1.0);
+        let after = sample(14.0, [(7_000, 2.0), (7_088, 5.0), (3_594, 3.0)], 2.0);
+        assert_eq!(
+            after.figures_since(&before).to_string(),
+            "throughput 250 MB/s, committed 500 MB/s, follower lag 1000 MB, leader CPU 2.00 s/GB, \
+             followers' CPU 1.50 s/GB, emulator CPU 0.50 s/GB"
+        );
+    }
+}
