@@ -124,14 +124,13 @@ fn check_addresses(
     former: &Topology,
     present: &Topology,
 ) -> Result<(), ConfigError> {
-    let address = |process: &Process| (process.host.clone(), process.listen_port);
     for process in &present.processes {
-        let holder = former.processes.iter().find(|other| address(other) == address(process));
+        let address = process.peer_address();
+        let holder = former.processes.iter().find(|other| other.peer_address() == address);
         if let Some(holder) = holder.filter(|holder| holder.id != process.id) {
-            let (host, port) = address(process);
             let (name, other) = (quoted(&process.name), quoted(&holder.name));
             let found = format!(
-                "{name} is at {host}:{port}, which is the address of {other} in {}",
+                "{name} is at {address}, which is the address of {other} in {}",
                 order.files
             );
             return Err(order.refused(

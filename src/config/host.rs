@@ -1,9 +1,10 @@
 //! Which texts can be the host that peers dial. What can't is refused, since a peer that is never found looks like one that is
 //! down.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use super::error::quoted;
+use crate::types::members::HostAddress;
 
 /// Stands for all interfaces in `raft.listen`.
 pub const ALL_INTERFACES: &str = "*";
@@ -38,19 +39,16 @@ fn bare(text: &str) -> &str {
 }
 
 fn is_host(text: &str) -> bool {
-    if let Ok(address) = text.trim_start_matches('[').trim_end_matches(']').parse() {
-        return can_be_dialled(address);
+    match HostAddress::parse(text) {
+        HostAddress::Ip(address) => can_be_dialled(address),
+        HostAddress::Scoped(..) => true,
+        HostAddress::Name(name) => {
+            let is_allowed =
+                |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c) || !c.is_ascii();
+            let is_numeric = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+            !is_numeric && name.chars().all(is_allowed)
+        }
     }
-    if text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
-        return ipv4_as_the_resolver_reads_it(text)
-            .is_some_and(|address| can_be_dialled(address.into()));
-    }
-    // "fe80::1%eth0".
-    if let Some((address, zone)) = text.split_once('%') {
-        return address.parse::<Ipv6Addr>().is_ok() && !zone.is_empty();
-    }
-    !text.is_empty()
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c) || !c.is_ascii())
 }
 
 fn can_be_dialled(address: IpAddr) -> bool {
@@ -61,24 +59,6 @@ fn can_be_dialled(address: IpAddr) -> bool {
         }
         IpAddr::V6(address) => !address.is_multicast(),
     }
-}
-
-/// `text` of digits and dots as `getaddrinfo` takes it: 127.1 is 127.0.0.1, and a number that begins with 0 is octal.
-/// `None` also where decimal and octal differ: who writes 010.0.0.1 doesn't mean 8.0.0.1.
-fn ipv4_as_the_resolver_reads_it(text: &str) -> Option<Ipv4Addr> {
-    let number = |part: &str| {
-        part.parse::<u32>().ok().filter(|number| *number < 8 || !part.starts_with('0'))
-    };
-    let numbers: Vec<u32> = text.split('.').map(number).collect::<Option<_>>()?;
-    let (last, first) = numbers.split_last()?;
-    // The last number fills all bytes that are left.
-    let free_bits =
-        32_u32.checked_sub(8 * u32::try_from(first.len()).ok()?).filter(|bits| *bits > 0)?;
-    if u64::from(*last) >= 1 << free_bits || first.iter().any(|n| *n > 255) {
-        return None;
-    }
-    let high = first.iter().fold(0_u64, |high, n| (high << 8) | u64::from(*n));
-    Some(Ipv4Addr::from_bits(u32::try_from(high << free_bits).ok()? | last))
 }
 
 #[cfg(test)]

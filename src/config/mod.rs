@@ -92,8 +92,8 @@ impl Configuration {
     /// A warning where a process on this host listens on the status endpoint's port.
     fn taken_status_port(&self) -> Option<String> {
         let port = self.status_port()?;
-        let host = &self.topology.process(self.topology.me).host;
-        let taken = |process: &&topology::Process| process.listen_port == port && &process.host == host;
+        let host = self.topology.process(self.topology.me).host_address();
+        let taken = |process: &&topology::Process| process.listen_port == port && process.host_address() == host;
         let by = self.topology.processes.iter().find(taken)?;
         let name = error::quoted(&by.name);
         Some(format!("raft.control_port: the status endpoint's port {port} is the one that process {name} listens on"))

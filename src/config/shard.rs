@@ -11,7 +11,7 @@ use super::topology::{Partition, Process, Role, Site, Topology};
 use super::yaml::{Node, Value};
 use super::{ConfigError, Place};
 use crate::ids::{PartitionId, ProcessId, SiteId};
-use crate::types::members::{is_learner, Address};
+use crate::types::members::{is_learner, Address, HostAddress};
 
 /// A thread each; Mako's largest shards have some tens.
 pub(super) const PARTITIONS_MAX: usize = 4_096;
@@ -230,7 +230,12 @@ impl<'a> Shard<'a> {
         // A process listens on one port, which is all that a member table has of it.
         let is_shared = |site: &SiteId| self.sites[usize::from(site.0)].process == process;
         let first = self.addresses.insert((Address::comparable_host(&host), entry.port), id);
-        if let Some(first) = first.filter(|site| !is_shared(site)) {
+        // 127.0.0.1 and ::1 are one machine, but each has its own ports.
+        let is_ipv4 = |host: &str| HostAddress::parse(host).ip().map(|ip| ip.to_canonical().is_ipv4());
+        let is_other_family = |site: &SiteId| {
+            is_ipv4(&host).zip(is_ipv4(&self.sites[usize::from(site.0)].host)).is_some_and(|(own, other)| own != other)
+        };
+        if let Some(first) = first.filter(|site| !is_shared(site) && !is_other_family(site)) {
             return Err(entry.refused(
                 format!("{host}:{} is the address of another site ({})", entry.port, self.written(first)),
                 "a host and port of its own for each site",

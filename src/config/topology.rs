@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::fingerprint::fingerprint_of_groups;
 use crate::ids::{GroupId, PartitionId, ProcessId, SiteId};
-use crate::types::members::MemberTable;
+use crate::types::members::{HostAddress, MemberTable};
 
 /// The shard as one process sees it. Equal in every process that reads the same files, but for `me`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct Process {
     pub id: ProcessId,
     /// Its name in the files.
     pub name: String,
-    /// The address that peers dial: a name or an IP address.
+    /// The address that peers dial: a name or an IP address, as it was written.
     pub host: String,
     /// The one port that it listens on: that of its first site.
     pub listen_port: u16,
@@ -58,6 +58,18 @@ pub struct Process {
     pub role: Role,
     /// Its sites in reading order; never empty.
     pub sites: Vec<SiteId>,
+}
+
+impl Process {
+    /// Its host, whichever way that was written.
+    pub fn host_address(&self) -> HostAddress {
+        HostAddress::parse(&self.host)
+    }
+
+    /// `HOST:PORT`, where peers find it.
+    pub fn peer_address(&self) -> String {
+        self.host_address().with_port(self.listen_port)
+    }
 }
 
 /// One replica of one partition.

@@ -1,6 +1,5 @@
 //! The TLS files of a shard's processes, as `setup` and the command line load them.
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -43,7 +42,8 @@ pub(super) fn load(configuration: &Configuration) -> Result<Option<TlsConfig>, T
 /// A warning if other machines can connect as a replica without a certificate.
 pub fn plaintext_warning(configuration: &Configuration) -> Option<&'static str> {
     let processes = &configuration.topology.processes;
-    let is_exposed = processes.len() > 1 && !processes.iter().all(|it| is_loopback(&it.host));
+    let is_exposed =
+        processes.len() > 1 && !processes.iter().all(|it| it.host_address().is_loopback());
     match configuration.settings.tls.peer_mode() {
         TlsMode::Off if is_exposed => Some(
             "replication is neither authenticated nor encrypted: anyone who can reach this port can \
@@ -55,9 +55,4 @@ pub fn plaintext_warning(configuration: &Configuration) -> Option<&'static str> 
         ),
         _ => None,
     }
-}
-
-fn is_loopback(host: &str) -> bool {
-    let by_name = |_| host.eq_ignore_ascii_case("localhost");
-    host.parse::<IpAddr>().map_or_else(by_name, |address| address.to_canonical().is_loopback())
 }

@@ -73,19 +73,18 @@ fn describe(configuration: &Configuration, config: &RuntimeConfig) {
     let topology = &configuration.topology;
     let me = topology.process(topology.me);
     let processes = topology.processes.iter();
-    let processes = processes.map(|it| format!("{} at {}:{}", it.name, it.host, it.listen_port));
+    let processes = processes.map(|it| format!("{} at {}", it.name, it.peer_address()));
     log::info!("the shard's processes: {}", processes.collect::<Vec<_>>().join(", "));
     let place = config.disk.as_ref().map(|(directory, _)| format!("in {}", directory.display()));
     log::info!(
-        "this is {}, run {}: {} partitions, {} processes, groups {:?}; the others find it at {}:{}, \
+        "this is {}, run {}: {} partitions, {} processes, groups {:?}; the others find it at {}, \
          the port of its first site ({}); the log is {}",
         me.id,
         config.run,
         topology.partitions.len(),
         topology.processes.len(),
         config.groups.iter().map(|group| group.id.0).collect::<Vec<_>>(),
-        me.host,
-        me.listen_port,
+        me.peer_address(),
         topology.site(me.sites[0]).name,
         place.as_deref().unwrap_or("in memory only"),
     );

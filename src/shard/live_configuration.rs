@@ -111,7 +111,7 @@ impl MemberObserver for LiveConfiguration {
         // An empty process stores no table otherwise. This one gives it its new id at the next start.
         let started_at = self.first.get(before.id).map(|me| &me.address);
         let successor = table.named(&before.name).filter(|it| it.id > before.id);
-        if successor.is_some_and(|it| Some(&it.address) == started_at) {
+        if successor.zip(started_at).is_some_and(|(it, address)| it.address.is_same(address)) {
             self.save_members(table);
         }
     }

@@ -5,6 +5,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 
 use super::certificate::Certificate;
+use crate::types::members::HostAddress;
 use crate::types::tls::Subject;
 
 /// Mako calls its first process this, and many certificates contain the name for other reasons.
@@ -42,12 +43,12 @@ impl PeerCertificate {
 pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), String> {
     let certificate = Certificate::parse(der)?;
     let Subject { process, hosts, others } = subject;
+    let hosts: Vec<_> = hosts.iter().map(|host| HostAddress::parse(host)).collect();
     let wanted = || {
-        let kind = |host: &str| match server_name(host) {
-            Some(ServerName::IpAddress(_)) => "IP",
-            _ => "DNS",
-        };
-        let hosts = hosts.iter().map(|host| format!(" or {}:{host}", kind(host)));
+        let hosts = hosts.iter().map(|host| {
+            let kind = if host.ip().is_some() { "IP" } else { "DNS" };
+            format!(" or {kind}:{}", host.certificate_name())
+        });
         format!("DNS:{process}{}", hosts.collect::<String>())
     };
     let Some(names) = certificate.describe_names() else {
@@ -65,7 +66,7 @@ pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), Str
         Ok(())
     } else if has_uris || names_another {
         Err(format!("the certificate is for another process than {process}: it names {names}"))
-    } else if hosts.iter().any(|host| has_host(der, host)) {
+    } else if hosts.iter().any(|host| has_host(der, &certificate, host)) {
         Ok(())
     } else {
         Err(format!(
@@ -87,12 +88,15 @@ pub fn localhost_warning(der: &CertificateDer<'_>, subject: &Subject) -> Option<
     ))
 }
 
-fn has_host(der: &CertificateDer<'_>, host: &str) -> bool {
-    let parsed = ParsedCertificate::try_from(der).ok().zip(server_name(host));
-    parsed.is_some_and(|(certificate, host)| verify_server_name(&certificate, &host).is_ok())
+fn has_host(der: &CertificateDer<'_>, certificate: &Certificate, host: &HostAddress) -> bool {
+    if let Some(address) = host.ip() {
+        return certificate.addresses.iter().any(|it| it.to_canonical() == address.to_canonical());
+    }
+    let name = ServerName::try_from(host.certificate_name()).ok();
+    let parsed = ParsedCertificate::try_from(der).ok().zip(name);
+    parsed.is_some_and(|(certificate, name)| verify_server_name(&certificate, &name).is_ok())
 }
 
-/// A certificate cannot contain the zone of an IPv6 address.
 pub fn server_name(host: &str) -> Option<ServerName<'static>> {
-    ServerName::try_from(host.split('%').next()?.to_owned()).ok()
+    ServerName::try_from(HostAddress::parse(host).certificate_name()).ok()
 }

@@ -1,5 +1,6 @@
 //! The room through its front door: files on disk, a command line, an environment.
 
+mod addresses;
 mod hostile;
 mod mistakes;
 mod moving;

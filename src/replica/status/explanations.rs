@@ -74,8 +74,9 @@ fn explain_exclusion(view: &View, exclusion: Exclusion) -> &'static str {
     let own = registry.first().and_then(|table| table.get(view.shard.config.me));
     let successor = own.and_then(|own| registry.current()?.named(&own.name));
     let is_added_again = successor.is_some();
-    let is_added_here =
-        own.zip(successor).is_some_and(|(own, new)| new.id > own.id && new.address == own.address);
+    let is_added_here = own
+        .zip(successor)
+        .is_some_and(|(own, new)| new.id > own.id && new.address.is_same(&own.address));
     match exclusion {
         Exclusion::Removed if is_added_here && view.phase.node().is_none() => {
             "this process was removed from the shard and added again, so its files give it an old \

@@ -123,17 +123,8 @@ fn place(configuration: &Configuration, addresses: &[SocketAddr]) -> Option<Stri
     if configuration.settings.status_listen.is_some() {
         return Some(first.to_string());
     }
-    let host = &configuration.topology.process(configuration.topology.me).host;
-    Some(authority(host, first.port()))
-}
-
-/// Host and port, as an address has them.
-fn authority(host: &str, port: u16) -> String {
-    if host.contains(':') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
-    }
+    let me = configuration.topology.process(configuration.topology.me);
+    Some(me.host_address().with_port(first.port()))
 }
 
 fn open_control(configuration: &Configuration) -> Option<ControlSocket> {

@@ -10,7 +10,6 @@ use crate::config::Configuration;
 use crate::shard::report::{Completeness, Health, Peer, Replica, Report, Word};
 
 use super::assessment::tolerance_sentence;
-use super::authority;
 use super::history::{History, Pace};
 use super::page::{Page, HTML};
 use super::sample::DiskSample;
@@ -153,7 +152,7 @@ fn named(configuration: &Configuration, process: &Process, is_this: bool) -> Str
     match configuration.status_port_of(process) {
         _ if is_this => format!("<strong>{name}</strong> (this)"),
         Some(port) if configuration.settings.status_listen.is_none() => {
-            let place = escaped(&authority(&process.host, port));
+            let place = escaped(&process.host_address().with_port(port));
             format!("<a href=\"//{place}/\">{name}</a>")
         }
         _ => name,

@@ -57,3 +57,16 @@ fn a_certificate_that_also_passes_for_the_process_localhost_gets_a_warning() {
     assert!(warnings("localhost")[0].contains("DNS:localhost"));
     assert!(warnings("p0").is_empty());
 }
+
+#[test]
+fn a_host_matches_however_it_is_written() {
+    let issued = Authority::new("ca").issue(&["fd09:2::2", "10.0.0.7", "db.example"]);
+    let certificate = CertificateDer::from_pem_slice(issued.cert.as_bytes()).unwrap();
+    let check = |host: &str| {
+        check_name(&certificate, &Subject { hosts: vec![host.to_owned()], ..subject("p1") })
+    };
+    for host in ["[fd09:2::2]", "FD09:2:0::2%eth0", "10.7", "[::ffff:10.0.0.7]", "DB.example."] {
+        assert_eq!(check(host), Ok(()), "{host}");
+    }
+    assert!(check("[fd09:2::3]").unwrap_err().ends_with("needs DNS:p1 or IP:fd09:2::3"));
+}

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::table::{MemberRecord, MemberTable, SiteRecord};
+use super::HostAddress;
 use crate::ids::{ProcessId, SiteId};
 use crate::types::checksum::xxh3;
 
@@ -19,10 +20,19 @@ impl Address {
     /// The host in a form that is equal for two spellings of one machine, as far as that shows
     /// without a name server.
     pub fn comparable_host(host: &str) -> String {
-        match host.to_ascii_lowercase() {
-            host if host == "localhost" || host == "::1" => "127.0.0.1".to_owned(),
-            host => host,
+        let host = match HostAddress::parse(host) {
+            HostAddress::Ip(address) => address.to_canonical().to_string(),
+            host => host.to_string(),
+        };
+        match host.as_str() {
+            "localhost" | "::1" => "127.0.0.1".to_owned(),
+            _ => host,
         }
+    }
+
+    /// Whether the two differ at most in the spelling of the host.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.port == other.port && HostAddress::parse(&self.host) == HostAddress::parse(&other.host)
     }
 
     /// A hash by which a process tells its peers where it was started.
@@ -68,7 +78,7 @@ impl MemberChange {
         let member = table.named(self.name());
         match self {
             Self::Add(_, address) | Self::Update(_, address) => {
-                member.is_some_and(|member| !member.is_leaving && member.address == *address)
+                member.is_some_and(|member| !member.is_leaving && member.address.is_same(address))
             }
             Self::Remove(_) => member.is_none(),
         }

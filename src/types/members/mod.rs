@@ -3,6 +3,7 @@
 mod annotations;
 mod change;
 mod encoding;
+mod host_address;
 mod message;
 mod table;
 #[cfg(test)]
@@ -10,5 +11,6 @@ pub(crate) mod tests;
 
 pub use annotations::Placement;
 pub use change::{Address, MemberChange};
+pub use host_address::HostAddress;
 pub use message::{MemberMessage, MemberRequest, Verdict};
 pub use table::{is_learner, MemberRecord, MemberTable, ShardId, SiteRecord, Version};

@@ -4,7 +4,7 @@
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use mako_raft::helper::status::control_socket;
 use mako_raft::helper::status::identity::Identity;
 use mako_raft::tls::StatusClient;
-use mako_raft::types::members::Verdict;
+use mako_raft::types::members::{HostAddress, Verdict};
 use mako_raft::types::tls::Subject;
 
 use crate::reported::Reported;
@@ -54,10 +54,10 @@ pub fn status_at(
     https: Option<(&StatusClient, &Subject)>,
     timeout: Duration,
 ) -> Result<Reported, Failure> {
-    let peer =
-        Peer { replica, address: format!("{host}:{port}"), setting: "control_port", timeout };
+    let host = HostAddress::parse(host);
+    let peer = Peer { replica, address: host.with_port(port), setting: "control_port", timeout };
     let request = peer.request("GET", "/status");
-    let response = connect(host, port, timeout).and_then(|stream| match https {
+    let response = connect(&host, port, timeout).and_then(|stream| match https {
         Some((client, subject)) => client.exchange(stream, subject, &request, ANSWER_BYTES_MAX),
         None => exchange(stream, &request),
     });
@@ -208,9 +208,9 @@ pub fn no_answer(timeout: Duration) -> String {
     format!("no answer within {:.0} s", timeout.as_secs_f64())
 }
 
-fn connect(host: &str, port: u16, timeout: Duration) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(ErrorKind::NotFound, "the name has no address");
-    for address in (host, port).to_socket_addrs()? {
+fn connect(host: &HostAddress, port: u16, timeout: Duration) -> io::Result<TcpStream> {
+    let mut last = ErrorKind::NotFound.into();
+    for address in host.look_up(port)? {
         match TcpStream::connect_timeout(&address, CONNECT.min(timeout)) {
             Ok(stream) => return stream.set_read_timeout(Some(timeout)).map(|()| stream),
             Err(error) => last = error,

@@ -155,10 +155,10 @@ fn replica(process: &Process, days: u32) -> Result<CertificateParams, String> {
     let mut parameters = client(days);
     parameters.distinguished_name.push(DnType::CommonName, format!("{name:.64}"));
     parameters.extended_key_usages.push(ServerAuth);
-    let host = process.host.split('%').next().unwrap_or_default().trim_end_matches('.');
-    let mut names = vec![host.to_owned()];
+    let host = process.host_address().certificate_name();
+    let mut names = vec![host.clone()];
     let is_label = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    names.extend((is_label && name != host).then(|| name.clone()));
+    names.extend((is_label && *name != host).then(|| name.clone()));
     parameters.subject_alt_names = CertificateParams::new(names).map_err(failed)?.subject_alt_names;
     parameters.subject_alt_names.push(SanType::URI(Subject::uri(name).try_into().map_err(failed)?));
     Ok(parameters)

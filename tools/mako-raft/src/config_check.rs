@@ -28,10 +28,9 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
         let status = port.map_or_else(|| "none".to_owned(), |port| port.to_string());
         let _ = writeln!(
             text,
-            "{}: {role}, at {}:{}, status port {status}; runs {}",
+            "{}: {role}, at {}, status port {status}; runs {}",
             process.name,
-            process.host,
-            process.listen_port,
+            process.peer_address(),
             sites.join(", ")
         );
     }
@@ -69,7 +68,12 @@ fn conflicts(configuration: &Configuration) -> Vec<String> {
     let (processes, settings) = (&configuration.topology.processes, &configuration.settings);
     let socket = settings.control_socket.as_ref().and_then(|place| place.path());
     let neighbours = processes.iter().enumerate().find_map(|(index, first)| {
-        Some((first, processes[index + 1..].iter().find(|second| second.host == first.host)?))
+        Some((
+            first,
+            processes[index + 1..]
+                .iter()
+                .find(|second| second.host_address() == first.host_address())?,
+        ))
     });
     let shared =
         [("control_port", settings.control_port.is_some()), ("control_socket", socket.is_some())];
@@ -99,7 +103,7 @@ fn conflicts(configuration: &Configuration) -> Vec<String> {
 /// A line for each process that is elsewhere, new or taken out.
 fn changes(former: &Topology, present: &Topology) -> String {
     let mut text = format!("fingerprint of the former files: {:016x}\n", former.fingerprint);
-    let place = |process: &Process| format!("{}:{}", process.host, process.listen_port);
+    let place = Process::peer_address;
     for (before, now) in former.processes.iter().zip(&present.processes) {
         if place(before) != place(now) {
             let _ = writeln!(text, "{} moves from {} to {}", now.name, place(before), place(now));

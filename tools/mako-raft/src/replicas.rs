@@ -56,7 +56,10 @@ impl Replicas {
         if let Some(origin) = self.origin().filter(|&origin| origin != process.name) {
             let settings = &mut Arc::make_mut(&mut configuration).settings;
             settings.control_socket = None;
-            if self.process(origin).is_ok_and(|origin| origin.host == process.host) {
+            if self
+                .process(origin)
+                .is_ok_and(|origin| origin.host_address() == process.host_address())
+            {
                 settings.control_port = None;
             }
         }
@@ -259,7 +262,7 @@ impl Replicas {
     fn status_before_its_move(&self, process: &Process, timeout: Duration) -> Option<Reported> {
         let former = self.configuration.former.as_ref()?;
         let former = former.processes.iter().find(|former| former.id == process.id)?;
-        let has_moved = (&former.host, former.listen_port) != (&process.host, process.listen_port);
+        let has_moved = former.peer_address() != process.peer_address();
         let ports = [self.status_port(former), self.status_port(process)].into_iter().flatten();
         let mut ports = ports.filter(|_| has_moved);
         ports.find_map(|port| self.status_at(process, (&former.host, port), timeout).ok())

@@ -123,7 +123,7 @@ fn check_saved_table(
             None => Some(format!("keep {name} from starting without raft.bootstrap: manual")),
             Some(_) if saved.shard != new.shard => Some(format!("give {name} another shard id")),
             Some(old) if old.id != member.id => Some(format!("give {name} another process id")),
-            Some(old) if old.address != member.address => {
+            Some(old) if !old.address.is_same(&member.address) => {
                 Some(format!("start {name} at {}", old.address))
             }
             Some(_) => None,

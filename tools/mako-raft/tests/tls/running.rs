@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::openssl::{authority, issue, P256};
+use crate::openssl::{authority, issue, run, P256};
 use crate::replicas::{self, said, Shard, PROCESSES};
 use crate::{path, shard};
 
@@ -67,4 +67,26 @@ fn a_mutual_status_port_answers_only_clients_with_a_certificate() {
         let (succeeds, text) = curl(&shard, options, "https");
         assert!(!succeeds && !text.contains("mako_raft"), "{options}: {text}");
     }
+}
+
+/// The addresses are IPv4, because a machine may have no IPv6, and has only one such loopback address.
+#[test]
+fn replicas_certificates_and_the_command_agree_on_an_address_in_any_spelling() {
+    replicas::be_one_if_told();
+    let shard = shard("    status: on\n  control_socket: off\n");
+    let page = shard.page("p1");
+    let host = page.trim_start_matches("http://").split(':').next().unwrap();
+    let number = host.parse::<std::net::Ipv4Addr>().unwrap().to_bits();
+    let settings = std::fs::read_to_string(shard.file()).unwrap();
+    let settings = settings.replace(&format!("p1: {host}"), &format!("p1: '[{host}]'"));
+    let settings = settings.replace(&format!("p2: {host}"), &format!("p2: '{number}'"));
+    std::fs::write(shard.file(), settings).unwrap();
+    shard.once(0, &["certs"], &[]);
+    run(&shard, &format!("openssl verify -CAfile ca.pem -verify_ip {host} p1.pem p2.pem"));
+
+    for name in ["p1", "p2"] {
+        issue(&shard, (name, "ca"), P256, &format!("subjectAltName=IP:{host}"));
+    }
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &["p1         follower", "p2         follower"]);
 }
