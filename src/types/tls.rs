@@ -4,8 +4,16 @@ use std::path::{Path, PathBuf};
 
 use crate::types::status::words;
 
-/// Stands for the process name in the path of a TLS file.
+/// Stands for the process name in the path of a TLS file or of the control socket.
 pub const PROCESS_PLACEHOLDER: &str = "{process}";
+
+/// `path` with [`PROCESS_PLACEHOLDER`] replaced by `name`.
+pub(crate) fn path_for_process(path: &Path, name: &str) -> PathBuf {
+    match path.to_str() {
+        Some(text) => text.replace(PROCESS_PLACEHOLDER, name).into(),
+        None => path.to_owned(),
+    }
+}
 
 /// Whether the links between replicas use TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -51,10 +59,7 @@ pub struct TlsFiles {
 impl TlsFiles {
     /// The same paths with [`PROCESS_PLACEHOLDER`] replaced.
     pub fn for_process(&self, name: &str) -> Self {
-        let expand = |path: &Path| match path.to_str() {
-            Some(text) => text.replace(PROCESS_PLACEHOLDER, name).into(),
-            None => path.to_owned(),
-        };
+        let expand = |path| path_for_process(path, name);
         Self { ca: expand(&self.ca), cert: expand(&self.cert), key: expand(&self.key) }
     }
 }

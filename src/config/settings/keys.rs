@@ -292,7 +292,7 @@ pub const KEYS: &[Key] = &[
         name: "control_socket",
         default: "",
         about: "The Unix socket over which `mako-raft` sends commands, or `off` to disable it. Each process on a machine needs \
-                its own. By default it is [in a run directory](#the-control-socket).",
+                its own; `{process}` stands for its name. By default it is [in a run directory](#the-control-socket).",
         kind: Kind::ControlSocket,
     },
     Key {

@@ -179,6 +179,16 @@ impl ControlPlace {
             Self::At(path) => Some(path),
         }
     }
+
+    /// The same with the name of a process in place of `{process}`.
+    pub fn path_for(&self, process: &str) -> Option<PathBuf> {
+        self.path().map(|path| crate::types::tls::path_for_process(path, process))
+    }
+
+    /// Whether each process gets a path of its own.
+    pub fn is_per_process(&self) -> bool {
+        self.path().is_some_and(|path| path.to_string_lossy().contains(crate::types::tls::PROCESS_PLACEHOLDER))
+    }
 }
 
 /// `raft.preferred_leader`.

@@ -36,7 +36,7 @@ pub struct ControlSocket {
 #[deprecated(note = "use `location::candidates`, which also finds a socket in another directory")]
 pub fn path(configuration: &Configuration, process: ProcessId) -> Option<PathBuf> {
     match &configuration.settings.control_socket {
-        Some(place) => place.path().map(Path::to_owned),
+        Some(place) => place.path_for(configuration.topology.name_of(process)),
         None => {
             Some(location::directories().first()?.join(&location::names(configuration, process)[0]))
         }

@@ -130,8 +130,9 @@ fn place(configuration: &Configuration, addresses: &[SocketAddr]) -> Option<Stri
 fn open_control(configuration: &Configuration) -> Option<ControlSocket> {
     let opened = match &configuration.settings.control_socket {
         Some(place) => {
-            let path = place.path()?;
-            ControlSocket::open(path.into()).map_err(|error| format!("{}: {error}", path.display()))
+            let path = place.path_for(configuration.topology.name_of(configuration.topology.me))?;
+            ControlSocket::open(path.clone())
+                .map_err(|error| format!("{}: {error}", path.display()))
         }
         None => {
             let names = location::names(configuration, configuration.topology.me);
@@ -142,7 +143,7 @@ fn open_control(configuration: &Configuration) -> Option<ControlSocket> {
         Ok(socket) => log::info!("control socket: {}", socket.path().display()),
         Err(why) => log::error!(
             "no control socket at {why}. This process accepts no commands; give it a path of its \
-             own in raft.control_socket"
+             own in raft.control_socket, in which {{process}} stands for its name"
         ),
     }
     opened.ok()

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::os::unix::fs::FileTypeExt;
+use std::os::unix::net::SocketAddr;
 
 use mako_raft::config::topology::{Process, Role, Topology};
 use mako_raft::config::{self, settings::PreferredLeader, Configuration};
@@ -66,7 +67,7 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
 /// Reasons why a process would be left without its status port or its control socket.
 fn conflicts(configuration: &Configuration) -> Vec<String> {
     let (processes, settings) = (&configuration.topology.processes, &configuration.settings);
-    let socket = settings.control_socket.as_ref().and_then(|place| place.path());
+    let socket = settings.control_socket.as_ref().filter(|place| place.path().is_some());
     let neighbours = processes.iter().enumerate().find_map(|(index, first)| {
         Some((
             first,
@@ -75,28 +76,38 @@ fn conflicts(configuration: &Configuration) -> Vec<String> {
                 .find(|second| second.host_address() == first.host_address())?,
         ))
     });
-    let shared =
-        [("control_port", settings.control_port.is_some()), ("control_socket", socket.is_some())];
+    let shared = [
+        (
+            "control_port",
+            settings.control_port.is_some(),
+            "set MAKO_RAFT_CONTROL_PORT for each process",
+        ),
+        (
+            "control_socket",
+            socket.is_some_and(|it| !it.is_per_process()),
+            "put {process} into the path",
+        ),
+    ];
     let mut warnings = Vec::new();
-    for (key, _) in shared.into_iter().filter(|(_, is_set)| *is_set) {
+    for (key, _, remedy) in shared.into_iter().filter(|(_, is_shared, _)| *is_shared) {
         warnings.extend(neighbours.map(|(first, second)| {
             format!(
-                "raft.{key}: {} and {} run on one host and cannot share it; set MAKO_RAFT_{} for each process",
-                first.name,
-                second.name,
-                key.to_uppercase()
+                "raft.{key}: {} and {} run on one host and cannot share it; {remedy}",
+                first.name, second.name
             )
         }));
     }
-    let is_other_file = |path: &&std::path::Path| {
-        path.symlink_metadata().is_ok_and(|it| !it.file_type().is_socket())
-    };
-    let occupied = socket.filter(is_other_file);
-    warnings.extend(
-        occupied.map(|path| {
-            format!("raft.control_socket: {} exists and is not a socket", path.display())
-        }),
-    );
+    for path in processes.iter().filter_map(|process| socket?.path_for(&process.name)) {
+        let fault = if SocketAddr::from_pathname(&path).is_err() {
+            "is too long for a socket"
+        } else if path.symlink_metadata().is_ok_and(|it| !it.file_type().is_socket()) {
+            "exists and is not a socket"
+        } else {
+            continue;
+        };
+        warnings.push(format!("raft.control_socket: {} {fault}", path.display()));
+    }
+    warnings.dedup();
     warnings
 }
 

@@ -55,7 +55,7 @@ impl Replicas {
         let mut configuration = self.configuration.clone();
         if let Some(origin) = self.origin().filter(|&origin| origin != process.name) {
             let settings = &mut Arc::make_mut(&mut configuration).settings;
-            settings.control_socket = None;
+            settings.control_socket.take_if(|place| !place.is_per_process());
             if self
                 .process(origin)
                 .is_ok_and(|origin| origin.host_address() == process.host_address())

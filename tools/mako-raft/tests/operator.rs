@@ -149,6 +149,29 @@ fn a_shared_port_or_socket_never_passes_for_another_replica() {
 }
 
 #[test]
+fn instances_of_the_systemd_unit_each_have_a_control_socket() {
+    replicas::be_one_if_told();
+    let value = |text: &'static str, key| {
+        text.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap()
+    };
+    let socket = value(include_str!("../../../docs/linking.md"), "control_socket: /run/");
+    let unit = include_str!("../../../examples/mako-raft-replica@.service");
+    assert_eq!(socket.split_once('/').unwrap().0, value(unit, "RuntimeDirectory="));
+
+    // Without status ports, only its socket can show a replica.
+    let shard = Shard::new();
+    shard
+        .set(&format!("status_listen: off, control_socket: {:?}", shard.place.path().join(socket)));
+    let checked = shard.command(&["config", "check", &shard.file()]);
+    assert!(checked.status.success() && !said(&checked).contains("warning"), "{checked:?}");
+    let _running = PROCESSES.map(|process| shard.start(process));
+    shard.until(0, &["status"], &["p1         follower", "p2         follower"]);
+    let by_directory =
+        shard.command(&["status", "--wait", "30", "-f", shard.data("p1").to_str().unwrap()]);
+    assert!(by_directory.status.success(), "{by_directory:?}");
+}
+
+#[test]
 fn a_replica_that_ignores_the_headers_gets_no_command_meant_for_another() {
     let shard = Shard::new();
     let socket = shard.place.path().join("shared.sock");

@@ -59,7 +59,8 @@ pub fn candidates(
     process: ProcessId,
 ) -> Result<Vec<PathBuf>, String> {
     if let Some(place) = &configuration.settings.control_socket {
-        return Ok(vec![place.path().ok_or("raft.control_socket is off")?.to_owned()]);
+        let path = place.path_for(configuration.topology.name_of(process));
+        return Ok(vec![path.ok_or("raft.control_socket is off")?]);
     }
     let names = names(configuration, process);
     let mut paths = Vec::new();
