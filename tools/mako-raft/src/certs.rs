@@ -18,6 +18,7 @@ use crate::replicas::{Replicas, CLIENT_CERTIFICATE};
 use crate::Unfinished;
 
 const CA: &str = "ca";
+const CA_NAME_PREFIX: &str = "mako-raft CA ";
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const CA_DAYS_MIN: u32 = 3_650;
 /// A certificate is valid from this long ago, in case another machine's clock is behind.
@@ -128,7 +129,7 @@ fn parameters(name: &str, days: u32) -> CertificateParams {
 /// The name follows from the key, so the two CAs of a rotation differ, and a later run finds it.
 fn authority(key: &KeyPair, days: u32) -> CertificateParams {
     let digits = key.public_key_raw().iter().rev().take(8).map(|byte| format!("{byte:02x}"));
-    let name = format!("mako-raft CA {}", digits.collect::<String>());
+    let name = format!("{CA_NAME_PREFIX}{}", digits.collect::<String>());
     let mut parameters = parameters(&name, days.max(CA_DAYS_MIN));
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyCertSign, CrlSign];
@@ -178,11 +179,20 @@ fn load_authority(ca: &Pair) -> Result<Issuer<'static, KeyPair>, String> {
         _ => return Err(foreign()),
     };
     let blocks = pem::parse_many(bundle).map_err(|_| foreign())?;
-    let has_name = |block: &pem::Pem| block.contents().windows(name.len()).any(|it| it == name);
-    if !blocks.iter().any(has_name) {
-        return Err(foreign());
+    let contains = |text: &[u8]| {
+        blocks.iter().any(|block| block.contents().windows(text.len()).any(|it| it == text))
+    };
+    if contains(name) {
+        Ok(Issuer::new(parameters, key))
+    } else if contains(CA_NAME_PREFIX.as_bytes()) {
+        let (cert, key) = (ca.cert.display(), ca.key.display());
+        Err(format!(
+            "{key} is not the key of a CA in {cert}; if you have replaced the CA, replace this \
+             file too"
+        ))
+    } else {
+        Err(foreign())
     }
-    Ok(Issuer::new(parameters, key))
 }
 
 fn create(path: &Path, contents: &str, mode: u32) -> Result<(), String> {

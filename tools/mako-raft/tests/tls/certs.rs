@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 use crate::openssl::{authority, run};
 use crate::replicas::{said, Shard};
@@ -52,4 +53,38 @@ fn a_process_name_cannot_place_a_file_outside_the_directory() {
     fs::write(shard.file(), settings.replace(" p2", " ../p2")).unwrap();
     shard.until(1, &["certs"], &["\"../p2\" cannot be the name"]);
     assert_eq!(fs::read_dir(path(&shard, "")).unwrap().count(), 0);
+}
+
+/// Runs the shell blocks of a section of the manual. After each, the files must be valid, and work
+/// together with those of a replica that is still one step behind.
+fn follow_the_manual(shard: &Shard, heading: &str) {
+    let manual = include_str!("../../../../docs/security.md");
+    let section = manual.split("\n### ").find(|it| it.starts_with(heading)).unwrap();
+    let programs = Path::new(env!("CARGO_BIN_EXE_mako-raft")).parent().unwrap();
+    for block in section.split("```sh\n").skip(1) {
+        let step = block.split_once("```").unwrap().0;
+        run(
+            shard,
+            &format!("cd ..; rm -rf behind; cp -r certs behind; PATH={programs:?}:$PATH; {step}"),
+        );
+        assert_eq!(check(shard, &[]).unwrap().matches("is valid for").count(), 3, "{step}");
+        run(shard, "openssl verify -CAfile ../behind/ca.pem p1.pem client.pem");
+        run(shard, "openssl verify -CAfile ca.pem ../behind/p1.pem ../behind/client.pem");
+    }
+}
+
+#[test]
+fn a_certificate_can_be_renewed_after_each_replacement_of_the_ca() {
+    let shard = shard("");
+    shard.once(0, &["certs"], &[]);
+    for _ in 0..2 {
+        run(&shard, "cp p1.pem ../revoked.pem; cp ca.key ../revoked.key");
+        follow_the_manual(&shard, "Replace the CA");
+        run(&shard, "! openssl verify -CAfile ca.pem ../revoked.pem");
+        let before = fs::read(path(&shard, "p1.pem")).unwrap();
+        follow_the_manual(&shard, "Renew a certificate");
+        assert_ne!(fs::read(path(&shard, "p1.pem")).unwrap(), before);
+    }
+    run(&shard, "cp ../revoked.key ca.key; rm p1.pem p1.key");
+    shard.once(1, &["certs"], &["ca.key is not the key of a CA in"]);
 }
