@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::config::topology::Process;
 use crate::config::Configuration;
@@ -34,7 +35,9 @@ pub fn subject(configuration: &Configuration, process: &Process) -> Subject {
 pub(super) fn load(configuration: &Configuration) -> Result<Option<TlsConfig>, TlsError> {
     let me = configuration.topology.process(configuration.topology.me);
     let Some(files) = files(configuration, &me.name) else { return Ok(None) };
-    let certificates = Arc::new(Tls::load(files, subject(configuration, me))?);
+    let overlap = Duration::from_millis(configuration.settings.tls.ca_overlap_ms);
+    let certificates =
+        Arc::new(Tls::load_with_overlap(files, subject(configuration, me), overlap)?);
     let (mode, process) = (configuration.settings.tls.peer_mode(), me.name.clone());
     Ok(Some(TlsConfig { certificates, mode, process }))
 }

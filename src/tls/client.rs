@@ -4,12 +4,13 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ClientConnection, Error, StreamOwned};
 
-use super::credentials::{certified_key, client_config};
+use super::credentials::client_config;
+use super::key::certified_key;
+use super::overlap::OwnCertificates;
 use super::pem::PemFile;
-use super::verifier::ChainVerifier;
+use super::verifier::{read_authorities, ChainVerifier};
 use super::{explain, identity, PeerCertificate, TlsError};
 use crate::types::tls::{Subject, TlsFiles};
 
@@ -21,11 +22,12 @@ pub struct StatusClient {
 impl StatusClient {
     /// Reads only the CA file unless `presents_certificate` is set.
     pub fn load(files: &TlsFiles, presents_certificate: bool) -> Result<Self, TlsError> {
-        let verifier = ChainVerifier::new(&PemFile::read("ca", &files.ca)?)?;
+        let authorities = read_authorities(&PemFile::read("ca", &files.ca)?)?;
+        let verifier = ChainVerifier::new(Arc::new(authorities), None);
         let own = presents_certificate.then(|| {
             certified_key(&PemFile::read("cert", &files.cert)?, &PemFile::read("key", &files.key)?)
         });
-        let own = own.transpose()?.map(|own| Arc::new(SingleCertAndKey::from(own)));
+        let own = own.transpose()?.map(|own| OwnCertificates::new(Arc::new(own), None));
         Ok(Self { config: client_config(verifier, own) })
     }
 

@@ -3,17 +3,21 @@
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
-use rustls::{ClientConfig, Error, ServerConfig};
+use rustls::{ClientConfig, ServerConfig};
+use webpki::KeyUsage;
 
-use super::certificate::{date, Certificate};
+use super::authorities::{Authorities, Authority, ChainError};
+use super::certificate::{date, Certificate, Validity};
+use super::key::certified_key;
+use super::overlap::{self, OwnCertificates};
 use super::pem::PemFile;
-use super::verifier::{provider, ChainVerifier, INTERMEDIATES_MAX};
-use super::{explain, identity, TlsError};
+use super::verifier::{provider, read_authorities, ChainVerifier};
+use super::{identity, TlsError};
 use crate::types::tls::{Subject, TlsFiles};
 
 const DAY_S: u64 = 24 * 60 * 60;
@@ -38,19 +42,23 @@ impl Contents {
             key: PemFile::read("key", &files.key)?,
         })
     }
+
+    pub fn has_same_cas(&self, other: &Self) -> bool {
+        self.ca == other.ca
+    }
 }
 
 /// When a certificate expires, and the warning for the time before.
 pub struct Expiry {
     pub at: u64,
-    warns_from: u64,
+    pub warns_from: u64,
     file: String,
 }
 
 impl Expiry {
-    fn of(certificate: &Certificate, file: &PemFile) -> Self {
-        let at = certificate.not_after;
-        let margin = WARNING_S.min(at.saturating_sub(certificate.not_before) / WARNING_SHARE);
+    fn of(validity: Validity, file: &PemFile) -> Self {
+        let at = validity.not_after;
+        let margin = WARNING_S.min(at.saturating_sub(validity.not_before) / WARNING_SHARE);
         Self { at, warns_from: at - margin, file: file.path().display().to_string() }
     }
 
@@ -67,106 +75,110 @@ impl Expiry {
     }
 }
 
-/// Everything that is made from one version of the files.
-pub struct Credentials {
-    /// Requires a client certificate.
-    pub server: Arc<ServerConfig>,
-    /// Asks for none.
-    pub public_server: Arc<ServerConfig>,
-    pub client: Arc<ClientConfig>,
-    pub verifier: Arc<ChainVerifier>,
+/// One version of the files, after all checks.
+pub struct CheckedFiles {
+    authorities: Authorities,
+    own: Arc<CertifiedKey>,
+    /// The CA at which the chain of `own` ends.
+    issuer: Authority,
     pub expiry: Expiry,
-    pub ca_expiry: Option<Expiry>,
+    pub ca_expiry: Expiry,
     pub name_warning: Option<String>,
 }
 
-impl Credentials {
+impl CheckedFiles {
     /// Checks the files as a peer would, so that a mistake shows here and names its file.
     pub fn new(contents: &Contents, subject: &Subject, now: UnixTime) -> Result<Self, TlsError> {
         let Contents { ca, cert, key } = contents;
-        let verifier = ChainVerifier::new(ca)?;
-        let own = certified_key(cert, key)?;
+        let authorities = read_authorities(ca)?;
+        let own = Arc::new(certified_key(cert, key)?);
         let (leaf, intermediates) = (&own.cert[0], &own.cert[1..]);
-        let chain: Result<Vec<_>, _> = own.cert.iter().map(|it| Certificate::parse(it)).collect();
-        let chain = chain.map_err(|cause| cert.error(cause))?;
-        identity::check_name(leaf, subject).map_err(|cause| cert.error(cause))?;
-        if !chain[0].may_sign {
+        let parsed = Certificate::parse(leaf).map_err(|cause| cert.error(cause))?;
+        let verify = |usage| {
+            authorities.verify(leaf, intermediates, usage, (now, now)).map_err(|error| {
+                let is_ca =
+                    matches!(error, ChainError::CaExpired(_) | ChainError::CaNotValidYet(_));
+                let file = if is_ca { ca } else { cert };
+                file.error(format!("the certificate {error}"))
+            })
+        };
+        // A host name never matches a certificate that webpki refuses, so that refusal comes first.
+        let verified = verify(KeyUsage::client_auth()).and(verify(KeyUsage::server_auth()));
+        if verified.is_ok() || parsed.describe_names().is_none() {
+            identity::check_name(leaf, subject).map_err(|cause| cert.error(cause))?;
+        }
+        let path = verified?;
+        if !parsed.may_sign {
             return Err(cert.error("the certificate's key usage lacks digitalSignature"));
         }
-        let as_client = |()| verifier.verify_client_cert(leaf, intermediates, now);
-        let verified = verifier.verify(leaf, intermediates, now).and_then(as_client);
-        verified.map_err(|error| invalid(cert, &error))?;
-
-        // A file may contain an expired or unrelated certificate that no peer needs.
-        let is_current = |it: &&Certificate| it.not_after >= now.as_secs();
-        let first = chain.iter().filter(is_current).min_by_key(|it| it.not_after);
-        let expiry = Expiry::of(first.unwrap_or(&chain[0]), cert);
-        let ca_expiry = issuer_expiry(ca, &chain)?;
-        if let Some(expired) = ca_expiry.as_ref().filter(|it| it.at < now.as_secs()) {
-            return Err(ca.error(format!("the CA certificate expired on {}", date(expired.at))));
-        }
-        let name_warning = identity::localhost_warning(leaf, subject);
-        let own = Arc::new(SingleCertAndKey::from(own));
+        let needed = path.intermediates.iter().filter_map(|it| Certificate::parse_issuer(it).ok());
+        let first_to_expire = needed.fold(parsed.validity, |first, it| {
+            std::cmp::min_by_key(first, it.validity, |validity| validity.not_after)
+        });
         Ok(Self {
-            server: server_config(verifier.clone(), &own),
-            public_server: server_config(WebPkiClientVerifier::no_client_auth(), &own),
-            client: client_config(verifier.clone(), Some(own)),
-            verifier,
-            expiry,
-            ca_expiry,
-            name_warning,
+            expiry: Expiry::of(first_to_expire, cert),
+            ca_expiry: Expiry::of(path.authority.validity(), ca),
+            name_warning: identity::localhost_warning(leaf, subject),
+            issuer: path.authority.clone(),
+            authorities,
+            own,
         })
     }
-}
 
-fn invalid(cert: &PemFile, error: &Error) -> TlsError {
-    match error {
-        Error::InvalidCertificate(error) => {
-            cert.error(format!("the certificate {}", explain::certificate_error(error)))
-        }
-        _ => cert.error(error.to_string()),
+    /// Whether these files contain the CA of the certificate in `other`.
+    pub fn trusts(&self, other: &Self) -> bool {
+        self.authorities.contains(&other.issuer)
     }
 }
 
-/// The key with its chain. The key's own certificate comes first, wherever it is in the file.
-pub fn certified_key(cert: &PemFile, key: &PemFile) -> Result<CertifiedKey, TlsError> {
-    let mut chain = cert.certificates()?;
-    if chain.len() > 1 + INTERMEDIATES_MAX {
-        return Err(
-            cert.error(format!("has more than {INTERMEDIATES_MAX} intermediate certificates"))
+/// Files that have been replaced, and whose certificate and CA stay in use for a time.
+#[derive(Clone)]
+pub struct Overlap {
+    pub previous: Arc<CheckedFiles>,
+    /// In seconds since 1970.
+    pub ends_at: u64,
+}
+
+/// What new connections use.
+pub struct Credentials {
+    /// For peers.
+    pub server: Arc<ServerConfig>,
+    /// Sends no hint, because an HTTPS client would withhold a certificate that does not match it.
+    pub status_server: Arc<ServerConfig>,
+    /// Asks for no client certificate.
+    pub public_server: Arc<ServerConfig>,
+    pub client: Arc<ClientConfig>,
+    pub authorities: Arc<Authorities>,
+    pub files: Arc<CheckedFiles>,
+    pub overlap: Option<Overlap>,
+}
+
+impl Credentials {
+    pub fn new(files: Arc<CheckedFiles>, overlap: Option<Overlap>, sends_hint: bool) -> Self {
+        let previous = overlap.as_ref().map(|it| &it.previous);
+        let authorities = Arc::new(files.authorities.with(previous.map(|it| &it.issuer)));
+        let own = OwnCertificates::new(
+            files.own.clone(),
+            previous.map(|it| (&it.issuer, it.own.clone())),
         );
+        let hint = sends_hint.then(|| overlap::hint(&files.issuer));
+        let verifier = ChainVerifier::new(authorities.clone(), hint);
+        Self {
+            server: server_config(verifier.clone(), &own),
+            status_server: server_config(ChainVerifier::new(authorities.clone(), None), &own),
+            public_server: server_config(WebPkiClientVerifier::no_client_auth(), &own),
+            client: client_config(verifier, Some(own)),
+            authorities,
+            files,
+            overlap,
+        }
     }
-    let signer = provider().key_provider.load_private_key(key.private_key()?).map_err(|_| {
-        key.error(
-            "the key is damaged or of an unsupported type; use RSA with 2048 to 4096 bits, ECDSA \
-             with P-256 or P-384, or Ed25519",
-        )
-    })?;
-    // The verifier's parser refuses the version 1 certificates that have no SAN, so it is not used.
-    let public_key = signer.public_key().unwrap_or_else(|| Vec::new().into());
-    let has_key = |certificate: &CertificateDer<'_>| {
-        !public_key.is_empty() && certificate.windows(public_key.len()).any(|it| *it == *public_key)
-    };
-    let Some(position) = chain.iter().position(has_key) else {
-        let cause = format!("the key does not match the certificate in {}", cert.path().display());
-        return Err(key.error(cause));
-    };
-    chain[..=position].rotate_right(1);
-    Ok(CertifiedKey::new(chain, signer))
-}
-
-/// Of the CA that has issued the chain. After a renewal, a bundle may contain it twice.
-fn issuer_expiry(ca: &PemFile, chain: &[Certificate]) -> Result<Option<Expiry>, TlsError> {
-    let authorities = ca.certificates()?;
-    let authorities = authorities.iter().filter_map(|it| Certificate::parse(it).ok());
-    let issuers = authorities.filter(|ca| chain.iter().any(|it| it.issuer == ca.subject));
-    Ok(issuers.max_by_key(|it| it.not_after).map(|it| Expiry::of(&it, ca)))
 }
 
 /// Sessions are never resumed, so every connection is checked against the present CAs.
 fn server_config(
     clients: Arc<dyn ClientCertVerifier>,
-    own: &Arc<SingleCertAndKey>,
+    own: &Arc<OwnCertificates>,
 ) -> Arc<ServerConfig> {
     let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
     let builder = builder.expect("the provider has TLS 1.3 cipher suites");
@@ -178,7 +190,7 @@ fn server_config(
 
 pub fn client_config(
     verifier: Arc<ChainVerifier>,
-    own: Option<Arc<SingleCertAndKey>>,
+    own: Option<Arc<OwnCertificates>>,
 ) -> Arc<ClientConfig> {
     let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
     let builder = builder.expect("the provider has TLS 1.3 cipher suites");

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::io::{self, IoSlice};
 use std::net::TcpStream;
 use std::os::fd::AsFd;
+use std::time::Duration;
 
 use bytes::BytesMut;
 
@@ -20,6 +21,18 @@ pub struct Tls(Infallible);
 impl Tls {
     pub fn load(files: TlsFiles, _: Subject) -> Result<Self, TlsError> {
         Err(TlsError::new("cert", &files.cert, MISSING))
+    }
+
+    pub fn load_with_overlap(
+        files: TlsFiles,
+        subject: Subject,
+        _: Duration,
+    ) -> Result<Self, TlsError> {
+        Self::load(files, subject)
+    }
+
+    pub fn accept_status(&self, _: bool) -> io::Result<Session> {
+        match self.0 {}
     }
 
     pub fn accept(&self, _: bool) -> io::Result<Session> {

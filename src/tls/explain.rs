@@ -2,7 +2,7 @@
 
 use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 
-use super::certificate::date;
+use super::authorities::ChainError;
 
 /// Why a connection has failed. "It" is the other side.
 pub fn connection_error(error: &Error) -> String {
@@ -17,6 +17,9 @@ pub fn connection_error(error: &Error) -> String {
                 "by its clock, our certificate has expired or is not valid yet".to_owned()
             }
             AlertDescription::CertificateRequired => "it requires a client certificate".to_owned(),
+            AlertDescription::CertificateUnknown => {
+                "it refuses our certificate or its CA, and logs the cause".to_owned()
+            }
             _ => format!("it ended TLS with the alert {alert:?}"),
         },
         Error::PeerIncompatible(
@@ -31,31 +34,17 @@ pub fn connection_error(error: &Error) -> String {
 }
 
 /// Continues a sentence that begins with "the certificate".
-pub fn certificate_error(error: &CertificateError) -> String {
+fn certificate_error(error: &CertificateError) -> String {
     match error {
+        CertificateError::UnknownIssuer => ChainError::UnknownIssuer.to_string(),
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("expired on {}", date(not_after.as_secs()))
+            ChainError::Expired(*not_after).to_string()
         }
-        CertificateError::Expired => "has expired".to_owned(),
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("is not valid before {}; check the clocks", date(not_before.as_secs()))
+            ChainError::NotValidYet(*not_before).to_string()
         }
-        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "was not issued by a CA in raft.tls.ca, or lacks an intermediate certificate".to_owned()
-        }
-        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "has the wrong extended key usage: a replica needs both serverAuth and clientAuth"
-                .to_owned()
-        }
-        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
-        | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            "is signed with an unsupported algorithm, such as SHA-1 or ECDSA P-521".to_owned()
-        }
-        // rustls passes these on from its verifier without a variant of its own.
-        _ if format!("{error:?}").contains("CaUsedAsEndEntity") => {
-            "is a CA certificate (basicConstraints CA:TRUE); issue one with CA:FALSE from that CA"
-                .to_owned()
-        }
-        _ => format!("is invalid: {error}"),
+        CertificateError::Other(other) if other.0.is::<ChainError>() => other.0.to_string(),
+        // The chain was accepted, so the error is about the signature of the handshake.
+        _ => "has an unsupported key, or another key has signed the handshake".to_owned(),
     }
 }

@@ -69,12 +69,24 @@ pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), Str
     } else if hosts.iter().any(|host| has_host(der, &certificate, host)) {
         Ok(())
     } else {
+        let note = hosts.iter().find_map(|host| wildcard_note(&certificate, host)).unwrap_or("");
         Err(format!(
             "the certificate names neither process {process} nor its host: it has {names}, and \
-             needs {}",
+             needs {}{note}",
             wanted()
         ))
     }
+}
+
+/// Why a wildcard that seems to cover the host does not.
+fn wildcard_note(certificate: &Certificate, host: &HostAddress) -> Option<&'static str> {
+    let name = host.ip().is_none().then(|| host.certificate_name())?;
+    let mut wildcards = certificate.dns_names.iter().filter_map(|it| it.split_once('*'));
+    let (_, suffix) = wildcards.find(|(_, suffix)| name.ends_with(&suffix.to_ascii_lowercase()))?;
+    Some(match suffix.matches('.').count() {
+        0 | 1 => "; a wildcard is valid only before at least two labels, as in *.raft.svc",
+        _ => "; a wildcard stands for exactly one whole label, the first",
+    })
 }
 
 /// A warning if a certificate for another process would also pass for the one named `localhost`.

@@ -4,25 +4,35 @@
 //! |---|---|
 //! | `store.rs` | the credentials in use, and their rotation. Read this first |
 //! | `credentials.rs` | from files to checked rustls configurations |
-//! | `pem.rs`, `certificate.rs` | reading the files, and the fields of a certificate |
+//! | `pem.rs`, `key.rs`, `certificate.rs` | reading the files, and the fields of a certificate |
+//! | `overlap.rs` | which certificate to present while the CA changes |
 //! | `identity.rs` | which process a certificate is valid for |
-//! | `verifier.rs`, `explain.rs` | checking a chain, and the reasons for a failure in plain words |
+//! | `authorities.rs`, `verifier.rs` | checking a chain, and a handshake |
+//! | `diagnosis.rs`, `explain.rs` | the reasons for a failure in plain words |
 //! | `session.rs` | one connection |
 //! | `client.rs` | a blocking HTTPS client for the command line |
 //! | `disabled.rs` | the same interface for a build without the feature `tls` |
 
+#[cfg(feature = "tls")]
+mod authorities;
 #[cfg(feature = "tls")]
 mod certificate;
 #[cfg(feature = "tls")]
 mod client;
 #[cfg(feature = "tls")]
 mod credentials;
+#[cfg(feature = "tls")]
+mod diagnosis;
 #[cfg(not(feature = "tls"))]
 mod disabled;
 #[cfg(feature = "tls")]
 mod explain;
 #[cfg(feature = "tls")]
 mod identity;
+#[cfg(feature = "tls")]
+mod key;
+#[cfg(feature = "tls")]
+mod overlap;
 #[cfg(feature = "tls")]
 mod pem;
 #[cfg(feature = "tls")]

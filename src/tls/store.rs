@@ -2,15 +2,17 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io};
 
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::UnixTime;
-use rustls::{ClientConnection, ServerConnection};
+use rustls::{ClientConnection, ServerConfig, ServerConnection};
+use webpki::KeyUsage;
 
 use super::certificate::date;
-use super::credentials::{Contents, Credentials};
-use super::{explain, identity, PeerCertificate, Session, TlsError};
+use super::credentials::{CheckedFiles, Contents, Credentials, Overlap};
+use super::{identity, PeerCertificate, Session, TlsError};
 use crate::types::tls::{CertificateStatus, Subject, TlsFiles};
 
 /// A warning about an expiry, or about files that are not in use, is repeated at this interval.
@@ -20,6 +22,8 @@ const REMINDER_S: u64 = 60 * 60;
 pub struct Tls {
     files: TlsFiles,
     subject: Subject,
+    /// `raft.tls.ca_overlap_ms`.
+    ca_overlap: Duration,
     current: RwLock<Arc<Credentials>>,
     reloads: AtomicU64,
     /// Reported once it has been seen twice: three files cannot be replaced at the same instant.
@@ -43,11 +47,23 @@ impl fmt::Debug for Tls {
 impl Tls {
     /// Reads the files, and checks that peers will accept them for `subject`.
     pub fn load(files: TlsFiles, subject: Subject) -> Result<Self, TlsError> {
+        Self::load_with_overlap(files, subject, Duration::ZERO)
+    }
+
+    /// The same, but if a new CA and its certificate arrive together, the previous ones stay in use
+    /// beside them for `ca_overlap`.
+    pub fn load_with_overlap(
+        files: TlsFiles,
+        subject: Subject,
+        ca_overlap: Duration,
+    ) -> Result<Self, TlsError> {
         let loaded = Contents::read(&files)?;
-        let credentials = Credentials::new(&loaded, &subject, UnixTime::now())?;
+        let checked = Arc::new(CheckedFiles::new(&loaded, &subject, UnixTime::now())?);
+        let credentials = Credentials::new(checked, None, !ca_overlap.is_zero());
         Ok(Self {
             files,
             subject,
+            ca_overlap,
             current: RwLock::new(Arc::new(credentials)),
             reloads: AtomicU64::new(0),
             reload_error: Mutex::new(None),
@@ -61,8 +77,22 @@ impl Tls {
 
     /// The server's side of a new connection.
     pub fn accept(&self, requires_certificate: bool) -> io::Result<Session> {
+        self.accept_with(|it| if requires_certificate { &it.server } else { &it.public_server })
+    }
+
+    /// The same on the status port.
+    pub fn accept_status(&self, requires_certificate: bool) -> io::Result<Session> {
+        self.accept_with(
+            |it| if requires_certificate { &it.status_server } else { &it.public_server },
+        )
+    }
+
+    fn accept_with(
+        &self,
+        select: impl Fn(&Credentials) -> &Arc<ServerConfig>,
+    ) -> io::Result<Session> {
         let (reloads, current) = (self.reloads(), self.current());
-        let config = if requires_certificate { &current.server } else { &current.public_server };
+        let config = select(&current);
         let connection = ServerConnection::new(config.clone()).map_err(io::Error::other)?;
         Ok(Session::new(connection.into(), reloads))
     }
@@ -82,9 +112,14 @@ impl Tls {
         if peer.reloads == self.reloads() {
             return Ok(());
         }
-        let verifier = &self.current().verifier;
-        let verified = verifier.verify(&peer.leaf, &peer.intermediates, peer.verified_at);
-        verified.map_err(|error| explain::connection_error(&error))
+        let (current, times) = (self.current(), (peer.verified_at, UnixTime::now()));
+        let verified = current.authorities.verify(
+            &peer.leaf,
+            &peer.intermediates,
+            KeyUsage::server_auth(),
+            times,
+        );
+        verified.map(drop).map_err(|error| format!("its certificate {error}"))
     }
 
     /// How often the credentials have been replaced.
@@ -99,21 +134,39 @@ impl Tls {
 
     pub(super) fn status_at(&self, now: UnixTime) -> CertificateStatus {
         let current = self.current();
-        let expiries = [Some(&current.expiry), current.ca_expiry.as_ref()].into_iter().flatten();
-        let warnings = expiries.filter_map(|expiry| expiry.warning(now.as_secs()));
+        let CheckedFiles { expiry, ca_expiry, name_warning, .. } = &*current.files;
+        let warnings = [expiry, ca_expiry].into_iter().filter_map(|it| it.warning(now.as_secs()));
+        let overlap = current.overlap.as_ref().map(|it| {
+            format!(
+                "the previous CA is still trusted until {} (raft.tls.ca_overlap_ms); all replicas \
+                 need the new TLS files by then",
+                date(it.ends_at)
+            )
+        });
         CertificateStatus {
-            expires_at: current.expiry.at,
-            ca_expires_at: current.ca_expiry.as_ref().map(|expiry| expiry.at),
+            expires_at: expiry.at,
+            ca_expires_at: Some(ca_expiry.at),
+            warns_from: expiry.warns_from,
+            ca_warns_from: ca_expiry.warns_from,
             reloads: self.reloads(),
             reload_error: self.reload_error.lock().as_ref().map(TlsError::to_string),
-            warnings: warnings.chain(current.name_warning.clone()).collect(),
+            warnings: warnings.chain(name_warning.clone()).chain(overlap).collect(),
         }
     }
 
     /// Loads the files if they have changed, and logs what is due. Call it about once a second.
     /// It compares contents, so it does not matter how a file or a symbolic link was replaced.
     pub fn refresh(&self) {
-        let (mut watch, now) = (self.watch.lock(), UnixTime::now());
+        self.refresh_at(UnixTime::now());
+    }
+
+    pub(super) fn refresh_at(&self, now: UnixTime) {
+        let mut watch = self.watch.lock();
+        let current = self.current();
+        if current.overlap.as_ref().is_some_and(|it| now.as_secs() >= it.ends_at) {
+            self.install(current.files.clone(), None);
+            log::info!("raft.tls.ca_overlap_ms has passed; only the present TLS files are in use");
+        }
         let error = self.reload(&mut watch, now).err();
         let is_settled = error.is_none() || error == watch.last_error;
         if is_settled && *self.reload_error.lock() != error {
@@ -132,13 +185,42 @@ impl Tls {
     fn reload(&self, watch: &mut Watch, now: UnixTime) -> Result<(), TlsError> {
         let contents = Contents::read(&self.files)?;
         if contents != watch.loaded {
-            let credentials = Credentials::new(&contents, &self.subject, now)?;
-            let expiry = date(credentials.expiry.at);
-            *self.current.write() = Arc::new(credentials);
-            self.reloads.fetch_add(1, Ordering::Release);
+            let files = Arc::new(CheckedFiles::new(&contents, &self.subject, now)?);
+            let expiry = date(files.expiry.at);
+            let overlap = self.overlap_for(&files, contents.has_same_cas(&watch.loaded), now);
+            self.install(files, overlap);
             (watch.loaded, watch.reminded_at) = (contents, 0);
             log::info!("loaded new TLS files; the certificate expires on {expiry}");
         }
         Ok(())
+    }
+
+    /// Only a certificate from a CA that was not trusted before begins an overlap. Any other change
+    /// of the CA file applies at once and ends an overlap, so that a CA can always be revoked.
+    fn overlap_for(
+        &self,
+        next: &CheckedFiles,
+        has_same_cas: bool,
+        now: UnixTime,
+    ) -> Option<Overlap> {
+        let current = self.current();
+        if current.files.trusts(next) {
+            return current.overlap.clone().filter(|_| has_same_cas);
+        }
+        if self.ca_overlap.is_zero() {
+            log::warn!(
+                "the CA and the certificate have changed together, so replicas that lack the new \
+                 CA cannot connect; update them now, and see raft.tls.ca_overlap_ms"
+            );
+            return None;
+        }
+        let ends_at = now.as_secs() + self.ca_overlap.as_secs() + 1;
+        Some(Overlap { previous: current.files.clone(), ends_at })
+    }
+
+    fn install(&self, files: Arc<CheckedFiles>, overlap: Option<Overlap>) {
+        let credentials = Credentials::new(files, overlap, !self.ca_overlap.is_zero());
+        *self.current.write() = Arc::new(credentials);
+        self.reloads.fetch_add(1, Ordering::Release);
     }
 }

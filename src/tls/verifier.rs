@@ -1,20 +1,19 @@
-//! Verifies certificate chains against the shard's CAs.
+//! Checks the other side of a handshake for rustls.
 
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{self, ring, CryptoProvider};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+};
+use webpki::KeyUsage;
 
+use super::authorities::{Authorities, ChainError};
 use super::pem::PemFile;
 use super::TlsError;
-
-/// The time to search a chain grows exponentially with its length, and any stranger can send one.
-pub const INTERMEDIATES_MAX: usize = 4;
 
 /// AES-128 comes first because it is the fastest cipher on server CPUs.
 // ring is deprecated for its lack of a post-quantum key exchange. aws-lc has one, but is a large C
@@ -29,49 +28,51 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
 }
 
+pub fn read_authorities(ca: &PemFile) -> Result<Authorities, TlsError> {
+    Authorities::read(ca, provider().signature_verification_algorithms.all)
+}
+
 /// Checks a peer's chain and its signature, but no name. A process is not identified by a host
 /// name alone, so the caller checks the name with `identity.rs` before it sends anything.
 #[derive(Debug)]
 pub struct ChainVerifier {
-    roots: Arc<RootCertStore>,
+    authorities: Arc<Authorities>,
     provider: Arc<CryptoProvider>,
-    clients: Arc<dyn ClientCertVerifier>,
+    /// See `overlap.rs`. The real names of the CAs are never sent: any stranger would learn them,
+    /// and a large bundle would not fit.
+    hint: Option<DistinguishedName>,
 }
 
 impl ChainVerifier {
-    pub fn new(ca: &PemFile) -> Result<Arc<Self>, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for (index, certificate) in ca.certificates()?.into_iter().enumerate() {
-            let malformed = |_| ca.error(format!("certificate {} is malformed", index + 1));
-            roots.add(certificate).map_err(malformed)?;
-        }
-        let (roots, provider) = (Arc::new(roots), provider());
-        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let clients = clients.build().map_err(|error| ca.error(error.to_string()))?;
-        Ok(Arc::new(Self { roots, provider, clients }))
+    pub fn new(authorities: Arc<Authorities>, hint: Option<DistinguishedName>) -> Arc<Self> {
+        Arc::new(Self { authorities, provider: provider(), hint })
     }
 
-    /// Checks the chain of a server.
-    pub fn verify(
+    /// The variant of the error decides which alert the other side gets.
+    fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<(), Error> {
-        check_length(intermediates)?;
-        let leaf = ParsedCertificate::try_from(leaf)?;
-        let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(
-            &leaf,
-            &self.roots,
-            intermediates,
-            now,
-            algorithms,
-        )
+        usage: KeyUsage,
+        time: UnixTime,
+    ) -> Result<(), CertificateError> {
+        let verified = self.authorities.verify(leaf, intermediates, usage, (time, time));
+        verified.map(drop).map_err(|error| match error {
+            ChainError::UnknownIssuer => CertificateError::UnknownIssuer,
+            ChainError::Expired(not_after) => CertificateError::ExpiredContext { time, not_after },
+            ChainError::NotValidYet(not_before) => {
+                CertificateError::NotValidYetContext { time, not_before }
+            }
+            other => CertificateError::Other(OtherError(Arc::new(other))),
+        })
     }
 }
 
 impl ServerCertVerifier for ChainVerifier {
+    fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
+        self.hint.as_ref().map(std::slice::from_ref)
+    }
+
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -80,7 +81,8 @@ impl ServerCertVerifier for ChainVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(leaf, intermediates, now).map(|()| ServerCertVerified::assertion())
+        self.verify(leaf, intermediates, KeyUsage::server_auth(), now)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -108,9 +110,8 @@ impl ServerCertVerifier for ChainVerifier {
 }
 
 impl ClientCertVerifier for ChainVerifier {
-    /// Hints would tell any stranger the names of the CAs, and a large bundle would not fit.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
+        self.hint.as_slice()
     }
 
     fn verify_client_cert(
@@ -119,8 +120,8 @@ impl ClientCertVerifier for ChainVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        check_length(intermediates)?;
-        self.clients.verify_client_cert(leaf, intermediates, now)
+        self.verify(leaf, intermediates, KeyUsage::client_auth(), now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -129,7 +130,7 @@ impl ClientCertVerifier for ChainVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.clients.verify_tls12_signature(message, certificate, signature)
+        ServerCertVerifier::verify_tls12_signature(self, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -138,19 +139,10 @@ impl ClientCertVerifier for ChainVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.clients.verify_tls13_signature(message, certificate, signature)
+        ServerCertVerifier::verify_tls13_signature(self, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.clients.supported_verify_schemes()
+        ServerCertVerifier::supported_verify_schemes(self)
     }
-}
-
-fn check_length(intermediates: &[CertificateDer<'_>]) -> Result<(), Error> {
-    if intermediates.len() > INTERMEDIATES_MAX {
-        let cause =
-            format!("the chain has more than {INTERMEDIATES_MAX} intermediate certificates");
-        return Err(Error::General(cause));
-    }
-    Ok(())
 }

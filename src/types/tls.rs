@@ -97,6 +97,10 @@ pub struct CertificateStatus {
     pub expires_at: u64,
     /// The same for the CA that has issued them.
     pub ca_expires_at: Option<u64>,
+    /// When the warnings about `expires_at` begin.
+    pub warns_from: u64,
+    /// When the warnings about `ca_expires_at` begin.
+    pub ca_warns_from: u64,
     /// How often changed files have been loaded.
     pub reloads: u64,
     /// Why the present files are not in use.

@@ -154,11 +154,15 @@ groups:
           summary: "{{ $labels.instance }} found a damaged snapshot; check its disk"
   - name: mako-raft-tls
     rules:
+      # The second term covers replicas of earlier releases, which lack the first metric.
       - alert: MakoRaftCertificateExpiring
-        expr: mako_raft_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          mako_raft_tls_certificate_warning_timestamp_seconds <= time()
+          or (mako_raft_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless mako_raft_tls_certificate_warning_timestamp_seconds)
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days"
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} is about to expire"
       - alert: MakoRaftCertificateNotLoaded
         expr: mako_raft_tls_reload_failed == 1
         for: 5m

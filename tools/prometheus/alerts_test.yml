@@ -296,7 +296,21 @@ tests:
             exp_annotations:
               summary: "The watermark of a1 stands still, so nothing is acknowledged"
 
-  - name: a certificate alerts 14 days before it expires
+  - name: a certificate for 24 hours alerts only when its replica warns
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_tls_certificate_expiry_timestamp_seconds{instance="a1",certificate="own"}', values: 17580x9}
+      - {series: 'mako_raft_tls_certificate_warning_timestamp_seconds{instance="a1",certificate="own"}', values: 300x9}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MakoRaftCertificateExpiring, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MakoRaftCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a1, certificate: own}
+            exp_annotations:
+              summary: "The own certificate of a1 is about to expire"
+
+  - name: a certificate of an earlier release alerts 14 days before it expires
     interval: 1m
     input_series:
       - {series: 'mako_raft_tls_certificate_expiry_timestamp_seconds{instance="a1",certificate="own"}', values: 1209900x9}
@@ -309,7 +323,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a1, certificate: own}
             exp_annotations:
-              summary: "The own certificate of a1 expires within 14 days"
+              summary: "The own certificate of a1 is about to expire"
       - {eval_time: 4m, alertname: MakoRaftCertificateNotLoaded, exp_alerts: []}
       - eval_time: 7m
         alertname: MakoRaftCertificateNotLoaded

@@ -328,6 +328,13 @@ pub const KEYS: &[Key] = &[
         kind: Kind::StatusTls,
     },
     Key {
+        name: "tls.ca_overlap_ms",
+        default: "0",
+        about: "How long the previous CA and certificate stay in use after [both have changed together](security.md#if-the-ca-changes-in-one-step), \
+                as with cert-manager.",
+        kind: Kind::Time { min: 0, max: 90 * 24 * HOUR_MS, field: |settings| &mut settings.tls.ca_overlap_ms },
+    },
+    Key {
         name: "restore",
         default: "",
         about: "Lets the named process [continue the shard alone](backup.md#continue-from-one-survivor) after a majority is \

@@ -75,7 +75,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
                 listen: 10.0.0.7, :7\n  status_listen: [localhost, \"127.0.0.9:80\"]\n  status_text: false\n  control_port: 9100\n  control_socket: /run/mine.sock\n  restore: p1:00abcdef01234567, 0000000000000001\n  \
                 on_step_down: reload\n  pause_timeout_ms: 70\n  check_interval_ms: 80\n  spill_dir: /scratch\n  state_dir: /state\n  spill_bytes: 0\n  \
-                tls:\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n  \
+                tls:\n    ca: /ca\n    cert: /cert\n    key: /key\n    mode: optional\n    status: mutual\n    ca_overlap_ms: 90\n  \
                 moved_from: 0000000000000123\n  level_max: 0\n";
     for key in KEYS {
         assert!(text.contains(&format!("  {}: ", key.name.trim_start_matches("tls."))), "{} is in the text", key.name);
@@ -119,6 +119,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
             key: Some("/key".into()),
             mode: super::TlsMode::Optional,
             status: super::StatusTls::Mutual,
+            ca_overlap_ms: 90,
         },
         listen: vec![("10.0.0.7".into(), None), ("*".into(), Some(7))],
         status_listen: Some(vec![("localhost".into(), None), ("127.0.0.9".into(), Some(80))]),

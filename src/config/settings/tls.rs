@@ -23,6 +23,8 @@ pub struct TlsSettings {
     pub mode: TlsMode,
     /// Whether the status port speaks HTTPS.
     pub status: StatusTls,
+    /// How long the previous CA stays in use after all three files have changed together.
+    pub ca_overlap_ms: u64,
 }
 
 impl TlsSettings {

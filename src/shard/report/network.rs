@@ -80,6 +80,10 @@ pub struct Tls {
     pub certificate_expires_at: u64,
     /// The same for the CA.
     pub ca_expires_at: Option<u64>,
+    /// When the replica begins to warn about the expiry of the certificate.
+    pub certificate_warns_from: Option<u64>,
+    /// The same for the CA.
+    pub ca_warns_from: Option<u64>,
     /// How often changed files have been loaded.
     pub reloads: u64,
     /// Why the present files are not in use.

@@ -46,6 +46,8 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
             mode: settings.tls.peer_mode().into(),
             certificate_expires_at: certificates.expires_at,
             ca_expires_at: certificates.ca_expires_at,
+            certificate_warns_from: Some(certificates.warns_from),
+            ca_warns_from: Some(certificates.ca_warns_from),
             reloads: certificates.reloads,
             reload_error: certificates.reload_error,
             warnings: certificates.warnings,

@@ -1,19 +1,27 @@
 //! Certificates for tests, made in memory. `tools/mako-raft/tests/tls.rs` uses those of openssl.
 
+mod authorities;
 mod identity;
+mod overlap;
 mod rotation;
 mod session;
 
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::pki_types::UnixTime;
 use tempfile::TempDir;
 
 pub use super::verifier::provider;
-use super::Tls;
+use super::{PeerCertificate, Tls};
 use crate::types::tls::{Subject, TlsFiles};
+
+const YEAR_2100: u64 = 4_102_444_800;
+const DAY_S: u64 = 24 * 60 * 60;
 
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
@@ -25,10 +33,17 @@ pub struct Issued {
 
 impl Authority {
     pub fn new(name: &str) -> Self {
+        Self::with_key(name, KeyPair::generate().unwrap(), (1975, 4096))
+    }
+
+    /// Valid from the beginning of the first year to the beginning of the second.
+    fn with_key(name: &str, key: KeyPair, (from, to): (i32, i32)) -> Self {
         let mut parameters = CertificateParams::default();
+        [parameters.not_before, parameters.not_after] =
+            [from, to].map(|year| rcgen::date_time_ymd(year, 1, 1));
         parameters.distinguished_name.push(DnType::CommonName, name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self(CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap())
+        Self(CertifiedIssuer::self_signed(parameters, key).unwrap())
     }
 
     pub fn pem(&self) -> String {
@@ -77,4 +92,22 @@ pub fn load(ca: &str, issued: &Issued, process: &str) -> (Arc<Tls>, TempDir) {
     let directory = tempfile::tempdir().unwrap();
     write(directory.path(), ca, issued);
     (Arc::new(Tls::load(files(directory.path()), subject(process)).unwrap()), directory)
+}
+
+fn time(seconds: u64) -> UnixTime {
+    UnixTime::since_unix_epoch(Duration::from_secs(seconds))
+}
+
+/// The certificate that each side has accepted from the other, or the first error.
+fn handshake(client: &Tls, server: &Tls) -> Result<[PeerCertificate; 2], String> {
+    let sockets: [UnixStream; 2] = UnixStream::pair().unwrap().into();
+    let mut sessions = [client.connect("host").unwrap(), server.accept(true).unwrap()];
+    for (from, to) in [(0, 1), (1, 0), (0, 1)] {
+        sessions[from].flush(&sockets[from]).unwrap();
+        sockets[to].set_nonblocking(true).unwrap();
+        while sessions[to].is_handshaking() && sessions[to].read_handshake(&sockets[to]).is_ok() {
+            sessions[to].process().map_err(|error| error.to_string())?;
+        }
+    }
+    Ok(sessions.map(|session| session.peer_certificate().unwrap()))
 }

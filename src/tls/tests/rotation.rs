@@ -1,12 +1,6 @@
 use std::os::unix::fs::symlink;
-use std::time::Duration;
-
-use rustls::pki_types::UnixTime;
 
 use super::*;
-
-const YEAR_2100: u64 = 4_102_444_800;
-const DAY_S: u64 = 24 * 60 * 60;
 
 fn until_2100(ca: &Authority) -> Issued {
     ca.issue_with(&["p1"], |it| it.not_after = rcgen::date_time_ymd(2100, 1, 1))
@@ -56,7 +50,7 @@ fn broken_files_leave_the_previous_ones_in_use_and_are_reported_if_they_stay() {
 fn the_warning_begins_thirty_days_before_the_expiry() {
     let ca = Authority::new("ca");
     let (tls, _directory) = load(&ca.pem(), &until_2100(&ca), "p1");
-    let at = |seconds| tls.status_at(UnixTime::since_unix_epoch(Duration::from_secs(seconds)));
+    let at = |seconds| tls.status_at(time(seconds));
     assert!(at(YEAR_2100 - 31 * DAY_S).warnings.is_empty());
     assert!(at(YEAR_2100 - 29 * DAY_S).warnings[0].contains("tls.crt expires on 2100-01-01"));
     assert!(at(YEAR_2100 + 1).warnings[0].contains("expired on"));
@@ -72,4 +66,17 @@ fn a_certificate_outside_its_validity_is_refused_with_the_date() {
         let error = Tls::load(files(directory.path()), subject("p1")).unwrap_err().to_string();
         assert!(error.contains("tls.crt") && error.contains(cause), "{error}");
     }
+}
+
+#[test]
+fn a_certificate_for_a_day_reports_the_time_at_which_its_warning_begins() {
+    let (ca, now) = (Authority::new("ca"), UnixTime::now().as_secs());
+    let issued = ca.issue_with(&["p1"], |it| {
+        it.not_before = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(now);
+        it.not_after = it.not_before + Duration::from_secs(DAY_S);
+    });
+    let (tls, _directory) = load(&ca.pem(), &issued, "p1");
+    let from = tls.status().warns_from;
+    assert_eq!(from, now + DAY_S * 4 / 5);
+    assert_eq!([from - 1, from].map(|at| tls.status_at(time(at)).warnings.len()), [0, 1]);
 }

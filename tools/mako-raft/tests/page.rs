@@ -197,6 +197,7 @@ fn assert_has_all_that_is_queried(metrics: &str) {
     let conditional = [
         "mako_raft_disk_left_seconds",
         "mako_raft_tls_certificate_expiry_timestamp_seconds",
+        "mako_raft_tls_certificate_warning_timestamp_seconds",
         "mako_raft_tls_reload_failed",
         "mako_raft_commit_stall_cause",
         "mako_raft_databases_differ",

@@ -30,7 +30,7 @@ pub(in crate::shard::status) struct HttpsStream {
 
 impl HttpsStream {
     pub fn new(socket: TcpStream, https: &Https) -> io::Result<Self> {
-        let session = https.certificates.accept(https.requires_certificate)?;
+        let session = https.certificates.accept_status(https.requires_certificate)?;
         Ok(Self { socket, session, has_begun: false })
     }
 

@@ -47,6 +47,63 @@ fn keys_of_every_common_type_and_format_work() {
 }
 
 #[test]
+fn an_ec_key_needs_no_public_part_but_must_match() {
+    let shard = shard_with_p1();
+    for curve in ["secp384r1", "prime256v1"] {
+        issue(&shard, P1, &format!("ecparam -genkey -name {curve} -out $key"), SAN);
+        run(&shard, "mv p1.key whole; cat ca.pem p1.pem > chain; mv chain p1.pem");
+        for form in [
+            "-no_public",
+            "-no_public | openssl pkcs8 -topk8 -nocrypt",
+            "-conv_form compressed",
+            "-param_enc explicit",
+        ] {
+            run(&shard, &format!("openssl ec -in whole {form} > p1.key"));
+            assert_valid(&shard, form);
+        }
+    }
+    run(&shard, "openssl ec -in good/p1.key -no_public -out p1.key");
+    assert_refused(&shard, "p1.key", "does not match the certificate in");
+    issue(&shard, P1, "ec -in good/p1.key -conv_form compressed -out $key", SAN);
+    assert_refused(&shard, "p1.pem", "ECDSA with a compressed point");
+}
+
+#[test]
+fn a_certificate_for_a_host_is_refused_with_the_real_cause() {
+    let shard = shard_with_p1();
+    for (host, extensions, cause) in [
+        ("kv-1.raft", "*.raft", "a wildcard is valid only before at least two labels"),
+        ("kv-1.raft.ns.svc", "*.ns.svc", "exactly one whole label"),
+        ("kv-1.raft.svc", "kv-*.raft.svc", "exactly one whole label"),
+        ("kv", "kv certificatePolicies=critical,1.2.3.4", "extension, certificatePolicies"),
+        ("kv", "kv 1.2.3.4=critical,ASN1:NULL", "critical extension, OID 1.2.3.4"),
+    ] {
+        run(&shard, &format!("sed -i 's/^  p1: .*/  p1: {host}/' ../shard.yml"));
+        issue(&shard, P1, P256, &format!("subjectAltName=DNS:{extensions}"));
+        assert_refused(&shard, "p1.pem", cause);
+    }
+}
+
+#[test]
+fn a_fault_of_the_issuer_is_named() {
+    let shard = shard_with_p1();
+    for (key, extensions, cause) in [
+        (P256, "TRUE nameConstraints=permitted;URI:example.com", "has a URI name constraint"),
+        (P256, "TRUE nameConstraints=permitted;dirName:n [n] CN=p1", "a dirName name constraint"),
+        (P256, "TRUE nameConstraints=permitted;DNS:p2", "do not allow; its names are DNS:p1"),
+        (P256, "TRUE inhibitAnyPolicy=critical,0", "with an unsupported critical extension, inh"),
+        (P256, "FALSE", "lacks basicConstraints CA:TRUE"),
+        ("genrsa -out $key 1024", "TRUE", "whose key is not supported: RSA with 1024 bits"),
+        ("ecparam -genkey -name secp521r1 -out $key", "TRUE", "another curve than P-256"),
+    ] {
+        issue(&shard, ("middle", "ca"), key, &format!("basicConstraints=CA:{extensions}"));
+        issue(&shard, ("p1", "middle"), P256, &format!("{SAN},URI:spiffe://example.com/p1"));
+        run(&shard, "cat middle.pem >> p1.pem");
+        assert_refused(&shard, "p1.pem", cause);
+    }
+}
+
+#[test]
 fn chains_bundles_and_edited_files_work() {
     let shard = shard_with_p1();
     authority(&shard, "unrelated");
@@ -101,9 +158,12 @@ fn a_certificate_that_peers_would_refuse_is_refused_with_its_file_and_the_cause(
     authority(&shard, "unrelated");
     issue(&shard, ("p1", "unrelated"), P256, SAN);
     assert_refused(&shard, "p1.pem", "not issued by a CA in raft.tls.ca");
-    issue(&shard, P1, P256, SAN);
-    run(&shard, "openssl x509 -req -in p1.csr -CA ca.pem -CAkey ca.key -sha1 -extfile extensions -out p1.pem");
-    assert_refused(&shard, "p1.pem", "unsupported algorithm");
+    for bits in [1, 512] {
+        issue(&shard, P1, P256, SAN);
+        let sign = "openssl x509 -req -in p1.csr -CA ca.pem -CAkey ca.key -extfile extensions";
+        run(&shard, &format!("{sign} -sha{bits} -out p1.pem"));
+        assert_refused(&shard, "p1.pem", &format!("unsupported algorithm, ECDSA with SHA-{bits};"));
+    }
 }
 
 #[test]
@@ -114,7 +174,7 @@ fn an_unusable_file_is_refused_with_its_name_and_the_cause() {
         (&*format!("openssl pkey {encrypt}"), "p1.key", "the key is encrypted"),
         (&format!("openssl ec {encrypt}"), "p1.key", "the key is encrypted"),
         ("cp ca.key p1.key", "p1.key", "does not match the certificate in"),
-        ("openssl genrsa -out p1.key 1024", "p1.key", "RSA with 2048 to 4096 bits"),
+        ("openssl genrsa -out p1.key 1024", "p1.key", "RSA with 2048, 3072 or 4096 bits"),
         ("openssl ecparam -genkey -name secp521r1 -out p1.key", "p1.key", "P-256 or P-384"),
         ("cp p1.pem p1.key", "p1.key", "contains no private key"),
         ("cp p1.csr p1.pem", "p1.pem", "\"CERTIFICATE REQUEST\""),

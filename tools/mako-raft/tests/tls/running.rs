@@ -45,6 +45,13 @@ fn replicas_and_s_client_work_with_the_certificates_of_openssl() {
     let (succeeds, text) = curl(&shard, "--cacert ca.pem", "https");
     assert!(succeeds && text.contains("mako_raft_peer_encrypted{to=\"p2\"} 1"), "{text}");
     assert!(text.contains("tls_certificate_expiry_timestamp_seconds{certificate=\"ca\"} "));
+    for certificate in ["own", "ca"] {
+        let [expiry, warning] = ["expiry", "warning"].map(|kind| {
+            let name = format!("{kind}_timestamp_seconds{{certificate=\"{certificate}\"}} ");
+            text.lines().find_map(|line| line.split_once(&name)?.1.parse::<u64>().ok()).unwrap()
+        });
+        assert_eq!(expiry - warning, 30 * 24 * 60 * 60);
+    }
     assert_eq!(curl(&shard, "", "http").1, "this port requires HTTPS (raft.tls.status)\n");
 }
 

@@ -9,6 +9,7 @@ use crate::shard::{Plan, Shard, Storage, MIB};
 
 cases! {
     rotating_certificates_and_their_ca_causes_no_election,
+    a_ca_that_reaches_one_replica_at_a_time_loses_no_log,
     a_shard_migrates_to_tls_and_back_under_load,
 }
 
@@ -62,6 +63,43 @@ pub fn rotating_certificates_and_their_ca_causes_no_election(plan: Plan) {
     install(&shard, "new", &["new"], 3);
     await_links(&shard, true);
     assert!(shard.up().any(|it| it.log().contains("the CA of this link is no longer")));
+    shard.await_commits(MIB);
+    shard.converge();
+    assert_eq!(shard[leader].part(|it| it.replica).term, term);
+    assert_eq!(["refused", "lost", "step_downs", "loads"].map(|it| shard.total(it)), [0; 4]);
+}
+
+fn a_ca_that_reaches_one_replica_at_a_time_loses_no_log(plan: Plan) {
+    let plan = plan.tls().storage(Storage::Memory).set("log_memory_bytes", "64MiB");
+    let mut shard =
+        plan.set("tls_ca", "tls/{process}.ca").set("tls_ca_overlap_ms", "3600000").create();
+    shard.tool(0, "certs -f shard.yml --out tls", 0);
+    let names: Vec<_> = shard.all().map(|i| shard[i].name().to_owned()).collect();
+    let directory = shard.path("");
+    let copy = |from: &str, to: &str| fs::copy(directory.join(from), directory.join(to)).unwrap();
+    for i in shard.all() {
+        copy("tls/ca.pem", &format!("tls/{}.ca", names[i]));
+        shard.start(i);
+    }
+    shard.await_voters();
+    shard.start_load();
+    let roles @ [leader, ..] = shard.roles();
+    let term = shard[leader].part(|it| it.replica).term;
+    shard.tool(0, "certs -f shard.yml --out new", 0);
+    for i in roles {
+        copy("new/ca.pem", &format!("tls/{}.ca", names[i]));
+        for file in ["pem", "key"].map(|extension| format!("{}.{extension}", names[i])) {
+            copy(&format!("new/{file}"), &format!("tls/{file}"));
+        }
+        shard.await_log(i, "loaded new TLS files");
+        shard.await_commits(MIB);
+    }
+
+    shard.say("ending the overlap");
+    let edited = fs::read_to_string(shard.path("new/ca.pem")).unwrap() + "\n";
+    fs::write(shard.path(&format!("tls/{}.ca", names[leader])), edited).unwrap();
+    shard.await_log(leader, "the CA of this link is no longer");
+    await_links(&shard, true);
     shard.await_commits(MIB);
     shard.converge();
     assert_eq!(shard[leader].part(|it| it.replica).term, term);
