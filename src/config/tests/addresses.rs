@@ -13,7 +13,7 @@ fn with_unusual_hosts() -> Topology {
 /// Peers and data directories are refused if it differs. The number is from `config check` of 0.2.0.
 #[test]
 fn the_fingerprint_is_that_of_earlier_releases() {
-    assert_eq!(with_unusual_hosts().greeted_fingerprint(), 0xFFFF);
+    assert_eq!(with_unusual_hosts().greeted_fingerprint(), 0x4bdc_9f66_d8df_4eef);
 }
 
 #[test]

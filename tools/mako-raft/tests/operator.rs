@@ -166,9 +166,9 @@ fn instances_of_the_systemd_unit_each_have_a_control_socket() {
     assert!(checked.status.success() && !said(&checked).contains("warning"), "{checked:?}");
     let _running = PROCESSES.map(|process| shard.start(process));
     shard.until(0, &["status"], &["p1         follower", "p2         follower"]);
-    let by_directory =
-        shard.command(&["status", "--wait", "30", "-f", shard.data("p1").to_str().unwrap()]);
-    assert!(by_directory.status.success(), "{by_directory:?}");
+    let of_p1 = shard.place.path().join(socket.replace("{process}", "p1"));
+    let by_socket = shard.command(&["status", "--wait", "30", "-f", of_p1.to_str().unwrap()]);
+    assert!(by_socket.status.success(), "{by_socket:?}");
 }
 
 #[test]
