@@ -15,7 +15,7 @@ use super::sections::Sections;
 use super::settings::ControlPlace;
 use super::yaml::Value;
 use super::{builder, Arguments, ConfigError, Configuration, Place};
-use crate::types::tls::StatusTls;
+use crate::types::tls::{path_for_process, StatusTls};
 
 /// The request for a description at the control socket.
 pub const ROUTE: &str = "/description";
@@ -105,7 +105,13 @@ fn load(name: &str, text: &str, (key, path): (&str, &str)) -> Result<Configurati
     };
     let control = sections.raft.remove(DEFAULT_STATUS_PORTS).is_some();
     let arguments = Arguments { control, ..Arguments::of_process(Vec::new(), process) };
-    let environment = |variable: &str| (variable == key).then(|| OsString::from(path));
+    // A path with `{process}` is kept if it leads to the given one, because it finds the others too.
+    let is_described = matches!(
+        sections.raft.get("control_socket").map(|given| &given.node.value),
+        Some(Value::Scalar(own)) if path_for_process(Path::new(own), process) == Path::new(path)
+    );
+    let environment =
+        |variable: &str| (variable == key && !is_described).then(|| OsString::from(path));
     super::configure(arguments, sections, None, &environment)
 }
 
