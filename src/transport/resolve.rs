@@ -3,9 +3,11 @@
 //! The system's resolver blocks, up to half a minute when a name server is silent. Addresses written
 //! as numbers need no resolver; names are looked up on a thread that ends with its answer.
 
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{channel, Receiver, Sender};
 use std::time::Duration;
+
+use crate::types::members::HostAddress;
 
 /// What a look-up brought: addresses, or why there are none.
 pub type Resolved = Result<Vec<SocketAddr>, String>;
@@ -58,19 +60,16 @@ impl Resolver {
 
 /// The address that `host` spells out, if it is no name.
 pub fn literal(host: &str) -> Option<IpAddr> {
-    host.trim_start_matches('[').trim_end_matches(']').parse().ok()
+    match HostAddress::parse(host) {
+        HostAddress::Ip(address) => Some(address),
+        // Only the resolver knows the number of a zone.
+        HostAddress::Scoped(..) | HostAddress::Name(_) => None,
+    }
 }
 
 /// Blocks until the system's resolver has answered.
 pub fn look_up(host: &str, port: u16) -> Resolved {
-    if let Some(address) = literal(host) {
-        return Ok(vec![SocketAddr::new(address, port)]);
-    }
-    let addresses: Vec<_> = (host, port).to_socket_addrs().map_err(|error| error.to_string())?.collect();
-    if addresses.is_empty() {
-        return Err("the name has no address".into());
-    }
-    Ok(addresses)
+    HostAddress::parse(host).look_up(port).map_err(|error| error.to_string())
 }
 
 /// What is found of any of them; where nothing is, why the first has none.
