@@ -230,18 +230,21 @@ fn only_two_folders_have_unsafe_code() {
 }
 
 #[test]
-fn the_replica_the_runtime_and_its_hosts_have_no_import_cycle() {
+fn the_transport_the_replica_the_runtime_and_its_hosts_have_no_import_cycle() {
     let modules = Modules::of_the_library();
-    for (folder, import) in
-        [("replica", ("router", "bootstrap")), ("runtime", ("handle", "startup"))]
-    {
+    for (folder, import) in [
+        ("replica", ("router", "bootstrap")),
+        ("runtime", ("handle", "startup")),
+        ("transport", ("link", "settings")),
+    ] {
         assert!(modules.imports(&[folder.into()]).contains_key(&import), "it finds imports");
     }
     let folders = ["replica", "shard", "shard/commands", "shard/report", "helper", "helper/host"];
     let mut cycles = BTreeMap::new();
     for module in modules.0.keys() {
         let name = module.join("/");
-        if name.starts_with("runtime") || folders.contains(&&*name) {
+        if name.starts_with("runtime") || name.starts_with("transport") || folders.contains(&&*name)
+        {
             cycles.insert(name, modules.cycles(module));
         }
     }

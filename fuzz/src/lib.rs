@@ -6,6 +6,7 @@ pub mod c_abi;
 pub mod disk;
 pub mod frame;
 pub mod handshake;
+pub mod handshake_machine;
 pub mod link;
 pub mod meta;
 pub mod network_client;
@@ -20,12 +21,13 @@ mod said;
 pub type Target = fn(&[u8]);
 
 /// Every target by its name, which is also the name of its file in `corpus/`.
-pub const TARGETS: [(&str, Target); 13] = [
+pub const TARGETS: [(&str, Target); 14] = [
     ("arguments", arguments::run),
     ("c_abi", c_abi::run),
     ("disk", disk::run),
     ("frame", frame::run),
     ("handshake", handshake::run),
+    ("handshake_machine", handshake_machine::run),
     ("link", link::run),
     ("meta", meta::run),
     ("network_client", network_client::run),

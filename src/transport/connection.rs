@@ -12,6 +12,7 @@ use super::encryption::Channel;
 use super::frame::Decoder;
 use super::handshake::Greeting;
 use super::outbox::Outbox;
+pub use super::progress::Progress;
 use super::settings::TransportCounters;
 
 /// What the room's shared receive buffer holds. Large enough that small frames cost few calls.
@@ -32,22 +33,6 @@ const SLICES_PER_CALL: usize = 64;
 
 /// Why a link is down when one of its connections has reached its end.
 pub const CLOSED: &str = "the other side closed the connection";
-
-/// Whether a socket has more to do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Progress {
-    /// The socket would block, or nothing is queued: an event will come.
-    Waiting,
-    /// The turn is over, the work is not: no event will come.
-    More,
-}
-
-impl Progress {
-    /// [`Self::More`] if work is left.
-    pub fn more_if(is_work_left: bool) -> Self {
-        if is_work_left { Self::More } else { Self::Waiting }
-    }
-}
 
 /// One peer's connection.
 pub struct Connection {

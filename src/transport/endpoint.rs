@@ -1,4 +1,4 @@
-//! The facade: owns every socket, and moves bytes when the event loop says that they can move.
+//! The public face of the transport. It passes the results of each component to the others.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,414 +6,281 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use mio::event::Event;
-use mio::net::{TcpListener, TcpStream};
-use mio::{Interest, Registry, Token};
+use mio::{Registry, Token};
 
-use crate::ids::{ProcessId, Time};
-use crate::memory::Slabs;
+use super::dialler::Dialler;
+use super::encryption::Encryption;
+use super::events::NoticeLevel::Warning;
+use super::events::{EventQueue, SendOutcome, Topic, TransportEvent};
+use super::handshake::{
+    compare_files, Context, Dial, Established, FailedHandshake, Failure, Greeting, Handshake,
+    Handshakes, Policy, Purpose, TlsMode,
+};
+use super::inquiry::{Inquiries, InquiryEvent};
+use super::links::{Links, LostLink, Offload, SendError};
+use super::listener::Listener;
+use super::peers::{LookupResult, Peer, Peers};
+use super::poller::{self, Poller, Source};
+use super::prober::{Finding, Prober};
+use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError};
+use crate::ids::{Files, Level, ProcessId, Time};
 use crate::types::link::LinkStatus;
 use crate::types::wire::Frame;
 
-use super::addresses::Addresses;
-use super::connection::{Progress, POOL_BYTES};
-use super::dialling::{Dialling, Ended};
-use super::encryption::Encryption;
-use super::half_open::HalfOpen;
-use super::handshake::{Greeting, Identity};
-use super::inquiry::{Context, Inquiries, InquiryEvent};
-use super::joining::Join;
-use super::link::compressor::Compressor;
-use super::link::{Link, LinkConfig, SLOTS};
-use super::listening::{choose, listen, listen_also, own_places, Choice, Line};
-use super::notices::{Kind, Notices};
-use super::outbox::{Outbox, OutboxLimits};
-use super::probing::{Probe, Probing};
-use super::resolve::Resolver;
-use super::settings::{
-    Offload, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
-};
-use super::{NoticeLevel, SendOutcome, TransportEvent};
+/// [`Transport::bind`] waits this long for the peers' names. Ticks collect later answers.
+const BIND_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// A longer gap before a tick means that this process was stopped, not that its peers were silent.
+const STOPPED_MS: u64 = 1_000;
+const ACCEPTS_PER_TURN: usize = 16;
 
-/// [`Transport::bind`] waits so long for the peers' names; later answers are taken in ticks.
-const BIND_LOOK_UP_MS: u64 = 2_000;
-
-/// A connection that was lost sooner does not count as one that worked, so redialling slows down.
-const WORKED_MS: u64 = 1_000;
-
-/// All connections of this process. Owned by one thread; dropping it closes them at once.
+/// All connections of this process. One thread owns it, and dropping it closes them at once.
 pub struct Transport {
-    pub(super) identity: Identity,
-    pub(super) limits: TransportLimits,
-    pub(super) registry: Registry,
-    first_token: usize,
-    /// None once closed.
-    pub(super) listeners: Vec<TcpListener>,
-    pub(super) accepting: bool,
-    /// Accepting failed, and what waits there raises no further event: the next tick tries again.
-    pub(super) accepting_failed: bool,
-    /// Sorted by id.
-    pub(super) peers: Vec<Peer>,
-    /// See [`Transport::token_of`].
-    pub(super) sockets: Vec<Option<Socket>>,
-    pub(super) inquiries: Inquiries,
-    pub(super) resolver: Resolver,
-    pub(super) notices: Notices,
-    pub(super) pending: Vec<TransportEvent>,
-    pool: Vec<u8>,
-    slabs: Option<Arc<Slabs>>,
-    pub(super) compressor: Option<Compressor>,
-    pub(super) encryption: Option<Arc<Encryption>>,
-    /// The name of this process, and the version of the CAs against which the links were checked.
-    pub(super) name: String,
-    pub(super) checked_reloads: u64,
-    pub(super) counters: TransportCounters,
-    pub(super) now: Time,
-    pub(super) serial: u64,
-    /// Seeds the jitter of redialling.
-    pub(super) seed: u64,
+    local: Local,
+    peers: Peers,
+    listener: Listener,
+    dialler: Dialler,
+    handshakes: Handshakes,
+    links: Links,
+    prober: Prober,
+    inquiries: Inquiries,
+    events: EventQueue,
 }
 
-/// One of the other processes.
-pub(super) struct Peer {
-    pub(super) address: PeerAddress,
-    /// Where it was before the shard's files changed, if that was elsewhere, and may be still.
-    pub(super) former: Option<(String, u16)>,
-    /// It runs an earlier version, and has this process's files: it refuses a greeting with the former ones.
-    pub(super) compares_present_files: bool,
-    /// It has answered TLS in plaintext, which is allowed, so the next attempt is plaintext.
-    pub(super) lacks_tls: bool,
-    /// `None`: the peer dials us.
-    pub(super) dialling: Option<Dialling>,
-    /// The socket with which it is being dialled.
-    pub(super) half_open: Option<usize>,
-    /// The place of its link.
-    pub(super) up: Option<usize>,
-    /// What its host's name stands for.
-    pub(super) addresses: Addresses,
-    /// Whether it is gone: asked once it has ended its connection.
-    pub(super) probing: Option<Probing>,
+/// What the owner has supplied. The components only read it.
+struct Local {
+    policy: Policy,
+    name: String,
+    encryption: Option<Arc<Encryption>>,
+    poller: Poller,
+    now: Time,
 }
 
-impl Peer {
-    /// A peer of `me` that is not connected yet.
-    pub(super) fn new(
-        address: PeerAddress,
-        me: ProcessId,
-        limits: &TransportLimits,
-        seed: u64,
-    ) -> Self {
-        let salt = seed ^ u64::from(address.id.0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let dialling = || Dialling::new(limits.redial_min_ms, limits.redial_max_ms, salt);
-        Self {
-            dialling: (address.id < me).then(dialling),
-            address,
-            former: None,
-            compares_present_files: false,
-            lacks_tls: false,
-            half_open: None,
-            up: None,
-            addresses: Addresses::default(),
-            probing: None,
-        }
-    }
-
-    /// For messages: name and address.
-    pub(super) fn describe(&self) -> String {
-        let PeerAddress { host, port, name, .. } = &self.address;
-        format!("process {name} ({host}:{port})")
-    }
-}
-
-/// A socket before and after its handshake, and one that will have none.
-pub(super) enum Socket {
-    HalfOpen(Box<HalfOpen>),
-    Joining(Box<HalfOpen>, Join),
-    Up(Box<Link>),
-    Probe(Probe),
-}
-
-impl Socket {
-    fn stream(&mut self) -> &mut TcpStream {
-        match self {
-            Self::HalfOpen(half) | Self::Joining(half, _) => half.channel.socket_mut(),
-            Self::Up(link) => link.control_mut().channel.socket_mut(),
-            Self::Probe(probe) => &mut probe.stream,
-        }
+impl Local {
+    fn context<'a>(&'a self, peers: &'a Peers, links: &'a Links) -> Context<'a> {
+        let Self { policy, name, encryption, poller, now } = self;
+        Context { policy, name, encryption: encryption.as_deref(), poller, peers, links, now: *now }
     }
 }
 
 impl Transport {
-    /// Tokens used, from `first_token` up: keep others out of this range.
-    pub const TOKENS: usize = 1 << 24;
+    /// The number of tokens, from `first_token` up, that the owner must not use.
+    pub const TOKENS: usize = poller::TOKENS;
 
-    /// Listens, and looks the peers' names up, waiting at most 2 s for them. Dialling starts with the
-    /// first tick. `registry` is a clone of the owner's, and its poll must be the one whose events are
-    /// handed to [`Transport::handle`].
+    /// Listens, and waits at most 2 s for the peers' names to resolve. Dialling starts with the
+    /// first tick. `registry` belongs to the poll whose events go to [`Transport::handle`].
     pub fn bind(
         config: TransportConfig,
         registry: Registry,
         first_token: usize,
     ) -> Result<Transport, TransportError> {
-        let TransportConfig {
-            me,
-            run,
-            fingerprint,
-            former,
-            levels,
-            listen: place,
-            listen_on,
-            peers,
-            mut limits,
-            seed,
-        } = config;
-        limits.frame_bytes_max = limits.frame_bytes_max.min(u32::MAX as usize);
-        let mut peers = check_peers(me, peers, &limits, seed)?;
-        for (id, host, port) in former.iter().flat_map(|former| &former.peers) {
-            let has_moved = |peer: &&mut Peer| {
-                peer.address.id == *id && (&peer.address.host, peer.address.port) != (host, *port)
-            };
-            peers
-                .iter_mut()
-                .find(has_moved)
-                .into_iter()
-                .for_each(|peer| peer.former = Some((host.clone(), *port)));
-        }
-        let others: Vec<&PeerAddress> = peers.iter().map(|peer| &peer.address).collect();
-        let former_place = former
-            .as_ref()
-            .and_then(|former| former.listen.clone())
-            .filter(|_| listen_on.is_empty());
-        let ((host, port), also_at) = own_places(place, former_place);
-        let (Choice { addresses, line }, waited) = choose(&host, port, &listen_on, &others)?;
-        let mut listeners = listen(&addresses)?;
-        let mut lines: Vec<Line> = line.into_iter().collect();
-        listeners.extend(
-            also_at.map_or_else(Vec::new, |place| listen_also(place, &addresses, &mut lines)),
-        );
-        for listener in &mut listeners {
-            registry.register(listener, Token(first_token), Interest::READABLE).map_err(
-                |cause| TransportError::Listen { address: format!("{host}:{port}"), cause },
-            )?;
-        }
+        let (peers, policy) = (Peers::new(&config)?, Policy::new(&config));
+        let poller = Poller::new(registry, first_token);
+        let (listener, lines, waited) = Listener::bind(&config, &poller)?;
         let mut transport = Transport {
-            identity: Identity {
-                me,
-                run,
-                fingerprint,
-                former: former.map(|former| former.fingerprint),
-                levels,
-                required: None,
-            },
-            limits,
-            registry,
-            first_token,
-            listeners,
-            accepting: true,
-            accepting_failed: false,
+            local: Local { policy, name: String::new(), encryption: None, poller, now: Time(0) },
             peers,
-            sockets: Vec::new(),
+            listener,
+            dialler: Dialler::new(&config),
+            handshakes: Handshakes::new(config.limits.handshakes_max),
+            prober: Prober::new(config.limits.handshake_ms),
+            links: Links::new(config.limits),
             inquiries: Inquiries::default(),
-            resolver: Resolver::new(),
-            notices: Notices::default(),
-            pending: lines
-                .into_iter()
-                .map(|(level, text)| TransportEvent::Notice(level, text))
-                .collect(),
-            pool: vec![0; POOL_BYTES],
-            slabs: None,
-            compressor: None,
-            encryption: None,
-            name: String::new(),
-            checked_reloads: 0,
-            counters: TransportCounters::default(),
-            now: Time(0),
-            serial: 0,
-            seed,
+            events: EventQueue::default(),
         };
-        transport.look_peers_up();
-        let deadline =
-            Instant::now() + Duration::from_millis(BIND_LOOK_UP_MS).saturating_sub(waited);
-        while transport.peers.iter().any(|peer| peer.addresses.is_looking_up()) {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let Some((who, answer)) = transport.resolver.wait(left) else { break };
-            transport.looked_up(who, answer);
+        for (level, text) in lines {
+            transport.events.push(TransportEvent::Notice(level, text));
+        }
+        transport.look_up_peers();
+        let deadline = Instant::now() + BIND_LOOKUP_TIMEOUT.saturating_sub(waited);
+        while let Some(result) = transport.peers.wait_for_lookup(deadline, Time(0)) {
+            transport.on_lookup(result);
         }
         Ok(transport)
     }
 
     /// Uses the owner's threads and memory for the links that come up from now on.
     pub fn set_offload(&mut self, offload: Offload) {
-        (self.slabs, self.compressor) = (offload.slabs, offload.compression.map(Compressor::new));
+        self.links.set_offload(offload);
     }
 
     /// Uses TLS. Call it before the first tick. `name` is the name of this process.
     pub fn set_encryption(&mut self, encryption: Arc<Encryption>, name: &str) {
-        (self.encryption, self.name) = (Some(encryption), name.to_owned());
+        self.local.policy.tls =
+            if encryption.is_required() { TlsMode::Required } else { TlsMode::Optional };
+        (self.local.encryption, self.local.name) = (Some(encryption), name.to_owned());
     }
 
-    /// The listeners share the first token. Each place then has one for its own socket, followed
-    /// by one for each slot of a bulk connection.
-    pub(super) fn token_of(&self, place: usize, slot: Option<usize>) -> Token {
-        Token(self.first_token + 1 + place * (1 + SLOTS) + slot.map_or(0, |slot| 1 + slot))
+    /// Connects to these processes from now on, and refuses all others. A peer whose address has
+    /// changed keeps its link, so that it stays available until the operator stops it.
+    pub fn set_peers(&mut self, peers: Vec<PeerAddress>) {
+        let is_removed = |id: &ProcessId| peers.iter().all(|peer| peer.id != *id);
+        for id in Vec::from_iter(self.peers.iter().map(Peer::id).filter(is_removed)) {
+            // The queued frames tell the peer that it has been removed.
+            let reason = "the two are no longer members of one shard".to_owned();
+            let lost = self.links.flush_and_close(id, reason, self.local.now);
+            self.on_links_lost(lost);
+            self.stop_dialling(id);
+            self.prober.remove(id);
+            self.peers.remove(id);
+        }
+        for address in peers {
+            let id = address.id;
+            if self.peers.insert(address) {
+                self.stop_dialling(id);
+                self.dialler.insert(id);
+                self.peers.refresh(id);
+            }
+        }
     }
 
-    /// Where it listens.
+    /// The shard is at `level`. Processes that do not support it are disconnected and refused.
+    pub fn require_level(&mut self, level: Level) {
+        self.local.policy.identity.required = Some(level);
+        let lost = self.links.require_level(level, self.local.policy.identity.levels);
+        self.on_links_lost(lost);
+    }
+
+    /// The addresses at which it listens.
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        self.listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect()
+        self.listener.addresses()
     }
 
     /// Whether an event with this token is for [`Transport::handle`].
     pub fn owns(&self, token: Token) -> bool {
-        (self.first_token..self.first_token + Self::TOKENS).contains(&token.0)
+        self.local.poller.source(token).is_some()
     }
 
-    /// Notes what is ready. Does no I/O. Events of sockets that are closed by now do no harm.
+    /// Notes that a socket is ready. An event for a socket that has since been closed is harmless.
     pub fn handle(&mut self, event: &Event) {
-        if event.token() == self.inquiry_token() {
-            return self.inquiries.wake();
-        }
-        let Some(number) = event.token().0.checked_sub(self.first_token) else { return };
-        let Some(number) = number.checked_sub(1) else {
-            self.accepting = true;
-            return;
-        };
-        let (place, slot) = (number / (1 + SLOTS), (number % (1 + SLOTS)).checked_sub(1));
-        let readable = event.is_readable() || event.is_read_closed() || event.is_error();
-        let writable = event.is_writable() || event.is_write_closed() || event.is_error();
-        match (self.sockets.get_mut(place).and_then(Option::as_mut), slot) {
-            (Some(Socket::Up(link)), Some(slot)) => {
-                link.bulk_mut().into_iter().for_each(|bulk| bulk.handle(slot, event));
-            }
-            (Some(Socket::Up(link)), None) => {
-                let control = link.control_mut();
-                control.readable |= readable;
-                control.writable |= writable;
-                control.ending |= event.is_read_closed() || event.is_error();
-            }
-            (Some(Socket::HalfOpen(half) | Socket::Joining(half, _)), None) => {
-                half.readable |= readable;
-                half.writable |= writable;
-            }
-            (Some(Socket::Probe(probe)), None) => probe.ready = true,
-            _ => {}
+        match self.local.poller.source(event.token()) {
+            Some(Source::Control { link }) => self.links.handle(link, None, event),
+            Some(Source::Bulk { link, slot }) => self.links.handle(link, Some(slot), event),
+            Some(Source::Handshake(slot)) => self.handshakes.wake(slot),
+            Some(Source::Listener) => self.listener.wake(),
+            Some(Source::Prober) => self.prober.wake(),
+            Some(Source::Inquiries) => self.inquiries.wake(),
+            None => {}
         }
     }
 
     /// When the transport has something to do although no socket is ready.
     pub fn due(&self) -> Option<Time> {
-        let links = (0..self.peers.len()).filter_map(|index| self.link(index)?.due(self.now));
-        links.chain(self.probe_due()).min()
+        let links = self.links.iter().filter_map(|(_, link)| link.due(self.local.now));
+        links.chain(self.prober.due()).min()
     }
 
-    /// Accepts, shakes hands and reads what is ready, a bounded amount per connection, and appends
-    /// what happened to `events`. True when something is left: call again before sleeping.
+    /// Dials, queues keep-alives, and applies timeouts. The next `poll_io` returns the events.
+    pub fn tick(&mut self, now: Time) {
+        if self.listener.is_closed() {
+            return;
+        }
+        let now = now.max(self.local.now);
+        if now.millis_since(self.local.now) >= STOPPED_MS {
+            self.links.restart_timers(now);
+            self.handshakes.restart_timers(now);
+        }
+        self.local.now = now;
+        self.listener.tick();
+        let mut lost = self.links.tick(now);
+        if let Some(encryption) = &self.local.encryption {
+            lost.extend(self.links.close_untrusted(encryption.tls()));
+        }
+        self.on_links_lost(lost);
+        for failed in self.handshakes.expire(now) {
+            self.on_handshake_failed(&failed);
+        }
+        self.look_up_peers();
+        let unlinked = self.peers.iter().filter(|peer| self.links.needs_link(peer.id(), now));
+        let attempts = unlinked.filter_map(|peer| self.dialler.next_attempt(peer, now));
+        for (address, dial) in Vec::from_iter(attempts) {
+            self.dial(address, dial);
+        }
+        self.inquiries.tick(&self.local.context(&self.peers, &self.links));
+    }
+
+    /// Reads, accepts and continues handshakes, a bounded amount for each connection, and appends
+    /// what has happened to `events`. Returns true if it must be called again before sleeping.
     #[must_use = "sockets are edge-triggered: true means that the next poll must not sleep"]
     pub fn poll_io(&mut self, now: Time, events: &mut Vec<TransportEvent>) -> bool {
-        self.now = self.now.max(now);
-        // Connections first: whether one was just heard, or just ended, decides on claims to its place.
-        let mut more = self.read_connections();
-        more |= self.accept();
-        more |= self.shake_hands();
-        self.probe();
-        events.append(&mut self.pending);
-        more
+        self.local.now = self.local.now.max(now);
+        // Links come first, because a handshake must know if the link that it replaces is alive.
+        let deliver = |from, body| self.events.push(TransportEvent::Frame { from, body });
+        let (mut has_more, lost) = self.links.read(self.local.now, deliver);
+        self.on_links_lost(lost);
+        has_more |= self.accept();
+        has_more |= self.continue_handshakes();
+        for (peer, finding) in self.prober.poll(&self.local.poller, self.local.now) {
+            match finding {
+                Finding::Gone => self.events.push(TransportEvent::Gone { peer }),
+                Finding::Unreachable => self.peers.refresh(peer),
+            }
+        }
+        self.events.move_to(events);
+        has_more
     }
 
     /// Asks whatever listens at the address of `peer` for its introduction, from the next tick on.
     pub fn inquire(&mut self, peer: ProcessId) {
-        if self.peer_index(peer).is_some() {
+        if self.peers.get(peer).is_some() {
             self.inquiries.begin(peer);
         }
     }
 
     /// Continues the inquiries in both directions. Call it after [`Transport::poll_io`].
     pub fn poll_inquiries(&mut self, introduction: &dyn Fn() -> Bytes) -> Vec<InquiryEvent> {
-        let (inquiries, context) = self.with_inquiries();
-        inquiries.poll(&context, introduction)
+        self.inquiries.poll(&self.local.context(&self.peers, &self.links), introduction)
     }
 
-    pub(super) fn dial_inquiries(&mut self) {
-        for index in 0..self.peers.len() {
-            let Peer { address: PeerAddress { id, .. }, ref addresses, .. } = self.peers[index];
-            if self.inquiries.needs_addresses(id) && addresses.was_looked_up() {
-                let (addresses, subject) = (addresses.known().to_vec(), self.subject(index));
-                let (inquiries, context) = self.with_inquiries();
-                inquiries.dial(id, &addresses, &subject, &context);
-            }
-        }
-        self.inquiries.wake();
-    }
-
-    pub(super) fn answer_inquiry(&mut self, place: usize, hello: &Greeting) {
-        if let Some(Socket::HalfOpen(half)) = self.sockets[place].take() {
-            let (inquiries, context) = self.with_inquiries();
-            inquiries.answer(half, hello, &context);
-        }
-    }
-
-    fn inquiry_token(&self) -> Token {
-        Token(self.first_token + Self::TOKENS - 1)
-    }
-
-    fn with_inquiries(&mut self) -> (&mut Inquiries, Context<'_>) {
-        let context = Context {
-            identity: self.identity,
-            encryption: self.encryption.as_deref(),
-            registry: &self.registry,
-            token: self.inquiry_token(),
-            now: self.now,
-            handshake_ms: self.limits.handshake_ms,
-        };
-        (&mut self.inquiries, context)
-    }
-
-    /// Queues a frame; [`Transport::flush`] sends it.
+    /// Queues a frame, which [`Transport::flush`] sends.
     pub fn send(&mut self, to: ProcessId, frame: &Frame) -> SendOutcome {
-        let Some(place) = self.peer_index(to).and_then(|index| self.peers[index].up) else {
-            return SendOutcome::NoConnection;
-        };
-        let Some(Socket::Up(link)) = &mut self.sockets[place] else {
-            unreachable!("a peer that is up has a link")
-        };
-        if frame.len <= self.limits.frame_bytes_max
-            && link.push(frame, self.compressor.as_mut(), self.now)
-        {
-            self.counters.frames_out += 1;
-            return SendOutcome::Queued;
-        }
-        self.counters.frames_dropped += 1;
-        let (queued, limit, length) = (link.queued().1, self.limits.frame_bytes_max, frame.len);
-        self.notices.say(&mut self.pending, self.now, Kind::Dropping(to), NoticeLevel::Warning, || {
-            if length > limit {
-                return format!("a frame of {length} bytes for {to} was dropped: the limit is {limit}");
+        let (topic, now, length) = (Topic::FramesDropped(to), self.local.now, frame.len);
+        match self.links.send(to, frame, now) {
+            Ok(()) => return SendOutcome::Queued,
+            Err(SendError::NoLink) => return SendOutcome::NoConnection,
+            Err(SendError::TooLong { limit }) => self.events.log(topic, Warning, now, || {
+                format!("a frame of {length} bytes for {to} was dropped: the limit is {limit}")
+            }),
+            Err(SendError::QueueFull { queued_bytes }) => {
+                self.events.log(topic, Warning, now, || {
+                    format!(
+                        "frames for {to} are being dropped: it has not taken {queued_bytes} bytes \
+                     that are queued for it"
+                    )
+                })
             }
-            format!("frames for {to} are being dropped: it has not taken {queued} bytes that are queued for it")
-        });
+        }
         SendOutcome::Dropped
     }
 
-    /// Ends the connection to `peer`, whose frames make no sense to the owner; it is dialled again like one
-    /// that was lost. Frames that were read before still come, then `Down` with this reason.
-    pub fn disconnect(&mut self, peer: ProcessId, reason: String) {
-        if let Some(place) = self.peer_index(peer).and_then(|index| self.peers[index].up) {
-            self.lose(place, reason);
-        }
-    }
-
-    /// Writes what the sockets take, a bounded amount per connection. True when the next poll must not
-    /// sleep: a socket would take more, or an event waits for `poll_io`.
+    /// Writes a bounded amount to each link, and dials all the bulk connections that the links ask
+    /// for. Returns true if a socket would take more, or if an event waits for `poll_io`.
     #[must_use = "sockets are edge-triggered: true means that the next poll must not sleep"]
     pub fn flush(&mut self) -> bool {
-        let mut more = false;
-        for place in 0..self.sockets.len() {
-            let Some(Socket::Up(link)) = &mut self.sockets[place] else { continue };
-            match link.write(self.now, &mut self.counters) {
-                Ok(progress) => more |= progress == Progress::More,
-                Err(reason) => self.lose(place, reason),
-            }
-            self.dial_bulk_connections(place);
+        let (has_more, lost) = self.links.write(self.local.now);
+        self.on_links_lost(lost);
+        while let Some((address, dial)) = self.links.next_dial() {
+            self.dial(address, dial);
         }
-        more || !self.pending.is_empty()
+        has_more || !self.events.is_empty()
+    }
+
+    /// Ends the link to `peer`, which is then dialled again. The frames that have already been read
+    /// are still delivered, followed by `Down` with this reason.
+    pub fn disconnect(&mut self, peer: ProcessId, reason: String) {
+        let lost = self.links.close(peer, reason);
+        self.on_links_lost(lost);
+    }
+
+    /// Blocks for at most `close_ms` to send what is queued, and closes all sockets. Afterwards the
+    /// port is free, there are no more events, and `send` finds no connection. It is idempotent.
+    pub fn close(&mut self) {
+        self.listener.close();
+        self.handshakes.clear();
+        for peer in self.peers.iter() {
+            self.prober.remove(peer.id());
+        }
+        (self.inquiries, self.events) = Default::default();
+        self.links.shut_down(self.local.now);
     }
 
     /// See [`LinkStatus::has_backlog`].
@@ -424,115 +291,167 @@ impl Transport {
 
     /// `None` while the link to `peer` is down.
     pub fn link_status(&self, peer: ProcessId) -> Option<LinkStatus> {
-        self.link(self.peer_index(peer)?).map(Link::status)
+        self.links.get(peer).map(|link| link.status())
     }
 
     /// The links that are up.
     pub fn links(&self) -> impl Iterator<Item = (ProcessId, LinkStatus)> + '_ {
-        let links = (0..self.peers.len()).filter_map(|index| self.link(index));
-        links.map(|link| (link.control().peer, link.status()))
-    }
-
-    /// The link to the peer with this index, if it is up.
-    pub(super) fn link(&self, index: usize) -> Option<&Link> {
-        match &self.sockets[self.peers[index].up?] {
-            Some(Socket::Up(link)) => Some(link),
-            _ => None,
-        }
-    }
-
-    pub(super) fn link_config(&self, is_encrypted: bool) -> LinkConfig {
-        let (limits, slabs) = (self.limits.clone(), self.slabs.clone());
-        let encryption = self.encryption.clone().filter(|_| is_encrypted);
-        LinkConfig { limits, compresses: self.compressor.is_some(), slabs, encryption }
+        self.links.iter().map(|(peer, link)| (peer, link.status()))
     }
 
     /// Totals since the transport was bound.
     pub fn counters(&self) -> TransportCounters {
-        self.counters
+        TransportCounters { handshakes_refused: self.handshakes.refused(), ..self.links.counters() }
     }
 
-    fn read_connections(&mut self) -> bool {
-        let mut more = false;
-        for place in 0..self.sockets.len() {
-            let Some(Socket::Up(link)) = &mut self.sockets[place] else { continue };
-            let (from, pending) = (link.control().peer, &mut self.pending);
-            let before = pending.len();
-            let mut hand_out = |body| pending.push(TransportEvent::Frame { from, body });
-            let progress = link.read(&mut self.pool, self.now, &mut self.counters, &mut hand_out);
-            self.counters.frames_in += (self.pending.len() - before) as u64;
-            match progress {
-                Ok(progress) => more |= progress == Progress::More,
-                Err(reason) => self.lose(place, reason),
+    fn look_up_peers(&mut self) {
+        let now = self.local.now;
+        let is_needed = |peer| {
+            self.inquiries.needs_addresses(peer)
+                || self.dialler.dials(peer) && self.links.needs_link(peer, now)
+        };
+        for result in self.peers.look_up(now, is_needed) {
+            self.on_lookup(result);
+        }
+    }
+
+    fn on_lookup(&mut self, (id, result): LookupResult) {
+        let Some(peer) = self.peers.get(id) else { return };
+        match result {
+            Ok(()) => {
+                if self.handshakes.cancel_outdated(id, peer.addresses()) {
+                    self.dialler.cancelled(id);
+                }
+                self.prober.set_addresses(id, peer.addresses(), self.local.now);
+                self.events.reset(Topic::Unresolved(id));
+            }
+            Err(error) if self.dialler.dials(id) => {
+                self.events.log(Topic::Unresolved(id), Warning, self.local.now, || {
+                    format!("the host of {peer} can't be looked up: {error}; trying again")
+                });
+            }
+            // The peer dials this process, so the link does not depend on its name.
+            Err(_) => {}
+        }
+    }
+
+    fn dial(&mut self, address: SocketAddr, dial: Dial) {
+        let context = self.local.context(&self.peers, &self.links);
+        if let Err(error) = self.handshakes.dial(address, dial, &context) {
+            let failure = Failure::Io(error);
+            self.on_handshake_failed(&FailedHandshake { address, dial: Some(dial), failure });
+        }
+    }
+
+    fn stop_dialling(&mut self, peer: ProcessId) {
+        self.dialler.remove(peer);
+        self.handshakes.cancel_link(peer);
+        self.inquiries.cancel(peer);
+        self.events.reset(Topic::Unreachable(peer));
+    }
+
+    /// Returns true if more connections may be waiting.
+    fn accept(&mut self) -> bool {
+        let context = self.local.context(&self.peers, &self.links);
+        for _ in 0..ACCEPTS_PER_TURN {
+            let Some(accepted) = self.listener.accept().transpose() else { return false };
+            match accepted.and_then(|(socket, from)| self.handshakes.accept(socket, from, &context))
+            {
+                Ok(None) => {}
+                Ok(Some(limit)) => {
+                    self.events.log(Topic::TooManyHandshakes, Warning, context.now, || {
+                        format!(
+                            "more than {limit} connections have not said who they are: the oldest \
+                         are dropped"
+                        )
+                    })
+                }
+                Err(error) => self.events.log(Topic::AcceptFailed, Warning, context.now, || {
+                    format!(
+                        "new connections can't be accepted: {error}; trying again. If too many \
+                         files are open, raise ulimit -n"
+                    )
+                }),
             }
         }
-        more
+        true
     }
 
-    /// Ends the link at `place`, and closes all its connections.
-    pub(super) fn lose(&mut self, place: usize, reason: String) {
-        let Some(Socket::Up(mut link)) = self.sockets[place].take() else { return };
-        // Closing the socket takes it out of the poll as well; this only does it sooner.
-        let _ = self.registry.deregister(link.control_mut().channel.socket_mut());
-        self.counters.frames_lost += link.queued().0 as u64;
-        let connection = link.control();
-        self.cancel_joins(connection.peer);
-        let index = self.peer_index(connection.peer).expect("only peers get connections");
-        let peer = &mut self.peers[index];
-        peer.up = None;
-        let worked = self.now.millis_since(connection.since) >= WORKED_MS;
-        if let Some(dialling) = &mut peer.dialling {
-            dialling.ended(if worked { Ended::Connection } else { Ended::Attempt }, self.now);
+    /// Each result is applied before the next handshake continues, since that one may concern the
+    /// same link. Returns true if a connection was established, which may have frames to read.
+    fn continue_handshakes(&mut self) -> bool {
+        let mut has_more = false;
+        for slot in self.handshakes.slots() {
+            let context = self.local.context(&self.peers, &self.links);
+            let Some(result) = self.handshakes.advance(slot, &context) else { continue };
+            has_more |= result.is_ok();
+            match result {
+                Ok((handshake, Established::Link(theirs))) => self.open_link(handshake, &theirs),
+                Ok((handshake, Established::Bulk { peer, sends })) => {
+                    let Local { poller, now, .. } = &self.local;
+                    self.links.attach(handshake.into_channel(), peer, sends, poller, *now);
+                }
+                Ok((handshake, Established::Inquiry(from))) => {
+                    self.inquiries.answer(handshake, from, &context)
+                }
+                Err(failed) => self.on_handshake_failed(&failed),
+            }
         }
-        self.pending.push(TransportEvent::Down { peer: connection.peer, reason });
-        if link.was_ended_by_peer() {
-            self.begin_probing(index);
+        has_more
+    }
+
+    fn on_handshake_failed(&mut self, failed: &FailedHandshake) {
+        failed.log(&mut self.events, &self.local.context(&self.peers, &self.links));
+        if let Some(Dial { peer, purpose: Purpose::Link { .. }, .. }) = failed.dial {
+            self.dialler.failed(peer, &failed.failure, self.local.now);
         }
     }
 
-    pub(super) fn peer_index(&self, id: ProcessId) -> Option<usize> {
-        self.peers.binary_search_by_key(&id, |peer| peer.address.id).ok()
-    }
-
-    pub(super) fn new_outbox(&self) -> Outbox {
-        Outbox::new(OutboxLimits {
-            lane_bytes_max: self.limits.bulk_queue_bytes_max,
-            urgent_frames_max: self.limits.urgent_queue_frames_max,
-            checksum: self.limits.checksum,
-        })
-    }
-
-    /// Registers a socket and gives it a place.
-    pub(super) fn place(&mut self, mut socket: Socket) -> std::io::Result<usize> {
-        let free = self.sockets.iter().position(Option::is_none);
-        let place = free.unwrap_or(self.sockets.len());
-        let token = self.token_of(place, None);
-        self.registry.register(socket.stream(), token, Interest::READABLE | Interest::WRITABLE)?;
-        match free {
-            Some(place) => self.sockets[place] = Some(socket),
-            None => self.sockets.push(Some(socket)),
+    fn open_link(&mut self, handshake: Handshake, theirs: &Greeting) {
+        let Greeting { sender: peer, run, levels, .. } = *theirs;
+        self.disconnect(peer, format!("replaced by a new connection from incarnation {run}"));
+        let (address, dial) = (handshake.address(), handshake.dial());
+        let (connection, dialled) = ((handshake.into_channel(), theirs), dial.map(|_| address));
+        let Local { policy, encryption, poller, now, .. } = &self.local;
+        if let Err(error) = self.links.open(connection, dialled, encryption.as_ref(), poller, *now)
+        {
+            let failure = Failure::Io(error);
+            return self.on_handshake_failed(&FailedHandshake { address, dial, failure });
         }
-        Ok(place)
+        self.dialler.succeeded(peer);
+        self.inquiries.cancel(peer);
+        self.prober.link_opened(peer, run, dialled, *now);
+        self.events.reset(Topic::Unreachable(peer));
+        self.events.reset(Topic::Refused(peer));
+        self.events.push(TransportEvent::Up { peer, run, levels });
+        if let Some(files @ (Files::Former | Files::Later)) = compare_files(theirs, policy.identity)
+        {
+            self.events.push(TransportEvent::OtherFiles { peer, files });
+        }
+        if dialled.is_none() {
+            // The prober needs the peer's addresses, which may have changed since its last link.
+            self.peers.refresh(peer);
+            self.look_up_peers();
+        }
+    }
+
+    fn on_links_lost(&mut self, lost: impl IntoIterator<Item = LostLink>) {
+        let Local { poller, now, .. } = &self.local;
+        for LostLink { peer, reason, mut link } in lost {
+            // Closing the socket would leave it in the poll if a forked child has a copy.
+            let _ = poller.registry().deregister(link.control_mut().channel.socket_mut());
+            self.handshakes.cancel_bulk(peer);
+            self.dialler.link_lost(peer, link.control().since, *now);
+            if link.was_ended_by_peer() {
+                self.prober.check(peer, link.status().min_round_trip_us, *now);
+            } else {
+                self.prober.stop(peer);
+            }
+            self.events.push(TransportEvent::Down { peer, reason });
+        }
     }
 }
 
-/// The peers, sorted; those with lower ids than `me` are to be dialled.
-fn check_peers(
-    me: ProcessId,
-    mut addresses: Vec<PeerAddress>,
-    limits: &TransportLimits,
-    seed: u64,
-) -> Result<Vec<Peer>, TransportError> {
-    addresses.sort_by_key(|address| address.id);
-    if let Some(own) = addresses.iter().find(|address| address.id == me) {
-        return Err(TransportError::Peers(format!(
-            "{me} ({}) is listed as its own peer",
-            own.name
-        )));
-    }
-    if let Some(pair) = addresses.windows(2).find(|pair| pair[0].id == pair[1].id) {
-        let (id, one, two) = (pair[0].id, &pair[0].name, &pair[1].name);
-        return Err(TransportError::Peers(format!("{id} is listed twice, as {one} and as {two}")));
-    }
-    Ok(addresses.into_iter().map(|address| Peer::new(address, me, limits, seed)).collect())
-}
+#[cfg(test)]
+#[path = "tests/inspection.rs"]
+mod inspection;

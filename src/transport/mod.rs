@@ -1,118 +1,70 @@
-//! Listening, dialling, the handshake, frames, and back-pressure per peer, on mio.
+//! The connections between processes, on mio.
 //!
-//! Knows processes, runs and frames, and nothing of Raft beyond "bytes for process X". Once
-//! bound it never blocks, and reads no clock, until it is closed: the event-loop thread that owns it hands in the time. Open `endpoint.rs`
-//! first: it is the facade; `handshake.rs` says who may connect to whom, `frame.rs` what the bytes look
-//! like, `outbox.rs` in which order they leave, `link/` how one peer gets several connections, `encryption/` how TLS is done,
-//! `inquiry/` how processes without a link learn of each other.
+//! The transport knows processes, incarnations and frames, and nothing about Raft. Between `bind`
+//! and `close` it never blocks and reads no clock: the event loop that owns it supplies the time.
+//!
+//! Each component owns its state and returns what has happened. Only `endpoint.rs` passes the
+//! results of one to another, so read it first.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `peers.rs`, `resolve.rs` | the other processes, and the addresses of their hosts |
+//! | `listener.rs`, `listening.rs` | the listening sockets; the choice of their addresses |
+//! | `dialler.rs` | when, where and how a peer is dialled |
+//! | `handshake/` | every connection until it is established or refused |
+//! | `links.rs`, `link/`, `shutdown.rs` | all links; one link; their orderly end |
+//! | `connection.rs`, `outbox.rs`, `frame.rs` | a control connection, its queue and its format |
+//! | `prober.rs` | whether a peer that has closed its link is dead |
+//! | `inquiry/` | short exchanges between processes without a link |
+//! | `encryption/` | TLS and its threads |
+//! | `events.rs` | the events and log messages that wait for the owner |
 //!
 //! One turn of the owner's loop:
 //!
-//! 1. `poll`, then [`Transport::handle`] for each event whose token it [`Transport::owns`];
-//! 2. [`Transport::tick`] when its interval has passed (10 ms is fine; never more than 50 ms);
-//! 3. [`Transport::poll_io`]: act on the events; true means "do not sleep in the next poll", and [`Transport::due`] for how
-//!    long it may;
-//! 4. [`Transport::send`] whatever came out of it, then [`Transport::flush`]; true as above.
+//! 1. Poll, and call [`Transport::handle`] for each event whose token it [`Transport::owns`].
+//! 2. Call [`Transport::tick`] every 10 to 50 ms.
+//! 3. Call [`Transport::poll_io`], and act on the events.
+//! 4. [`Transport::send`] the results, and [`Transport::flush`] them.
+//!
+//! If step 3 or 4 returns true, the next poll must not sleep. Otherwise it may sleep until
+//! [`Transport::due`].
 
-mod addresses;
-mod authentication;
-mod closing;
 mod connection;
-mod dialling;
+mod dialler;
 mod encryption;
 mod endpoint;
-// Hidden, as `handshake` is: only the runtime and the fuzz targets call them.
+mod events;
+// The hidden modules are public for the fuzz targets and the tests.
 #[doc(hidden)]
 pub mod frame;
-mod half_open;
 #[doc(hidden)]
 pub mod handshake;
 mod inquiry;
-mod joining;
 #[doc(hidden)]
 pub mod link;
+mod links;
+mod listener;
 mod listening;
-mod notices;
 mod outbox;
-mod peer_set;
-mod probing;
+mod peers;
+mod poller;
+mod prober;
+mod progress;
 mod resolve;
 mod settings;
-mod shaking;
-mod ticking;
+mod shutdown;
+mod socket;
+
+pub use encryption::Encryption;
+pub use endpoint::Transport;
+pub use events::{NoticeLevel, SendOutcome, TransportEvent};
+pub use inquiry::InquiryEvent;
+pub use link::compressor::Workers as CompressionWorkers;
+pub use links::Offload;
+pub(crate) use listening::{listen, own_addresses};
+pub use settings::{
+    FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
+};
 
 #[cfg(test)]
 mod tests;
-
-pub(crate) use listening::{listen, own_addresses};
-pub use encryption::Encryption;
-pub use endpoint::Transport;
-pub use inquiry::InquiryEvent;
-pub use link::compressor::Workers as CompressionWorkers;
-pub use settings::{FormerFiles, Offload, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits};
-
-use bytes::Bytes;
-
-use crate::ids::{Files, Levels, ProcessId, RunId};
-
-/// What the transport tells the event loop.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TransportEvent {
-    /// A connection to this process is up. Exactly one before the frames of a connection.
-    Up {
-        /// The process.
-        peer: ProcessId,
-        /// The run that was met.
-        run: RunId,
-        /// What it speaks.
-        levels: Levels,
-    },
-    /// Behind an `Up`, where the shard changes: the process has the former files, or later ones than this one.
-    OtherFiles {
-        /// The process.
-        peer: ProcessId,
-        /// Not [`Files::Same`].
-        files: Files,
-    },
-    /// The connection is gone, and whatever was queued for it. Exactly one after each `Up`.
-    Down {
-        /// The process.
-        peer: ProcessId,
-        /// Why, for the operator.
-        reason: String,
-    },
-    /// Behind a `Down`: the process has ended the connection, and its port refuses others. It is not running.
-    Gone {
-        /// The process.
-        peer: ProcessId,
-    },
-    /// One frame, whole.
-    Frame {
-        /// The sender.
-        from: ProcessId,
-        /// What [`Transport::send`] was given there, joined.
-        body: Bytes,
-    },
-    /// A line for the operator; what repeats is limited to one line a second and kind.
-    Notice(NoticeLevel, String),
-}
-
-/// How loudly a notice is logged.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NoticeLevel {
-    /// Expected and worth a line.
-    Info,
-    /// An operator may have to act.
-    Warning,
-}
-
-/// What became of a frame that was given to [`Transport::send`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SendOutcome {
-    /// It leaves with the next flushes, unless the connection is lost.
-    Queued,
-    /// No connection to the process is up, or the process is unknown.
-    NoConnection,
-    /// The queue to the process is at its bound, or the frame exceeds `frame_bytes_max`. Counted.
-    Dropped,
-}

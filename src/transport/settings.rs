@@ -1,11 +1,8 @@
 //! What a transport is told when it is bound, what it counts, and how binding fails.
 
 use std::fmt;
-use std::sync::Arc;
 
-use super::CompressionWorkers;
 use crate::ids::{Levels, ProcessId, RunId};
-use crate::memory::Slabs;
 
 /// Who this process is, where it listens, and where the others are.
 #[derive(Debug, Clone)]
@@ -30,15 +27,6 @@ pub struct TransportConfig {
     pub limits: TransportLimits,
     /// Seeds the jitter of redialling.
     pub seed: u64,
-}
-
-/// What the transport shares with threads that its owner runs.
-#[derive(Debug, Clone, Default)]
-pub struct Offload {
-    /// The memory for received entries.
-    pub slabs: Option<Arc<Slabs>>,
-    /// Compresses entries and snapshots. A worker must wake the owner's poll after each job.
-    pub compression: Option<Arc<CompressionWorkers>>,
 }
 
 /// What the files said before the shard's hosts, ports or processes changed. Processes that have them still belong to it.
@@ -75,7 +63,8 @@ pub struct TransportLimits {
     pub bulk_queue_bytes_max: usize,
     /// Urgent frames waiting for one peer; beyond, frames are dropped.
     pub urgent_queue_frames_max: usize,
-    /// Connections in handshake at once; beyond, the oldest is dropped.
+    /// Accepted connections in their handshake, for each linked peer that dials this process, or in all if there is none.
+    /// It should cover the bulk connections of both directions. Beyond the limit, the oldest is dropped.
     pub handshakes_max: usize,
     /// A connection is closed when it takes longer to come about, or then to say who is there.
     pub handshake_ms: u64,

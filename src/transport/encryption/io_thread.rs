@@ -11,7 +11,7 @@ use mio::{Events, Interest, Poll, Registry, Token, Waker};
 use parking_lot::Mutex;
 
 use crate::sys::descriptors;
-use crate::transport::connection::Progress;
+use crate::transport::progress::Progress;
 
 const WAKE: Token = Token(0);
 const EVENTS_PER_POLL: usize = 64;

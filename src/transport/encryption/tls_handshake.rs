@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::{Assignment, IoThread, Job, Wake};
 use crate::tls::Session;
-use crate::transport::connection::Progress;
+use crate::transport::progress::Progress;
 
 /// The thread that owns the session.
 enum State {

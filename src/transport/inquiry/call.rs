@@ -5,16 +5,16 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use mio::Interest;
 use rustix::net::sockopt;
 
-use super::context::Context;
 use super::exchange::Exchange;
 use crate::ids::{ProcessId, Time};
-use crate::transport::half_open::{dial, HalfOpen, Step};
-use crate::transport::handshake::{compare_files, Greeting, ANYONE};
+use crate::transport::handshake::{
+    self, compare_files, Context, Dial, Established, Failure, Handshake, Purpose,
+};
+use crate::transport::poller::Source;
+use crate::transport::socket;
 use crate::types::introduction::Presence;
-use crate::types::tls::Subject;
 
 /// An unanswered call stays open, so TCP has to notice if the other machine goes away.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
@@ -31,14 +31,13 @@ pub enum Outcome {
 const ABSENT: Outcome = Outcome::NotIntroduced(Presence::Absent);
 
 enum Stage {
-    /// With TLS: whose certificate the other side must present.
-    Handshake(Option<Subject>),
-    Greeted(ProcessId),
+    Handshake,
+    Established(ProcessId),
     Exchange(ProcessId, Exchange),
 }
 
 pub struct Call {
-    half: Box<HalfOpen>,
+    connection: Handshake,
     stage: Stage,
 }
 
@@ -46,93 +45,67 @@ impl Call {
     pub fn dial(
         peer: ProcessId,
         address: SocketAddr,
-        subject: Option<Subject>,
+        prefers_tls: bool,
         context: &Context,
     ) -> io::Result<Self> {
-        let mut stream = dial(address)?;
+        let mut stream = socket::dial(address)?;
         sockopt::set_socket_keepalive(&stream, true)?;
         sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
         sockopt::set_tcp_keepintvl(&stream, KEEP_ALIVE)?;
         // Some sandboxes lack this option, and must not make every peer seem absent.
         let _ = sockopt::set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS);
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        context.registry.register(&mut stream, context.token, interest)?;
-        let half = Box::new(HalfOpen::dialled(stream, peer, address, context.deadline(), 0));
-        Ok(Self { half, stage: Stage::Handshake(subject) })
+        context.poller.register(&mut stream, Source::Inquiries)?;
+        let connect_ms = context.policy.timeout_ms;
+        let dial = Dial { peer, purpose: Purpose::Inquiry, prefers_tls, connect_ms };
+        let connection = Handshake::new(stream, address, Some(dial), context);
+        Ok(Self { connection, stage: Stage::Handshake })
     }
 
-    /// Continues an accepted connection, whose certificate and fingerprint have been checked.
+    /// Continues an accepted connection whose handshake is complete.
     pub fn answer(
-        mut half: Box<HalfOpen>,
-        hello: &Greeting,
+        mut connection: Handshake,
+        from: ProcessId,
         context: &Context,
     ) -> io::Result<Self> {
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        context.registry.reregister(half.channel.socket_mut(), context.token, interest)?;
-        half.say(&Greeting::answer(context.identity, hello))?;
-        half.deadline = context.deadline();
-        Ok(Self { half, stage: Stage::Greeted(hello.sender) })
+        context.poller.reassign(connection.channel_mut().socket_mut(), Source::Inquiries)?;
+        Ok(Self { connection, stage: Stage::Established(from) })
     }
 
     /// `None` while the call continues.
     pub fn step(&mut self, context: &Context, ours: &dyn Fn() -> Bytes) -> Option<Outcome> {
         // All calls share one token, so any of them may be the one that is ready.
-        (self.half.readable, self.half.writable) = (true, true);
-        let outcome = self.advance(context, ours).unwrap_or(Some(ABSENT));
-        outcome.or((self.half.is_connecting() && self.is_overdue(context.now)).then_some(ABSENT))
+        self.connection.wake();
+        let outcome = self.advance(context, ours);
+        let is_connecting = self.connection.stage() == handshake::Stage::Connecting;
+        outcome.or((is_connecting && self.is_overdue(context.now)).then_some(ABSENT))
     }
 
     pub fn is_overdue(&self, now: Time) -> bool {
-        now >= self.half.deadline
+        self.connection.timeout(now).is_some()
     }
 
-    fn advance(
-        &mut self,
-        context: &Context,
-        ours: &dyn Fn() -> Bytes,
-    ) -> io::Result<Option<Outcome>> {
+    fn advance(&mut self, context: &Context, ours: &dyn Fn() -> Bytes) -> Option<Outcome> {
         loop {
-            let subject = match &mut self.stage {
-                Stage::Handshake(subject) => subject.as_ref(),
-                Stage::Greeted(from) => {
-                    self.stage = Stage::Exchange(*from, Exchange::new(&ours()));
-                    continue;
+            self.stage = match &mut self.stage {
+                Stage::Handshake => match self.connection.advance(context)? {
+                    Ok(Established::Inquiry(from)) => Stage::Established(from),
+                    Err(Failure::NeedsPlaintext) => return Some(Outcome::NeedsPlaintext),
+                    Err(Failure::RefusedByPeer(_, answer))
+                        if compare_files(&answer, context.policy.identity).is_some() =>
+                    {
+                        return Some(Outcome::NotIntroduced(Presence::EarlierRelease));
+                    }
+                    _ => return Some(ABSENT),
+                },
+                Stage::Established(from) => {
+                    self.connection.restart_timer(context.now);
+                    Stage::Exchange(*from, Exchange::new(&ours()))
                 }
                 Stage::Exchange(from, exchange) => {
-                    let theirs = exchange.step(&mut self.half.channel)?;
-                    return Ok(theirs.map(|body| Outcome::Introduced(*from, body)));
+                    let theirs = exchange.step(self.connection.channel_mut()).transpose()?;
+                    return Some(theirs.map_or(ABSENT, |body| Outcome::Introduced(*from, body)));
                 }
             };
-            let hello = Greeting::hello(context.identity, ANYONE);
-            match (self.half.step(), context.encryption.zip(subject)) {
-                (Step::Waiting, _) => return Ok(None),
-                (Step::Connected, None) => self.half.say(&hello)?,
-                (Step::Connected, Some((encryption, subject))) => {
-                    let host = subject.hosts.first().map(String::as_str);
-                    self.half.begin_tls(encryption.begin_handshake(host)?);
-                }
-                (Step::Secured, Some((_, subject))) => {
-                    let session = self.half.channel.session();
-                    let certificate = session.and_then(|session| session.peer_certificate());
-                    if certificate.is_none_or(|it| it.check_name(subject).is_err()) {
-                        return Ok(Some(ABSENT));
-                    }
-                    self.half.say(&hello)?;
-                }
-                (Step::LacksTls, Some((encryption, _))) if !encryption.is_required() => {
-                    return Ok(Some(Outcome::NeedsPlaintext));
-                }
-                (Step::Greeted(Ok(answer)), _)
-                    if compare_files(&answer, context.identity).is_some() =>
-                {
-                    if answer.refusal.is_some() {
-                        return Ok(Some(Outcome::NotIntroduced(Presence::EarlierRelease)));
-                    }
-                    self.stage = Stage::Greeted(answer.sender);
-                }
-                _ => return Ok(Some(ABSENT)),
-            }
-            self.half.deadline = context.deadline();
         }
     }
 }

@@ -5,21 +5,16 @@
 //! `outgoing.rs` asks one peer, `call.rs` is one connection, and `exchange.rs` its messages.
 
 mod call;
-mod context;
 mod exchange;
 mod outgoing;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::SocketAddr;
 
 use bytes::Bytes;
 
-use super::half_open::HalfOpen;
-use super::handshake::Greeting;
+use super::handshake::{Context, Handshake};
 use crate::ids::ProcessId;
-use crate::types::tls::Subject;
 use call::{Call, Outcome};
-pub(super) use context::Context;
 pub use outgoing::InquiryEvent;
 use outgoing::Outgoing;
 
@@ -42,16 +37,14 @@ impl Inquiries {
         self.outgoing.get(&peer).is_some_and(Outgoing::needs_addresses)
     }
 
-    pub fn dial(
-        &mut self,
-        peer: ProcessId,
-        addresses: &[SocketAddr],
-        subject: &Subject,
-        context: &Context,
-    ) {
-        if let Some(inquiry) = self.outgoing.get_mut(&peer) {
-            inquiry.dial(addresses, subject, context);
+    /// Dials the inquiries whose peers have been looked up.
+    pub fn tick(&mut self, context: &Context) {
+        for (&id, inquiry) in self.outgoing.iter_mut().filter(|(_, it)| it.needs_addresses()) {
+            if let Some(peer) = context.peers.get(id).filter(|peer| peer.was_looked_up()) {
+                inquiry.dial(peer.addresses(), context);
+            }
         }
+        self.wake();
     }
 
     /// The peer has been removed or moved, or has a link now.
@@ -59,11 +52,11 @@ impl Inquiries {
         self.outgoing.remove(&peer);
     }
 
-    pub fn answer(&mut self, half: Box<HalfOpen>, hello: &Greeting, context: &Context) {
+    pub fn answer(&mut self, handshake: Handshake, from: ProcessId, context: &Context) {
         if self.incoming.len() == INCOMING_MAX {
             self.incoming.pop_front();
         }
-        self.incoming.extend(Call::answer(half, hello, context));
+        self.incoming.extend(Call::answer(handshake, from, context));
         self.wake();
     }
 

@@ -9,10 +9,9 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 
 use super::call::{Call, Outcome};
-use super::context::Context;
 use crate::ids::{ProcessId, Time};
+use crate::transport::handshake::Context;
 use crate::types::introduction::Presence;
-use crate::types::tls::Subject;
 
 /// The result of an inquiry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,10 +66,8 @@ impl Outgoing {
         self.stage == Stage::NeedsAddresses
     }
 
-    pub fn dial(&mut self, addresses: &[SocketAddr], subject: &Subject, context: &Context) {
-        let call = |&to: &SocketAddr| {
-            Some((to, Call::dial(self.peer, to, Some(subject.clone()), context).ok()?))
-        };
+    pub fn dial(&mut self, addresses: &[SocketAddr], context: &Context) {
+        let call = |&to: &SocketAddr| Some((to, Call::dial(self.peer, to, true, context).ok()?));
         let (calls, proxy_ms) = (addresses.iter().filter_map(call).collect(), self.proxy_ms);
         *self = Self {
             stage: Stage::Asking,
@@ -94,7 +91,7 @@ impl Outgoing {
             match call.step(context, ours) {
                 None => return true,
                 Some(Outcome::NeedsPlaintext) => {
-                    return Call::dial(self.peer, *address, None, context)
+                    return Call::dial(self.peer, *address, false, context)
                         .map(|it| *call = it)
                         .is_ok();
                 }
@@ -125,7 +122,7 @@ impl Outgoing {
             return None;
         }
         (self.stage, self.was_silent) = (Stage::Reported, true);
-        let is_proxy = self.proxy_ms.is_some_and(|ms| took_ms < ms + context.handshake_ms);
+        let is_proxy = self.proxy_ms.is_some_and(|ms| took_ms < ms + context.policy.timeout_ms);
         Some(if is_proxy { Presence::Absent } else { Presence::Silent })
     }
 }

@@ -301,6 +301,12 @@ fn a_flood_of_unfinished_handshakes_displaces_neither_a_link_nor_a_slow_peer() {
 }
 
 #[test]
+fn health_checks_are_logged_at_growing_intervals() {
+    let keys = Keys::required(&Authority::new("ca"), "p0");
+    health_checks::check_intervals(|config| keys.start(config));
+}
+
+#[test]
 fn a_handshake_that_stops_is_closed_after_its_time() {
     let (shard, keys) = (Shard::new(2), Keys::required(&Authority::new("ca"), "p0"));
     let mut config = shard.config(0);

@@ -26,7 +26,7 @@ pub(super) fn hello(sender: u16, receiver: u16) -> Greeting {
 }
 
 /// Gives `node` turns while `stream` reads `count` bytes or to its end.
-fn read(node: &mut Node, stream: &mut TcpStream, count: usize) -> Vec<u8> {
+pub(super) fn read(node: &mut Node, stream: &mut TcpStream, count: usize) -> Vec<u8> {
     stream.set_nonblocking(true).unwrap();
     let mut got = Vec::new();
     until("the stranger's answer", &mut [node], |_| {
@@ -51,7 +51,7 @@ fn who_could_not_be_accepted_for_want_of_descriptors_is_accepted_by_a_later_tick
     let mut stream = stranger(&shard, 0);
     node.poll.poll(&mut node.ready, Some(DEADLINE)).unwrap();
     assert!(node.ready.iter().any(|event| event.token().0 == FIRST_TOKEN), "the only event that the stranger raises");
-    (node.transport.accepting, node.transport.accepting_failed) = (false, true);
+    node.transport.pause_listener();
     stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     assert_eq!(read(&mut node, &mut stream, GREETING_BYTES).len(), GREETING_BYTES, "it is answered");
 }
@@ -119,12 +119,12 @@ fn hundreds_of_silent_connections_neither_lock_peers_out_nor_pile_up() {
     }
     until("all taken", &mut [&mut zero], |nodes| !nodes[0].busy);
     let limit = TransportLimits::default().handshakes_max;
-    assert!(zero.transport.sockets.len() <= limit + 2, "{} sockets", zero.transport.sockets.len());
+    let open = |node: &Node| node.transport.handshakes().unfinished() + node.transport.links().count();
+    assert!(open(&zero) <= limit + 2, "{} sockets", open(&zero));
     drop(one);
     let mut one = shard.node(1);
     connect(&mut zero, &mut one, (0, 1));
     exchange(&mut zero, &mut one, (0, 1), "through the flood");
-    let open = |node: &Node| node.transport.sockets.iter().flatten().count();
     until("the silent are closed", &mut [&mut zero, &mut one], |nodes| open(nodes[0]) == 1);
     assert!(zero.said(&["have not said who they are"]));
     exchange(&mut zero, &mut one, (0, 1), "and after it");

@@ -17,7 +17,7 @@ fn result(nodes: &mut [&mut Node]) -> Presence {
     let (mut presence, mut introduced) = (None, 0);
     until("the inquiry ends", nodes, |nodes| {
         for node in nodes {
-            let me = node.transport.identity.me;
+            let me = node.transport.identity().me;
             for event in node.transport.poll_inquiries(&|| introduction(me)) {
                 match event {
                     InquiryEvent::Ended(_, found) => presence = Some(found),
@@ -61,9 +61,9 @@ fn an_inquiry_leaves_the_link_alone() {
 #[test]
 fn a_closed_port_and_another_protocol_are_absent_and_an_earlier_release_is_not() {
     let shard = Shard::new(2);
-    let (mut zero, theirs) = (shard.node(0), shard.node(1).transport.identity);
+    let (mut zero, theirs) = (shard.node(0), shard.node(1).transport.identity());
     assert_eq!(ask(&mut [&mut zero]), Presence::Absent);
-    let refused = judge(&Greeting::hello(zero.transport.identity, ANYONE), theirs, None, true);
+    let refused = judge(&Greeting::hello(zero.transport.identity(), ANYONE), theirs, None, true);
     let refusal = Greeting::refusal(theirs, ProcessId(0), refused.unwrap_err()).encode();
     let listener = TcpListener::bind(shard.address(1)).unwrap();
     for (answer, expected) in

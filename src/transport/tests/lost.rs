@@ -113,7 +113,7 @@ fn a_stopped_listener_with_a_backlog_of_given_up_dials_comes_up_once() {
     let mut config = shard.config(1);
     config.limits.handshake_ms = 50;
     let (mut zero, mut one) = (shard.node(0), Node::start(config));
-    until("several dials were given up", &mut [&mut one], |nodes| nodes[0].transport.serial >= 6);
+    until("several dials were given up", &mut [&mut one], |nodes| nodes[0].transport.handshakes().started() >= 6);
     connect(&mut zero, &mut one, (0, 1));
     exchange(&mut zero, &mut one, (0, 1), "hello");
     assert!(zero.ups(1) <= 2, "{:?}", zero.events);

@@ -3,10 +3,12 @@
 //! Each test listens on addresses of its own (127.x.y.z), and on ports below the range from which the system
 //! takes local ports, so that tests which run at the same time can't meet.
 
+mod bursts;
 mod connecting;
 #[cfg(feature = "tls")]
 mod encryption;
 mod gone;
+mod health_checks;
 mod hostile;
 mod inquiries;
 mod levels;
@@ -23,7 +25,7 @@ use bytes::Bytes;
 use mio::{Events, Poll};
 
 use super::*;
-use crate::ids::{Levels, Time};
+use crate::ids::{Levels, ProcessId, RunId, Time};
 use crate::types::link::Lane;
 use crate::types::wire::Frame;
 

@@ -1,0 +1,145 @@
+//! Describes the cause of a failed handshake to the operator.
+
+use super::failure::{AuthenticationError, Failure};
+use super::greeting::{Greeting, Identity, Refusal, Refused, PROTOCOL_VERSION};
+use super::policy::Policy;
+use super::rules::{compare_files, unsupported_level};
+use crate::ids::{Files, Level, Levels};
+
+const OTHER_PROTOCOL: &str = "what it sent is not this protocol";
+const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
+const MIGRATION: &str = "to change a running shard, use raft.tls.mode: optional";
+
+/// `None` if the failure is of no interest to the operator.
+pub(super) fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
+    Some(match failure {
+        Failure::Abandoned | Failure::NeedsOtherFingerprint { .. } => return None,
+        Failure::Io(error) => error.to_string(),
+        Failure::ClosedDuringTls => "it closed the connection during the TLS handshake".into(),
+        Failure::ClosedBeforeGreeting => "it closed the connection before it said who it is".into(),
+        Failure::ConnectTimeout { ms } => format!("no answer for {ms} ms"),
+        Failure::GreetingTimeout { ms } => format!("it did not say who it is for {ms} ms"),
+        Failure::NeedsPlaintext => "it does not use TLS".into(),
+        Failure::Unauthenticated(error) => match error {
+            AuthenticationError::TlsOff => format!("it uses TLS, which is off here; {MIGRATION}"),
+            AuthenticationError::TlsRequired => format!("{TLS_REQUIRED}; {MIGRATION}"),
+            AuthenticationError::OtherProtocol => format!("{OTHER_PROTOCOL}, and {TLS_REQUIRED}"),
+            AuthenticationError::Tls(reason) => reason.clone(),
+        },
+        Failure::Refused(refused, theirs) => {
+            explain_refusing(*refused, policy.identity, theirs.as_ref(), policy.claim_ms)
+        }
+        Failure::RefusedByPeer(reason, theirs) => explain_refused(*reason, policy.identity, theirs),
+    })
+}
+
+/// Explains that only one side supports the shard's `level`.
+pub fn explain_levels(ours: Levels, theirs: Levels, level: Level) -> String {
+    let (who, speaks) =
+        if theirs.contains(level) { ("this process", ours) } else { ("it", theirs) };
+    let remedy = if speaks.max < level {
+        format!("upgrade {who}, or raise its raft.level_max")
+    } else {
+        format!("{who} is too new, so upgrade the shard's other processes first")
+    };
+    format!("it speaks {theirs}, this process {ours}, and the shard is at {level}: {remedy}")
+}
+
+fn explain_versions(ours: Identity, theirs: &Greeting) -> String {
+    match unsupported_level(ours, theirs).filter(|_| theirs.version >= PROTOCOL_VERSION) {
+        Some(level) => explain_levels(ours.levels, theirs.levels, level),
+        None => format!(
+            "it speaks protocol version {}, this process version {PROTOCOL_VERSION}",
+            theirs.version
+        ),
+    }
+}
+
+/// Explains a refusal by this process. `theirs` is the other side's greeting, if it was readable.
+pub fn explain_refusing(
+    refused: Refused,
+    ours: Identity,
+    theirs: Option<&Greeting>,
+    claim_ms: u64,
+) -> String {
+    let Some(theirs) = theirs else {
+        return match refused.reason {
+            Refusal::Damaged => "its handshake was corrupted in transit".into(),
+            _ => OTHER_PROTOCOL.into(),
+        };
+    };
+    match refused.reason {
+        Refusal::Version => explain_versions(ours, theirs),
+        Refusal::Fingerprint => fingerprints(ours, theirs),
+        Refusal::UnknownProcess => {
+            let remedy = match compare_files(theirs, ours) {
+                Some(Files::Later) => ": it has later files; restart this process with those",
+                _ => "",
+            };
+            format!("it says it is {}, which this topology does not have{remedy}", theirs.sender)
+        }
+        Refusal::WrongReceiver => format!(
+            "{} was looking for {} here, but this is {}: two addresses are mixed up",
+            theirs.sender, theirs.receiver, ours.me
+        ),
+        Refusal::WrongDirection => {
+            format!("{} dialled, but of two processes the higher one dials", theirs.sender)
+        }
+        Refusal::Claimed => format!(
+            "two processes claim to be {}: incarnation {} was refused, because incarnation {} was \
+             heard within the last {claim_ms} ms",
+            theirs.sender,
+            theirs.run,
+            refused.holder.map_or_else(|| "unknown".into(), |run| run.to_string())
+        ),
+        Refusal::NotAGreeting | Refusal::Damaged => OTHER_PROTOCOL.into(),
+        Refusal::Plaintext => TLS_REQUIRED.into(),
+        Refusal::Certificate => "its certificate is for another process".into(),
+    }
+}
+
+/// Explains a refusal by the other side.
+pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> String {
+    match reason {
+        Refusal::NotAGreeting | Refusal::Damaged => {
+            "our handshake was corrupted in transit; check proxies between the two".into()
+        }
+        Refusal::Plaintext => "it requires TLS; set raft.tls here".into(),
+        Refusal::Certificate => {
+            format!("by its files, our certificate is not valid for {}", ours.me)
+        }
+        Refusal::Version => explain_versions(ours, theirs),
+        Refusal::Fingerprint => fingerprints(ours, theirs),
+        Refusal::UnknownProcess if ours.former == Some(theirs.fingerprint) => format!(
+            "it still has the former files, which have no {}: restart it with the new ones; a new \
+             process starts when all others have them",
+            ours.me
+        ),
+        Refusal::UnknownProcess => format!(
+            "its topology has no {}; mako-raft member list shows whether this process has been \
+             removed",
+            ours.me
+        ),
+        Refusal::WrongReceiver => {
+            format!("that address belongs to {}: two addresses are mixed up", theirs.sender)
+        }
+        Refusal::WrongDirection => "of two processes the higher one dials".into(),
+        Refusal::Claimed => format!(
+            "two processes claim to be {}: this is incarnation {}, but incarnation {:016x} is \
+             connected there and alive",
+            ours.me, ours.run, theirs.holder
+        ),
+    }
+}
+
+fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
+    format!(
+        "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were started \
+         with different configuration files, or belong to different shards, or one is of an \
+         earlier version with raft.grouping: partition (--raft-groups). If this shard's files \
+         have changed, the new ones name the former ones: raft.moved_from. After mako-raft \
+         member, start a new process with the output of mako-raft member list --yaml",
+        ours.fingerprint,
+        theirs.files()
+    )
+}

@@ -1,0 +1,41 @@
+//! The handshake, which every connection passes: dialled or accepted, with or without TLS, and for
+//! a link, a bulk connection or an inquiry.
+//!
+//! After the optional TLS handshake, the dialling side sends a *greeting*, its hello. The other
+//! side answers with its own. A refusal is a greeting with a reason, so both sides can log the
+//! cause with the values of both.
+//!
+//! | file | job |
+//! |---|---|
+//! | `machine.rs` | the state machine, without I/O. Read this first |
+//! | `policy.rs`, `failure.rs` | what it is told, and how it can fail |
+//! | `greeting.rs`, `rules.rs` | the wire format; which processes may connect |
+//! | `driver.rs` | runs the machine on a socket |
+//! | `pending.rs` | all unfinished handshakes, and the limit on them |
+//! | `explain.rs`, `report.rs` | the log messages |
+
+mod driver;
+mod explain;
+mod failure;
+mod greeting;
+mod machine;
+mod pending;
+mod policy;
+mod report;
+mod rules;
+
+pub(super) use driver::{Context, Handshake, LinkStates};
+pub use explain::{explain_levels, explain_refused, explain_refusing};
+pub use failure::{AuthenticationError, Failure};
+pub use greeting::{
+    may_become_greeting, Greeting, Identity, Refusal, Refused, Role, ANYONE, GREETING_BYTES,
+    PROTOCOL_VERSION,
+};
+pub use machine::{Action, Established, Input, Machine, Stage};
+pub(super) use pending::Handshakes;
+pub use policy::{Dial, Environment, LinkState, Policy, Purpose, TlsMode};
+pub(super) use report::FailedHandshake;
+pub use rules::{compare_files, judge};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,181 @@
+//! The format and the rules. `fuzz/src/handshake_machine.rs` checks the state machine.
+
+use super::*;
+use crate::ids::{Files, Level, Levels, ProcessId, RunId};
+
+fn identity(me: u16) -> Identity {
+    Identity {
+        me: ProcessId(me),
+        run: RunId(0x77),
+        fingerprint: 0xabcd,
+        former: None,
+        levels: levels(0, 1),
+        required: None,
+    }
+}
+
+fn levels(min: u16, max: u16) -> Levels {
+    Levels { min: Level(min), max: Level(max) }
+}
+
+#[test]
+fn a_greeting_is_decoded_as_it_was_encoded() {
+    let refused = Refused { reason: Refusal::Claimed, holder: Some(RunId(9)) };
+    for greeting in [
+        Greeting::hello(identity(2), ProcessId(1)),
+        Greeting::refusal(identity(2), ProcessId(1), refused),
+    ] {
+        assert_eq!(Greeting::decode(&greeting.encode()), Ok(greeting));
+    }
+}
+
+#[test]
+fn every_flipped_bit_of_a_greeting_is_noticed() {
+    let good = Greeting::hello(identity(2), ProcessId(1)).encode();
+    for bit in 0..GREETING_BYTES * 8 {
+        let mut bad = good;
+        bad[bit / 8] ^= 1 << (bit % 8);
+        let expected = if bit < 64 { Refusal::NotAGreeting } else { Refusal::Damaged };
+        assert_eq!(Greeting::decode(&bad), Err(expected), "bit {bit}");
+    }
+}
+
+#[test]
+fn each_wrong_hello_is_refused_for_its_own_reason() {
+    let hello = Greeting::hello(identity(2), ProcessId(1));
+    let ours = identity(1);
+    let reason = |hello: Greeting, dialled, known| {
+        judge(&hello, ours, dialled, known).err().map(|r| r.reason)
+    };
+    assert_eq!(reason(hello, None, true), None);
+    assert_eq!(reason(hello, None, false), Some(Refusal::UnknownProcess));
+    assert_eq!(
+        reason(Greeting { version: PROTOCOL_VERSION - 1, ..hello }, None, true),
+        Some(Refusal::Version)
+    );
+    assert_eq!(
+        reason(Greeting { fingerprint: 1, ..hello }, None, true),
+        Some(Refusal::Fingerprint)
+    );
+    assert_eq!(
+        reason(Greeting { receiver: ProcessId(0), ..hello }, None, true),
+        Some(Refusal::WrongReceiver)
+    );
+    assert_eq!(
+        reason(Greeting { sender: ProcessId(0), ..hello }, None, true),
+        Some(Refusal::WrongDirection)
+    );
+    assert_eq!(reason(hello, Some(ProcessId(0)), true), Some(Refusal::WrongReceiver));
+}
+
+#[test]
+fn a_range_of_levels_that_ends_before_it_begins_is_damage() {
+    let hello = Greeting::hello(identity(2), ProcessId(1));
+    assert_eq!(
+        Greeting::decode(&Greeting { levels: levels(2, 1), ..hello }.encode()),
+        Err(Refusal::Damaged)
+    );
+    assert!(Greeting::decode(&Greeting { levels: levels(2, 2), ..hello }.encode()).is_ok());
+}
+
+/// Each case has the supported levels and the shard's level of both sides, and the remedy.
+#[test]
+fn a_process_without_the_shards_level_is_refused_by_either_side() {
+    type Side = (Levels, Option<u16>);
+    let cases: [(Side, Side, Option<&str>); 8] = [
+        ((levels(0, 1), None), (levels(0, 0), None), None),
+        ((levels(0, 1), Some(0)), (levels(0, 0), None), None),
+        ((levels(0, 1), Some(1)), (levels(0, 0), None), Some("upgrade it,")),
+        ((levels(0, 0), None), (levels(0, 1), Some(1)), Some("upgrade this process,")),
+        ((levels(0, 1), None), (levels(0, 1), Some(1)), None),
+        ((levels(0, 2), Some(1)), (levels(0, 2), Some(2)), None),
+        ((levels(0, 1), Some(1)), (levels(2, 3), None), Some("it is too new")),
+        ((levels(2, 3), None), (levels(0, 1), Some(1)), Some("this process is too new")),
+    ];
+    for ((our_levels, our), (their_levels, their), remedy) in cases {
+        let ours = Identity { levels: our_levels, required: our.map(Level), ..identity(1) };
+        let theirs = Identity { levels: their_levels, required: their.map(Level), ..identity(2) };
+        let hello = Greeting::hello(theirs, ours.me);
+        let refused = judge(&hello, ours, None, true).err();
+        assert_eq!(refused.map(|refused| refused.reason), remedy.map(|_| Refusal::Version));
+        let Some((refused, remedy)) = refused.zip(remedy) else { continue };
+        let line = explain_refusing(refused, ours, Some(&hello), 300);
+        let both = [our_levels.to_string(), their_levels.to_string()];
+        assert!(both.iter().all(|levels| line.contains(levels)) && line.contains(remedy), "{line}");
+    }
+}
+
+/// Releases that know no former files compare one fingerprint, which must be their own.
+#[test]
+fn processes_with_the_former_and_with_the_new_files_are_one_shard() {
+    let with = |me: u16, fingerprint: u64, former: Option<u64>| Identity {
+        fingerprint,
+        former,
+        ..identity(me)
+    };
+    let (old, new, last) = (with(1, 0xa, None), with(1, 0xb, Some(0xa)), with(1, 0xb, None));
+    let other_new = with(1, 0xc, Some(0xa));
+    let cases = [
+        (old, new, Some((Files::Later, Files::Former))),
+        (new, new, Some((Files::Same, Files::Same))),
+        (new, last, Some((Files::Same, Files::Same))),
+        (old, last, None),
+        (new, other_new, None),
+        (last, other_new, None),
+    ];
+    for (one, other, expected) in cases {
+        for (answers, dials, expected) in
+            [(one, other, expected), (other, one, expected.map(|(a, b)| (b, a)))]
+        {
+            let dials = Identity { me: ProcessId(2), ..dials };
+            let hello = Greeting::hello(dials, answers.me);
+            assert_eq!(
+                judge(&hello, answers, None, true).is_ok(),
+                expected.is_some(),
+                "{answers:?} {dials:?}"
+            );
+            let answer = Greeting::answer(answers, &hello);
+            let files = compare_files(&hello, answers).zip(compare_files(&answer, dials));
+            assert_eq!(files, expected, "{answers:?} {dials:?}");
+            let is_plain = answers.former.is_none() || dials.former.is_none();
+            if expected.is_some() && is_plain && answers.fingerprint != dials.fingerprint {
+                assert_eq!(
+                    hello.fingerprint, answer.fingerprint,
+                    "what an earlier version compares"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_new_process_that_comes_too_early_is_told_who_has_the_former_files() {
+    let (old, new) =
+        (identity(1), Identity { fingerprint: 0xb, former: Some(0xabcd), ..identity(3) });
+    let hello = Greeting::hello(new, old.me);
+    let refused = judge(&hello, old, None, false).unwrap_err();
+    let here = explain_refusing(refused, old, Some(&hello), 300);
+    assert!(here.contains("restart this process with those"), "{here}");
+    let there = explain_refused(refused.reason, new, &Greeting::refusal(old, new.me, refused));
+    assert!(
+        there.contains(
+            "restart it with the new ones; a new process starts when all others have them"
+        ),
+        "{there}"
+    );
+}
+
+#[test]
+fn both_sides_of_a_refused_fingerprint_read_both_values() {
+    let (ours, theirs) = (identity(1), Identity { fingerprint: 0xfeed, ..identity(2) });
+    let here = explain_refusing(
+        Refusal::Fingerprint.into(),
+        ours,
+        Some(&Greeting::hello(theirs, ours.me)),
+        300,
+    );
+    let there = explain_refused(Refusal::Fingerprint, theirs, &Greeting::hello(ours, theirs.me));
+    for line in [here, there] {
+        assert!(line.contains("000000000000abcd") && line.contains("000000000000feed"), "{line}");
+    }
+}
