@@ -11,6 +11,7 @@ use super::listening::{choose, listen, listen_also, own_places, Choice, Line};
 use super::poller::{Poller, Source};
 use super::settings::{TransportConfig, TransportError};
 use crate::sys::descriptors;
+use crate::types::members::HostAddress;
 
 /// All peers may open their bulk connections at once, and a connection that overflows the backlog
 /// is delayed by a second.
@@ -46,7 +47,10 @@ impl Listener {
         if let Some(former) = former {
             sockets.extend(listen_also(former, &addresses, &mut lines));
         }
-        let error = |cause| TransportError::Listen { address: format!("{host}:{port}"), cause };
+        let error = |cause| TransportError::Listen {
+            address: HostAddress::parse(&host).with_port(port),
+            cause,
+        };
         for socket in &mut sockets {
             rustix::net::listen(&*socket, BACKLOG).map_err(|errno| error(errno.into()))?;
             let token = poller.token(Source::Listener);

@@ -15,6 +15,7 @@ use super::resolve::{literal, look_up, Resolved, Resolver};
 use super::settings::{PeerAddress, TransportError};
 use super::NoticeLevel;
 use crate::sys::descriptors;
+use crate::types::members::HostAddress;
 
 /// For so long the system is asked whether a peer is on another machine, and only where that decides.
 const LOOK_UP_PATIENCE: Duration = Duration::from_secs(2);
@@ -129,7 +130,7 @@ fn as_told(listen_on: &[(String, u16)], machine: &Machine<'_>) -> Result<Choice,
         let found = (machine.look_up)(host, *port).map_err(|cause| unresolved(host, cause))?;
         let own: Vec<SocketAddr> = found.into_iter().filter(machine.has).collect();
         if own.is_empty() {
-            let address = format!("{host}:{port}");
+            let address = HostAddress::parse(host).with_port(*port);
             return Err(TransportError::Listen {
                 address,
                 cause: ErrorKind::AddrNotAvailable.into(),

@@ -8,6 +8,7 @@ use std::time::Instant;
 use super::resolve::{Resolved, Resolver};
 use super::settings::{PeerAddress, TransportConfig, TransportError};
 use crate::ids::{ProcessId, Time};
+use crate::types::members::HostAddress;
 use crate::types::tls::Subject;
 
 /// The shortest time between two lookups of a name. A process that restarts at a new address is
@@ -88,7 +89,7 @@ impl Peer {
 impl fmt::Display for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PeerAddress { host, port, name, .. } = &self.configured;
-        write!(f, "process {name} ({host}:{port})")
+        write!(f, "process {name} ({})", HostAddress::parse(host).with_port(*port))
     }
 }
 
