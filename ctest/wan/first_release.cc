@@ -1,10 +1,12 @@
-// Lets wan_replica link against the first release of the library, which has no snapshots and does
-// not report the state of the database. scripts/bench.sh adds this file only for such a library.
+// The functions that wan_replica needs and the first release of the library lacks.
+// scripts/bench.sh adds this file only for such a library.
 #include <mako_raft.h>
 
 mako_raft_database_state mako_raft_get_database_state(uint32_t) {
   return MAKO_RAFT_DATABASE_COMPLETE;
 }
+
+mako_raft_status mako_raft_withdraw_module(const void*) { return MAKO_RAFT_OK; }
 
 mako_raft_status mako_raft_register_database(uint32_t, mako_raft_save_callback,
                                              mako_raft_load_callback, bool, void*,

@@ -91,5 +91,6 @@ on_host() {
 # set_host_prefix HOST: sets the array `host_prefix` to the words that run a long-lived command on that host.
 # The command runs at a lower priority than the emulator. A real link does not wait for a CPU, and a starved emulator would add delay and loss.
 set_host_prefix() {
+  # shellcheck disable=SC2034 # The caller reads it.
   host_prefix=(nice -n 10 nsenter --net="${network_namespaces[$1 - 1]}")
 }

@@ -74,6 +74,7 @@ impl Recorder {
             if self.latest.has_step_down() {
                 break;
             }
+            self.shard.check_free_space()?;
             let due = self.latest.at + STEP_SECONDS;
             clock::sleep_until((due * 1e9) as u64);
             let sample = self.sample(due)?;

@@ -15,6 +15,7 @@ use super::replica::{wrong_and_missing, ReplicaState};
 /// The process on each host.
 pub const PROCESSES: [&str; HOSTS] = ["localhost", "p1", "p2"];
 const PARTITIONS: usize = 24;
+const RESERVED_DISK_BYTES: u64 = 2 << 30;
 const STATUS_PORT: u16 = 18_000;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(10);
 /// A log is missing if no replica has delivered anything for this long.
@@ -119,6 +120,16 @@ impl Shard {
     /// The host and the process id of each running replica.
     pub fn running(&self) -> Vec<(usize, u32)> {
         (0..HOSTS).filter_map(|host| Some((host, self.replicas[host].as_ref()?.id()))).collect()
+    }
+
+    /// Fails before the data directories fill the disk.
+    pub fn check_free_space(&self) -> Result<(), String> {
+        let disk = rustix::fs::statvfs(&self.directory)
+            .map_err(|error| format!("{}: {error}", self.directory.display()))?;
+        if self.setup.durable && disk.f_bavail * disk.f_frsize < RESERVED_DISK_BYTES {
+            return Err("the disk is nearly full; choose another with --data, or lower MAKO_RAFT_LOG_DISK_BYTES".into());
+        }
+        Ok(())
     }
 
     pub fn emulator_id(&self) -> u32 {
