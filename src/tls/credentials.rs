@@ -185,6 +185,7 @@ fn server_config(
     let mut config = builder.with_client_cert_verifier(clients).with_cert_resolver(own.clone());
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
+    config.enable_secret_extraction = true;
     Arc::new(config)
 }
 
@@ -200,5 +201,6 @@ pub fn client_config(
         None => builder.with_no_client_auth(),
     };
     config.resumption = Resumption::disabled();
+    config.enable_secret_extraction = true;
     Arc::new(config)
 }

@@ -10,6 +10,7 @@
 //! | `authorities.rs`, `verifier.rs` | checking a chain, and a handshake |
 //! | `diagnosis.rs`, `explain.rs` | the reasons for a failure in plain words |
 //! | `session.rs` | one connection |
+//! | `handshake.rs`, `record/` | its two phases: the handshake by rustls, and then encryption in place |
 //! | `client.rs` | a blocking HTTPS client for the command line |
 //! | `disabled.rs` | the same interface for a build without the feature `tls` |
 
@@ -28,6 +29,8 @@ mod disabled;
 #[cfg(feature = "tls")]
 mod explain;
 #[cfg(feature = "tls")]
+mod handshake;
+#[cfg(feature = "tls")]
 mod identity;
 #[cfg(feature = "tls")]
 mod key;
@@ -35,6 +38,8 @@ mod key;
 mod overlap;
 #[cfg(feature = "tls")]
 mod pem;
+#[cfg(feature = "tls")]
+mod record;
 #[cfg(feature = "tls")]
 mod session;
 #[cfg(feature = "tls")]

@@ -1,54 +1,91 @@
 //! The TLS state of one connection. The caller owns the socket, which does not block.
 
-use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::io::{self, ErrorKind, IoSlice};
+use std::os::fd::AsFd;
 
-use bytes::{Buf, BytesMut};
-use rustix::net::RecvFlags;
-use rustls::Connection;
+use bytes::BytesMut;
+use rustls::pki_types::CertificateDer;
+use rustls::{AlertDescription, Error};
 
+use super::handshake::Handshake;
+use super::record::{KeySchedule, Reader, Unsent, Writer};
 use super::{explain, PeerCertificate};
-use crate::sys::tcp;
 
-/// The ciphertext of one system call. rustls itself would read only 4 KiB at a time.
-const BATCH_BYTES: usize = 128 << 10;
+struct Traffic {
+    schedule: KeySchedule,
+    reader: Reader,
+    /// `None` after an alert has been queued.
+    writer: Option<Writer>,
+}
+
+enum Phase {
+    Handshake(Box<Handshake>),
+    Traffic(Box<Traffic>),
+    /// The keys are gone, and only the alert can still be sent.
+    Failed(Error),
+}
 
 /// Encrypts and decrypts. Every method returns `WouldBlock` if the socket does.
 pub struct Session {
-    connection: Connection,
-    /// Ciphertext that has been received and not yet given to rustls.
-    received: BytesMut,
+    phase: Phase,
+    unsent: Unsent,
+    /// `None` until the handshake has succeeded.
+    peer_chain: Option<Vec<CertificateDer<'static>>>,
     /// The version of the credentials, or an earlier one.
     reloads: u64,
 }
 
 impl Session {
-    pub(super) fn new(mut connection: Connection, reloads: u64) -> Self {
-        connection.set_buffer_limit(Some(BATCH_BYTES));
-        Self { connection, received: BytesMut::new(), reloads }
+    pub(super) fn new(handshake: Handshake, reloads: u64) -> io::Result<Self> {
+        let phase = Phase::Handshake(Box::new(handshake));
+        let mut session = Self { phase, unsent: Unsent::default(), peer_chain: None, reloads };
+        // This queues a client's first message.
+        session.process()?;
+        Ok(session)
     }
 
     /// The peer has not been authenticated yet.
     pub fn is_handshaking(&self) -> bool {
-        self.connection.is_handshaking()
+        self.peer_chain.is_none()
     }
 
     /// Receives part of the handshake for [`Self::process`]. Returns 0 at the end of the stream.
     pub fn read_handshake(&mut self, socket: impl AsFd) -> io::Result<usize> {
-        self.connection.read_tls(&mut Socket(socket.as_fd()))
+        match &mut self.phase {
+            Phase::Handshake(handshake) => handshake.read(socket.as_fd()),
+            Phase::Traffic(_) => Err(ErrorKind::WouldBlock.into()),
+            Phase::Failed(error) => Err(explained(error)),
+        }
     }
 
-    /// Handles what has been received. During the handshake this can take milliseconds. After an
-    /// error, [`Self::flush`] sends the alert.
+    /// Handles the received part of the handshake, which can take milliseconds. After an error,
+    /// [`Self::flush`] sends the alert.
     pub fn process(&mut self) -> io::Result<()> {
-        let explained = |error| io::Error::other(explain::connection_error(&error));
-        self.connection.process_new_packets().map(drop).map_err(explained)
+        let phase = std::mem::replace(&mut self.phase, Phase::Failed(Error::HandshakeNotComplete));
+        self.phase = match phase {
+            Phase::Handshake(handshake) => self.advance(handshake).unwrap_or_else(Phase::Failed),
+            other => other,
+        };
+        match &self.phase {
+            Phase::Failed(error) => Err(explained(error)),
+            _ => Ok(()),
+        }
+    }
+
+    fn advance(&mut self, mut handshake: Box<Handshake>) -> Result<Phase, Error> {
+        handshake.process(self.unsent.buffer())?;
+        if !handshake.is_complete() {
+            return Ok(Phase::Handshake(handshake));
+        }
+        let chain = handshake.peer_chain().to_vec();
+        let (schedule, reader, writer) = handshake.finish()?;
+        self.peer_chain = Some(chain);
+        Ok(Phase::Traffic(Box::new(Traffic { schedule, reader, writer: Some(writer) })))
     }
 
     /// `None` before the end of the handshake, and for a client that was not asked for one.
     pub fn peer_certificate(&self) -> Option<PeerCertificate> {
-        let chain = self.connection.peer_certificates().filter(|_| !self.is_handshaking())?;
-        PeerCertificate::verified_now(chain, self.reloads)
+        PeerCertificate::verified_now(self.peer_chain.as_ref()?, self.reloads)
     }
 
     /// Fills the spare capacity of `buffer` and then `rest`, and returns the number of bytes. As
@@ -60,47 +97,30 @@ impl Session {
         &mut self,
         socket: impl AsFd,
         buffer: &mut BytesMut,
-        mut rest: &mut [u8],
+        rest: &mut [u8],
     ) -> io::Result<usize> {
-        let space = buffer.capacity() - buffer.len() + rest.len();
-        let (mut count, mut is_drained) = (0, false);
-        while count < space {
-            let mut reader = self.connection.reader();
-            match reader.fill_buf() {
-                Ok([]) => break,
-                Ok(plaintext) => {
-                    let copied = copy(plaintext, buffer, &mut rest);
-                    reader.consume(copied);
-                    count += copied;
-                }
-                Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
-                Err(_) if !self.received.is_empty() => {
-                    let taken = self.connection.read_tls(&mut &self.received[..])?;
-                    self.received.advance(taken);
-                    self.process()?;
-                }
-                Err(_) if is_drained && count > 0 => break,
-                Err(_) => {
-                    self.received.reserve(BATCH_BYTES);
-                    match tcp::receive(&socket, &mut self.received, &mut []) {
-                        Ok(0) => break,
-                        Ok(length) => is_drained = length < self.received.capacity(),
-                        Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                        // The next call finds the stream ended, or blocks again.
-                        Err(_) if count > 0 => break,
-                        Err(error) => return Err(error),
-                    }
-                }
+        while self.is_handshaking() {
+            match self.read_handshake(&socket) {
+                Ok(0) => return Ok(0),
+                Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+                _ => self.process()?,
             }
         }
-        Ok(count)
+        let Traffic { schedule, reader, .. } = self.phase.traffic()?;
+        reader.read(socket.as_fd(), (buffer, rest), schedule).map_err(|error| self.fail(error))?
     }
 
     /// Encrypts the beginning of `slices`, and returns its length. What the socket does not take
-    /// at once waits for [`Self::flush`] or the next call.
+    /// at once waits for [`Self::flush`] or the next call. The handshake must be complete.
     pub fn send(&mut self, socket: impl AsFd, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         self.flush(&socket)?;
-        let count = self.connection.writer().write_vectored(slices)?;
+        let Traffic { schedule, reader, writer } = self.phase.traffic()?;
+        let writer = writer.as_mut().ok_or(ErrorKind::BrokenPipe)?;
+        if reader.take_update_request() {
+            writer.request_update();
+        }
+        let written = writer.write(slices, schedule, self.unsent.buffer());
+        let count = written.map_err(|error| self.fail(error))?;
         match self.flush(&socket) {
             Err(error) if error.kind() != ErrorKind::WouldBlock => Err(error),
             _ => Ok(count),
@@ -109,62 +129,54 @@ impl Session {
 
     /// Sends the ciphertext that waits.
     pub fn flush(&mut self, socket: impl AsFd) -> io::Result<()> {
-        while self.has_unsent() {
-            match self.connection.write_tls(&mut Socket(socket.as_fd())) {
-                Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
-                _ => {}
-            }
-        }
-        Ok(())
+        self.unsent.flush(socket.as_fd())
     }
 
     /// Ciphertext waits for the socket.
     pub fn has_unsent(&self) -> bool {
-        self.connection.wants_write()
+        !self.unsent.is_empty()
     }
 
-    /// Queues `close_notify`.
+    /// Queues `close_notify`, once, if the handshake is complete.
     pub fn close(&mut self) {
-        self.connection.send_close_notify();
+        self.queue_alert(AlertDescription::CloseNotify);
     }
 
-    /// Changes the keys, as rustls does by itself after 256 GiB.
+    fn queue_alert(&mut self, alert: AlertDescription) {
+        if let Some(writer) = self.phase.traffic().ok().and_then(|it| it.writer.take()) {
+            writer.close(alert, self.unsent.buffer());
+        }
+    }
+
+    fn fail(&mut self, error: Error) -> io::Error {
+        match &error {
+            Error::AlertReceived(_) => {}
+            Error::DecryptError => self.queue_alert(AlertDescription::BadRecordMac),
+            Error::PeerSentOversizedRecord => self.queue_alert(AlertDescription::RecordOverflow),
+            Error::InvalidMessage(_) => self.queue_alert(AlertDescription::IllegalParameter),
+            _ => self.queue_alert(AlertDescription::UnexpectedMessage),
+        }
+        let result = explained(&error);
+        self.phase = Phase::Failed(error);
+        result
+    }
+
     #[cfg(test)]
-    pub(super) fn update_keys(&mut self) {
-        self.connection.refresh_traffic_keys().unwrap();
+    pub(super) fn writer(&mut self) -> &mut Writer {
+        self.phase.traffic().unwrap().writer.as_mut().unwrap()
     }
 }
 
-/// Copies into the spare capacity of `buffer` or, if that is full, into `rest`.
-fn copy(plaintext: &[u8], buffer: &mut BytesMut, rest: &mut &mut [u8]) -> usize {
-    match plaintext.len().min(buffer.capacity() - buffer.len()) {
-        0 => rest.write(plaintext).unwrap_or(0),
-        count => {
-            buffer.extend_from_slice(&plaintext[..count]);
-            count
+impl Phase {
+    fn traffic(&mut self) -> io::Result<&mut Traffic> {
+        match self {
+            Self::Handshake(_) => Err(ErrorKind::WouldBlock.into()),
+            Self::Traffic(traffic) => Ok(traffic),
+            Self::Failed(error) => Err(explained(error)),
         }
     }
 }
 
-/// Unlike a `TcpStream`, it never raises SIGPIPE.
-struct Socket<'a>(BorrowedFd<'a>);
-
-impl Read for Socket<'_> {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        Ok(rustix::net::recv(self.0, bytes, RecvFlags::empty())?.0)
-    }
-}
-
-impl Write for Socket<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_vectored(&[IoSlice::new(bytes)])
-    }
-
-    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        tcp::send(self.0, slices)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+fn explained(error: &Error) -> io::Error {
+    io::Error::other(explain::connection_error(error))
 }

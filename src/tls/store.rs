@@ -7,11 +7,12 @@ use std::{fmt, io};
 
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::UnixTime;
-use rustls::{ClientConnection, ServerConfig, ServerConnection};
+use rustls::ServerConfig;
 use webpki::KeyUsage;
 
 use super::certificate::date;
 use super::credentials::{CheckedFiles, Contents, Credentials, Overlap};
+use super::handshake::Handshake;
 use super::{identity, PeerCertificate, Session, TlsError};
 use crate::types::tls::{CertificateStatus, Subject, TlsFiles};
 
@@ -93,8 +94,7 @@ impl Tls {
     ) -> io::Result<Session> {
         let (reloads, current) = (self.reloads(), self.current());
         let config = select(&current);
-        let connection = ServerConnection::new(config.clone()).map_err(io::Error::other)?;
-        Ok(Session::new(connection.into(), reloads))
+        Session::new(Handshake::server(config.clone())?, reloads)
     }
 
     /// The client's side of a new connection. Check the server's name after the handshake.
@@ -103,8 +103,7 @@ impl Tls {
         // An address in place of a name only means that no SNI is sent.
         let name = name.unwrap_or_else(|| std::net::Ipv4Addr::UNSPECIFIED.into());
         let reloads = self.reloads();
-        let connection = ClientConnection::new(self.current().client.clone(), name);
-        Ok(Session::new(connection.map_err(io::Error::other)?.into(), reloads))
+        Session::new(Handshake::client(self.current().client.clone(), name)?, reloads)
     }
 
     /// Whether the present CAs would have accepted the peer. Expiry since then does not count.

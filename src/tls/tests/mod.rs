@@ -3,6 +3,7 @@
 mod authorities;
 mod identity;
 mod overlap;
+mod records;
 mod rotation;
 mod session;
 

@@ -41,7 +41,7 @@ fn connected() -> [End; 2] {
     ends
 }
 
-/// The receiver never writes, as on a bulk connection, so it never answers a key update.
+/// The receiver never writes, as on a bulk connection.
 #[test]
 fn a_stream_arrives_whole_through_any_buffers_and_key_updates() {
     for seed in 0..4 {
@@ -53,7 +53,7 @@ fn a_stream_arrives_whole_through_any_buffers_and_key_updates() {
             match sender.session.send(&sender.socket, &[IoSlice::new(&stream[sent..end])]) {
                 Ok(count) if count > 0 => {
                     sent += count;
-                    sender.session.update_keys();
+                    sender.session.writer().request_update();
                 }
                 Ok(_) => {}
                 Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),

@@ -73,7 +73,7 @@ impl Read for HttpsStream {
 
 impl Write for HttpsStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // rustls would keep the bytes until the handshake ends, which it may never do.
+        // Nothing can be sent until the handshake ends, which it may never do.
         if self.session.is_handshaking() {
             return Err(ErrorKind::TimedOut.into());
         }
