@@ -21,7 +21,8 @@ const SLAB_BYTES: (usize, usize) = (256 << 10, 16 << 20);
 #[derive(Clone)]
 pub(super) struct OffloadThreads {
     prefaulter: Arc<Prefaulter>,
-    compression: Option<Arc<CompressionWorkers>>,
+    /// They run even if this replica does not compress, because a peer may.
+    compression: Arc<CompressionWorkers>,
     received: Arc<Slabs>,
     tls: Option<Arc<TlsThreads>>,
 }
@@ -30,10 +31,9 @@ impl OffloadThreads {
     pub fn new(compression: Compression, log_memory_bytes: usize, tls: Option<TlsThreads>) -> Self {
         let prefaulter = Arc::default();
         let slab_bytes = (log_memory_bytes / SLABS_PER_LOG).clamp(SLAB_BYTES.0, SLAB_BYTES.1);
-        let workers = || Arc::new(CompressionWorkers::new(compression));
         Self {
             received: Slabs::new(slab_bytes, slab_bytes / 4, &prefaulter),
-            compression: (compression != Compression::Off).then(workers),
+            compression: Arc::new(CompressionWorkers::new(compression)),
             prefaulter,
             tls: tls.map(Arc::new),
         }
@@ -49,7 +49,7 @@ impl OffloadThreads {
 
     /// The transport's share.
     pub fn offload(&self) -> Offload {
-        Offload { slabs: Some(self.received.clone()), compression: self.compression.clone() }
+        Offload { slabs: Some(self.received.clone()), compression: Some(self.compression.clone()) }
     }
 
     pub fn start(
@@ -61,10 +61,9 @@ impl OffloadThreads {
         self.tls.iter().try_for_each(|tls| tls.start(roster, failure))?;
         let prefaulter = self.prefaulter.clone();
         roster.spawn("mako-raft-mem".into(), move || prefaulter.run())?;
-        let Some(workers) = &self.compression else { return Ok(()) };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         for index in 0..(cores / 2).clamp(1, COMPRESSION_THREADS_MAX) {
-            let (workers, wakeup) = (workers.clone(), wakeup.clone());
+            let (workers, wakeup) = (self.compression.clone(), wakeup.clone());
             roster.spawn(format!("mako-raft-zip{index}"), move || workers.run(|| wakeup.wake()))?;
         }
         Ok(())
@@ -72,7 +71,7 @@ impl OffloadThreads {
 
     /// Ends the threads, and gives up all slabs.
     pub fn stop(&self) {
-        self.compression.iter().for_each(|workers| workers.stop());
+        self.compression.stop();
         self.tls.iter().for_each(|tls| tls.stop());
         self.prefaulter.stop();
         self.prefaulter.pools().iter().for_each(|slabs| slabs.free());

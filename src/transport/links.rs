@@ -30,7 +30,7 @@ const _: () = assert!(SLOTS <= poller::BULK_SLOTS_MAX);
 pub struct Offload {
     /// The memory for received entries.
     pub slabs: Option<Arc<Slabs>>,
-    /// Compresses entries and snapshots. A worker must wake the owner's poll after each job.
+    /// Compresses and decompresses frames. A worker must wake the owner's poll after each job.
     pub compression: Option<Arc<Workers>>,
 }
 
@@ -127,7 +127,7 @@ impl Links {
         poller.reassign(channel.socket_mut(), Source::Control { link: number })?;
         let config = LinkConfig {
             limits: self.limits.clone(),
-            compresses: self.compressor.is_some(),
+            workers: self.compressor.as_ref().map(Compressor::workers),
             slabs: self.slabs.clone(),
             encryption: channel.session().and(encryption).cloned(),
         };

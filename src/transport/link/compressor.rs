@@ -1,11 +1,13 @@
-//! Compresses the parts of frames on worker threads, once for all peers.
+//! Compresses the parts of frames on worker threads, once for all peers. The same threads
+//! decompress received frames.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::payload::{Block, Packer};
+use super::decompression::Decompression;
+use super::payload::{Block, Packer, Unpacker};
 use crate::ids::Time;
 use crate::types::link::Compression;
 use crate::types::wire::Part;
@@ -35,34 +37,54 @@ impl Job {
     }
 }
 
+/// The queue keeps no memory alive for a link that has ended.
+#[derive(Debug)]
+enum Task {
+    Compress(Weak<Job>),
+    Decompress(Weak<Decompression>),
+}
+
 /// The queue of the worker threads.
 #[derive(Debug)]
 pub struct Workers {
     codec: Compression,
     /// `None` once the workers are stopped.
-    queue: Mutex<Option<VecDeque<Arc<Job>>>>,
+    queue: Mutex<Option<VecDeque<Task>>>,
     changed: Condvar,
 }
 
 impl Workers {
-    /// Starts no thread: the owner calls [`Self::run`] on as many as it likes.
+    /// Starts no thread: the owner calls [`Self::run`] on as many as it likes. With
+    /// [`Compression::Off`], the workers only decompress.
     pub fn new(codec: Compression) -> Self {
         Self { codec, queue: Mutex::new(Some(VecDeque::new())), changed: Condvar::new() }
     }
 
     /// The body of a worker thread, until [`Self::stop`]. It calls `wake` after each job.
     pub fn run(&self, wake: impl Fn()) {
-        let mut packer = Packer::new(self.codec);
-        while let Some(job) = self.next_job() {
-            // Otherwise its link is gone.
-            if Arc::strong_count(&job) > 1 {
-                job.block.get_or_init(|| packer.pack(&job.part));
-                wake();
+        let (mut packer, mut unpacker) = (Packer::new(self.codec), Unpacker::default());
+        while let Some(task) = self.next_task() {
+            match task {
+                Task::Compress(job) => {
+                    let Some(job) = job.upgrade() else { continue };
+                    job.block.get_or_init(|| packer.pack(&job.part));
+                }
+                Task::Decompress(job) => {
+                    let Some(job) = job.upgrade() else { continue };
+                    // The job keeps the result for its link.
+                    let _ = job.finish(&mut unpacker);
+                }
             }
+            wake();
         }
     }
 
-    fn next_job(&self) -> Option<Arc<Job>> {
+    /// Whether this process compresses what it sends.
+    pub(super) fn compresses(&self) -> bool {
+        self.codec != Compression::Off
+    }
+
+    fn next_task(&self) -> Option<Task> {
         let mut queue = self.queue.lock();
         self.changed.wait_while(&mut queue, |jobs| jobs.as_ref().is_some_and(VecDeque::is_empty));
         queue.as_mut()?.pop_front()
@@ -76,9 +98,19 @@ impl Workers {
 
     fn start(&self, part: &Part) -> Arc<Job> {
         let job = Arc::new(Job { part: part.clone(), block: OnceLock::new() });
-        self.queue.lock().iter_mut().for_each(|jobs| jobs.push_back(job.clone()));
-        self.changed.notify_one();
+        self.push(Task::Compress(Arc::downgrade(&job)));
         job
+    }
+
+    pub(super) fn decompress(&self, job: &Arc<Decompression>) {
+        self.push(Task::Decompress(Arc::downgrade(job)));
+    }
+
+    fn push(&self, task: Task) {
+        if let Some(tasks) = self.queue.lock().as_mut() {
+            tasks.push_back(task);
+        }
+        self.changed.notify_one();
     }
 }
 
@@ -95,6 +127,11 @@ impl Compressor {
     /// With an empty cache.
     pub fn new(workers: Arc<Workers>) -> Self {
         Self { workers, jobs: HashMap::new(), by_age: VecDeque::new(), cached_bytes: 0 }
+    }
+
+    /// The threads that it uses.
+    pub fn workers(&self) -> Arc<Workers> {
+        self.workers.clone()
     }
 
     /// The job for a part that only one peer gets.

@@ -13,10 +13,11 @@
 //! | `bulk.rs`, `outbound.rs`, `inbound.rs`, `growth.rs` | the sockets, and how many there are |
 //! | `encrypter.rs`, `decrypter.rs` | a socket with TLS, on an I/O thread |
 //! | `segment.rs`, `payload.rs`, `feedback.rs` | the formats |
-//! | `round_trip.rs`, `compressor.rs` | the round trip; the compression threads |
+//! | `round_trip.rs`, `compressor.rs`, `decompression.rs` | the round trip; the compression threads |
 
 mod bulk;
 pub mod compressor;
+mod decompression;
 mod decrypter;
 mod encrypter;
 pub mod feedback;
@@ -59,10 +60,17 @@ const SUSPECT_ROUND_TRIPS: u64 = 4;
 #[derive(Clone)]
 pub(super) struct LinkConfig {
     pub limits: TransportLimits,
-    pub compresses: bool,
+    /// `None` if the owner runs no threads for compression and decompression.
+    pub workers: Option<Arc<compressor::Workers>>,
     pub slabs: Option<Arc<Slabs>>,
     /// `None` for a plaintext link.
     pub encryption: Option<Arc<Encryption>>,
+}
+
+impl LinkConfig {
+    fn compresses(&self) -> bool {
+        self.workers.as_ref().is_some_and(|workers| workers.compresses())
+    }
 }
 
 /// All connections to one peer.

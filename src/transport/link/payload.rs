@@ -91,6 +91,42 @@ pub fn bytes_max(frame_bytes: usize) -> usize {
     frame_bytes + frame_bytes / 16 + 1_024
 }
 
+/// What shows that a payload has arrived unchanged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Integrity {
+    Checksums,
+    /// The checksums are not verified. They are still sent, because earlier releases verify them.
+    Tls,
+}
+
+/// A received payload whose table is valid. Its blocks have not been read yet.
+#[derive(Debug)]
+pub(super) struct Payload {
+    blocks: Vec<Block>,
+    stored: Bytes,
+    integrity: Integrity,
+}
+
+impl Payload {
+    /// Refuses a payload whose body would be longer than `limit`.
+    pub fn parse(bytes: Bytes, limit: usize, integrity: Integrity) -> Result<Self, &'static str> {
+        let (blocks, stored) = read_table(bytes)?;
+        let payload = Self { blocks, stored, integrity };
+        if payload.body_bytes() > limit {
+            return Err("a frame would exceed the size limit after decompression");
+        }
+        Ok(payload)
+    }
+
+    pub fn body_bytes(&self) -> usize {
+        self.blocks.iter().map(|block| block.original_bytes).sum()
+    }
+
+    pub fn is_compressed(&self) -> bool {
+        self.blocks.iter().any(Block::is_compressed)
+    }
+}
+
 /// Verifies payloads and restores their frames.
 #[derive(Default)]
 pub struct Unpacker {
@@ -106,19 +142,24 @@ impl Unpacker {
         limit: usize,
         allocate: impl FnOnce(usize) -> BytesMut,
     ) -> Result<Bytes, &'static str> {
-        let (blocks, data) = read_table(payload)?;
-        let length: usize = blocks.iter().map(|block| block.original_bytes).sum();
-        if length > limit {
-            return Err("a frame would exceed the size limit after decompression");
-        }
-        if blocks.iter().any(|block| xxh3(&block.stored) != block.checksum) {
+        self.body(&Payload::parse(payload, limit, Integrity::Checksums)?, allocate)
+    }
+
+    /// The part of [`Self::unpack`] that reads the blocks.
+    pub(super) fn body(
+        &mut self,
+        payload: &Payload,
+        allocate: impl FnOnce(usize) -> BytesMut,
+    ) -> Result<Bytes, &'static str> {
+        let is_damaged = |block: &Block| xxh3(&block.stored) != block.checksum;
+        if payload.integrity == Integrity::Checksums && payload.blocks.iter().any(is_damaged) {
             return Err("a frame was damaged on the way (checksum)");
         }
-        if !blocks.iter().any(Block::is_compressed) {
-            return Ok(data);
+        if !payload.is_compressed() {
+            return Ok(payload.stored.clone());
         }
-        let mut body = allocate(length);
-        for block in &blocks {
+        let mut body = allocate(payload.body_bytes());
+        for block in &payload.blocks {
             let start = body.len();
             body.resize(start + block.original_bytes, 0);
             if self.restore(block, &mut body[start..]) != Some(block.original_bytes) {

@@ -59,7 +59,11 @@ impl Striping {
     pub fn new(config: LinkConfig, token: Option<u64>, control: &Connection) -> Self {
         let limits = &config.limits;
         let (frame_bytes_max, slabs) = (limits.frame_bytes_max, config.slabs.clone());
-        let reassembly = Reassembly::new(frame_bytes_max, limits.bulk_queue_bytes_max, slabs);
+        let mut reassembly = Reassembly::new(frame_bytes_max, limits.bulk_queue_bytes_max, slabs);
+        reassembly.set_workers(config.workers.clone());
+        if config.encryption.is_some() {
+            reassembly.rely_on_tls();
+        }
         let reassembly = Arc::new(Mutex::new(reassembly));
         let mut striping = Self {
             sender: Sender::new(limits.bulk_queue_bytes_max),
@@ -113,8 +117,9 @@ impl Striping {
     /// On a local network the control connection carries everything, unless that would put
     /// compression or encryption on the event loop.
     fn needs_connections(&self) -> bool {
-        let LinkConfig { limits, compresses, encryption, .. } = &self.config;
-        self.round_trip.is_far() || *compresses || encryption.is_some() || limits.always_stripes
+        let LinkConfig { limits, encryption, .. } = &self.config;
+        let compresses = self.config.compresses();
+        self.round_trip.is_far() || compresses || encryption.is_some() || limits.always_stripes
     }
 
     /// Queues a bulk frame. Returns false if its queue is full.
@@ -131,6 +136,7 @@ impl Striping {
         if !self.sender.has_space(stream, frame.len) {
             return false;
         }
+        let compressor = compressor.filter(|_| self.config.compresses());
         let jobs = compressor.map_or_else(Vec::new, |compressor| {
             let start = |part: &Part| match stream {
                 _ if part.bytes.len() < PART_BYTES_MIN => None,
@@ -182,7 +188,7 @@ impl Striping {
         let wait_ms = FIRST_CONNECTION_MS + FIRST_CONNECTION_ROUND_TRIPS * self.round_trip.ms();
         let has_given_up = self.unconnected_since.is_some_and(|at| now.millis_since(at) >= wait_ms);
         let takes_any = has_given_up || !self.needs_connections();
-        let small_bytes = if self.config.compresses { PART_BYTES_MIN } else { SMALL_FRAME_BYTES };
+        let small_bytes = if self.config.compresses() { PART_BYTES_MIN } else { SMALL_FRAME_BYTES };
         let (mut space, before) = (None, control.outbox.pushed_frames());
         for stream in Stream::ALL {
             while let Some(frame) = self.sender.take_direct(stream, |frame| {
@@ -243,11 +249,14 @@ impl Striping {
         now: Time,
         counters: &mut TransportCounters,
     ) -> Result<Progress, String> {
-        self.connections.read(now, counters)
+        self.connections
+            .read(now, counters)
+            .inspect_err(|_| self.reassembly.lock().set_workers(None))
     }
 
     /// Receives what has already arrived on a link that has failed.
     pub fn drain(&mut self, now: Time, counters: &mut TransportCounters) {
+        self.reassembly.lock().set_workers(None);
         self.connections.drain(now, counters);
     }
 

@@ -147,6 +147,71 @@ fn compression_shrinks_text_skips_noise_and_respects_the_size_limit() {
     }
 }
 
+fn packed(codec: Compression, part: &Part) -> Vec<u8> {
+    payload::encode(vec![Packer::new(codec).pack(part)]).flatten().collect()
+}
+
+fn arrive(receiver: &mut Reassembly, sequence: u64, payload: &[u8]) {
+    let (stream, length, is_compressed) = (Stream::Entries, payload.len(), payload[4] != 0);
+    let frame = FrameId { stream, sequence, barrier: 0, length, is_compressed };
+    let segment = Segment { frame, offset: 0, length };
+    let mut buffer = receiver.claim(&segment).unwrap();
+    buffer.extend_from_slice(payload);
+    receiver.complete(&segment, buffer);
+}
+
+/// Starts the receiver's jobs, runs them all on this thread, and returns their number.
+fn decompress(receiver: &mut Reassembly) -> usize {
+    let workers = Arc::new(Workers::new(Compression::Off));
+    receiver.set_workers(Some(workers.clone()));
+    assert_eq!(receiver.deliver(0), Ok(None));
+    let (last, jobs) = (Compressor::new(workers.clone()).start(&text(1)), std::cell::Cell::new(0));
+    workers.run(|| if last.block().is_some() { workers.stop() } else { jobs.set(jobs.get() + 1) });
+    jobs.get()
+}
+
+#[test]
+fn frames_and_errors_keep_their_order_and_their_credit_while_workers_decompress() {
+    let (mut receiver, parts) = (Reassembly::new(LIMIT, LIMIT, None), [text(5_000), text(70)]);
+    let first = packed(Compression::Lz4, &parts[0]);
+    let mut lying = first.clone();
+    lying[9] ^= 1;
+    arrive(&mut receiver, 2, &lying);
+    arrive(&mut receiver, 1, &packed(Compression::Off, &parts[1]));
+    arrive(&mut receiver, 0, &first);
+    assert_eq!(decompress(&mut receiver), 2);
+    assert_eq!(receiver.received()[0], Position { frames: 0, bytes: first.len() as u64 });
+    for part in parts {
+        assert_eq!(receiver.deliver(0), Ok(Some(part.bytes)));
+    }
+    assert_eq!(receiver.deliver(0), Err("a frame cannot be decompressed"));
+}
+
+#[test]
+fn decompression_stays_a_bounded_distance_ahead_and_can_finish_without_workers() {
+    let mut receiver = Reassembly::new(LIMIT, LIMIT, None);
+    let payload = packed(Compression::Zstd, &text(LIMIT));
+    (0..20).for_each(|sequence| arrive(&mut receiver, sequence, &payload));
+    let delivered = |it: &mut Reassembly| std::iter::from_fn(|| it.deliver(0).unwrap()).count();
+    assert_eq!((decompress(&mut receiver), delivered(&mut receiver)), (8, 8));
+    receiver.set_workers(None);
+    assert_eq!(delivered(&mut receiver), 12);
+}
+
+#[test]
+fn checksums_are_verified_unless_tls_protects_the_link() {
+    for codec in [Compression::Off, Compression::Lz4] {
+        let mut payload = packed(codec, &text(5_000));
+        payload[13] ^= 1;
+        let [mut plain, mut encrypted] = [(); 2].map(|()| Reassembly::new(LIMIT, LIMIT, None));
+        encrypted.rely_on_tls();
+        arrive(&mut plain, 0, &payload);
+        arrive(&mut encrypted, 0, &payload);
+        assert_eq!(plain.deliver(0), Err("a frame was damaged on the way (checksum)"));
+        assert_eq!(encrypted.deliver(0), Ok(Some(text(5_000).bytes)));
+    }
+}
+
 #[test]
 fn a_part_is_compressed_once_for_all_peers() {
     let mut compressor = Compressor::new(Arc::new(Workers::new(Compression::Lz4)));

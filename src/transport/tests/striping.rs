@@ -76,17 +76,25 @@ fn compressed_frames_arrive_whole_at_a_peer_that_does_not_compress() {
     for codec in [Compression::Lz4, Compression::Zstd] {
         let shard = Shard::new(2);
         let (mut zero, mut one) = (shard.node(0), node(&shard, 1, |_| ()));
-        let workers = Arc::new(CompressionWorkers::new(codec));
-        zero.transport.set_offload(Offload { slabs: None, compression: Some(workers.clone()) });
-        let thread = std::thread::spawn({
-            let workers = workers.clone();
-            move || workers.run(|| ())
+        let threads = [(&mut zero, codec), (&mut one, Compression::Off)].map(|(node, codec)| {
+            let workers = Arc::new(CompressionWorkers::new(codec));
+            node.transport.set_offload(Offload { slabs: None, compression: Some(workers.clone()) });
+            let thread = std::thread::spawn({
+                let (workers, jobs) = (workers.clone(), std::cell::Cell::new(0));
+                move || {
+                    workers.run(|| jobs.set(jobs.get() + 1));
+                    jobs.get()
+                }
+            });
+            (workers, thread)
         });
         connect_bulk(&mut zero, &mut one);
         send_mixed(&mut zero, &mut one, (0, 1));
         assert!(link(&zero).sent_bytes < 1_000_000, "{codec:?}, 27 MB: {:?}", link(&zero));
-        workers.stop();
-        thread.join().unwrap();
+        for (workers, thread) in threads {
+            workers.stop();
+            assert!(thread.join().unwrap() > 0, "the event loop has done the work");
+        }
     }
 }
 
