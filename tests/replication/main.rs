@@ -5,6 +5,7 @@ mod harness;
 
 mod backup;
 mod far_replicas;
+mod flow;
 mod log_in_memory;
 mod order;
 mod slow_lines;

@@ -228,3 +228,40 @@ fn an_undeclared_host_with_a_stale_early_log_is_the_last_that_could_save() {
             && others(world, life).all(|it| it.snapshot.database != DatabaseState::Clean)
     });
 }
+
+/// It has dropped entries although its log is far from the limit.
+fn has_trimmed(world: &World, life: &Life, status: &Status) -> bool {
+    world.plan.limits.log_tail_bytes == 0
+        && status.log_bytes < world.plan.limits.log_memory_bytes / 8
+        && life.holdings.start == 0
+        && life.id < usize::from(world.plan.voters)
+        && status.first_in_memory.0 > 1
+}
+
+#[test]
+fn a_follower_that_has_trimmed_its_log_in_memory_is_elected() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        let is_elected = status.role == "leader" && life.account.announcements == 0;
+        !world.plan.durable && is_elected && has_trimmed(world, life, status)
+    });
+}
+
+#[test]
+fn a_replica_loads_a_snapshot_while_the_leader_trims_its_log_in_memory() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        !world.plan.durable
+            && status.role == "leader"
+            && has_trimmed(world, life, status)
+            && others(world, life).any(|it| it.snapshot.database == DatabaseState::Loading)
+    });
+}
+
+#[test]
+fn a_follower_needs_entries_that_its_leader_has_trimmed_and_keeps_on_disk() {
+    reaches(Profile::Snapshots, 0, |world, life, status| {
+        world.plan.durable
+            && status.role == "leader"
+            && has_trimmed(world, life, status)
+            && others(world, life).any(|it| it.last.0 + 1 < status.first_in_memory.0)
+    });
+}

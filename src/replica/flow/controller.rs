@@ -1,7 +1,8 @@
-//! The window of one peer, which entries and snapshots share.
+//! The window of one peer, which appends, snapshots and fetched entries share.
 
 use std::collections::VecDeque;
 
+use super::answer::Answer;
 use super::delivery_rate::{DeliveryRate, Departure};
 use crate::ids::{LogIndex, PartitionId, Time};
 use crate::types::message::Credit;
@@ -79,6 +80,7 @@ pub struct FlowController {
     transfer: u64,
     pieces: VecDeque<((PartitionId, u64), Departure)>,
     piece_bytes: usize,
+    answer: Answer,
     /// `None` for a peer that grants none.
     credit: Option<usize>,
     /// The transport has dropped an append, and nothing has been heard since.
@@ -95,6 +97,7 @@ impl FlowController {
     /// Takes the round trip of the idle path. Call it regularly.
     pub fn tick(&mut self, round_trip_us: u64, now: Time) {
         self.round_trip_us = round_trip_us;
+        self.answer.expire(round_trip_us, now);
         let (elapsed_ms, total) = (now.millis_since(self.period.0), self.rate.total_bytes());
         if elapsed_ms >= STATUS_MS {
             self.bytes_per_s = (total - self.period.1) * 1_000 / elapsed_ms;
@@ -139,13 +142,13 @@ impl FlowController {
         self.is_last_dropped && self.appends.is_empty()
     }
 
-    /// The receiver discards entries for now, so sending them again would be useless.
+    /// The receiver wants no entries for now.
     pub fn is_paused(&self) -> bool {
         self.credit == Some(0)
     }
 
     fn depart(&mut self, bytes: usize, bounds: WindowBounds, now: Time) -> Departure {
-        let in_flight = self.append_bytes + self.piece_bytes;
+        let in_flight = self.append_bytes + self.piece_bytes + self.answer.bytes();
         let was_idle = !self.is_saturated(in_flight + bytes, bounds);
         self.rate.depart(bytes, in_flight == 0, was_idle, now)
     }
@@ -220,6 +223,39 @@ impl FlowController {
     pub fn end_transfer(&mut self) {
         self.pieces.clear();
         self.piece_bytes = 0;
+    }
+
+    /// The peer fetches the entries after `after`, which acknowledges the last answer.
+    pub fn entries_requested(&mut self, after: LogIndex, now: Time) {
+        for batch in self.answer.acknowledge(after) {
+            self.rate.arrive(batch, self.round_trip_us, now);
+        }
+    }
+
+    /// Whether the answer may have one more batch. It shares the window of a snapshot, but always
+    /// gets one batch, because an empty answer is a refusal.
+    pub fn may_answer(&self, bounds: WindowBounds) -> bool {
+        self.answer.batches() == 0
+            || self.answer.bytes() + self.piece_bytes < self.snapshot_window(bounds)
+    }
+
+    /// A batch of the answer leaves, with the entries through `last`.
+    pub fn sent_batch(&mut self, last: LogIndex, bytes: usize, bounds: WindowBounds, now: Time) {
+        let departure = self.depart(bytes, bounds, now);
+        self.answer.sent(last, departure, now);
+    }
+
+    pub fn answered_batches(&self) -> usize {
+        self.answer.batches()
+    }
+
+    /// The index after which an unfinished answer continues.
+    pub fn answer_cursor(&self) -> Option<LogIndex> {
+        self.answer.cursor()
+    }
+
+    pub fn set_answer_cursor(&mut self, after: Option<LogIndex>) {
+        self.answer.set_cursor(after);
     }
 
     /// Takes a follower's report. `holds_log`: the leader's memory is full of entries that this

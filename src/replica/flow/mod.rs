@@ -5,6 +5,7 @@
 //!
 //! `../replication/windows.rs` connects them to raft-rs and to the snapshot sender.
 
+mod answer;
 mod controller;
 mod delivery_rate;
 

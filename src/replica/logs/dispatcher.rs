@@ -164,7 +164,7 @@ impl Dispatcher {
         }
     }
 
-    /// A follower refuses appends until its callbacks have freed memory. A log that is full for any
+    /// A follower grants no credit until its callbacks have freed memory. A log that is full for any
     /// other reason has an uncommitted tail, which only the leader's entries can replace.
     pub fn refuses_appends(&self, node: &Node, history: &History) -> bool {
         let lags = || history.is_blocked() || self.held_index() < node.commit_index();

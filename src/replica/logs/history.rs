@@ -55,27 +55,6 @@ impl History {
         }
     }
 
-    /// Passes up to `batches` batches of `(after, through]` to `send`, or none if the first entry
-    /// is gone. An error comes with the index after which the read failed.
-    pub fn read_for_peer(
-        &self,
-        log: &MemoryLog,
-        (mut after, through): (LogIndex, LogIndex),
-        (batches, batch_bytes): (usize, u64),
-        mut send: impl FnMut(Vec<Entry>),
-    ) -> Result<(), (LogIndex, io::Error)> {
-        for _ in 0..batches {
-            if !(self.entries_after(log)..through).contains(&after) {
-                break;
-            }
-            let entries = self.read(log, (after, through), batch_bytes);
-            let entries = entries.map_err(|error| (after, error))?;
-            after.0 += entries.len() as u64;
-            send(entries);
-        }
-        Ok(())
-    }
-
     /// One batch of `(after, through]`.
     pub fn read_for_backup(
         &self,

@@ -26,7 +26,7 @@ pub struct Reporter {
     standing_at: Time,
     report_at: Time,
     delivered: LogIndex,
-    granted_no_credit: bool,
+    credit: Option<u64>,
     /// The parts of its health that change whether the leader counts on this member.
     counted_by: (bool, u32),
 }
@@ -37,7 +37,7 @@ impl Reporter {
             standing_at: now,
             report_at: now,
             delivered: LogIndex(0),
-            granted_no_credit: false,
+            credit: None,
             counted_by: (false, 0),
         }
     }
@@ -48,6 +48,10 @@ impl Reporter {
 
     pub fn standing_sent(&mut self, now: Time) {
         self.standing_at = now;
+    }
+
+    pub fn has_granted_credit(&self) -> bool {
+        self.credit > Some(0)
     }
 
     /// Returns the reports that are due. One that the leader may be waiting for is due at once.
@@ -67,13 +71,13 @@ impl Reporter {
         let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
         let counted_by = (own.health.is_unrecoverable, own.health.stored_voters);
         let is_urgent = frees_memory
-            || grants_no_credit != self.granted_no_credit
+            || grants_no_credit != (self.credit == Some(0))
             || counted_by != self.counted_by;
         if !is_urgent && view.ms_since(self.report_at) < view.config.timing.heartbeat_ms {
             return Vec::new();
         }
         (self.report_at, self.delivered) = (view.now, delivered);
-        (self.granted_no_credit, self.counted_by) = (grants_no_credit, counted_by);
+        (self.credit, self.counted_by) = (credit.map(|it| it.bytes), counted_by);
         let health = (level_with_leader(node, view) >= Some(Level::HEALTH)).then_some(own.health);
         // An earlier release knows only one reason not to transfer leadership to a member.
         let is_sick = own.health.has_stuck_callbacks || own.health.has_faulty_link;
@@ -100,14 +104,18 @@ fn level_with_leader(node: &Node, view: &View) -> Option<Level> {
     Some(leader.levels?.max.min(view.config.levels.max))
 }
 
+/// Whether the leader stops sending entries when this follower grants no credit.
+pub fn leader_takes_credit(node: &Node, view: &View) -> bool {
+    level_with_leader(node, view) >= Some(Level::SNAPSHOTS)
+}
+
 /// What a follower grants its leader, if that understands it.
 fn credit(node: &Node, dispatcher: &Dispatcher, own: Own, view: &View) -> Option<Credit> {
-    let level = level_with_leader(node, view)?;
     // Half, because the leader learns of it late, and what it has sent by then still arrives.
     let held = dispatcher.streams().held_bytes();
     let free = view.config.limits.log_memory_bytes.saturating_sub(held) / 2;
     let bytes = if own.refuses_appends { 0 } else { free.max(1) as u64 };
-    (level >= Level::SNAPSHOTS).then_some(Credit { bytes, received: node.last_index() })
+    leader_takes_credit(node, view).then_some(Credit { bytes, received: node.last_index() })
 }
 
 /// Removes what the peer's release cannot decode.

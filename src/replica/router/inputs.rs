@@ -133,7 +133,7 @@ impl Replica {
         self.check_round_trips();
     }
 
-    fn send_reports(&mut self) {
+    pub(super) fn send_reports(&mut self) {
         let own = reports::Own {
             droppable: self.retention.droppable(),
             is_unfit_to_lead: self.snapshots.database().is_unfit_to_lead(),
@@ -284,7 +284,7 @@ impl Replica {
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote => {
                 !self.on_vote_request(&message)
             }
-            MessageType::MsgAppend => !message.entries.is_empty() && self.refuses_appends(),
+            MessageType::MsgAppend => !message.entries.is_empty() && self.discards_appends(),
             MessageType::MsgTimeoutNow => self.declines_transfer(),
             _ => false,
         };

@@ -10,11 +10,13 @@
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
 //! - `membership.rs`: the member table, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
+//! - `entries.rs`: serves the entries that a peer needs after its snapshot
 //! - `checks.rs`: digests, and their comparison between replicas
 //! - `watermark.rs`: takeovers, clean stops and held logs
 
 mod checks;
 mod discovery;
+mod entries;
 mod health;
 mod inputs;
 mod leadership;

@@ -16,7 +16,8 @@ use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{
-    DatabaseState, Epoch, HostProfile, Provenance, RefusalKind, SaveMode, SnapshotEvent, SnapshotId,
+    DatabaseState, Epoch, HostProfile, Provenance, RefusalKind, SaveMode, SnapshotEvent,
+    SnapshotId, SnapshotMessage,
 };
 
 impl Replica {
@@ -266,7 +267,7 @@ impl Replica {
                         .writes
                         .extend(self.phase.node_mut().and_then(|it| it.sync_commit(index)));
                 }
-                Action::SendEntries(to, after) => self.send_entries(to, after),
+                Action::SendEntries(to, after) => self.set_answer_cursor(to, Some(after)),
                 Action::SendGapEntries(to, entries) => self.send_gap_entries(to, entries),
                 Action::CloseOpenLogs => self.outbox.close_open_logs(),
                 Action::ProposeAdoption(id, holders) => self.propose_adoption(id, &holders),
@@ -306,10 +307,17 @@ impl Replica {
         way: windows::Direction,
     ) {
         let (bounds, now) = (self.config.limits.window_bounds(), self.clock.moment());
-        if let (PeerMessage::State(number, step), Some(peer)) =
-            (step, self.peers.connected_mut(peer))
-        {
-            windows::snapshot_step(peer, (*number, step), way, bounds, now);
+        let Some(peer) = self.peers.connected_mut(peer) else { return };
+        match (step, way) {
+            (PeerMessage::State(number, step), _) => {
+                windows::snapshot_step(peer, (*number, step), way, bounds, now);
+            }
+            (PeerMessage::Snapshot(_, message), windows::Direction::Received) => {
+                if let SnapshotMessage::FetchEntries(after) = **message {
+                    peer.flow.entries_requested(after, now);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -372,47 +380,6 @@ impl Replica {
         {
             self.propose_once(Level::WATERMARK, None);
         }
-    }
-
-    /// Answers a peer that lacks the entries after its snapshot. An empty batch ends the answer.
-    fn send_entries(&mut self, to: ProcessId, after: LogIndex) {
-        let Some(node) = self.phase.node() else { return };
-        let range = (after, self.dispatcher.head().applied());
-        let count = snapshot::batches_per_request(self.peers.round_trip_ms());
-        let message = |entries| (to, PeerMessage::Entries(node.lineage().id, entries));
-        let send = |entries| self.out.messages.push(message(entries));
-        match self.history.read_for_peer(
-            node.log(),
-            range,
-            (count, self.config.limits.message_bytes),
-            send,
-        ) {
-            Ok(()) => self.out.messages.push(message(Vec::new())),
-            Err((after, error)) => {
-                let text = format!("cannot read the entries after {after} for {to}: {error}");
-                self.remind("entries", "", Severity::Warning, text);
-            }
-        }
-    }
-
-    /// The same for one block of the gap file.
-    fn send_gap_entries(&mut self, to: ProcessId, mut entries: Vec<Entry>) {
-        let Some(lineage) = self.lineage_id() else { return };
-        for _ in 0..snapshot::batches_per_request(self.peers.round_trip_ms()) {
-            if entries.is_empty() {
-                break;
-            }
-            let mut bytes = 0;
-            let fits = |entry: &&Entry| {
-                bytes += entry.data.len() as u64;
-                bytes <= self.config.limits.message_bytes
-            };
-            let count = entries.iter().take_while(fits).count().max(1);
-            self.out
-                .messages
-                .push((to, PeerMessage::Entries(lineage, entries.drain(..count).collect())));
-        }
-        self.out.messages.push((to, PeerMessage::Entries(lineage, Vec::new())));
     }
 
     // Adoption.

@@ -14,7 +14,7 @@ use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
 use crate::replica::payload::needs_watermark_level;
 use crate::replica::reads::{self, Exchange, Obstacle};
-use crate::replica::replication::windows;
+use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
@@ -30,6 +30,7 @@ impl Replica {
             || !self.out.writes.is_empty()
             || self.node().is_some_and(has_ready)
             || self.can_replay()
+            || self.next_answer().is_some()
             || self.node().is_some() && self.dispatcher.can_release(self.release_rule())
             || self.may_propose() && self.outbox.has_proposals()
     }
@@ -41,6 +42,7 @@ impl Replica {
         self.campaign_if_due();
         self.release_held();
         self.replay_backlog();
+        self.continue_answers();
         self.evict_entries();
         self.open_windows();
         self.request_reads();
@@ -67,6 +69,7 @@ impl Replica {
             // Otherwise this turn's entries could make the next turn refuse appends.
             self.evict_entries();
         }
+        self.end_credit_if_full();
         self.flush(out);
     }
 
@@ -208,6 +211,24 @@ impl Replica {
 
     pub(super) fn refuses_appends(&self) -> bool {
         self.node().is_some_and(|node| self.dispatcher.refuses_appends(node, &self.history))
+    }
+
+    /// The appends that were sent before the credit ended are kept, in the memory's reserve. A
+    /// leader that knows no credit can only be stopped by discarding them.
+    pub(super) fn discards_appends(&self) -> bool {
+        let is_in_reserve = |node| {
+            reports::leader_takes_credit(node, &self.view())
+                && self.dispatcher.memory(Some(node)).has_reserve()
+        };
+        self.refuses_appends() && !self.node().is_some_and(is_in_reserve)
+    }
+
+    /// Until the next tick, acknowledgements would keep opening the leader's window.
+    fn end_credit_if_full(&mut self) {
+        if self.reporter.has_granted_credit() && self.refuses_appends() {
+            self.evict_entries();
+            self.send_reports();
+        }
     }
 
     fn apply(&mut self, entry: &Entry, is_in_memory: bool) -> Result<(), String> {

@@ -48,4 +48,4 @@ pub(super) use coordinator::Snapshots;
 pub(super) use policy::{Policy, Retained};
 pub(super) use sources::{partners, Sources};
 pub(super) use status::{gap_notice, loss_notice, report};
-pub use transfer::entry_fetcher::batches_per_request;
+pub use transfer::entry_fetcher::batches_per_answer;

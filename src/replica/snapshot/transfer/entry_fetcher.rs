@@ -1,21 +1,25 @@
 //! Fetches the committed entries between a loaded snapshot and the start of the local log.
 //!
-//! A peer answers a request with a few batches of entries, followed by an empty batch. An empty
-//! batch alone means that it does not have them.
+//! A peer answers a request with as many batches of entries as its flow controller allows, followed
+//! by an empty batch. An empty batch alone means that it does not have them.
 
 use std::collections::VecDeque;
 
 use raft::eraftpb::Entry;
 
-use crate::ids::{LogIndex, ProcessId, Time};
+use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
 use crate::types::snapshot::{Advert, SnapshotMessage};
 
 use crate::replica::snapshot::context::{Actions, View};
 use crate::replica::snapshot::sources::Sources;
 
-/// The bounds of the number of batches in one answer. They are read in one turn of the event loop.
-const BATCHES_MIN: usize = 4;
-const BATCHES_MAX: usize = 16;
+/// The next request waits while this many batches are queued, depending on the round trip.
+const QUEUED_MIN: usize = 8;
+const QUEUED_MAX: usize = 32;
+/// The most batches in one answer, which bounds the receiver's memory.
+const ANSWER_MAX: usize = 64;
+/// A release before level 6 may discard the batches beyond these.
+const EARLIER_ANSWER_MAX: usize = 16;
 /// Another peer is asked after this time, plus two round trips.
 const RETRY_MS: u64 = 1_000;
 /// A peer that has refused has advertised the reason after this time.
@@ -24,9 +28,13 @@ const REFUSED_MS: u64 = 50;
 /// The entries count as gone after this time, if their source has only lost its connection.
 const GIVE_UP_MS: u64 = 10_000;
 
-/// One request is outstanding at a time, so the answer grows with the round trip.
-pub fn batches_per_request(round_trip_ms: u64) -> usize {
-    (round_trip_ms as usize / 3).clamp(BATCHES_MIN, BATCHES_MAX)
+/// The most batches that a peer with these levels accepts in one answer.
+pub fn batches_per_answer(levels: Option<Levels>) -> usize {
+    if levels.is_some_and(|it| it.know(Level::HEALTH)) {
+        ANSWER_MAX
+    } else {
+        EARLIER_ANSWER_MAX
+    }
 }
 
 /// The entries that have arrived and the outstanding request.
@@ -62,7 +70,8 @@ impl EntryFetcher {
     /// Returns false if no peer provides the entries.
     pub fn poll(&mut self, sources: &Sources, view: &View, out: &mut Actions) -> bool {
         let after = self.received_through;
-        let has_enough = self.batches.len() >= 2 * batches_per_request(view.round_trip_ms);
+        let wanted = (view.round_trip_ms as usize / 3 * 2).clamp(QUEUED_MIN, QUEUED_MAX);
+        let has_enough = self.batches.len() >= wanted;
         if after >= view.entries_after || has_enough {
             self.last_progress = view.now;
             return true;
@@ -100,7 +109,7 @@ impl EntryFetcher {
         let missing = self.received_through.0 + 1..=view.entries_after.0;
         batch.retain(|entry| missing.contains(&entry.index));
         let is_next = batch.iter().map(|entry| entry.index).eq(missing.take(batch.len()));
-        let is_wanted = is_next && self.batches.len() < 3 * BATCHES_MAX;
+        let is_wanted = is_next && self.batches.len() < QUEUED_MAX + ANSWER_MAX;
         if let Some(last) = batch.last().filter(|_| is_wanted) {
             (self.received_through, self.last_progress) = (LogIndex(last.index), view.now);
             self.timeouts = 0;
