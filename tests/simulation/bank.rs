@@ -88,16 +88,23 @@ fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
 /// The throttle is lifted for a stop, and a late stop callback once let held logs grow without limit.
 #[test]
 fn a_leader_gives_up_if_its_host_fills_the_memory_instead_of_stopping() {
-    for seed in [2_262, 2_519, 3_127] {
-        let coverage = all_hold(Profile::Bank, seed..seed + 1).bank;
-        assert!(coverage.of(Situation::LateStop) > 0, "seed {seed}: {coverage}");
-    }
+    let stops_late = |&seed: &u64| {
+        let mut plan = Plan { spill_bytes: 0, long_permille: 900, batch: 1, ..Plan::new(seed) };
+        plan.limits.log_memory_bytes = 16 << 10;
+        let mut cluster = Cluster::new(plan, Detail::Nothing);
+        play(&mut cluster).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
+        cluster.cx.coverage.of(Situation::LateStop) > 0
+    };
+    let pinned = [8, 1_253, 2_067];
+    let found = pinned.map(|first| (first..first + 1_000).find(stops_late));
+    assert_eq!(found, pinned.map(Some), "pin the seeds on the left");
 }
 
 /// A shard in memory that has written more than 16 KiB of logs.
-fn shard_in_memory(log_memory_bytes: usize) -> Result<Cluster, Violation> {
+fn shard_in_memory(log_memory_bytes: usize, log_tail_bytes: usize) -> Result<Cluster, Violation> {
     let mut plan = Plan { durable: false, partitions: 3, batch: 1, ..Plan::new(0) };
     (plan.latency_us, plan.limits.log_memory_bytes) = (200, log_memory_bytes);
+    plan.limits.log_tail_bytes = log_tail_bytes;
     let mut cluster = shard(plan)?;
     cluster.run_us(2_000_000)?;
     Ok(cluster)
@@ -105,8 +112,9 @@ fn shard_in_memory(log_memory_bytes: usize) -> Result<Cluster, Violation> {
 
 #[test]
 fn a_diverged_survivor_is_adopted_only_if_the_log_cannot_rebuild_the_shard() -> Checked {
-    for (log_memory_bytes, adoptions) in [(16 << 10, 1), (1 << 20, 0)] {
-        let mut cluster = shard_in_memory(log_memory_bytes)?;
+    for (limit, tail, adoptions) in [(16 << 10, 1 << 20, 1), (1 << 20, 1 << 20, 0), (1 << 20, 0, 1)]
+    {
+        let mut cluster = shard_in_memory(limit, tail)?;
         cluster.with(0, |process, _| process.executor.intakes.refuse_next());
         operator::force_new_cluster(&mut cluster, 0)?;
         operator::finish(&mut cluster)?;
@@ -118,7 +126,7 @@ fn a_diverged_survivor_is_adopted_only_if_the_log_cannot_rebuild_the_shard() -> 
 
 #[test]
 fn the_operator_adopts_the_last_database_if_it_diverges() -> Checked {
-    let mut cluster = shard_in_memory(16 << 10)?;
+    let mut cluster = shard_in_memory(16 << 10, 1 << 20)?;
     operator::force_new_cluster(&mut cluster, 1)?;
     cluster.ask(1, |replica| replica.log_refused(RefusalKind::Error));
     operator::finish(&mut cluster)?;

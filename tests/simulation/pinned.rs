@@ -53,7 +53,7 @@ fn a_leaving_member_is_elected_and_its_host_is_not_told_yet() {
 
 #[test]
 fn the_leader_has_the_only_database_and_that_has_diverged() {
-    reaches(Profile::Snapshots, 108, |world, life, status| {
+    reaches(Profile::Snapshots, 113, |world, life, status| {
         status.role == "leader" && is_diverged(status) && has_the_only_database(world, life, status)
     });
 }
@@ -101,7 +101,7 @@ fn a_last_resort_save_is_needed_beside_a_peer_of_level_2() {
 
 #[test]
 fn the_workers_of_an_undeclared_host_keep_running_during_an_adoption() {
-    reaches(Profile::Snapshots, 57, |_, life, status| {
+    reaches(Profile::Snapshots, 90, |_, life, status| {
         life.snapshots.may_adopt(status) && life.host.as_ref().is_some_and(|it| it.runs_late())
     });
 }
@@ -128,7 +128,7 @@ fn a_former_leader_needs_a_reload_beside_a_process_of_level_0() {
 
 #[test]
 fn a_database_that_awaits_a_reload_follows_a_witness() {
-    reaches(Profile::Snapshots, 2_523, |world, life, status| {
+    reaches(Profile::Snapshots, 4_533, |world, life, status| {
         let follows_a_witness =
             || others(world, life).any(|it| it.role == "leader" && it.is_witness);
         world.plan.host.promise() == OnStepDown::Reload
@@ -149,7 +149,7 @@ fn a_lone_voter_is_far_ahead_of_the_learners_that_it_needs() {
 
 #[test]
 fn a_restarted_replica_needs_the_entries_between_its_snapshot_and_its_log() {
-    reaches(Profile::Snapshots, 94, |_, life, status| {
+    reaches(Profile::Snapshots, 131, |_, life, status| {
         let has_gap = status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start);
         has_gap
             && status.snapshot.counters.fetches == 0
@@ -174,7 +174,7 @@ fn a_successor_is_sought_while_a_link_that_drops_large_packets_is_a_few_entries_
 
 #[test]
 fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
-    reaches(Profile::Rescue, 20_025, |world, life, status| {
+    reaches(Profile::Rescue, 20_036, |world, life, status| {
         let has_gap = status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start);
         has_gap && life.account.announced && others(world, life).any(|it| it.is_witness)
     });
@@ -182,7 +182,7 @@ fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
 
 #[test]
 fn a_recovery_keeps_failing_while_only_former_leaders_can_save() {
-    reaches(Profile::Sick, 30_262, |world, life, status| {
+    reaches(Profile::Sick, 30_480, |world, life, status| {
         let is_clean = |it: &Life| {
             !it.workers[0].blocked && it.replica.status().snapshot.database == DatabaseState::Clean
         };
@@ -212,7 +212,7 @@ fn the_only_stored_snapshot_is_on_a_hung_disk() {
 
 #[test]
 fn an_adoption_commits_after_its_adopter_has_withdrawn_it() {
-    reaches(Profile::Adoption, 40_616, |_, _, status| {
+    reaches(Profile::Adoption, 40_768, |_, _, status| {
         matches!(status.snapshot.request, RequestState::Failed(_))
             && status.is_witness
             && status.snapshot.stored.is_some()
@@ -240,7 +240,7 @@ fn has_trimmed(world: &World, life: &Life, status: &Status) -> bool {
 
 #[test]
 fn a_follower_that_has_trimmed_its_log_in_memory_is_elected() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 331, |world, life, status| {
         let is_elected = status.role == "leader" && life.account.announcements == 0;
         !world.plan.durable && is_elected && has_trimmed(world, life, status)
     });
@@ -248,7 +248,7 @@ fn a_follower_that_has_trimmed_its_log_in_memory_is_elected() {
 
 #[test]
 fn a_replica_loads_a_snapshot_while_the_leader_trims_its_log_in_memory() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 136, |world, life, status| {
         !world.plan.durable
             && status.role == "leader"
             && has_trimmed(world, life, status)
@@ -258,7 +258,7 @@ fn a_replica_loads_a_snapshot_while_the_leader_trims_its_log_in_memory() {
 
 #[test]
 fn a_follower_needs_entries_that_its_leader_has_trimmed_and_keeps_on_disk() {
-    reaches(Profile::Snapshots, 0, |world, life, status| {
+    reaches(Profile::Snapshots, 20, |world, life, status| {
         world.plan.durable
             && status.role == "leader"
             && has_trimmed(world, life, status)
