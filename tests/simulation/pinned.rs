@@ -182,7 +182,7 @@ fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
 
 #[test]
 fn a_recovery_keeps_failing_while_only_former_leaders_can_save() {
-    reaches(Profile::Sick, 30_480, |world, life, status| {
+    reaches(Profile::Sick, 32_201, |world, life, status| {
         let is_clean = |it: &Life| {
             !it.workers[0].blocked && it.replica.status().snapshot.database == DatabaseState::Clean
         };
