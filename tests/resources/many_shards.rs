@@ -33,10 +33,11 @@ fn limit_data(mib: u64) {
         .unwrap();
 }
 
-/// A shard of one replica.
+/// A shard of one replica. At level 0 its log is not trimmed, and so fills its share.
 fn start(host: &str, number: u16) -> Shard {
     let builder = Builder::new("a").member("a", &format!("{host}:{}", 7001 + number));
-    let shard = Shard::start(builder.build().unwrap(), Arc::new(Sink)).unwrap();
+    let shard =
+        Shard::start(builder.set("level_max", "0").build().unwrap(), Arc::new(Sink)).unwrap();
     shard.transfer_leadership("a", SOON).unwrap();
     shard
 }

@@ -248,7 +248,11 @@ fn logs_of_a_replay_that_a_blocked_callback_holds_count_against_the_bound() {
         host.work_with_p0_blocked();
         let memory = replayed + host.replica.status().log_bytes;
         assert!(memory < 17 * MIB, "{memory} bytes, {replayed} of them read from disk");
+        if host.credit == Some(0) {
+            break;
+        }
     }
+    assert_eq!(host.credit, Some(0), "the leader is told to stop");
     assert!(host.replica.status().log_bytes >= 7 * MIB, "{:?}", host.replica.status());
 }
 

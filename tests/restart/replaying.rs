@@ -155,6 +155,8 @@ pub struct Replaying {
     pub out_of_handles: Arc<AtomicBool>,
     /// Calls that have returned.
     pub called: u64,
+    /// In its last report.
+    pub credit: Option<u64>,
 }
 
 impl Deref for Replaying {
@@ -235,13 +237,24 @@ impl Replaying {
             now,
             ..config(process, origin(process).run)
         };
-        Self { host: Host::new(config, Some(recovered)), read, out_of_handles, called: 0 }
+        Self {
+            host: Host::new(config, Some(recovered)),
+            read,
+            out_of_handles,
+            called: 0,
+            credit: None,
+        }
     }
 
     /// One turn, with a disk that takes no time; what it sends, and how much it read, in `receive`
     /// before it too.
     pub fn turn(&mut self) -> (Vec<(ProcessId, PeerMessage)>, usize) {
         let sent = self.host.turn();
+        for (_, message) in &sent {
+            if let PeerMessage::Report(report) = message {
+                self.credit = report.credit.map(|credit| credit.bytes);
+            }
+        }
         assert_eq!(self.host.lost, 0);
         self.host.persist();
         (sent, self.read.swap(0, Ordering::Relaxed) as usize)
