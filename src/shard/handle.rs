@@ -224,12 +224,11 @@ impl Shard {
 
     /// The same for a log, which the host may have executed even if the partition is wrong.
     fn destination(&self, partition: u32) -> Result<&Arc<Partition>, Error> {
-        let found = self.partition(partition).inspect_err(|_| {
+        self.partition(partition).inspect_err(|_| {
             for partition in self.instance.runtime.partitions() {
                 partition.report_refusal(RefusalKind::Error);
             }
-        })?;
-        self.check_failure().map(|()| found).inspect_err(|_| found.count_refused(1))
+        })
     }
 
     fn receipt(

@@ -86,16 +86,21 @@ impl Partition {
     /// # Errors
     /// Why the log was not accepted. It is counted as refused.
     pub fn submit(&self, log: &[u8]) -> Result<u64, Refusal> {
+        self.check_failure()?;
         self.reported(self.intake.submit(log))
     }
 
     /// The same in steps of at most 100 ms. After `None`, call it again.
     pub fn submit_step(&self, log: &[u8], attempt: &mut Attempt) -> Option<Result<u64, Refusal>> {
+        if let Err(refusal) = self.check_failure() {
+            return Some(Err(refusal));
+        }
         self.intake.submit_step(log, attempt).map(|result| self.reported(result))
     }
 
     /// Like [`Self::submit`], but refuses instead of waiting.
     pub(crate) fn try_submit(&self, log: &[u8]) -> Result<u64, Refusal> {
+        self.check_failure()?;
         self.reported(self.intake.try_submit(log))
     }
 
@@ -109,11 +114,21 @@ impl Partition {
                 self.0.report_refusal(RefusalKind::Error);
             }
         }
+        self.check_failure()?;
         let mut submission = self.intake.submission(log);
         let cancellation = Cancellation(self);
         let result = poll_fn(|context| submission.poll(context.waker())).await;
         std::mem::forget(cancellation);
         self.reported(result)
+    }
+
+    /// A failure is visible before the event loop has stopped the intake.
+    fn check_failure(&self) -> Result<(), Refusal> {
+        if self.group.failure().is_set() {
+            self.count_refused(1);
+            return Err(Refusal::Stopped);
+        }
+        Ok(())
     }
 
     fn reported(&self, result: Result<u64, Refusal>) -> Result<u64, Refusal> {

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use super::*;
 use crate::helper::host::{CallbackRole, Callbacks, Outcome, PartitionCallbacks};
 use crate::ids::{GroupId, PartitionId, ProcessId, RunId};
-use crate::replica::output::Leadership;
+use crate::replica::output::{Gate, Leadership};
 use crate::replica::payload::{ChunkWriter, Origin, Payload};
-use crate::runtime::partition::{Buffers, GroupState, IntakeLimits};
+use crate::runtime::partition::{Attempt, Buffers, GroupState, IntakeLimits, Refusal};
 use crate::runtime::threads::{failure::Failure, sync::locked, wakeup::Wakeup};
 use crate::runtime::{ProfileContext, Resume, StateReader, StateWriter};
 use crate::types::snapshot::HostProfile;
@@ -492,4 +492,15 @@ fn a_panicking_callback_stops_the_replica_and_nothing_is_delivered_after_it() {
     assert!(calls.try_recv().is_err());
     assert_eq!(running.outcomes.recv_timeout(SOON), Ok((1, 2, Outcome::Lost)));
     assert_eq!(running.partition.ledger().outstanding(), 0);
+}
+
+#[test]
+fn no_log_is_accepted_between_a_failure_and_the_end_of_the_event_loop() {
+    let running = Running::new();
+    let partition = &running.partition;
+    partition.intake().set_gate(Gate::Open);
+    partition.group_state().failure().report("the disk is gone".to_owned());
+    assert_eq!(partition.submit(b"a"), Err(Refusal::Stopped));
+    assert_eq!(partition.try_submit(b"b"), Err(Refusal::Stopped));
+    assert_eq!(partition.submit_step(b"c", &mut Attempt::in_steps()), Some(Err(Refusal::Stopped)));
 }
