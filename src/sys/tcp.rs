@@ -12,12 +12,18 @@ use rustix::net::{SendAncillaryBuffer, SendFlags};
 const SO_MEMINFO: libc::c_int = 55;
 /// A connection that was idle for a retransmission timeout starts again with this many segments.
 const RESTART_SEGMENTS: u32 = 10;
+/// `TCP_INFINITE_SSTHRESH` in the kernel.
+const NO_THRESHOLD: u32 = 0x7fff_ffff;
 
 /// The sending side of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TcpState {
     /// The bytes that the congestion window and the receiver allow in flight.
     pub window: usize,
+    /// The same for the congestion window alone.
+    pub congestion_window: usize,
+    /// The slow start threshold is set, as it is after a loss or a congestion mark.
+    pub has_slowed_down: bool,
     /// The bytes that are in flight or wait in the socket.
     pub queued: usize,
     /// The lowest round trip in the last few minutes.
@@ -67,6 +73,8 @@ pub fn state(socket: impl AsFd) -> Option<TcpState> {
     let receiver = field(228).map_or(usize::MAX, |window| (window as usize).saturating_sub(holes));
     Some(TcpState {
         window: bytes(window).min(receiver),
+        congestion_window: bytes(window),
+        has_slowed_down: field(76)? < NO_THRESHOLD,
         queued: bytes(in_flight) + unsent as usize,
         min_round_trip_us: min_round_trip_us.min(round_trip_us).into(),
         round_trip_us: round_trip_us.into(),

@@ -50,6 +50,7 @@ pub struct BulkConnections {
     peer: ProcessId,
     growth: Growth,
     is_starved: bool,
+    sent_bytes: u64,
     retire_ms: u64,
     /// Never less than the whole link may be silent, or a pause of the peer would end the link.
     silent_ms_max: u64,
@@ -70,6 +71,7 @@ impl BulkConnections {
             next_inbound: 0,
             growth: Growth::new(limits.bulk_connections_max),
             is_starved: false,
+            sent_bytes: 0,
             retire_ms: limits.retire_ms,
             silent_ms_max: (MISSED_KEEP_ALIVES * limits.retire_ms).max(limits.idle_ms),
             failure: None,
@@ -204,8 +206,10 @@ impl BulkConnections {
         let is_overloaded = self.growth.starved_ms(now) > round_trip_ms / 4;
         let fill = if is_overloaded { Fill::Overloaded } else { Fill::Window };
         let mut budget = BYTES_PER_TURN;
-        for (_, connection) in &mut self.outbound {
-            let sent = connection.send((sender, barrier), (fill, budget), now, counters)?;
+        for (index, (_, connection)) in self.outbound.iter_mut().enumerate() {
+            let share = if index < self.growth.target() { budget } else { 0 };
+            let sent = connection.send((sender, barrier), (fill, share), now, counters)?;
+            self.sent_bytes += sent as u64;
             budget = budget.saturating_sub(sent);
         }
         let has_more = sender.can_cut(barrier);
@@ -225,10 +229,15 @@ impl BulkConnections {
 
     /// Returns how many more outbound connections the load needs.
     pub fn grow(&mut self, round_trip_ms: u64, now: Time) -> usize {
-        let connections = self.outbound.len();
-        let congested = self.outbound.iter().filter(|(_, it)| it.is_congested()).count();
-        let (is_starved, is_congested) = (self.is_starved, 2 * congested > connections);
-        self.growth.request(Load { connections, is_starved, is_congested, round_trip_ms }, now)
+        let load = Load {
+            connections: self.outbound.len(),
+            is_starved: self.is_starved,
+            sent_bytes: self.sent_bytes,
+            // The first connection is filled first, so its figure is never stale under load.
+            tcp_round_trip_us: self.outbound.first().and_then(|(_, it)| it.round_trip_us()),
+            round_trip_ms,
+        };
+        self.growth.request(load, now)
     }
 
     /// Retires the connections that the load does not need, down to `keep` outbound ones.
@@ -248,6 +257,7 @@ impl BulkConnections {
             connection.signal(header, now, counters)?;
             if is_spare {
                 self.outbound.remove(index);
+                self.growth.limit_to(self.outbound.len());
             }
         }
         Ok(())

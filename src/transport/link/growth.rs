@@ -1,15 +1,29 @@
-//! Decides when a link opens more bulk connections.
+//! Decides how many bulk connections a link uses.
 //!
 //! A connection carries at most its send buffer per round trip, and less after packet loss. More
-//! connections help in both cases. They do not help if the path is full, and an underused one has
-//! a small congestion window, so they are added only while data keeps waiting.
+//! connections help in both cases. If the path or the CPU is the limit, they only lengthen a queue.
+//! So a link adds connections on trial, keeps them if the rate rises, and gives them up while the
+//! round trip shows a queue.
+
+#[cfg(test)]
+mod tests;
 
 use crate::ids::Time;
 
-/// A step at most quadruples the connections, and adds no more than this.
-const STEP_MAX: usize = 8;
-/// Data must wait for a round trip before a step, and at least this long.
-const WAIT_MS_MIN: u64 = 20;
+/// The first step goes to this number, so that the connections pass through slow start together.
+const FIRST_STEP: usize = 8;
+/// A queue does not reduce a busy link below this, because other traffic may have caused it.
+const BUSY_MIN: usize = 4;
+/// The intervals below count a shorter round trip as this long.
+const ROUND_TRIP_US_MIN: u64 = 20_000;
+/// The length of a measurement, and the time for a handshake and slow start, in round trips.
+const PERIOD_ROUND_TRIPS: u64 = 4;
+const RAMP_ROUND_TRIPS: u64 = 10;
+/// The pause after a failed trial doubles between these bounds.
+const PAUSE_US_MIN: u64 = 1_000_000;
+const PAUSE_US_MAX: u64 = 32_000_000;
+/// This much delay comes from scheduling, and is not a queue.
+const JITTER_US: u64 = 2_000;
 /// Connections that have not arrived after this time are requested again.
 const RETRY_MS: u64 = 3_000;
 
@@ -18,52 +32,153 @@ const RETRY_MS: u64 = 3_000;
 pub struct Load {
     /// The open connections.
     pub connections: usize,
-    /// Data is ready, and no connection has space for it.
+    /// Data is ready, and no connection in use has space for it.
     pub is_starved: bool,
-    /// The round trip shows a queue on the path.
-    pub is_congested: bool,
-    /// The round trip without that queue.
+    /// All bytes that the connections have been given.
+    pub sent_bytes: u64,
+    /// TCP's present round trip, including any queue.
+    pub tcp_round_trip_us: Option<u64>,
+    /// The round trip between the processes, which a proxy may hide from TCP.
     pub round_trip_ms: u64,
 }
 
+/// A measurement in progress.
+#[derive(Debug, Clone, Copy, Default)]
+struct Period {
+    start: Time,
+    sent_bytes: u64,
+    starved_us: u64,
+    lowest_round_trip_us: Option<u64>,
+}
+
+/// What a number of connections achieved in one period.
+#[derive(Debug, Clone, Copy)]
+struct Measurement {
+    connections: usize,
+    bytes_per_ms: u64,
+    round_trip_us: u64,
+}
+
 /// The bulk connections of one direction.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Growth {
     connections_max: usize,
-    starved_since: Option<Time>,
+    target: usize,
     pending: usize,
     requested_at: Time,
+    called_at: Time,
+    starved_since: Option<Time>,
+    /// TCP's round trip without a queue of our own.
+    base_us: Option<u64>,
+    period: Period,
+    /// New connections are not judged before this.
+    ramp_end: Time,
+    /// The measurement that the last step has to beat.
+    trial: Option<Measurement>,
+    pause_us: u64,
+    pause_end: Time,
 }
 
 impl Growth {
     /// For at most this many connections.
     pub fn new(connections_max: usize) -> Self {
-        Self { connections_max, starved_since: None, pending: 0, requested_at: Time(0) }
+        Self { connections_max, target: connections_max.min(1), ..Self::default() }
+    }
+
+    /// How many connections get data. Any others fall idle and are retired.
+    pub fn target(&self) -> usize {
+        self.target
     }
 
     /// Returns how many connections to open now.
     pub fn request(&mut self, load: Load, now: Time) -> usize {
-        self.starved_since = load.is_starved.then(|| self.starved_since.unwrap_or(now));
+        let round_trip_us = (load.round_trip_ms * 1_000).max(ROUND_TRIP_US_MIN);
+        self.observe(load, now);
+        let (before, elapsed_us) = (self.target, now.0.saturating_sub(self.period.start.0));
+        let is_ramping = now < self.ramp_end;
+        if is_ramping || elapsed_us >= PERIOD_ROUND_TRIPS * round_trip_us {
+            if !is_ramping {
+                self.judge(load, elapsed_us, now);
+            }
+            self.period = Period { start: now, sent_bytes: load.sent_bytes, ..Period::default() };
+        }
+        if self.target < BUSY_MIN && self.starved_ms(now) * 1_000 >= round_trip_us {
+            self.target = FIRST_STEP.min(self.connections_max);
+        }
+        if self.target > before {
+            self.ramp_end = Time(now.0 + RAMP_ROUND_TRIPS * round_trip_us);
+        }
         if self.pending > 0 && now.millis_since(self.requested_at) < RETRY_MS {
             return 0;
         }
-        let has_waited = self.starved_ms(now) >= load.round_trip_ms.max(WAIT_MS_MIN)
-            && now.millis_since(self.requested_at) >= 4 * load.round_trip_ms;
-        let step = match load.connections {
-            0 => 1,
-            open if has_waited && !load.is_congested => (3 * open).min(STEP_MAX),
-            _ => 0,
-        };
-        self.pending = step.min(self.connections_max.saturating_sub(load.connections));
         if self.pending > 0 {
-            self.requested_at = now;
+            // A firewall may allow no more. A link that is still busy will ask again.
+            self.limit_to(load.connections);
         }
+        (self.pending, self.requested_at) = (self.target.saturating_sub(load.connections), now);
         self.pending
+    }
+
+    fn observe(&mut self, load: Load, now: Time) {
+        let previous = std::mem::replace(&mut self.called_at, now);
+        if load.is_starved {
+            self.period.starved_us += now.0.saturating_sub(previous.0);
+        }
+        self.starved_since = load.is_starved.then(|| self.starved_since.unwrap_or(now));
+        if let Some(sample) = load.tcp_round_trip_us {
+            for lowest in [&mut self.base_us, &mut self.period.lowest_round_trip_us] {
+                *lowest = Some(lowest.map_or(sample, |us| us.min(sample)));
+            }
+        }
+    }
+
+    /// Ends a period.
+    fn judge(&mut self, load: Load, elapsed_us: u64, now: Time) {
+        let trial = self.trial.take();
+        if 2 * self.period.starved_us < elapsed_us || self.target < BUSY_MIN {
+            return;
+        }
+        let present = Measurement {
+            connections: self.target,
+            bytes_per_ms: (load.sent_bytes - self.period.sent_bytes) * 1_000 / elapsed_us,
+            round_trip_us: self.period.lowest_round_trip_us.unwrap_or(0),
+        };
+        if let Some(before) = trial {
+            // A quarter of the gain in proportion is enough.
+            let (old, new) = (before.connections as u64, present.connections as u64);
+            if present.bytes_per_ms * 4 * old <= before.bytes_per_ms * (3 * old + new) {
+                self.target = before.connections;
+                self.pause_us = (2 * self.pause_us).clamp(PAUSE_US_MIN, PAUSE_US_MAX);
+                self.pause_end = Time(now.0 + self.pause_us);
+                return;
+            }
+            self.pause_us = 0;
+            if before.connections == BUSY_MIN {
+                // The path was not full, so any delay came from a new route or from other traffic.
+                self.base_us = Some(before.round_trip_us.min(present.round_trip_us));
+            }
+        }
+        let base_us = self.base_us.unwrap_or(0);
+        let queue_us = present.round_trip_us.saturating_sub(base_us + JITTER_US);
+        let is_at_minimum = self.target == BUSY_MIN;
+        if queue_us > base_us / 2 && !is_at_minimum {
+            self.target -= (self.target / 8).max(1);
+        } else if (queue_us <= base_us / 5 || is_at_minimum) && now >= self.pause_end {
+            self.target = (self.target * 3 / 2).min(self.connections_max);
+            self.trial = (self.target > present.connections).then_some(present);
+        }
     }
 
     /// A requested connection is open.
     pub fn arrived(&mut self) {
         self.pending = self.pending.saturating_sub(1);
+    }
+
+    /// Only this many connections are left, and the others should not be opened again.
+    pub fn limit_to(&mut self, connections: usize) {
+        if connections.max(1) < self.target {
+            (self.target, self.trial) = (connections.max(1), None);
+        }
     }
 
     /// For how long data has been waiting without a break.

@@ -12,6 +12,7 @@
 //! | `sender.rs`, `reassembly.rs` | from frames to segments, and back in order |
 //! | `bulk.rs`, `outbound.rs`, `inbound.rs`, `growth.rs` | the sockets, and how many there are |
 //! | `encrypter.rs`, `decrypter.rs` | a socket with TLS, on an I/O thread |
+//! | `slow_start.rs` | how a new socket reaches its rate |
 //! | `segment.rs`, `payload.rs`, `feedback.rs` | the formats |
 //! | `round_trip.rs`, `compressor.rs`, `decompression.rs` | the round trip; the compression threads |
 
@@ -29,6 +30,7 @@ pub mod reassembly;
 mod round_trip;
 pub mod segment;
 pub mod sender;
+mod slow_start;
 mod striping;
 
 #[cfg(test)]

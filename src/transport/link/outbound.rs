@@ -12,6 +12,7 @@ use mio::Interest;
 use super::encrypter::Encrypter;
 use super::segment::Header;
 use super::sender::Sender;
+use super::slow_start::SlowStart;
 use crate::ids::Time;
 use crate::sys::tcp;
 use crate::tls::Session;
@@ -42,6 +43,15 @@ enum Sink {
     IoThread(Assignment<Encrypter>),
 }
 
+impl Sink {
+    fn socket(&self) -> &TcpStream {
+        match self {
+            Self::EventLoop(socket) => socket,
+            Self::IoThread(encrypter) => encrypter.job().socket(),
+        }
+    }
+}
+
 /// A connection on which this process sends segments.
 pub struct Outbound {
     sink: Sink,
@@ -52,7 +62,8 @@ pub struct Outbound {
     queued: usize,
     free_buffer: usize,
     refreshed_at: Option<Time>,
-    is_congested: bool,
+    round_trip_us: Option<u64>,
+    slow_start: SlowStart,
     used_at: Time,
 }
 
@@ -75,21 +86,15 @@ impl Outbound {
 
     fn new(sink: Sink, now: Time) -> Self {
         Self {
+            slow_start: SlowStart::begin(sink.socket()),
             sink,
             unwritten: VecDeque::new(),
             window: 0,
             queued: 0,
             free_buffer: 0,
             refreshed_at: None,
-            is_congested: false,
+            round_trip_us: None,
             used_at: now,
-        }
-    }
-
-    fn socket(&self) -> &TcpStream {
-        match &self.sink {
-            Sink::EventLoop(socket) => socket,
-            Sink::IoThread(encrypter) => encrypter.job().socket(),
         }
     }
 
@@ -125,7 +130,7 @@ impl Outbound {
         }
         self.flush(counters)?;
         if sent > 0 && self.free_buffer < self.queued / 2 {
-            tcp::request_send_buffer(self.socket());
+            tcp::request_send_buffer(self.sink.socket());
         }
         Ok(sent)
     }
@@ -138,16 +143,16 @@ impl Outbound {
         // This comes first, so that bytes on their way into the socket are not missed.
         let pending = self.pending_bytes();
         // Without the kernel's figures, a full socket is the only limit.
-        let state = tcp::state(self.socket());
+        let state = tcp::state(self.sink.socket());
         (self.window, self.queued) = state.map_or((4 << 20, 0), |it| (it.window, it.queued));
         self.queued += pending;
         if self.queued == 0 {
             // TCP probes a closed receive window only if it has something to send.
             self.window = self.window.max(SPACE_BYTES_MIN);
         }
-        self.is_congested =
-            state.is_some_and(|it| it.round_trip_us > it.min_round_trip_us * 3 / 2 + 2_000);
-        let free = tcp::free_send_buffer(self.socket());
+        self.round_trip_us = state.map(|it| it.round_trip_us).filter(|&us| us > 0);
+        self.slow_start.update(self.sink.socket(), state);
+        let free = tcp::free_send_buffer(self.sink.socket());
         self.free_buffer =
             free.map_or(usize::MAX, |bytes| (bytes - bytes / 16).saturating_sub(pending));
     }
@@ -195,7 +200,7 @@ impl Outbound {
 
     /// The peer never writes to this connection, so anything to read means that it has ended.
     pub fn check_open(&mut self) -> Result<(), String> {
-        match self.socket().read(&mut [0]) {
+        match self.sink.socket().read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
             Err(error) => Err(error.to_string()),
             Ok(_) => Err(crate::transport::connection::CLOSED.to_owned()),
@@ -212,9 +217,9 @@ impl Outbound {
         !self.unwritten.is_empty()
     }
 
-    /// TCP's round trip was well above its minimum when the kernel was last asked.
-    pub fn is_congested(&self) -> bool {
-        self.is_congested
+    /// TCP's smoothed round trip when the kernel was last asked.
+    pub fn round_trip_us(&self) -> Option<u64> {
+        self.round_trip_us
     }
 
     /// The time since it was last given something.
@@ -224,7 +229,7 @@ impl Outbound {
 
     /// TCP still has unacknowledged bytes. Closing the socket would hide their loss.
     pub fn has_queued(&self) -> bool {
-        !self.is_flushed() || tcp::state(self.socket()).is_some_and(|state| state.queued > 0)
+        !self.is_flushed() || tcp::state(self.sink.socket()).is_some_and(|state| state.queued > 0)
     }
 }
 

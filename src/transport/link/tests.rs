@@ -10,7 +10,6 @@ use rand::{RngCore, SeedableRng};
 
 use super::compressor::{Compressor, Workers};
 use super::feedback::{Feedback, Position};
-use super::growth::{Growth, Load};
 use super::payload::{self, Packer, Unpacker};
 use super::reassembly::Reassembly;
 use super::round_trip::RoundTrip;
@@ -221,24 +220,6 @@ fn a_part_is_compressed_once_for_all_peers() {
     assert!(!Arc::ptr_eq(&first, &compressor.start_shared(&text(5_000), ms(1_000))));
     compressor.evict(ms(5_000));
     assert!(!Arc::ptr_eq(&first, &compressor.start_shared(&part, ms(5_000))));
-}
-
-#[test]
-fn connections_are_added_only_while_data_waits_and_the_path_has_no_queue() {
-    let after_5_s = |is_starved: fn(u64) -> bool, is_congested| {
-        let (mut growth, mut connections) = (Growth::new(32), 0);
-        for now in 0..5_000 {
-            let is_starved = is_starved(now);
-            let load = Load { connections, is_starved, is_congested, round_trip_ms: 50 };
-            let more = growth.request(load, ms(now));
-            (0..more).for_each(|_| growth.arrived());
-            connections += more;
-        }
-        connections
-    };
-    assert_eq!(after_5_s(|_| true, false), 32);
-    assert_eq!(after_5_s(|_| true, true), 1);
-    assert_eq!(after_5_s(|now| now % 40 > 0, false), 1, "short bursts");
 }
 
 #[test]

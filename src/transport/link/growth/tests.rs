@@ -1,0 +1,110 @@
+//! The controller on a model of a path: fixed windows, a bottleneck, and a queue before it.
+
+use super::*;
+
+struct Model {
+    growth: Growth,
+    open: usize,
+    open_max: usize,
+    sent_bytes: u64,
+    now_ms: u64,
+    round_trip_ms: u64,
+    window_kb: u64,
+    queue_ms_max: u64,
+}
+
+impl Model {
+    fn new() -> Self {
+        Self {
+            growth: Growth::new(32),
+            open: 0,
+            open_max: usize::MAX,
+            sent_bytes: 0,
+            now_ms: 0,
+            round_trip_ms: 50,
+            window_kb: 4_000,
+            queue_ms_max: 1_000,
+        }
+    }
+
+    /// Runs for a minute. Returns the median of the connections in use. Rates are in MB/s.
+    fn run(&mut self, capacity: u64, offered: impl Fn(u64) -> u64) -> usize {
+        let mut used = Vec::new();
+        for _ in 0..60_000 {
+            self.now_ms += 1;
+            let (round_trip_ms, offered) = (self.round_trip_ms, offered(self.now_ms));
+            let in_use = self.open.min(self.growth.target());
+            let windows_kb = in_use as u64 * self.window_kb;
+            let rate = (windows_kb / round_trip_ms).min(capacity).min(offered);
+            let is_starved = rate < offered && in_use > 0;
+            let delay_ms = if is_starved { windows_kb / capacity } else { 0 };
+            let delay_ms = delay_ms.clamp(round_trip_ms, round_trip_ms + self.queue_ms_max);
+            self.sent_bytes += rate * 1_000;
+            let load = Load {
+                connections: self.open,
+                is_starved,
+                sent_bytes: self.sent_bytes,
+                tcp_round_trip_us: Some(delay_ms * 1_000),
+                round_trip_ms,
+            };
+            let more = self.growth.request(load, Time(self.now_ms * 1_000));
+            for _ in 0..more.min(self.open_max - self.open) {
+                self.growth.arrived();
+                self.open += 1;
+            }
+            used.push(in_use);
+        }
+        used.sort_unstable();
+        used[used.len() / 2]
+    }
+}
+
+fn saturated(_: u64) -> u64 {
+    u64::MAX
+}
+
+#[test]
+fn a_light_load_and_short_bursts_need_one_connection() {
+    assert_eq!(Model::new().run(600, |_| 20), 1);
+    assert_eq!(Model::new().run(600, |now| now % 40 * 1_000), 1);
+}
+
+#[test]
+fn a_saturated_link_follows_the_capacity_in_both_directions() {
+    let mut model = Model::new();
+    for capacity in [1_600, 400, 25, 800] {
+        // A pause from the previous capacity may last for half of the first minute.
+        model.run(capacity, saturated);
+        let (used, needed) = (model.run(capacity, saturated), capacity as usize / 80);
+        assert!((needed..=BUSY_MIN.max(needed * 8 / 5)).contains(&used), "{used} for {capacity}");
+    }
+}
+
+#[test]
+fn small_windows_after_packet_loss_get_all_connections() {
+    assert_eq!(Model { window_kb: 300, ..Model::new() }.run(600, saturated), 32);
+}
+
+#[test]
+fn connections_that_add_nothing_are_given_up_even_without_a_queue() {
+    assert_eq!(Model { queue_ms_max: 0, ..Model::new() }.run(300, saturated), FIRST_STEP);
+}
+
+#[test]
+fn a_longer_route_is_not_mistaken_for_a_queue() {
+    let mut model = Model::new();
+    model.run(400, saturated);
+    model.round_trip_ms = 150;
+    let used = model.run(400, saturated);
+    assert!((15..=24).contains(&used), "{used}");
+}
+
+#[test]
+fn refused_connections_are_requested_again_only_while_the_link_is_busy() {
+    let mut model = Model { open_max: 2, ..Model::new() };
+    assert_eq!(model.run(600, saturated), 2);
+    model.run(600, |_| 20);
+    model.open_max = usize::MAX;
+    assert_eq!(model.run(600, |_| 20), 2);
+    assert!(model.run(600, saturated) >= FIRST_STEP);
+}
