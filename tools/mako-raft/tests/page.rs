@@ -174,6 +174,11 @@ fn the_page_follows_the_shard_while_its_leader_is_killed() {
 
 /// Scrapes `process` until each of `samples` is the beginning of a line.
 fn metrics_with(shard: &Shard, process: &str, samples: &[&str]) -> String {
+    metrics_without(shard, process, samples, &[])
+}
+
+/// The same, until none of `absent` is the beginning of a line either.
+fn metrics_without(shard: &Shard, process: &str, samples: &[&str], absent: &[&str]) -> String {
     let page = shard.page(process);
     let address = page.trim_start_matches("http://").trim_end_matches('/');
     let deadline = Instant::now() + SOON;
@@ -183,10 +188,14 @@ fn metrics_with(shard: &Shard, process: &str, samples: &[&str]) -> String {
             stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: replica\r\n\r\n")?;
             stream.read_to_string(&mut metrics)
         });
-        if samples.iter().all(|sample| metrics.contains(&format!("\n{sample}"))) {
+        let has = |sample: &&str| metrics.contains(&format!("\n{sample}"));
+        if samples.iter().all(has) && !absent.iter().any(has) {
             return metrics;
         }
-        assert!(Instant::now() < deadline, "no {samples:?} in {scraped:?}\n{metrics}");
+        assert!(
+            Instant::now() < deadline,
+            "no {samples:?} without {absent:?} in {scraped:?}\n{metrics}"
+        );
         std::thread::sleep(SCRAPE_INTERVAL);
     }
 }
@@ -241,7 +250,10 @@ fn the_metrics_cover_the_alerts_and_the_dashboard_and_show_a_split() {
     let force = |process| {
         metrics_with(&shard, process, &["mako_raft_peer_connected{to=\"localhost\"} 0"]);
         shard.until(0, &["force-new-cluster", "-P", process, "--yes"], &[]);
-        metrics_with(&shard, process, &["mako_raft_lineage_generation 2", "mako_raft_is_leader 1"]);
+        // A lineage that is stopped before it has served yields to the other one, with no split.
+        let submitted = "mako_raft_submitted_logs_total{partition=\"0\"} ";
+        let leads = ["mako_raft_lineage_generation 2", "mako_raft_is_leader 1", submitted];
+        metrics_without(&shard, process, &leads, &[&format!("{submitted}0")]);
     };
     drop(first);
     force("p1");
