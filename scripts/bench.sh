@@ -23,7 +23,8 @@
 #   --data DIRECTORY      a directory on the disk to measure (target)
 #   --out DIRECTORY       saves the results and the tables there (docs, or target/wan with --library)
 # Cells of --wan (all by default):
-#   cold-start failover saturated-cold tls production saturated-50 saturated-100 loss latency-full latency-growing
+#   cold-start scanning-start failover saturated-cold tls production
+#   saturated-50 saturated-100 loss latency-full latency-growing
 #   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
 #   tpcc-lz4 tpcc-zstd reads snapshot
 # If WAN_DRIVER is the path of a mako-raft-bench, --wan uses it instead of building one.

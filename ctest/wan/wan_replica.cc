@@ -20,6 +20,9 @@
 
 #include "load.h"
 
+// Earlier releases lack it.
+#pragma weak mako_raft_set_save_mode
+
 namespace {
 
 bool read_exactly(mako_raft_state_reader* reader, void* buffer, size_t length) {
@@ -29,6 +32,14 @@ bool read_exactly(mako_raft_state_reader* reader, void* buffer, size_t length) {
     if (status != MAKO_RAFT_OK || got == 0) return false;
   }
   return true;
+}
+
+void declare_live_scans() {
+  if (mako_raft_set_save_mode == nullptr ||
+      mako_raft_set_save_mode(MAKO_RAFT_SAVE_LIVE_SCAN) != MAKO_RAFT_OK) {
+    std::cerr << "wan_replica: this library does not support live scans\n";
+    std::_Exit(1);
+  }
 }
 
 class Replica {
@@ -48,6 +59,7 @@ class Replica {
           partition);
     }
     register_leader_election_callback([this](int code) { set_leading(code == 1); });
+    if (std::getenv("WAN_LIVE_SCAN") != nullptr) declare_live_scans();
     if (snapshot_mb > 0) mako_raft_register_database(0, save, restore, true, this, nullptr);
   }
 

@@ -175,6 +175,11 @@ const TPCC: Cell = Cell {
 
 pub const CELLS: &[Cell] = &[
     COLD_START,
+    Cell {
+        name: "scanning-start",
+        setup: Setup { environment: &[("WAN_LIVE_SCAN", "1")], ..COLD_START.setup },
+        ..COLD_START
+    },
     Cell { name: "failover", scenario: Scenario::Failover, ..COLD_START },
     SATURATED_COLD,
     Cell {
