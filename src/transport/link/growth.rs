@@ -95,7 +95,8 @@ impl Growth {
         let round_trip_us = (load.round_trip_ms * 1_000).max(ROUND_TRIP_US_MIN);
         self.observe(load, now);
         let (before, elapsed_us) = (self.target, now.0.saturating_sub(self.period.start.0));
-        let is_ramping = now < self.ramp_end;
+        // A lost SYN must not make a step look useless.
+        let is_ramping = now < self.ramp_end || self.pending > 0;
         if is_ramping || elapsed_us >= PERIOD_ROUND_TRIPS * round_trip_us {
             if !is_ramping {
                 self.judge(load, elapsed_us, now);

@@ -64,7 +64,8 @@ mod tests {
                 let _ = set_tcp_congestion(&socket, wanted);
                 let original = tcp_congestion(&socket).unwrap();
                 let mut start = SlowStart::begin(&socket);
-                let fresh = tcp::state(&socket).unwrap();
+                // Some kernels remember the threshold of an earlier connection.
+                let fresh = TcpState { has_slowed_down: false, ..tcp::state(&socket).unwrap() };
                 start.update(&socket, Some(fresh));
                 assert_eq!(tcp_congestion(&socket).unwrap(), original.replace("cubic", "reno"));
                 start.update(

@@ -108,3 +108,19 @@ fn refused_connections_are_requested_again_only_while_the_link_is_busy() {
     assert_eq!(model.run(600, |_| 20), 2);
     assert!(model.run(600, saturated) >= FIRST_STEP);
 }
+
+#[test]
+fn no_trial_begins_while_connections_are_still_being_dialled() {
+    let mut growth = Growth::new(32);
+    for now_ms in 0..RETRY_MS {
+        let load = Load {
+            connections: 1,
+            is_starved: true,
+            sent_bytes: now_ms * 80_000,
+            tcp_round_trip_us: Some(50_000),
+            round_trip_ms: 50,
+        };
+        growth.request(load, Time(now_ms * 1_000));
+        assert_eq!(growth.target(), if now_ms < 50 { 1 } else { FIRST_STEP }, "{now_ms} ms");
+    }
+}
