@@ -145,9 +145,9 @@ impl Growth {
             round_trip_us: self.period.lowest_round_trip_us.unwrap_or(0),
         };
         if let Some(before) = trial {
-            // A quarter of the gain in proportion is enough.
+            // The last useful step overshoots, so an eighth of the proportional gain is enough.
             let (old, new) = (before.connections as u64, present.connections as u64);
-            if present.bytes_per_ms * 4 * old <= before.bytes_per_ms * (3 * old + new) {
+            if present.bytes_per_ms * 8 * old <= before.bytes_per_ms * (7 * old + new) {
                 self.target = before.connections;
                 self.pause_us = (2 * self.pause_us).clamp(PAUSE_US_MIN, PAUSE_US_MAX);
                 self.pause_end = Time(now.0 + self.pause_us);
