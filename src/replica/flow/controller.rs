@@ -15,6 +15,9 @@ const ROUND_TRIPS: u64 = 3;
 /// lost packet holds up all connections. A short path needs less, since it rarely loses any.
 const RETRANSMISSION_US: u64 = 250_000;
 const RETRANSMISSION_ROUND_TRIPS: u64 = 5;
+/// While it yields to another follower, the window holds this share of one round trip. That keeps a
+/// path of its own full, and leaves the queue of a shared one to the other follower.
+const YIELDING_PERCENT: u64 = 125;
 /// A snapshot gets what the entries leave of the window, and at least this part of it.
 const SNAPSHOT_SHARE: usize = 4;
 /// A snapshot is not part of the log, so its window may grow to this even if the log is small.
@@ -76,6 +79,8 @@ pub struct FlowController {
     /// The unacknowledged appends by their last index, and their total size.
     appends: VecDeque<(LogIndex, Departure)>,
     append_bytes: usize,
+    matched: LogIndex,
+    is_yielding: bool,
     /// The unacknowledged pieces of the snapshot transfer with this number, by part and end.
     transfer: u64,
     pieces: VecDeque<((PartitionId, u64), Departure)>,
@@ -122,7 +127,26 @@ impl FlowController {
     }
 
     fn entries_window(&self, bounds: WindowBounds) -> usize {
-        self.window(bounds).min(self.credit.unwrap_or(usize::MAX))
+        let window = self.window(bounds).min(self.credit.unwrap_or(usize::MAX));
+        if self.is_yielding {
+            window.min(self.bytes_in(self.round_trip_us * YIELDING_PERCENT / 100).max(bounds.min))
+        } else {
+            window
+        }
+    }
+
+    /// Whether this follower may be taking `other`'s share of a bottleneck, such as the leader's
+    /// uplink: both links are full and comparably fast, and `other` is falling behind.
+    pub fn should_yield_to(&self, other: &Self, bounds: WindowBounds, now: Time) -> bool {
+        let lead = other.appends.iter().take_while(|(last, _)| *last <= self.matched);
+        [self, other].iter().all(|flow| flow.limit(now) == FlowLimit::Network)
+            && 2 * other.capacity() >= self.capacity()
+            && 2 * lead.map(|(_, it)| it.bytes()).sum::<usize>() >= other.window(bounds)
+    }
+
+    /// Applies the result of [`Self::should_yield_to`].
+    pub fn set_yielding(&mut self, is_yielding: bool) {
+        self.is_yielding = is_yielding;
     }
 
     /// The unacknowledged bytes that a snapshot transfer may have.
@@ -184,6 +208,7 @@ impl FlowController {
 
     /// The peer has the log through `matched`.
     pub fn acknowledged(&mut self, matched: LogIndex, now: Time) {
+        self.matched = matched;
         while let Some(&(_, append)) = self.appends.front().filter(|(last, _)| *last <= matched) {
             self.rate.arrive(append, self.round_trip_us, now);
             self.append_bytes -= append.bytes();

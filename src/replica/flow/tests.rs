@@ -204,3 +204,44 @@ fn resent_entries_count_once() {
     }
     assert_eq!(flow.status(true, BOUNDS, Time(0)).in_flight_bytes, 200);
 }
+
+/// Saturates two followers for a minute. `rates` gives their shares from the bytes that each has in
+/// flight. Returns the bytes per second that each has acknowledged.
+fn saturate_pair(rates: impl Fn([u64; 2]) -> [u64; 2]) -> [u64; 2] {
+    let mut paths = [0, 1].map(|_| Path {
+        round_trip_us: 50_000,
+        message_bytes: 286_000,
+        ..Path::new(&mut SmallRng::seed_from_u64(0))
+    });
+    for _ in 0..60_000 {
+        let rates = rates([0, 1].map(|it| paths[it].status().in_flight_bytes as u64 + 1));
+        for (own, other) in [(0, 1), (1, 0)] {
+            let now = Time(paths[own].now);
+            let yields = paths[own].flow.should_yield_to(&paths[other].flow, BOUNDS, now);
+            let path = &mut paths[own];
+            path.flow.set_yielding(yields);
+            path.bytes_per_s = rates[own];
+            path.run(STEP_US, 1 << 40);
+            path.report(u64::MAX, 0);
+        }
+    }
+    paths.map(|path| (path.last_index - path.acknowledgements.len() as u64) * 286_000 / 60)
+}
+
+#[test]
+fn followers_behind_one_bottleneck_stay_together() {
+    // The first follower has more connections, so TCP lets it have more in the shared queue.
+    let [first, second] = saturate_pair(|[first, second]| {
+        let queued = [first.min(60_000_000), second.min(40_000_000)];
+        queued.map(|own| 800_000_000 * own / (queued[0] + queued[1]))
+    });
+    assert!(first.abs_diff(second) < first / 50 && second > 360_000_000, "{first}, {second}");
+}
+
+#[test]
+fn a_slower_follower_does_not_slow_down_one_with_a_path_of_its_own() {
+    for slower in [40_000_000, 250_000_000, 380_000_000] {
+        let [first, _] = saturate_pair(|_| [400_000_000, slower]);
+        assert!(first > 390_000_000, "{first} beside {slower}");
+    }
+}

@@ -48,8 +48,22 @@ pub fn tick(
             windows.push(peer.flow.window(bounds));
         }
     }
+    share_bottleneck(peers, bounds, now);
     windows.sort_unstable_by(|a, b| b.cmp(a));
     windows.get((config.voters.len() / 2).max(1) - 1).copied().unwrap_or(0)
+}
+
+/// TCP divides a shared bottleneck by connections. Under overload, the follower with the smaller
+/// share would fall behind until the log is full, and a failover would wait for it to catch up.
+fn share_bottleneck(peers: &mut Peers, bounds: WindowBounds, now: Time) {
+    let yields = |peer: &Peer| {
+        peers.connected().any(|(_, other)| peer.flow.should_yield_to(&other.flow, bounds, now))
+    };
+    let yielding: Vec<ProcessId> =
+        peers.connected().filter(|(_, peer)| yields(peer)).map(|(process, _)| process).collect();
+    for (process, peer) in peers.all_connected_mut() {
+        peer.flow.set_yielding(yielding.contains(&process));
+    }
 }
 
 /// The longest round trip that the transport has measured to a voter.
