@@ -10,10 +10,9 @@ mod tests;
 
 use crate::ids::Time;
 
-/// The first step goes to this number, so that the connections pass through slow start together.
-const FIRST_STEP: usize = 8;
-/// A queue does not reduce a busy link below this, because other traffic may have caused it.
-const BUSY_MIN: usize = 4;
+/// A busy link goes to this number in one step, so that the connections pass through slow start
+/// together. A queue does not reduce it further, because a busy CPU or other traffic may be the cause.
+const BUSY_MIN: usize = 8;
 /// The intervals below count a shorter round trip as this long.
 const ROUND_TRIP_US_MIN: u64 = 20_000;
 /// The length of a measurement, and the time for a handshake and slow start, in round trips.
@@ -104,7 +103,7 @@ impl Growth {
             self.period = Period { start: now, sent_bytes: load.sent_bytes, ..Period::default() };
         }
         if self.target < BUSY_MIN && self.starved_ms(now) * 1_000 >= round_trip_us {
-            self.target = FIRST_STEP.min(self.connections_max);
+            self.target = BUSY_MIN.min(self.connections_max);
         }
         if self.target > before {
             self.ramp_end = Time(now.0 + RAMP_ROUND_TRIPS * round_trip_us);
@@ -136,7 +135,11 @@ impl Growth {
     /// Ends a period.
     fn judge(&mut self, load: Load, elapsed_us: u64, now: Time) {
         let trial = self.trial.take();
-        if 2 * self.period.starved_us < elapsed_us || self.target < BUSY_MIN {
+        if 2 * self.period.starved_us < elapsed_us {
+            return;
+        }
+        if self.target < BUSY_MIN {
+            self.target = BUSY_MIN.min(self.connections_max);
             return;
         }
         let present = Measurement {
@@ -154,7 +157,9 @@ impl Growth {
                 return;
             }
             self.pause_us = 0;
-            if before.connections == BUSY_MIN {
+            // If the round trip has changed, a busy CPU may have recovered during the trial.
+            let change_us = before.round_trip_us.abs_diff(present.round_trip_us);
+            if before.connections == BUSY_MIN && change_us <= before.round_trip_us / 16 {
                 // The path was not full, so any delay came from a new route or from other traffic.
                 self.base_us = Some(before.round_trip_us.min(present.round_trip_us));
             }

@@ -29,8 +29,12 @@ impl Model {
 
     /// Runs for a minute. Returns the median of the connections in use. Rates are in MB/s.
     fn run(&mut self, capacity: u64, offered: impl Fn(u64) -> u64) -> usize {
+        self.run_for(60_000, capacity, offered)
+    }
+
+    fn run_for(&mut self, ms: u64, capacity: u64, offered: impl Fn(u64) -> u64) -> usize {
         let mut used = Vec::new();
-        for _ in 0..60_000 {
+        for _ in 0..ms {
             self.now_ms += 1;
             let (round_trip_ms, offered) = (self.round_trip_ms, offered(self.now_ms));
             let in_use = self.open.min(self.growth.target());
@@ -66,7 +70,12 @@ fn saturated(_: u64) -> u64 {
 #[test]
 fn a_light_load_and_short_bursts_need_one_connection() {
     assert_eq!(Model::new().run(600, |_| 20), 1);
-    assert_eq!(Model::new().run(600, |now| now % 40 * 1_000), 1);
+    assert_eq!(Model::new().run(600, |now| u64::from(now % 100 < 30) * 1_000), 1);
+}
+
+#[test]
+fn short_breaks_in_a_backlog_do_not_keep_a_link_small() {
+    assert!(Model::new().run(600, |now| now % 40 * 1_000) >= BUSY_MIN);
 }
 
 #[test]
@@ -87,7 +96,7 @@ fn small_windows_after_packet_loss_get_all_connections() {
 
 #[test]
 fn connections_that_add_nothing_are_given_up_even_without_a_queue() {
-    assert_eq!(Model { queue_ms_max: 0, ..Model::new() }.run(300, saturated), FIRST_STEP);
+    assert_eq!(Model { queue_ms_max: 0, ..Model::new() }.run(300, saturated), BUSY_MIN);
 }
 
 #[test]
@@ -100,13 +109,24 @@ fn a_longer_route_is_not_mistaken_for_a_queue() {
 }
 
 #[test]
+fn a_cpu_that_recovers_during_a_trial_is_not_mistaken_for_a_longer_route() {
+    let mut model = Model::new();
+    model.run(150, |_| 20);
+    while model.growth.trial.is_none() {
+        model.run_for(1, 150, saturated);
+    }
+    let used = model.run(450, saturated);
+    assert_eq!(used, BUSY_MIN);
+}
+
+#[test]
 fn refused_connections_are_requested_again_only_while_the_link_is_busy() {
     let mut model = Model { open_max: 2, ..Model::new() };
     assert_eq!(model.run(600, saturated), 2);
     model.run(600, |_| 20);
     model.open_max = usize::MAX;
     assert_eq!(model.run(600, |_| 20), 2);
-    assert!(model.run(600, saturated) >= FIRST_STEP);
+    assert!(model.run(600, saturated) >= BUSY_MIN);
 }
 
 #[test]
@@ -121,6 +141,6 @@ fn no_trial_begins_while_connections_are_still_being_dialled() {
             round_trip_ms: 50,
         };
         growth.request(load, Time(now_ms * 1_000));
-        assert_eq!(growth.target(), if now_ms < 50 { 1 } else { FIRST_STEP }, "{now_ms} ms");
+        assert_eq!(growth.target(), if now_ms < 50 { 1 } else { BUSY_MIN }, "{now_ms} ms");
     }
 }
