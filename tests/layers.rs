@@ -243,8 +243,7 @@ fn the_transport_the_replica_the_runtime_and_its_hosts_have_no_import_cycle() {
     let mut cycles = BTreeMap::new();
     for module in modules.0.keys() {
         let name = module.join("/");
-        // Inside a link, each bulk connection and its job on an I/O thread still import each other.
-        let is_transport = name.starts_with("transport") && name != "transport/link";
+        let is_transport = name.starts_with("transport");
         if name.starts_with("runtime") || is_transport || folders.contains(&&*name) {
             cycles.insert(name, modules.cycles(module));
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::inbound::Reader;
+use super::reader::Reader;
 use super::reassembly::Reassembly;
 use crate::transport::connection::Progress;
 use crate::transport::encryption::{Job, Wake};

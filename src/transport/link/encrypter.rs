@@ -9,7 +9,7 @@ use bytes::Bytes;
 use mio::net::TcpStream;
 use parking_lot::Mutex;
 
-use super::outbound::write_front;
+use super::sender::write_front;
 use crate::tls::Session;
 use crate::transport::connection::Progress;
 use crate::transport::encryption::{Job, Wake};

@@ -9,7 +9,7 @@
 //! | file | job |
 //! |---|---|
 //! | `striping.rs` | which connection a frame takes. Read this first |
-//! | `sender.rs`, `reassembly.rs` | from frames to segments, and back in order |
+//! | `sender.rs`, `reader.rs`, `reassembly.rs` | from frames to segments, and back in order |
 //! | `bulk.rs`, `outbound.rs`, `inbound.rs`, `growth.rs` | the sockets, and how many there are |
 //! | `encrypter.rs`, `decrypter.rs` | a socket with TLS, on an I/O thread |
 //! | `slow_start.rs` | how a new socket reaches its rate |
@@ -26,6 +26,7 @@ mod growth;
 pub mod inbound;
 mod outbound;
 pub mod payload;
+mod reader;
 pub mod reassembly;
 mod round_trip;
 pub mod segment;

@@ -1,17 +1,17 @@
 //! The sending end of a bulk connection.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind, IoSlice, Read};
+use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use mio::net::TcpStream;
 use mio::Interest;
 
 use super::encrypter::Encrypter;
 use super::segment::Header;
-use super::sender::Sender;
+use super::sender::{write_front, Sender};
 use super::slow_start::SlowStart;
 use crate::ids::Time;
 use crate::sys::tcp;
@@ -25,7 +25,6 @@ const SEGMENT_BYTES_MAX: usize = 512 << 10;
 const SPACE_BYTES_MIN: usize = 4 << 10;
 /// The kernel is asked about a connection at most this often.
 pub const REFRESH_US: u64 = 1_000;
-const SLICES_PER_CALL: usize = 128;
 
 /// How much a connection is given.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -231,23 +230,4 @@ impl Outbound {
     pub fn has_queued(&self) -> bool {
         !self.is_flushed() || tcp::state(self.sink.socket()).is_some_and(|state| state.queued > 0)
     }
-}
-
-/// Offers the first buffers to `write`, removes what it took, and returns that length.
-pub fn write_front(
-    buffers: &mut VecDeque<Bytes>,
-    write: impl FnOnce(&[IoSlice<'_>]) -> io::Result<usize>,
-) -> io::Result<usize> {
-    let slices = buffers.iter().take(SLICES_PER_CALL).map(|bytes| IoSlice::new(bytes));
-    let total = write(&slices.collect::<Vec<_>>())?;
-    let mut left = total;
-    while let Some(front) = buffers.front_mut().filter(|_| left > 0) {
-        let written = left.min(front.len());
-        front.advance(written);
-        left -= written;
-        if front.is_empty() {
-            buffers.pop_front();
-        }
-    }
-    Ok(total)
 }

@@ -1,6 +1,7 @@
 //! The bulk frames that wait for one peer, and the order in which they are cut into segments.
 
 use std::collections::VecDeque;
+use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
@@ -13,6 +14,7 @@ use crate::types::wire::Frame;
 
 /// While both streams have data, entries send this many bytes for each byte of a snapshot.
 const ENTRIES_WEIGHT: usize = 3;
+const SLICES_PER_CALL: usize = 128;
 
 /// A frame that has not been started.
 struct Waiting {
@@ -213,6 +215,25 @@ impl Sender {
     pub fn stalled_ms(&self) -> u64 {
         self.queues[0].stalled_ms.max(self.queues[1].stalled_ms)
     }
+}
+
+/// Offers the first buffers to `write`, removes what it took, and returns that length.
+pub fn write_front(
+    buffers: &mut VecDeque<Bytes>,
+    write: impl FnOnce(&[IoSlice<'_>]) -> io::Result<usize>,
+) -> io::Result<usize> {
+    let slices = buffers.iter().take(SLICES_PER_CALL).map(|bytes| IoSlice::new(bytes));
+    let total = write(&slices.collect::<Vec<_>>())?;
+    let mut left = total;
+    while let Some(front) = buffers.front_mut().filter(|_| left > 0) {
+        let written = left.min(front.len());
+        front.advance(written);
+        left -= written;
+        if front.is_empty() {
+            buffers.pop_front();
+        }
+    }
+    Ok(total)
 }
 
 /// Moves the first `count` bytes without copying them.
