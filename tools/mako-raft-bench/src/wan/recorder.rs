@@ -12,7 +12,7 @@ use super::sample::{ReplicaSample, Sample};
 use super::shard::Shard;
 
 const TIMELINE_HEADER: &str =
-    "     s  MB/s  p50 ms  p99 ms lag MB  CPU %: replicas  emu idle  faults peak MB  \
+    "     s  MB/s  p50 ms  p99 ms lag MB  CPU %: replicas  emu idle steal  faults peak MB  \
                                per link: connections, round trip ms, in flight/window MB, limit";
 
 pub struct Recorder {
@@ -132,7 +132,7 @@ impl Recorder {
         };
         let replicas = latest.replicas.iter().zip(&previous.replicas);
         let mut row = format!(
-            "{:6.2} {:5.0} {:>7} {:>7} {:6.0} {:>16} {} {:4.0} {:7} {:7.0}",
+            "{:6.2} {:5.0} {:>7} {:>7} {:6.0} {:>16} {} {:4.0} {:5.0} {:7} {:7.0}",
             latest.at - self.origin.at,
             self.commits.mb_per_s(&period),
             latency(50),
@@ -141,6 +141,7 @@ impl Recorder {
             replicas.map(|(now, then)| cpu(now.usage, then.usage)).collect::<String>(),
             cpu(latest.emulator, previous.emulator),
             latest.machine.idle_percent_since(previous.machine),
+            latest.machine.stolen_percent_since(previous.machine),
             latest.page_faults() - previous.page_faults(),
             latest.peak_mb(),
         );

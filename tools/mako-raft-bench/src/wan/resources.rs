@@ -42,6 +42,7 @@ impl ProcessUsage {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MachineUsage {
     idle: f64,
+    stolen: f64,
     total: f64,
 }
 
@@ -54,12 +55,18 @@ impl MachineUsage {
         // The later columns are guest time, which the first two include.
         let columns = stat.split_whitespace().skip(1).take(8);
         let ticks: Vec<f64> = columns.map(|column| column.parse().ok()).collect::<Option<_>>()?;
-        Some(Self { idle: ticks.get(3)? + ticks.get(4)?, total: ticks.iter().sum() })
+        let (idle, stolen) = (ticks.get(3)? + ticks.get(4)?, *ticks.get(7)?);
+        Some(Self { idle, stolen, total: ticks.iter().sum() })
     }
 
     /// Waiting for the disk counts as idle.
     pub fn idle_percent_since(self, earlier: Self) -> f64 {
         100.0 * (self.idle - earlier.idle) / (self.total - earlier.total)
+    }
+
+    /// The time for which a hypervisor ran something else.
+    pub fn stolen_percent_since(self, earlier: Self) -> f64 {
+        100.0 * (self.stolen - earlier.stolen) / (self.total - earlier.total)
     }
 }
 
@@ -102,5 +109,6 @@ mod tests {
         let before = MachineUsage::parse("cpu  10 0 10 10 0 0 0 0 0 0\ncpu0 1").unwrap();
         let after = MachineUsage::parse("cpu  60 0 90 40 20 0 10 10 50 0\ncpu0 1").unwrap();
         assert_eq!(after.idle_percent_since(before), 25.0);
+        assert_eq!(after.stolen_percent_since(before), 5.0);
     }
 }

@@ -73,6 +73,7 @@ impl Sample {
         run.set(Metric::FollowerCpu, follower_cpu);
         run.set(Metric::EmulatorCpu, emulator_seconds / gigabytes);
         run.set(Metric::Idle, self.machine.idle_percent_since(earlier.machine));
+        run.set(Metric::Steal, self.machine.stolen_percent_since(earlier.machine));
         run.set(Metric::FollowerLag, self.follower_lag_mb());
         run
     }
