@@ -79,6 +79,8 @@ pub struct FlowController {
     /// The unacknowledged appends by their last index, and their total size.
     appends: VecDeque<(LogIndex, Departure)>,
     append_bytes: usize,
+    /// The part of them that was waiting for the follower's disk at its last report.
+    unsynced_bytes: usize,
     matched: LogIndex,
     is_yielding: bool,
     /// The unacknowledged pieces of the snapshot transfer with this number, by part and end.
@@ -129,7 +131,8 @@ impl FlowController {
     fn entries_window(&self, bounds: WindowBounds) -> usize {
         let window = self.window(bounds).min(self.credit.unwrap_or(usize::MAX));
         if self.is_yielding {
-            window.min(self.bytes_in(self.round_trip_us * YIELDING_PERCENT / 100).max(bounds.min))
+            let on_path = self.bytes_in(self.round_trip_us * YIELDING_PERCENT / 100);
+            window.min(on_path.saturating_add(self.unsynced_bytes).max(bounds.min))
         } else {
             window
         }
@@ -137,9 +140,11 @@ impl FlowController {
 
     /// Whether this follower may be taking `other`'s share of a bottleneck, such as the leader's
     /// uplink: both links are full and comparably fast, and `other` is falling behind.
+    /// A yielding link soon stops counting as full, and so measures its capacity again.
     pub fn should_yield_to(&self, other: &Self, bounds: WindowBounds, now: Time) -> bool {
         let lead = other.appends.iter().take_while(|(last, _)| *last <= self.matched);
         [self, other].iter().all(|flow| flow.limit(now) == FlowLimit::Network)
+            && other.rate.silent_us(now) < ROUND_TRIPS * other.round_trip_us
             && 2 * other.capacity() >= self.capacity()
             && 2 * lead.map(|(_, it)| it.bytes()).sum::<usize>() >= other.window(bounds)
     }
@@ -296,11 +301,12 @@ impl FlowController {
         self.credit = credit.map(|credit| usize::try_from(credit.bytes).unwrap_or(usize::MAX));
         let Some(credit) = credit else { return };
         let arrived = self.appends.iter().take_while(|(last, _)| *last <= credit.received);
+        self.unsynced_bytes = arrived.map(|(_, it)| it.bytes()).sum();
         let limit = if holds_log || self.append_bytes as u64 >= credit.bytes {
             FlowLimit::FollowerCallbacks
         } else if !self.is_saturated(self.append_bytes, bounds) {
             return;
-        } else if 2 * arrived.map(|(_, it)| it.bytes()).sum::<usize>() > self.append_bytes {
+        } else if 2 * self.unsynced_bytes > self.append_bytes {
             FlowLimit::FollowerDisk
         } else {
             FlowLimit::Network

@@ -78,6 +78,11 @@ impl DeliveryRate {
         self.highest[0].max(self.highest[1])
     }
 
+    /// For how long the messages in flight have had no acknowledgement.
+    pub fn silent_us(&self, now: Time) -> u64 {
+        now.0.saturating_sub(self.last.at.0)
+    }
+
     /// All bytes that have been acknowledged.
     pub fn total_bytes(&self) -> u64 {
         self.last.total_bytes

@@ -17,6 +17,7 @@ struct Path {
     flow: FlowController,
     bytes_per_s: u64,
     round_trip_us: u64,
+    sync_us: u64,
     message_bytes: usize,
     now: u64,
     free_at: u64,
@@ -32,6 +33,7 @@ impl Path {
             bytes_per_s: random.gen_range(20..200) * 1_000_000,
             round_trip_us: random.gen_range(10..300) * 1_000,
             message_bytes: random.gen_range(50_000..500_000),
+            sync_us: 0,
             now: 0,
             free_at: 0,
             acknowledgements: VecDeque::new(),
@@ -62,7 +64,8 @@ impl Path {
                 let index = LogIndex(self.last_index);
                 self.flow.sent((index, index), self.message_bytes, BOUNDS, now);
                 self.free_at = self.free_at.max(now.0) + bytes * 1_000_000 / self.bytes_per_s;
-                self.acknowledgements.push_back((self.free_at + self.round_trip_us, index.0));
+                let acknowledged_at = self.free_at + self.round_trip_us + self.sync_us;
+                self.acknowledgements.push_back((acknowledged_at, index.0));
             }
             assert_eq!(
                 self.status().in_flight_bytes,
@@ -207,9 +210,10 @@ fn resent_entries_count_once() {
 
 /// Saturates two followers for a minute. `rates` gives their shares from the bytes that each has in
 /// flight. Returns the bytes per second that each has acknowledged.
-fn saturate_pair(rates: impl Fn([u64; 2]) -> [u64; 2]) -> [u64; 2] {
+fn saturate_pair(sync_us: u64, rates: impl Fn([u64; 2]) -> [u64; 2]) -> [u64; 2] {
     let mut paths = [0, 1].map(|_| Path {
         round_trip_us: 50_000,
+        sync_us,
         message_bytes: 286_000,
         ..Path::new(&mut SmallRng::seed_from_u64(0))
     });
@@ -222,7 +226,8 @@ fn saturate_pair(rates: impl Fn([u64; 2]) -> [u64; 2]) -> [u64; 2] {
             path.flow.set_yielding(yields);
             path.bytes_per_s = rates[own];
             path.run(STEP_US, 1 << 40);
-            path.report(u64::MAX, 0);
+            let received = path.acknowledgements.iter().take_while(|it| it.0 <= path.now + sync_us);
+            path.report(u64::MAX, received.last().map_or(0, |it| it.1));
         }
     }
     paths.map(|path| (path.last_index - path.acknowledgements.len() as u64) * 286_000 / 60)
@@ -231,7 +236,7 @@ fn saturate_pair(rates: impl Fn([u64; 2]) -> [u64; 2]) -> [u64; 2] {
 #[test]
 fn followers_behind_one_bottleneck_stay_together() {
     // The first follower has more connections, so TCP lets it have more in the shared queue.
-    let [first, second] = saturate_pair(|[first, second]| {
+    let [first, second] = saturate_pair(0, |[first, second]| {
         let queued = [first.min(60_000_000), second.min(40_000_000)];
         queued.map(|own| 800_000_000 * own / (queued[0] + queued[1]))
     });
@@ -241,7 +246,22 @@ fn followers_behind_one_bottleneck_stay_together() {
 #[test]
 fn a_slower_follower_does_not_slow_down_one_with_a_path_of_its_own() {
     for slower in [40_000_000, 250_000_000, 380_000_000] {
-        let [first, _] = saturate_pair(|_| [400_000_000, slower]);
+        let [first, _] = saturate_pair(40_000, |_| [400_000_000, slower]);
         assert!(first > 390_000_000, "{first} beside {slower}");
     }
+}
+
+#[test]
+fn nobody_yields_to_a_follower_that_has_stopped_acknowledging() {
+    let [mut ahead, mut behind] = [100_000_000, 70_000_000].map(|bytes_per_s| Path {
+        bytes_per_s,
+        round_trip_us: 50_000,
+        ..Path::new(&mut SmallRng::seed_from_u64(0))
+    });
+    for path in [&mut ahead, &mut behind] {
+        path.saturate(100);
+        path.report(u64::MAX, 0);
+    }
+    let yields_after = |us| ahead.flow.should_yield_to(&behind.flow, BOUNDS, Time(ahead.now + us));
+    assert!(yields_after(0) && !yields_after(200_000));
 }

@@ -48,16 +48,18 @@ pub fn tick(
             windows.push(peer.flow.window(bounds));
         }
     }
-    share_bottleneck(peers, bounds, now);
+    share_bottleneck(peers, config, now);
     windows.sort_unstable_by(|a, b| b.cmp(a));
     windows.get((config.voters.len() / 2).max(1) - 1).copied().unwrap_or(0)
 }
 
 /// TCP divides a shared bottleneck by connections. Under overload, the follower with the smaller
 /// share would fall behind until the log is full, and a failover would wait for it to catch up.
-fn share_bottleneck(peers: &mut Peers, bounds: WindowBounds, now: Time) {
+fn share_bottleneck(peers: &mut Peers, config: &ReplicaConfig, now: Time) {
+    let bounds = config.limits.window_bounds();
     let yields = |peer: &Peer| {
-        peers.connected().any(|(_, other)| peer.flow.should_yield_to(&other.flow, bounds, now))
+        let mut voters = peers.connected().filter(|(process, _)| config.voters.contains(process));
+        voters.any(|(_, other)| peer.flow.should_yield_to(&other.flow, bounds, now))
     };
     let yielding: Vec<ProcessId> =
         peers.connected().filter(|(_, peer)| yields(peer)).map(|(process, _)| process).collect();
