@@ -13,6 +13,8 @@ pub mod network_client;
 pub mod payload;
 pub mod room;
 pub mod status;
+#[cfg(feature = "tls")]
+pub mod tls_record;
 pub mod wire;
 pub mod yaml;
 mod said;
@@ -21,7 +23,7 @@ mod said;
 pub type Target = fn(&[u8]);
 
 /// Every target by its name, which is also the name of its file in `corpus/`.
-pub const TARGETS: [(&str, Target); 14] = [
+pub const TARGETS: &[(&str, Target)] = &[
     ("arguments", arguments::run),
     ("c_abi", c_abi::run),
     ("disk", disk::run),
@@ -34,6 +36,8 @@ pub const TARGETS: [(&str, Target); 14] = [
     ("payload", payload::run),
     ("room", room::run),
     ("status", status::run),
+    #[cfg(feature = "tls")]
+    ("tls_record", tls_record::run),
     ("wire", wire::run),
     ("yaml", yaml::run),
 ];
