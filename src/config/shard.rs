@@ -236,8 +236,9 @@ impl<'a> Shard<'a> {
             is_ipv4(&host).zip(is_ipv4(&self.sites[usize::from(site.0)].host)).is_some_and(|(own, other)| own != other)
         };
         if let Some(first) = first.filter(|site| !is_shared(site) && !is_other_family(site)) {
+            let address = HostAddress::parse(&host).with_port(entry.port);
             return Err(entry.refused(
-                format!("{host}:{} is the address of another site ({})", entry.port, self.written(first)),
+                format!("{address} is the address of another site ({})", self.written(first)),
                 "a host and port of its own for each site",
             ));
         }

@@ -34,5 +34,6 @@ fn two_processes_cannot_share_an_address_by_spelling_it_differently() {
     for (first, second) in [("[fd09::2]", "FD09:0::2"), ("10.7", "::ffff:10.0.0.7")] {
         assert!(load(first, second).unwrap_err().contains("the address of another site"));
     }
+    assert!(load("fd09::2", "fd09::2").unwrap_err().contains("[fd09::2]:1 is the address"));
     load("127.0.0.1", "[::1]").unwrap();
 }
