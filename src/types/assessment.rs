@@ -90,7 +90,7 @@ impl fmt::Display for Shortfall {
             Self::NotVoting => "does not vote yet",
             Self::Behind => "is catching up with the log",
             Self::Database(DatabaseState::Diverged) => "has a diverged database",
-            Self::Database(DatabaseState::Loading) => "is loading a snapshot",
+            Self::Database(DatabaseState::Loading) => "is loading a snapshot or replaying after it",
             Self::Database(_) => "has no complete database",
             Self::Replaying => "is replaying the log",
             Self::NotRecoverable => "cannot rebuild its database from its data directory",

@@ -59,7 +59,7 @@ fn follower(view: &View, process: ProcessId, usual: &'static str) -> Stall {
             "is not connected"
         }
         Some(Advert { database: DatabaseState::Loading, .. }) => {
-            "is loading a snapshot and does not keep up with the log"
+            "is loading a snapshot or replaying after it, and does not keep up with the log"
         }
         Some(Advert { backlog_after: Some(_), .. }) => {
             "is saving a snapshot or replaying after it, and cannot store more entries"

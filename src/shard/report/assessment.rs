@@ -52,7 +52,7 @@ pub enum VoterProblem {
     Behind,
     /// Its database has diverged from the log.
     DatabaseDiverged,
-    /// It is loading a snapshot.
+    /// It is loading a snapshot, or replaying the entries after it.
     DatabaseLoading,
     /// It has no complete database.
     DatabaseMissing,
