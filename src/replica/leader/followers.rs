@@ -124,6 +124,14 @@ impl Followers<'_> {
         Some(link_monitor::Observation { commit, is_majority_ready, arrived_bytes })
     }
 
+    /// The number of voters that report a faulty link, and the number of all voters.
+    pub fn faulty_links(&self) -> (usize, usize) {
+        let voters = &self.node.log().conf_state().voters;
+        let members = voters.iter().filter_map(|&id| self.node.members().get(id));
+        let health = members.filter_map(|it| self.view.peers.get(it.process)?.report?.health);
+        (health.filter(|it| it.has_faulty_link).count(), voters.len())
+    }
+
     /// The other voters that are connected.
     pub fn voters(&self) -> Vec<Voter> {
         let (node, peers) = (self.node, self.view.peers);

@@ -63,7 +63,8 @@ impl Replica {
 
     pub(super) fn check_links(&mut self, elapsed_ms: u64) {
         let (election_ms, now) = (self.election_timeout.ms(), self.now());
-        let Some(seen) = self.followers().map(|followers| followers.replication()) else {
+        let observed = self.followers().map(|it| (it.replication(), it.faulty_links()));
+        let Some((seen, (faulty, voters))) = observed else {
             let has_leader = self.node().is_some_and(|node| node.leader().is_some());
             let has_log_end = self.links.is_suspected()
                 && self
@@ -71,6 +72,7 @@ impl Replica {
                     .is_some_and(|node| self.peers.furthest_log_end(node) == node.log_end());
             return self.links.tick_follower(has_leader, has_log_end, election_ms, now);
         };
+        self.links.observe_voters(faulty, voters);
         if let Some(text) = self.links.tick_leader(seen, (elapsed_ms, election_ms), now) {
             self.log(Severity::Warning, text);
             self.step_down();

@@ -10,6 +10,11 @@ use crate::ids::{LogIndex, ProcessId, Time};
 const PATIENCE_MS: u64 = 6_000;
 const PATIENCE_TIMEOUTS: u64 = 8;
 
+/// No entries flow under a leader with a faulty link, so its successor's link is untested and may
+/// have the same fault. The further members of a minority share this much patience between them.
+const PROBATION_MS: u64 = 2_000;
+const PROBATION_TIMEOUTS: u64 = 3;
+
 /// The patience doubles with each step-down that no commit has followed, up to this often.
 const DOUBLINGS_MAX: u32 = 4;
 
@@ -39,9 +44,35 @@ pub struct LinkMonitor {
     suspected: Option<Time>,
     /// When this replica last lacked entries that a peer has, or had no leader.
     behind_at: Time,
+    /// Logs have arrived since the link was suspected.
+    has_received_logs: bool,
+    /// When this replica last followed no leader, and when it last did not lead.
+    leaderless_at: Time,
+    followed_at: Time,
+    /// The most voters that have reported a faulty link at once during this leadership.
+    faulty_voters: usize,
+    /// The number of voters that may fail.
+    minority: usize,
 }
 
 impl LinkMonitor {
+    /// Of this leader's `voters`, `faulty` have stepped down because of their links.
+    pub fn observe_voters(&mut self, faulty: usize, voters: usize) {
+        self.faulty_voters = self.faulty_voters.max(faulty);
+        self.minority = voters.saturating_sub(1) / 2;
+    }
+
+    fn patience_ms(&self, election_ms: u64, now: Time) -> u64 {
+        let usual_ms = PATIENCE_MS.max(PATIENCE_TIMEOUTS * election_ms);
+        let is_new = now.millis_since(self.followed_at) < usual_ms;
+        // If more than a minority is affected, haste would only make more databases diverge.
+        if is_new && self.step_downs == 0 && (1..self.minority).contains(&self.faulty_voters) {
+            (PROBATION_MS / (self.minority as u64 - 1)).max(PROBATION_TIMEOUTS * election_ms)
+        } else {
+            usual_ms << self.step_downs.min(DOUBLINGS_MAX)
+        }
+    }
+
     /// Returns the message to log if the leader must step down.
     pub fn tick_leader(
         &mut self,
@@ -68,11 +99,11 @@ impl LinkMonitor {
         } else if seen.is_majority_ready {
             self.stalled_ms += elapsed_ms;
         }
-        let patience_ms = PATIENCE_MS.max(PATIENCE_TIMEOUTS * election_ms);
-        if self.stalled_ms < patience_ms << self.step_downs.min(DOUBLINGS_MAX) {
+        if self.stalled_ms < self.patience_ms(election_ms, now) {
             return None;
         }
         (self.step_downs, self.suspected, self.behind_at) = (self.step_downs + 1, Some(now), now);
+        (self.has_received_logs, self.leaderless_at) = (false, now);
         Some(format!(
             "stepping down: no entry has reached a majority for {} ms, although heartbeats arrive; \
              check the MTU of the paths from this machine, and firewalls that drop large packets",
@@ -88,9 +119,16 @@ impl LinkMonitor {
         election_ms: u64,
         now: Time,
     ) {
+        (self.followed_at, self.faulty_voters) = (now, 0);
         if has_leader {
             self.stalled_ms = 0;
             self.suspected = self.suspected.map(|_| now);
+        } else {
+            self.leaderless_at = now;
+        }
+        // The successor must first learn of the suspicion from this replica's reports.
+        if self.has_received_logs && now.millis_since(self.leaderless_at) >= election_ms {
+            self.suspected = None;
         }
         if !(has_leader && has_log_end) {
             self.behind_at = now;
@@ -103,7 +141,7 @@ impl LinkMonitor {
 
     /// Logs have arrived from another leader.
     pub fn logs_received(&mut self) {
-        self.suspected = None;
+        self.has_received_logs = true;
     }
 
     /// This replica should neither campaign nor be preferred.
@@ -136,6 +174,18 @@ mod tests {
     }
 
     #[test]
+    fn a_new_leader_steps_down_sooner_while_a_faulty_minority_can_explain_its_stall() {
+        let cases = [(0, 5, 6), (1, 3, 6), (1, 5, 2), (2, 5, 6), (1, 7, 1), (2, 7, 1), (3, 7, 6)];
+        for (faulty, voters, expected) in cases {
+            let mut monitor = LinkMonitor::default();
+            monitor.observe_voters(faulty, voters);
+            monitor.observe_voters(0, voters);
+            assert_eq!(monitor.patience_ms(300, Time(0).plus_millis(6_000)), 6_000);
+            assert_eq!(seconds(&mut monitor, true, 0), Some(expected), "{faulty} of {voters}");
+        }
+    }
+
+    #[test]
     fn the_suspicion_ends_on_an_idle_shard() {
         let mut monitor = LinkMonitor::default();
         seconds(&mut monitor, true, 0).unwrap();
@@ -158,6 +208,9 @@ mod tests {
         assert!(!monitor.is_suspected());
         seconds(&mut monitor, true, 0).unwrap();
         monitor.logs_received();
+        monitor.tick_follower(true, false, 300, Time(0).plus_millis(299));
+        assert!(monitor.is_suspected(), "until the new leader has had a report");
+        monitor.tick_follower(true, false, 300, Time(0).plus_millis(300));
         assert!(!monitor.is_suspected());
     }
 }
