@@ -6,7 +6,7 @@
 use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::output::Status;
 use mako_raft::types::assessment::Shortfall;
-use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
+use mako_raft::types::snapshot::{Activity, DatabaseState, OnStepDown, RequestState};
 
 use crate::sim::life::Life;
 use crate::sim::plan::{Plan, Profile, Request};
@@ -197,6 +197,26 @@ fn the_preferred_leader_has_stepped_down_for_its_link_and_is_rebuilt_on_an_idle_
     reaches(Profile::Sick, 30_141, |world, life, status| {
         let has_led = life.process == 0 && life.account.announcements > 0;
         has_led && !world.load_on && status.snapshot.database == DatabaseState::Loading
+    });
+}
+
+#[test]
+fn two_leaders_in_a_row_have_links_that_drop_large_packets() {
+    reaches(Profile::Sick, 30_479, |world, _, _| {
+        let is_faulty = |it: &&Life| world.network.drops_large[usize::from(it.process)];
+        world.current_lives().filter(is_faulty).filter(|it| it.account.announcements > 0).count()
+            > 1
+    });
+}
+
+#[test]
+fn a_snapshot_is_fetched_between_two_replicas_whose_links_keep_stalling() {
+    reaches(Profile::Sick, 30_740, |world, life, status| {
+        let is_faulty = |process: u16| world.network.drops_large[usize::from(process)];
+        let mut progress = status.snapshot.progress.iter();
+        world.plan.durable
+            && is_faulty(life.process)
+            && progress.any(|it| it.activity == Activity::Fetching && is_faulty(it.process.0))
     });
 }
 

@@ -81,8 +81,12 @@ impl Policy<'_> {
     }
 
     pub fn advert(&self, view: &View) -> Advert {
-        let needed_after = lowest([view.cursor, self.recovery_target(view)])
-            .map(|index| self.backfill.reach(index));
+        // Peers keep no entries for a snapshot that does not arrive, if a newer one can be saved.
+        let is_stalled = self.receiver.withheld().is_some()
+            && self.lacks_usable_snapshot(view)
+            && self.sources.any(can_save);
+        let target = self.recovery_target(view).filter(|_| !is_stalled);
+        let needed_after = lowest([view.cursor, target]).map(|index| self.backfill.reach(index));
         let database = self.database_state(view);
         // A clean database can be saved again. Otherwise the stored snapshot may be the last source.
         let offers_gap = matches!(database, DatabaseState::Speculative | DatabaseState::Diverged)
@@ -534,7 +538,8 @@ impl Policy<'_> {
         let offered =
             self.sources.snapshots().filter(|id| useful.contains(&id.index) && is_new(id));
         let attempt = self.receiver.attempts();
-        if let Some(id) = offered.max_by_key(|&id| (Some(id) == self.receiver.resumable(), id)) {
+        let resumable = self.receiver.resumable().filter(|_| self.receiver.withheld().is_none());
+        if let Some(id) = offered.max_by_key(|&id| (Some(id) == resumable, id)) {
             let from = self.sources.pick(attempt, view, |advert| advert.snapshot == Some(id))?;
             return Some((from, Wanted::Stored(id)));
         }

@@ -18,18 +18,28 @@ const PROGRESS_MS: u64 = 50;
 pub const EXPIRY_MS: u64 = 5_000;
 /// A peer whose load hangs must not fill the disks of the others.
 const PIN_MS_MAX: u64 = 600_000;
+/// A peer that returns after this time starts afresh, even with the same pin.
+const PIN_ABSENCE_MS: u64 = 60_000;
 
 #[derive(Debug)]
 struct Received {
     advert: Advert,
     at: Time,
-    pinned_since: Time,
+}
+
+/// The age of a peer's pin. It outlasts the connection, which a faulty link loses repeatedly.
+#[derive(Debug)]
+struct Pin {
+    index: LogIndex,
+    since: Time,
+    renewed: Time,
 }
 
 /// The latest advert from and to each connected peer.
 #[derive(Debug, Default)]
 pub struct Sources {
     received: BTreeMap<ProcessId, Received>,
+    pins: BTreeMap<ProcessId, Pin>,
     sent: BTreeMap<ProcessId, Option<(Advert, Time)>>,
     outrun: Vec<ProcessId>,
     epoch: Epoch,
@@ -105,9 +115,12 @@ impl Sources {
 
     pub fn record(&mut self, from: ProcessId, mut advert: Advert, view: &View) {
         advert.snapshot.take_if(|id| !self.epoch.includes(*id));
-        let same_pin = self.received.get(&from).filter(|old| old.advert.pin == advert.pin);
-        let pinned_since = same_pin.map_or(view.now, |old| old.pinned_since);
-        self.received.insert(from, Received { advert, at: view.now, pinned_since });
+        let old = self.pins.remove(&from).filter(|old| view.ms_since(old.renewed) < PIN_ABSENCE_MS);
+        if let Some(index) = advert.pin {
+            let since = old.filter(|old| old.index == index).map_or(view.now, |old| old.since);
+            self.pins.insert(from, Pin { index, since, renewed: view.now });
+        }
+        self.received.insert(from, Received { advert, at: view.now });
     }
 
     pub fn advertise(&mut self, advert: Advert, view: &View, out: &mut Actions) {
@@ -163,8 +176,9 @@ impl Sources {
 
     /// The lowest index after which a peer needs entries that this replica still has.
     pub fn lowest_pin(&self, view: &View) -> Option<LogIndex> {
-        let recent = self.received.values().filter(|r| view.ms_since(r.pinned_since) < PIN_MS_MAX);
-        recent.filter_map(|r| r.advert.pin).filter(|&pin| pin >= view.entries_after).min()
+        let pins = self.received.keys().filter_map(|process| self.pins.get(process));
+        let recent = pins.filter(|pin| view.ms_since(pin.since) < PIN_MS_MAX);
+        recent.map(|pin| pin.index).filter(|&index| index >= view.entries_after).min()
     }
 }
 

@@ -5,10 +5,11 @@ use raft::eraftpb::Entry;
 use crate::ids::{LogIndex, PartitionId, Time};
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::snapshot::catalog::Stored;
+use crate::replica::snapshot::sources::Sources;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
 use crate::replica::snapshot::transfer::receiver::{Receiver, Wanted};
 use crate::replica::snapshot::transfer::sender::{Sender, LEVEL_2_WINDOW_BYTES};
-use crate::types::snapshot::{Manifest, Part, SnapshotMessage, SnapshotTask, StoreTask};
+use crate::types::snapshot::{Advert, Manifest, Part, SnapshotMessage, SnapshotTask, StoreTask};
 
 use super::{at, drain, log_start, Action, Actions, View, FIRST, LEADER, SECOND};
 
@@ -46,6 +47,35 @@ fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
     assert_eq!(request(&mut out).1, [(PART, 10)]);
     receiver.fetch(SECOND, Wanted::Stored(snapshot(31).id), &view, &mut out);
     assert_eq!(request(&mut out).1, []);
+}
+
+#[test]
+fn a_snapshot_is_withheld_if_its_stalled_link_keeps_being_closed() {
+    let (mut receiver, mut out) = (Receiver::default(), Actions::default());
+    let mut attempt = |number: u64, idle_ms| {
+        let mut id = snapshot(30).id;
+        id.index = LogIndex(number);
+        receiver.fetch(FIRST, Wanted::Stored(id), &at(number * 10_000), &mut out);
+        receiver.interrupt("the connection was lost", &at(number * 10_000 + idle_ms), &mut out);
+        receiver.withheld().map(|index| index.0)
+    };
+    assert_eq!([1, 2].map(|number| attempt(number, 10)), [None, None]);
+    let withheld = [3, 4, 5, 6].map(|number| attempt(number, 3_000));
+    assert_eq!(withheld, [None, Some(4), Some(4), Some(6)]);
+}
+
+#[test]
+fn a_pin_expires_although_its_peer_keeps_reconnecting() {
+    let mut sources = Sources::default();
+    let mut is_pinned = |seconds: u64| {
+        let view = at(seconds * 1_000);
+        sources.forget(FIRST);
+        assert_eq!(sources.lowest_pin(&view), None);
+        sources.record(FIRST, Advert { pin: Some(LogIndex(11)), ..Advert::default() }, &view);
+        sources.lowest_pin(&view).is_some()
+    };
+    assert_eq!((0..900).step_by(3).find(|&seconds| !is_pinned(seconds)), Some(600));
+    assert!(is_pinned(1_000), "after a long absence");
 }
 
 #[test]

@@ -19,6 +19,9 @@ use crate::replica::snapshot::scheduler::STALLED_SAVE_MS;
 
 /// A source that sends nothing for this long is replaced.
 const SILENCE_MS: u64 = 10_000;
+/// An attempt that ends after this long without progress was silent too, because the transport
+/// closes a stalled link well before `SILENCE_MS`.
+const INTERRUPTED_SILENCE_MS: u64 = 1_000;
 /// An interrupted draft waits this long for a source.
 const RESUME_MS: u64 = 60_000;
 /// After this many silent attempts in a row, a newer snapshot is preferred.
@@ -79,8 +82,9 @@ pub struct Receiver {
     last_progress: Time,
     /// Selects the source: each failure moves on to the next one.
     attempts: u32,
-    /// The snapshot of the last attempts that ended in silence, and their number.
-    silences: Option<(LogIndex, u32)>,
+    /// The attempts that have ended in silence since data last arrived.
+    silences: u32,
+    withheld: Option<LogIndex>,
     backoff: Backoff,
     completed: u64,
     failed: u64,
@@ -123,7 +127,7 @@ impl Receiver {
 
     /// The index of a snapshot that its sources offer and do not send.
     pub fn withheld(&self) -> Option<LogIndex> {
-        self.silences.filter(|&(_, count)| count >= SILENCES_MAX).map(|(index, _)| index)
+        self.withheld
     }
 
     /// The snapshot of which a part has already arrived.
@@ -263,7 +267,7 @@ impl Receiver {
     pub fn written(&mut self, part: PartitionId, bytes: u64, view: &View, out: &mut Actions) {
         let flow = self.download.as_mut().and_then(|download| download.flows.get_mut(&part));
         flow.into_iter().for_each(|flow| flow.written = bytes);
-        (self.last_progress, self.silences) = (view.now, None);
+        (self.last_progress, self.silences, self.withheld) = (view.now, 0, None);
         if let Some(transfer) = &self.transfer {
             out.send_step(transfer.from, transfer.number, StateMessage::Taken(part, bytes));
         }
@@ -300,8 +304,6 @@ impl Receiver {
             None => return,
         };
         if idle_ms >= patience_ms {
-            let before = self.silences.map_or(0, |(_, count)| count);
-            self.silences = self.index().map(|index| (index, before.saturating_add(1)));
             self.interrupt(&format!("no progress for {idle_ms} ms"), view, out);
         }
     }
@@ -309,6 +311,13 @@ impl Receiver {
     /// Ends the transfer, and keeps the draft if another transfer can continue it.
     pub fn interrupt(&mut self, reason: &str, view: &View, out: &mut Actions) {
         let Some(from) = self.source() else { return };
+        if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
+            self.silences = self.silences.saturating_add(1);
+            // The fault may be this replica's own, so it asks for a new save less and less often.
+            if self.silences >= SILENCES_MAX && self.silences.is_power_of_two() {
+                self.withheld = self.index();
+            }
+        }
         if self.download.is_some() && self.resumable().is_none() {
             return self.fail(reason, view, out);
         }
