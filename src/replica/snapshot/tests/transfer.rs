@@ -65,6 +65,18 @@ fn a_snapshot_is_withheld_if_its_stalled_link_keeps_being_closed() {
 }
 
 #[test]
+fn short_outages_do_not_cost_a_snapshot_that_was_arriving() {
+    let (mut receiver, mut out) = (Receiver::default(), Actions::default());
+    receiver.written(PartitionId(0), 10, &at(0), &mut out);
+    let given_up = (1..20).find(|attempt| {
+        receiver.fetch(FIRST, Wanted::Stored(snapshot(30).id), &at(attempt * 3_000), &mut out);
+        receiver.interrupt("the connection was lost", &at(attempt * 3_000 + 3_000), &mut out);
+        receiver.withheld().is_some()
+    });
+    assert_eq!(given_up, Some(8));
+}
+
+#[test]
 fn a_pin_expires_although_its_peer_keeps_reconnecting() {
     let mut sources = Sources::default();
     let mut is_pinned = |seconds: u64| {

@@ -84,6 +84,7 @@ pub struct Receiver {
     attempts: u32,
     /// The attempts that have ended in silence since data last arrived.
     silences: u32,
+    written_at: Option<Time>,
     withheld: Option<LogIndex>,
     backoff: Backoff,
     completed: u64,
@@ -268,6 +269,7 @@ impl Receiver {
         let flow = self.download.as_mut().and_then(|download| download.flows.get_mut(&part));
         flow.into_iter().for_each(|flow| flow.written = bytes);
         (self.last_progress, self.silences, self.withheld) = (view.now, 0, None);
+        self.written_at = Some(view.now);
         if let Some(transfer) = &self.transfer {
             out.send_step(transfer.from, transfer.number, StateMessage::Taken(part, bytes));
         }
@@ -313,8 +315,11 @@ impl Receiver {
         let Some(from) = self.source() else { return };
         if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
             self.silences = self.silences.saturating_add(1);
+            // A short outage must not cost a draft that was growing until then.
+            let timeout_ms = u64::from(SILENCES_MAX) * SILENCE_MS;
+            let is_overdue = self.written_at.is_none_or(|at| view.ms_since(at) >= timeout_ms);
             // The fault may be this replica's own, so it asks for a new save less and less often.
-            if self.silences >= SILENCES_MAX && self.silences.is_power_of_two() {
+            if is_overdue && self.silences >= SILENCES_MAX && self.silences.is_power_of_two() {
                 self.withheld = self.index();
             }
         }
