@@ -69,7 +69,7 @@ exclusively() { # COMMAND...
 
 # shellcheck disable=SC2119
 exclusively need_tools
-exclusively build_tests "$build_type" snapshot_test link_emulator
+exclusively build_tests "$build_type" process_test link_emulator
 programs=$build/ctest/snapshots
 
 # Each call gets a network of its own, so the variants can run side by side.
@@ -82,7 +82,7 @@ in_network() { # COMMAND...
 }
 
 drive() { # ARGUMENT...
-  in_network "$programs/snapshot-test" "$programs/snapshot_host" "$build/bin/mako-raft" "$@"
+  in_network "$programs/process-test" "$programs/snapshot_host" "$build/bin/mako-raft" "$@"
 }
 
 # A machine that does not allow the network ends the script here, with status 77.

@@ -1,9 +1,9 @@
 # Network faults and long links with real processes. The host and the driver are those of
-# ctest/snapshots, and the tests are in ctest/snapshots/driver/src/cases/network.
+# ctest/snapshots, and the tests are in ctest/process_test/src/cases/network.
 #
 #   with_network.sh  runs the driver with each replica on its own host of ctest/wan
 
-mako_raft_driver_cases(cases ../snapshots/driver/src/cases/network)
+mako_raft_driver_cases(cases ../process_test/src/cases/network)
 foreach(case IN LISTS cases)
   add_test(NAME network.${case}
     COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/with_network.sh" $<TARGET_FILE:link_emulator> 0

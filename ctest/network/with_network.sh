@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs snapshot-test with its replicas on the three hosts of ctest/wan/network.sh.
+# Runs process-test with its replicas on the three hosts of ctest/wan/network.sh.
 #
 #   with_network.sh LINK_EMULATOR ROUND_TRIP_MS SNAPSHOT_TEST ARGUMENT...
 #

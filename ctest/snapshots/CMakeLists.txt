@@ -2,7 +2,6 @@
 #
 #   host/    a C++ host that behaves like Mako, and checks its database against the log
 #   bank/    a C++ host that fails over with the watermark
-#   driver/  snapshot-test, which runs shards of these hosts: tests, soaks and the demo
 
 add_executable(snapshot_host host/main.cc)
 target_link_libraries(snapshot_host PRIVATE MakoRaft::raft_impl ${CMAKE_DL_LIBS})
@@ -12,15 +11,15 @@ add_executable(bank_host bank/main.cc)
 target_link_libraries(bank_host PRIVATE compiled_helper)
 mako_raft_strict(bank_host)
 
-set(driver "${CMAKE_CURRENT_BINARY_DIR}/snapshot-test")
-mako_raft_run_cargo(build_driver --bin=snapshot-test "snapshot-test=${driver}")
-add_custom_target(snapshot_test ALL
+set(driver "${CMAKE_CURRENT_BINARY_DIR}/process-test")
+mako_raft_run_cargo(build_driver --bin=process-test "process-test=${driver}")
+add_custom_target(process_test ALL
   COMMAND ${build_driver}
   WORKING_DIRECTORY "${MAKO_RAFT_ROOT}"
   USES_TERMINAL
   VERBATIM
-  COMMENT "mako-raft: snapshot-test")
-add_dependencies(snapshot_test mako_raft_cargo snapshot_host bank_host)
+  COMMENT "mako-raft: process-test")
+add_dependencies(process_test mako_raft_cargo snapshot_host bank_host)
 
 # Sets `result` to the tests in a directory of the driver: the entries of its `cases!` lists.
 function(mako_raft_driver_cases result directory)
@@ -40,7 +39,7 @@ function(mako_raft_driver_cases result directory)
   set(${result} ${all_cases} PARENT_SCOPE)
 endfunction()
 
-mako_raft_driver_cases(cases driver/src/cases)
+mako_raft_driver_cases(cases ../process_test/src/cases)
 foreach(case IN LISTS cases)
   add_test(NAME snapshots.${case}
     COMMAND "${driver}" $<TARGET_FILE:snapshot_host> "${MAKO_RAFT_COMMAND}" test ${case})

@@ -13,7 +13,7 @@ mod bank;
 mod cases;
 mod demo;
 mod network;
-#[path = "../../../../tests/harness/process.rs"]
+#[path = "../../../tests/harness/process.rs"]
 mod process;
 mod replica;
 mod shard;
@@ -25,15 +25,15 @@ use std::process::ExitCode;
 use shard::{Plan, Storage};
 
 const USAGE: &str = "\
-Usage: snapshot-test list
-       snapshot-test HOST MAKO_RAFT test NAME
-       snapshot-test HOST MAKO_RAFT demo
-       snapshot-test HOST MAKO_RAFT recovery disk|memory
-       snapshot-test HOST MAKO_RAFT backups disk|memory
-       snapshot-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
-       snapshot-test HOST MAKO_RAFT bank disk|memory MINUTES SEED
-       snapshot-test HOST MAKO_RAFT slow-scan
-       snapshot-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST OLD_LEVEL
+Usage: process-test list
+       process-test HOST MAKO_RAFT test NAME
+       process-test HOST MAKO_RAFT demo
+       process-test HOST MAKO_RAFT recovery disk|memory
+       process-test HOST MAKO_RAFT backups disk|memory
+       process-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
+       process-test HOST MAKO_RAFT bank disk|memory MINUTES SEED
+       process-test HOST MAKO_RAFT slow-scan
+       process-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST OLD_LEVEL
 The bank is the program bank_host in the directory of HOST.";
 
 fn main() -> ExitCode {
