@@ -5,6 +5,8 @@
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `status.rs`: the result of `mako-raft status`
 //! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
+//! - `injector.rs`: the choice of random faults
+//! - `sandbox.rs`: private namespaces, and disks that can fill up
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
@@ -12,10 +14,12 @@
 mod bank;
 mod cases;
 mod demo;
+mod injector;
 mod network;
 #[path = "../../../tests/harness/process.rs"]
 mod process;
 mod replica;
+mod sandbox;
 mod shard;
 mod soak;
 mod status;

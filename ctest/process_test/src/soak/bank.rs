@@ -1,15 +1,11 @@
 //! The bank under random faults, with an audit after every few of them.
 
-use std::collections::BTreeMap;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use mako_raft::shard::report::Role;
-use rand::rngs::SmallRng;
-use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
 
 use crate::bank::{self, Acknowledged};
+use crate::injector::Injector;
 use crate::shard::{Plan, Shard};
 
 const FAULTS_PER_AUDIT: usize = 6;
@@ -35,7 +31,7 @@ enum Fault {
 struct Soak {
     plan: Plan,
     shard: Shard,
-    random: SmallRng,
+    injector: Injector<Fault>,
     /// The target of the last transfer.
     preferred: Option<usize>,
 }
@@ -44,13 +40,12 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
     println!("seed {seed}");
     let plan = bank::plan(plan).rate(40).patience(Duration::from_secs(120));
     let shard = plan.clone().start_compacted();
-    let mut soak = Soak { plan, shard, random: SmallRng::seed_from_u64(seed), preferred: None };
+    let mut soak = Soak { plan, shard, injector: Injector::new(seed), preferred: None };
     let end = Instant::now() + Duration::from_secs(60 * minutes);
-    let mut counts = BTreeMap::new();
     for save_ms in SAVE_MS.into_iter().cycle() {
         soak.shard.set_knobs(&format!("save_ms={save_ms}"));
         for _ in 0..FAULTS_PER_AUDIT {
-            *counts.entry(soak.strike()).or_insert(0) += 1;
+            soak.strike();
         }
         soak.await_preferred_leader();
         bank::audit(&mut soak.shard);
@@ -61,31 +56,30 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
         }
         soak.shard.start_load();
     }
-    println!("passed {} faults {counts:?}", counts.values().sum::<u64>());
+    println!("passed {}", soak.injector.summary());
 }
 
 impl Soak {
-    fn strike(&mut self) -> Fault {
+    fn strike(&mut self) {
         use Fault::*;
         let mut faults =
-            vec![Kill, Kill, Kill, ShutDown, Freeze, Transfer, Transfer, Check, Backup];
+            vec![(Kill, 3), (ShutDown, 1), (Freeze, 1), (Transfer, 2), (Check, 1), (Backup, 1)];
         if self.plan.is_on_disk() {
-            faults.extend([Wipe, KillTwoLeaders, KillTwoLeaders, KillAll]);
+            faults.extend([(Wipe, 1), (KillTwoLeaders, 2), (KillAll, 1)]);
         }
-        let fault = *faults.choose(&mut self.random).unwrap();
+        let fault = self.injector.pick(&faults);
         // On disk, a fault that destroys no data may interrupt the recovery from the previous one.
         if !self.plan.is_on_disk() || matches!(fault, Wipe | Check | Backup) {
             self.shard.await_status();
         }
         let hits_leader =
-            fault == KillTwoLeaders || fault != Transfer && self.random.gen_ratio(2, 3);
-        let victim = self.shard.roles()[if hits_leader { 0 } else { self.random.gen_range(1..3) }];
+            fault == KillTwoLeaders || fault != Transfer && self.injector.chance(2, 3);
+        let victim = self.shard.roles()[if hits_leader { 0 } else { self.injector.between(1..=2) }];
         let role = if hits_leader { "leader" } else { "follower" };
         self.shard.say(&format!("{fault:?}: {} ({role})", self.shard[victim].name()));
         self.apply(fault, victim);
         bank::await_transfers(&self.shard, 100);
-        self.idle(1_000);
-        fault
+        self.injector.idle(1_000);
     }
 
     fn apply(&mut self, fault: Fault, victim: usize) {
@@ -95,7 +89,7 @@ impl Soak {
             Fault::Wipe => self.shard[victim].wipe(),
             Fault::Freeze => {
                 self.shard[victim].set_frozen(true);
-                self.idle(6_000);
+                self.injector.idle(6_000);
                 self.shard[victim].set_frozen(false);
             }
             Fault::Transfer => {
@@ -109,7 +103,7 @@ impl Soak {
             Fault::Backup => bank::audit_backup(&self.plan, &self.shard, victim),
             Fault::KillTwoLeaders => {
                 self.shard[victim].kill();
-                self.idle(200);
+                self.injector.idle(200);
                 let survivors = [1, 2].map(|offset| (victim + offset) % 3);
                 let leads = |&i: &usize| self.shard[i].report().role() == Some(Role::Leader);
                 let next = survivors.into_iter().find(leads).unwrap_or(survivors[0]);
@@ -118,7 +112,7 @@ impl Soak {
             Fault::KillAll => self.shard.restart_all(),
         }
         if !self.shard[victim].is_up() {
-            self.idle(2_000);
+            self.injector.idle(2_000);
             self.shard.start(victim);
         }
     }
@@ -128,10 +122,5 @@ impl Soak {
         if let Some(i) = self.preferred {
             self.shard.wait("the preferred leader", || self.shard[i].get("leads") == 1);
         }
-    }
-
-    /// Lets the next step fall at a random point of the takeovers, scans and loads.
-    fn idle(&mut self, longest_ms: u64) {
-        sleep(Duration::from_millis(self.random.gen_range(0..longest_ms)));
     }
 }

@@ -2,14 +2,9 @@
 //!
 //! A fault that destroys data waits only until `mako-raft status` exits with 0, as an operator would.
 
-use std::collections::BTreeMap;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rand::rngs::SmallRng;
-use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
-
+use crate::injector::Injector;
 use crate::shard::{Plan, Shard, Storage, MIB};
 
 /// For one replica. The load writes this much in about two minutes.
@@ -34,7 +29,7 @@ enum Fault {
 
 struct Soak {
     shard: Shard,
-    random: SmallRng,
+    injector: Injector<Fault>,
 }
 
 pub fn run(plan: Plan, minutes: u64, seed: u64) {
@@ -47,14 +42,14 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
         .set("log_disk_bytes", "1MiB")
         .patience(Duration::from_secs(120))
         .start_compacted();
-    let mut soak = Soak { shard, random: SmallRng::seed_from_u64(seed) };
+    let mut soak = Soak { shard, injector: Injector::new(seed) };
     let end = Instant::now() + Duration::from_secs(60 * minutes);
-    let (mut counts, mut disk, mut memory) = (BTreeMap::new(), 0, 0);
+    let (mut disk, mut memory) = (0, 0);
     for save_ms in SAVE_MS.into_iter().cycle() {
         soak.shard.say(&format!("a save takes {} ms", 2 * save_ms));
         soak.shard.set_knobs(&format!("save_ms={save_ms}"));
         for _ in 0..FAULTS_PER_COMPARISON {
-            *counts.entry(soak.strike()).or_insert(0) += 1;
+            soak.strike();
             for replica in soak.shard.up() {
                 disk = disk.max(replica.disk_bytes());
                 memory = memory.max(replica.peak_memory_bytes());
@@ -70,39 +65,27 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
         soak.shard.start_load();
     }
     let [logs, disk, memory] = [soak.shard[0].get("log_bytes"), disk, memory].map(|it| it / MIB);
-    println!("passed {} faults {counts:?}", counts.values().sum::<u64>());
+    println!("passed {}", soak.injector.summary());
     println!("{logs} MiB of logs; per replica at most {disk} MiB of disk, {memory} MiB of memory");
 }
 
 impl Soak {
-    fn strike(&mut self) -> Fault {
+    fn strike(&mut self) {
         use Fault::*;
         let storage = self.shard.storage();
-        let faults: &[Fault] = match storage {
-            Storage::Disk => &[
-                Transfer,
-                Transfer,
-                Freeze,
-                Wipe,
-                Wipe,
-                WipeTwice,
-                Kill,
-                Kill,
-                KillAll,
-                KillAllAndLoseDisks,
-                KillAllAndLoseDisks,
-            ],
-            Storage::Memory => &[Transfer, Transfer, Freeze, Wipe, Wipe, WipeTwice],
-        };
-        let fault = *faults.choose(&mut self.random).unwrap();
-        let hits_leader = fault != Transfer && self.random.gen();
-        let position = if hits_leader { 0 } else { self.random.gen_range(1..3) };
+        let mut faults = vec![(Transfer, 2), (Freeze, 1), (Wipe, 2), (WipeTwice, 1)];
+        if storage == Storage::Disk {
+            faults.extend([(Kill, 2), (KillAll, 1), (KillAllAndLoseDisks, 2)]);
+        }
+        let fault = self.injector.pick(&faults);
+        let hits_leader = fault != Transfer && self.injector.chance(1, 2);
+        let position = if hits_leader { 0 } else { self.injector.between(1..=2) };
         // Other faults overlap with the last recovery. In memory a frozen replica can lose its
         // database, because the others compact past it.
         let needs_status = match fault {
             Wipe | WipeTwice => true,
             Freeze => storage == Storage::Memory,
-            KillAllAndLoseDisks => self.random.gen(),
+            KillAllAndLoseDisks => self.injector.chance(1, 2),
             Transfer | Kill | KillAll => false,
         };
         if needs_status {
@@ -127,8 +110,7 @@ impl Soak {
                 "the leader began with {inherited} of {committed} logs"
             );
         }
-        self.idle(2_000);
-        fault
+        self.injector.idle(2_000);
     }
 
     fn apply(&mut self, fault: Fault, victim: usize) {
@@ -136,23 +118,23 @@ impl Soak {
             Fault::Transfer => self.shard.transfer(victim),
             Fault::Freeze => {
                 self.shard[victim].set_frozen(true);
-                self.idle(8_000);
+                self.injector.idle(8_000);
                 self.shard[victim].set_frozen(false);
             }
             Fault::Wipe => {
                 self.shard[victim].wipe();
-                self.idle(2_000);
+                self.injector.idle(2_000);
                 self.shard.start(victim);
             }
             Fault::WipeTwice => {
                 self.shard[victim].wipe();
                 self.shard.start_with(victim, "hold_load=1");
-                self.idle(2_000);
+                self.injector.idle(2_000);
                 self.apply(Fault::Wipe, victim);
             }
             Fault::Kill => {
                 self.shard[victim].kill();
-                self.idle(5_000);
+                self.injector.idle(5_000);
                 self.shard.start(victim);
             }
             Fault::KillAll => self.shard.restart_all(),
@@ -163,10 +145,5 @@ impl Soak {
                 self.shard.restart_all_without_disks(&lost);
             }
         }
-    }
-
-    /// Lets the next step fall at a random point of the saves and loads.
-    fn idle(&mut self, longest_ms: u64) {
-        sleep(Duration::from_millis(self.random.gen_range(0..longest_ms)));
     }
 }
