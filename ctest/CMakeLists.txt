@@ -28,11 +28,14 @@ target_link_libraries(compiled_helper PRIVATE MakoRaft::helper PUBLIC MakoRaft::
 target_compile_definitions(compiled_helper INTERFACE MAKO_USE_RAFT=1)
 mako_raft_strict(compiled_helper)
 
+add_subdirectory(process_test)
+
 # --- clusters -----------------------------------------------------------------------------------
 
 add_executable(node node/node.cc node/mako_model.cc node/recorder.cc)
 target_link_libraries(node PRIVATE compiled_helper)
 mako_raft_strict(node)
+mako_raft_driver_programs(node)
 
 add_executable(cluster_test driver/main.cc driver/cluster.cc driver/replica.cc driver/history.cc
   driver/life.cc driver/failover.cc driver/delivery.cc driver/hostile.cc
@@ -94,6 +97,7 @@ mako_raft_cluster_tests(big 240 big_logs_beside_small_ones huge_log)
 set_tests_properties(cluster.big_logs_beside_small_ones cluster.huge_log PROPERTIES RUN_SERIAL ON)
 
 add_subdirectory(snapshots)
+add_subdirectory(network)
 add_subdirectory(wan)
 
 # Driven by mako-raft-bench run --node.

@@ -12,7 +12,7 @@ echo "Building (the first time takes a few minutes) ..."
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 # The Debug build is optimised enough for the demo, needs no link-time optimisation, and is shared with the tests.
-(build_tests Debug process_test) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
+(build_tests Debug process_test bank_host) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
 echo
 cd "$root_dir/build/debug"
-timeout 180 ctest/snapshots/process-test ctest/snapshots/snapshot_host bin/mako-raft demo
+timeout 180 ctest/process_test/process-test demo

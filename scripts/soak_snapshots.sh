@@ -69,7 +69,7 @@ exclusively() { # COMMAND...
 
 # shellcheck disable=SC2119
 exclusively need_tools
-exclusively build_tests "$build_type" process_test link_emulator
+exclusively build_tests "$build_type" process_test snapshot_host bank_host link_emulator
 programs=$build/ctest/snapshots
 
 # Each call gets a network of its own, so the variants can run side by side.
@@ -82,7 +82,7 @@ in_network() { # COMMAND...
 }
 
 drive() { # ARGUMENT...
-  in_network "$programs/process-test" "$programs/snapshot_host" "$build/bin/mako-raft" "$@"
+  in_network "$build/ctest/process_test/process-test" "$@"
 }
 
 # A machine that does not allow the network ends the script here, with status 77.
@@ -117,7 +117,7 @@ build_old_host() { # COMMIT|DIRECTORY
 
 # xargs keeps the runs in the foreground, so that Ctrl-C ends them all.
 faults() {
-  export root_dir programs build rtt
+  export root_dir build rtt
   export -f in_network drive
   # shellcheck disable=SC2016
   for storage in "${storages[@]}"; do
@@ -126,7 +126,7 @@ faults() {
 }
 
 bank() {
-  export root_dir programs build rtt
+  export root_dir build rtt
   export -f in_network drive
   # shellcheck disable=SC2016
   for storage in "${storages[@]}"; do echo "$storage $minutes $seed"; done |

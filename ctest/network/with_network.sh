@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Runs process-test with its replicas on the three hosts of ctest/wan/network.sh.
 #
-#   with_network.sh LINK_EMULATOR ROUND_TRIP_MS SNAPSHOT_TEST ARGUMENT...
+#   with_network.sh LINK_EMULATOR ROUND_TRIP_MS PROCESS_TEST ARGUMENT...
 #
 # The driver finds the network through the MAKO_TEST_ variables below. The exit status is the
 # driver's, or 77 if this machine does not allow the network.
 set -euo pipefail
 if [ $# -lt 3 ]; then
-  echo "Usage: $0 LINK_EMULATOR ROUND_TRIP_MS SNAPSHOT_TEST ARGUMENT..." >&2
+  echo "Usage: $0 LINK_EMULATOR ROUND_TRIP_MS PROCESS_TEST ARGUMENT..." >&2
   exit 2
 fi
 # shellcheck source=ctest/wan/network.sh
@@ -16,7 +16,6 @@ network_isolate "$@"
 network_start "$1"
 network_links "$2"
 
-# The driver names its directory after its process id, which is not unique across PID namespaces.
 TMPDIR=$(mktemp -d -t mako-raft-network-XXXXXX)
 export TMPDIR
 # A failed run leaves its files behind.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use crate::harness::programs;
 use crate::replica::Replica;
 use crate::shard::{Plan, Shard};
 
@@ -11,7 +12,7 @@ pub const MONEY: u64 = 1_024_000;
 
 /// Six partitions, of which two are idle, and 3 MB/s of logs.
 pub fn plan(plan: Plan) -> Plan {
-    plan.sibling_host("bank_host").partitions(6).rate(100).unset(&["on_step_down"])
+    plan.host(&programs::path("bank_host")).partitions(6).rate(100).unset(&["on_step_down"])
 }
 
 /// For each session, the number of transfers that a leader has acknowledged to its clients.

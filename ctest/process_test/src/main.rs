@@ -1,7 +1,8 @@
-//! Runs shards of the Mako-like host in `ctest/snapshots/host`. A failed check is a panic.
+//! The driver of all tests with real processes. A failed check is a panic.
 //!
+//! - `harness/`: processes, addresses, directories and waits, for every host. Start here
 //! - `replica.rs`: one host process and its files
-//! - `shard.rs`: the processes of a shard, and the waits and checks that tests share. Start here
+//! - `shard.rs`: the processes of a shard, and the waits and checks that tests share
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `status.rs`: the result of `mako-raft status`
 //! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
@@ -14,10 +15,9 @@
 mod bank;
 mod cases;
 mod demo;
+mod harness;
 mod injector;
 mod network;
-#[path = "../../../tests/harness/process.rs"]
-mod process;
 mod replica;
 mod sandbox;
 mod shard;
@@ -26,19 +26,19 @@ mod status;
 
 use std::process::ExitCode;
 
+use harness::{launcher, programs};
 use shard::{Plan, Storage};
 
 const USAGE: &str = "\
 Usage: process-test list
-       process-test HOST MAKO_RAFT test NAME
-       process-test HOST MAKO_RAFT demo
-       process-test HOST MAKO_RAFT recovery disk|memory
-       process-test HOST MAKO_RAFT backups disk|memory
-       process-test HOST MAKO_RAFT faults disk|memory pause|reload MINUTES SEED
-       process-test HOST MAKO_RAFT bank disk|memory MINUTES SEED
-       process-test HOST MAKO_RAFT slow-scan
-       process-test HOST MAKO_RAFT upgrade disk|memory OLD_HOST OLD_LEVEL
-The bank is the program bank_host in the directory of HOST.";
+       process-test test NAME
+       process-test demo
+       process-test recovery disk|memory
+       process-test backups disk|memory
+       process-test faults disk|memory pause|reload MINUTES SEED
+       process-test bank disk|memory MINUTES SEED
+       process-test slow-scan
+       process-test upgrade disk|memory OLD_HOST OLD_LEVEL";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -52,14 +52,11 @@ fn main() -> ExitCode {
 
 /// `None` if the arguments are wrong.
 fn run(arguments: &[&str]) -> Option<()> {
-    if arguments == ["list"] {
-        cases::all().for_each(|(name, _)| println!("{name}"));
-        return Some(());
-    }
-    let [host, tool, command @ ..] = arguments else { return None };
-    let plan = Plan::new(host.into(), tool.into());
-    match *command {
-        ["test", wanted] => cases::all().find(|(name, _)| *name == wanted)?.1(plan),
+    let plan = Plan::default();
+    match *arguments {
+        [launcher::EXEC, program, ref rest @ ..] => launcher::exec(program, rest),
+        ["list"] => cases::all().iter().for_each(|test| println!("{}", test.name)),
+        ["test", name] => (cases::all().into_iter().find(|test| test.name == name)?.run)(),
         ["demo"] => _ = demo::run(plan),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
         ["backups", place] => soak::backups::run(plan.storage(storage(place)?), 50),
@@ -75,7 +72,11 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["slow-scan"] => cases::network::slow_scan::run_whole_minute(plan),
         ["upgrade", place, old, level] => {
             let old = soak::upgrade::Release::new(old.as_ref(), level)?;
-            soak::upgrade::run(plan.storage(storage(place)?), old, host.as_ref());
+            soak::upgrade::run(
+                plan.storage(storage(place)?),
+                old,
+                &programs::path("snapshot_host"),
+            );
         }
         _ => return None,
     }

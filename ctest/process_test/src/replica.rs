@@ -1,24 +1,19 @@
 //! One host process, its status port and its files.
 
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
-use std::os::fd::OwnedFd;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::fs::MetadataExt as _;
-use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use std::{fs, io};
 
 use mako_raft::shard::report::{Lineage, Report};
-use rustix::process::{kill_process, Pid, Signal};
 use serde_json::Value;
 
+use crate::harness::{status_port, Launcher};
 use crate::network::Host;
-use crate::process::Process;
 
-pub const STATUS_PORT_OFFSET: u16 = 10_000;
-const ANSWER_TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Replica {
     name: String,
@@ -27,14 +22,7 @@ pub struct Replica {
     status_address: SocketAddr,
     /// Its place in the emulated network. `None` on loopback.
     host: Option<Host>,
-    process: Option<Running>,
-}
-
-struct Running {
-    child: Process,
-    /// Its standard input and output.
-    channel: UnixStream,
-    is_frozen: bool,
+    process: Launcher,
 }
 
 impl Replica {
@@ -44,7 +32,8 @@ impl Replica {
         status_address: SocketAddr,
         host: Option<Host>,
     ) -> Self {
-        Self { stem: directory.join(&name), name, status_address, host, process: None }
+        let process = Launcher::new(&name, directory);
+        Self { stem: directory.join(&name), name, status_address, host, process }
     }
 
     pub fn name(&self) -> &str {
@@ -62,12 +51,12 @@ impl Replica {
 
     /// Where its peers reach it.
     pub fn address(&self) -> String {
-        format!("{}:{}", self.status_address.ip(), self.status_address.port() - STATUS_PORT_OFFSET)
+        format!("{}:{}", self.status_address.ip(), self.status_address.port() - status_port::OFFSET)
     }
 
     /// A stopped replica on the same loopback address, with this name and port and no files.
     pub fn on_new_machine(&self, name: &str, port: u16) -> Self {
-        let status_address = SocketAddr::new(self.status_address.ip(), port + STATUS_PORT_OFFSET);
+        let status_address = SocketAddr::new(self.status_address.ip(), port + status_port::OFFSET);
         let new = Self::new(name.to_owned(), self.stem.parent().unwrap(), status_address, None);
         for directory in [new.data_dir(), new.state_dir()] {
             let _ = fs::remove_dir_all(directory);
@@ -77,14 +66,8 @@ impl Replica {
 
     /// A stopped replica with this name and address, and files of its own.
     pub fn set_aside(&self) -> Self {
-        let stem = self.stem.with_file_name(format!("old-{}", self.name));
-        Self {
-            stem,
-            name: self.name.clone(),
-            status_address: self.status_address,
-            host: None,
-            process: None,
-        }
+        let (alias, directory) = (format!("old-{}", self.name), self.stem.parent().unwrap());
+        Self { name: self.name.clone(), ..Self::new(alias, directory, self.status_address, None) }
     }
 
     /// A command that runs in the same network as the replica.
@@ -92,31 +75,19 @@ impl Replica {
         self.host.as_ref().map_or_else(|| Command::new(program), |host| host.command(program))
     }
 
-    pub fn start(&mut self, mut command: Command, knobs: &str) {
-        assert!(self.process.is_none(), "{} is already running", self.name);
-        let (channel, theirs) = UnixStream::pair().unwrap();
-        channel.set_read_timeout(ANSWER_TIMEOUT).unwrap();
-        let log = File::options().create(true).append(true).open(self.stem.with_extension("log"));
-        command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
-        let child = Process::spawn(command.stderr(log.unwrap()));
-        // The command holds the child's end of the channel, which would hide the child's death.
-        drop(command);
-        self.process = Some(Running { child, channel, is_frozen: false });
+    pub fn start(&mut self, command: Command, knobs: &str) {
+        self.process.start(&command);
         self.tell(knobs);
     }
 
     pub fn kill(&mut self) {
         // A host that has ended with a violation must not pass for one that was killed.
         self.tell("");
-        self.process = None;
+        self.process.kill();
     }
 
     pub fn shut_down(&mut self) {
-        let mut process = self.process.take().expect("it runs");
-        process.channel.shutdown(Shutdown::Write).unwrap();
-        process.channel.read_to_end(&mut Vec::new()).expect("the shutdown ends in time");
-        let status = process.child.wait().unwrap();
-        assert!(status.success(), "{} shut down with {status}", self.name);
+        self.process.shut_down(ANSWER_TIMEOUT);
     }
 
     /// Kills the process and removes its data directory.
@@ -126,21 +97,18 @@ impl Replica {
     }
 
     pub fn remove_data_dir(&self) {
-        assert!(self.process.is_none(), "{} is running", self.name);
+        assert!(!self.process.is_running(), "{} is running", self.name);
         if self.data_dir().exists() {
             fs::remove_dir_all(self.data_dir()).unwrap();
         }
     }
 
     pub fn set_frozen(&mut self, is_frozen: bool) {
-        let process = self.process.as_mut().expect("it runs");
-        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
-        kill_process(Pid::from_child(&process.child), signal).unwrap();
-        process.is_frozen = is_frozen;
+        self.process.set_frozen(is_frozen);
     }
 
     pub fn is_up(&self) -> bool {
-        self.process.as_ref().is_some_and(|process| !process.is_frozen)
+        self.process.is_up()
     }
 
     /// Sends knobs and commands to the host, and returns its state.
@@ -151,11 +119,10 @@ impl Replica {
     }
 
     fn try_tell(&self, words: &str) -> Option<Value> {
-        let mut channel = &self.process.as_ref()?.channel;
-        channel.write_all(format!("{words}\n").as_bytes()).ok()?;
-        let mut line = String::new();
-        BufReader::new(channel).read_line(&mut line).ok()?;
-        serde_json::from_str(&line).ok()
+        if !self.process.send(words) {
+            return None;
+        }
+        serde_json::from_str(&self.process.read_line(ANSWER_TIMEOUT).ok()?).ok()
     }
 
     /// A number from the host's state.
@@ -166,10 +133,7 @@ impl Replica {
 
     /// `/status`, or an empty report if there is no complete answer.
     pub fn report(&self) -> Report {
-        match serde_json::from_str(&self.page("/status").unwrap_or_default()) {
-            Err(error) if error.is_data() => panic!("the status of {}: {error}", self.name),
-            report => report.unwrap_or_default(),
-        }
+        status_port::report(self.connect(), ANSWER_TIMEOUT).unwrap_or_default()
     }
 
     /// `None` if it belongs to no shard.
@@ -180,15 +144,14 @@ impl Replica {
 
     /// The body of a page on the status port.
     pub fn page(&self, path: &str) -> Option<String> {
-        let stream = match &self.host {
+        status_port::page(self.connect(), path, ANSWER_TIMEOUT)
+    }
+
+    fn connect(&self) -> io::Result<TcpStream> {
+        match &self.host {
             Some(host) => host.connect(self.status_address),
             None => TcpStream::connect(self.status_address),
-        };
-        let mut stream = stream.ok()?;
-        stream.set_read_timeout(ANSWER_TIMEOUT).ok()?;
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
-        let response = std::io::read_to_string(stream).ok()?;
-        Some(response.split_once("\r\n\r\n")?.1.to_owned())
+        }
     }
 
     /// A part of `/status`. Asks again if the event loop was too busy to answer.
@@ -199,7 +162,7 @@ impl Replica {
 
     /// The standard error of all its incarnations.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.stem.with_extension("log")).unwrap_or_default()
+        self.process.log()
     }
 
     pub fn control_socket(&self) -> PathBuf {
@@ -246,16 +209,13 @@ impl Replica {
     }
 
     fn proc(&self, name: &str) -> PathBuf {
-        format!("/proc/{}/{name}", self.process.as_ref().expect("it runs").child.id()).into()
+        format!("/proc/{}/{name}", self.process.pid()).into()
     }
 
-    /// Prints what is needed to understand a failure.
+    /// Prints its state after a failure.
     pub fn print_diagnosis(&self) {
-        eprintln!("\n== {}", self.name);
-        let log = self.log();
-        let skipped = log.lines().count().saturating_sub(25);
-        log.lines().skip(skipped).for_each(|line| eprintln!("{line}"));
         if self.is_up() {
+            eprintln!("\n== {}", self.name);
             eprintln!("host: {}", self.try_tell("").unwrap_or_default());
             let Report { database_state, replica, snapshot, stalls, .. } = self.report();
             eprintln!("database: {database_state}\n{replica:?}\n{snapshot:?}\nstalls: {stalls:?}");

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::Ipv4Addr;
 use std::ops::{Index, IndexMut};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -11,8 +10,10 @@ use std::time::{Duration, Instant};
 use mako_raft::shard::report::{DatabaseState, Role};
 use serde_json::Value;
 
+use crate::harness::topology::{self, Member};
+use crate::harness::{programs, status_port, wait, Scratch};
 use crate::network::Network;
-use crate::replica::{Replica, STATUS_PORT_OFFSET};
+use crate::replica::Replica;
 use crate::status::Status;
 
 pub const MIB: u64 = 1 << 20;
@@ -31,8 +32,8 @@ pub enum Storage {
 /// `reload`, and a load of 10 MB/s on three partitions.
 #[derive(Clone)]
 pub struct Plan {
-    host: PathBuf,
-    tool: PathBuf,
+    /// `None` for `snapshot_host`, which need not be built if another host is chosen.
+    host: Option<PathBuf>,
     replicas: u16,
     partitions: u16,
     storage: Storage,
@@ -45,8 +46,8 @@ pub struct Plan {
     patience: Duration,
 }
 
-impl Plan {
-    pub fn new(host: PathBuf, tool: PathBuf) -> Self {
+impl Default for Plan {
+    fn default() -> Self {
         let settings = BTreeMap::from([
             ("on_step_down", "reload"),
             ("log_memory_bytes", "4MiB"),
@@ -59,8 +60,7 @@ impl Plan {
             ("busy_poll_us", "0"),
         ]);
         Self {
-            host,
-            tool,
+            host: None,
             replicas: 3,
             partitions: 3,
             storage: Storage::Disk,
@@ -73,14 +73,15 @@ impl Plan {
             patience: Duration::from_secs(60),
         }
     }
+}
 
+impl Plan {
     pub fn host(self, host: &Path) -> Self {
-        Self { host: host.into(), ..self }
+        Self { host: Some(host.into()), ..self }
     }
 
-    /// Uses another program from the directory of the present host.
-    pub fn sibling_host(self, name: &str) -> Self {
-        Self { host: self.host.with_file_name(name), ..self }
+    fn program(&self) -> PathBuf {
+        self.host.clone().unwrap_or_else(|| programs::path("snapshot_host"))
     }
 
     pub fn replicas(self, replicas: u16) -> Self {
@@ -119,7 +120,7 @@ impl Plan {
         Self { has_host_names: true, ..self }
     }
 
-    /// Uses other ports and another directory, so that it can run beside the first shard.
+    /// Uses other ports, so that it can run beside the first shard.
     pub fn elsewhere(self) -> Self {
         Self { first_port: self.first_port + 1_000, ..self }
     }
@@ -188,8 +189,8 @@ impl Plan {
 
 pub struct Shard {
     plan: Plan,
-    directory: PathBuf,
     replicas: Vec<Replica>,
+    directory: Scratch,
     rate: u64,
     began: Instant,
     /// The number of machines that were added after the start.
@@ -198,45 +199,23 @@ pub struct Shard {
 
 impl Shard {
     fn create(plan: Plan) -> Self {
-        let pid = std::process::id();
-        let directory =
-            std::env::temp_dir().join(format!("mako-raft-snapshots-{pid}-{}", plan.first_port));
-        let _ = fs::remove_dir_all(&directory);
-        fs::create_dir(&directory).unwrap();
-
-        // Each driver has its own loopback address, so concurrent tests can use the same ports.
-        let loopback = Ipv4Addr::from(0x7f40_0000 | pid);
+        let directory = Scratch::create();
         let network = Network::from_environment();
-        let name = |i| match i {
-            0 => "localhost".to_owned(),
-            _ if plan.has_learner && i + 1 == plan.replicas => "learner".to_owned(),
-            _ => format!("p{i}"),
-        };
-        let port = |i| plan.first_port + 100 * i;
-        let (mut rows, mut processes, mut hosts) = (String::new(), String::new(), String::new());
-        for partition in 0..plan.partitions {
-            let mut row = Vec::new();
-            for i in 0..plan.replicas {
-                let site = format!("s{}{partition:02}", i + 1);
-                row.push(format!("{site}:{}", port(i) + partition));
-                processes += &format!("  {site}: {}\n", name(i));
-            }
-            rows += &format!("    - {row:?}\n");
+        let (mut members, mut replicas) = (Vec::new(), Vec::new());
+        for number in 0..plan.replicas {
+            let (i, port) = (usize::from(number), plan.first_port + 100 * number);
+            let is_learner = plan.has_learner && number + 1 == plan.replicas;
+            let name = if is_learner { "learner".to_owned() } else { topology::process_name(i) };
+            let host = network.as_ref().map(|network| network.host(i).clone());
+            let address =
+                if host.is_some() { Network::address(i, 0) } else { topology::loopback(1) };
+            let status_address = (address, port + status_port::OFFSET).into();
+            replicas.push(Replica::new(name.clone(), &directory, status_address, host));
+            let host = if plan.has_host_names { Network::name(i) } else { address.to_string() };
+            members.push(Member { name, host, port });
         }
-        let mut replicas = Vec::new();
-        for i in 0..plan.replicas {
-            let index = usize::from(i);
-            let host = network.as_ref().map(|network| network.host(index).clone());
-            let address = if host.is_some() { Network::address(index, 0) } else { loopback };
-            let entry =
-                if plan.has_host_names { Network::name(index) } else { address.to_string() };
-            hosts += &format!("  {}: {entry}\n", name(i));
-            let status_address = (address, port(i) + STATUS_PORT_OFFSET).into();
-            replicas.push(Replica::new(name(i), &directory, status_address, host));
-        }
-        let mode = "mode: {cc: none, ab: raft}";
-        let file = format!("{mode}\nsite:\n  server:\n{rows}process:\n{processes}host:\n{hosts}");
-        fs::write(directory.join("shard.yml"), file).unwrap();
+        let sections = topology::yaml(&members, plan.partitions.into());
+        directory.write("shard.yml", &format!("mode: {{cc: none, ab: raft}}\n{sections}"));
         Self { plan, directory, replicas, rate: 0, began: Instant::now(), new_machines: 0 }
     }
 
@@ -260,7 +239,7 @@ impl Shard {
 
     /// Chooses the program and `raft.level_max` for later starts.
     pub fn use_version(&mut self, host: &Path, level_max: Option<&'static str>) {
-        self.plan.host = host.into();
+        self.plan.host = Some(host.into());
         self.plan.settings.remove("level_max");
         self.plan.settings.extend(level_max.map(|level| ("level_max", level)));
     }
@@ -296,7 +275,7 @@ impl Shard {
 
     /// Starts a replica on disk that must refuse to start, and returns its messages.
     pub fn failed_start(&self, i: usize) -> String {
-        let mut command = self.command(&self.plan.host, i);
+        let mut command = self.command(&self.plan.program(), i);
         command.args(["-f", "shard.yml", "-P", self[i].name(), "-r"]).arg(self[i].data_dir());
         // The host reads one line before it sets the library up.
         let input = fs::File::open(self.path("shard.yml")).unwrap();
@@ -306,7 +285,7 @@ impl Shard {
     }
 
     fn launch(&mut self, i: usize, knobs: &str, storage: Storage) {
-        let mut command = self.command(&self.plan.host, i);
+        let mut command = self.command(&self.plan.program(), i);
         command.args(["-f", "shard.yml", "-b", "-P", self[i].name()]);
         if storage == Storage::Disk {
             command.arg("-r").arg(self[i].data_dir());
@@ -325,7 +304,7 @@ impl Shard {
 
     fn command(&self, program: &Path, i: usize) -> Command {
         let mut command = self[i].command(&std::path::absolute(program).unwrap());
-        command.current_dir(&self.directory);
+        command.current_dir(&*self.directory);
         command.env("MAKO_RAFT_CONTROL_SOCKET", self[i].control_socket());
         command.env("STATE_DIRECTORY", self[i].state_dir());
         command
@@ -387,7 +366,7 @@ impl Shard {
 
     /// `mako-raft` as on the machine of replica `i`.
     pub fn tool_command(&self, i: usize, arguments: &str) -> Command {
-        let mut command = self.command(&self.plan.tool, i);
+        let mut command = self.command(&programs::path("mako-raft"), i);
         command.envs(self.plan.settings.get("bootstrap").map(|it| ("MAKO_RAFT_BOOTSTRAP", it)));
         command.args(arguments.split(' '));
         command
@@ -456,16 +435,10 @@ impl Shard {
     /// Polls until `probe` has a result. Fails at once if a host ends.
     #[track_caller]
     pub fn wait_for<T>(&self, what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-        let began = Instant::now();
-        loop {
+        wait::for_value(what, self.plan.patience, || {
             self.tell_all("");
-            if let Some(result) = probe() {
-                return result;
-            }
-            assert!(began.elapsed() < self.plan.patience, "timed out waiting for {what}");
-            let (shortest, longest) = (Duration::from_millis(10), Duration::from_millis(200));
-            std::thread::sleep((began.elapsed() / 20).clamp(shortest, longest));
-        }
+            probe()
+        })
     }
 
     #[track_caller]
@@ -614,10 +587,6 @@ impl Drop for Shard {
                 let text = [status.stdout, status.stderr].concat();
                 eprintln!("\n== mako-raft status\n{}", String::from_utf8_lossy(&text));
             }
-            eprintln!("\nThe files are kept in {}", self.directory.display());
-        } else {
-            self.replicas.clear();
-            fs::remove_dir_all(&self.directory).unwrap();
         }
     }
 }

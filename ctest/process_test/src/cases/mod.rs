@@ -1,10 +1,7 @@
-//! The tests that ctest runs, each in a process of its own.
-//!
-//! The host checks every delivery, save and load by itself, and ends if it finds a violation.
+//! The tests that ctest runs, each in a process of its own. The test `GROUP.NAME` is the function
+//! `NAME` in the module `GROUP`.
 
 use crate::shard::Plan;
-
-type Case = (&'static str, fn(Plan));
 
 /// Defines the module's list of tests. The compiler reports an unlisted test as unused.
 macro_rules! cases {
@@ -13,36 +10,29 @@ macro_rules! cases {
     };
 }
 
-mod backup;
-mod bank;
-mod bootstrap;
-mod compaction;
-mod damage;
-mod early_logs;
-mod leadership;
-mod member_identity;
-pub mod membership;
 pub mod network;
-mod operator;
-pub mod rebuilds;
-mod recovery_order;
-mod slow_members;
-mod stalls;
-mod tls;
+pub mod snapshots;
 
-pub fn all() -> impl Iterator<Item = &'static Case> {
-    [stalls::CASES, leadership::CASES, damage::CASES, compaction::CASES, operator::CASES]
-        .into_iter()
-        .flatten()
-        .chain(backup::CASES)
-        .chain(bank::CASES)
-        .chain(bootstrap::CASES)
-        .chain(early_logs::CASES)
-        .chain(member_identity::CASES)
-        .chain(membership::CASES)
-        .chain(rebuilds::CASES)
-        .chain(recovery_order::CASES)
-        .chain(slow_members::CASES)
-        .chain(tls::CASES)
-        .chain(network::all())
+pub struct Test {
+    pub name: String,
+    pub run: Box<dyn FnOnce()>,
+}
+
+pub fn all() -> Vec<Test> {
+    let mut tests = Vec::new();
+    tests.extend(group("network", network::all(), |case| case(Plan::default())));
+    tests.extend(group("snapshots", snapshots::all(), |case| case(Plan::default())));
+    tests
+}
+
+/// `call` supplies the arguments that the functions of this group take.
+fn group<F: Copy + 'static>(
+    group: &'static str,
+    cases: impl IntoIterator<Item = &'static (&'static str, F)>,
+    call: fn(F),
+) -> impl Iterator<Item = Test> {
+    cases.into_iter().map(move |&(name, case)| Test {
+        name: format!("{group}.{name}"),
+        run: Box::new(move || call(case)),
+    })
 }

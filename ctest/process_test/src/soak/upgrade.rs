@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::cases::rebuilds::{close_gap, lose_the_disk_of, outrun_the_snapshots};
+use crate::cases::snapshots::rebuilds::{close_gap, lose_the_disk_of, outrun_the_snapshots};
 use crate::shard::{Plan, Shard, MIB};
 
 /// An earlier release.

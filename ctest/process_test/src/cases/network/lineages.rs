@@ -5,9 +5,9 @@ use std::fs;
 use mako_raft::shard::report::{Lineage, Role};
 
 use super::network;
-use crate::cases::bootstrap::shrink_to_the_first;
-use crate::cases::membership::member;
-use crate::cases::recovery_order::{back_up, restore};
+use crate::cases::snapshots::bootstrap::shrink_to_the_first;
+use crate::cases::snapshots::membership::member;
+use crate::cases::snapshots::recovery_order::{back_up, restore};
 use crate::network::{Firewall, Verdict};
 use crate::shard::{Plan, Shard};
 

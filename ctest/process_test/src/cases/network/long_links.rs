@@ -109,5 +109,5 @@ fn the_status_shows_a_compressed_link_and_what_limits_it(plan: Plan) {
 fn tls_is_rotated_on_a_saturated_link_without_an_election(plan: Plan) {
     network().set_links(50, 0);
     let plan = saturating(plan).set("queue_bytes", "4MiB").unset(&["election_ms"]);
-    crate::cases::tls::rotating_certificates_and_their_ca_causes_no_election(plan);
+    crate::cases::snapshots::tls::rotating_certificates_and_their_ca_causes_no_election(plan);
 }

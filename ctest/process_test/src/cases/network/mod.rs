@@ -3,7 +3,7 @@
 //! The tests print the times that they measure. Their bounds are wide enough for a busy machine,
 //! and only rule out waiting for one of the library's long timeouts.
 
-use super::Case;
+use super::snapshots::Case;
 use crate::network::Network;
 use crate::shard::Shard;
 

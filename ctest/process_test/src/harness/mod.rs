@@ -1,0 +1,20 @@
+//! The parts that all tests share, whatever their host.
+//!
+//! - `launcher.rs`: starts, signals and reaps a process, and exchanges lines with it. Start here
+//! - `programs.rs`: finds the hosts and the `mako-raft` command
+//! - `scratch.rs`: a temporary directory, whose logs are printed if the test fails
+//! - `topology.rs`: loopback addresses, and the configuration file of a shard
+//! - `status_port.rs`: reads a replica's status
+//! - `wait.rs`: polls with a timeout
+
+pub mod launcher;
+#[path = "../../../../tests/harness/process.rs"]
+mod process;
+pub mod programs;
+mod scratch;
+pub mod status_port;
+pub mod topology;
+pub mod wait;
+
+pub use launcher::Launcher;
+pub use scratch::Scratch;
