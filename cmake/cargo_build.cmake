@@ -14,7 +14,7 @@ execute_process(
   OUTPUT_VARIABLE artifacts
   RESULT_VARIABLE failed)
 if(failed)
-  message(FATAL_ERROR "mako-raft: \"${CARGO} ${WHAT}\" failed (${failed}); what it said is above.")
+  message(FATAL_ERROR "mako-raft: \"${CARGO} ${WHAT}\" failed (${failed}); see its output above.")
 endif()
 
 string(REPLACE "|" ";" COPIES "${COPIES}")
@@ -25,8 +25,8 @@ foreach(copy IN LISTS COPIES)
   string(REGEX REPLACE "([][+.*?()^$])" "\\\\\\1" pattern "${file}")
   if(NOT artifacts MATCHES "\"([^\"]*/${pattern})\"")
     message(FATAL_ERROR
-      "mako-raft: ${CARGO} has built no ${file}. A target that has no shared libraries, in CARGO_BUILD_TARGET or "
-      "cargo's configuration ([build] target)? It has to be the machine that your C++ compiler builds for.")
+      "mako-raft: ${CARGO} did not build ${file}. Check the target in CARGO_BUILD_TARGET or "
+      "cargo's configuration ([build] target): it must support shared libraries and match your C++ compiler.")
   endif()
   set(built "${CMAKE_MATCH_1}")
 
@@ -34,6 +34,6 @@ foreach(copy IN LISTS COPIES)
   file(MAKE_DIRECTORY "${directory}")
   execute_process(COMMAND "${CMAKE_COMMAND}" -E copy_if_different "${built}" "${to}" RESULT_VARIABLE failed)
   if(failed)
-    message(FATAL_ERROR "mako-raft: can't copy ${built}, which cargo names, to ${to}.")
+    message(FATAL_ERROR "mako-raft: cannot copy cargo's output ${built} to ${to}.")
   endif()
 endforeach()

@@ -241,7 +241,7 @@ endforeach()
 mako_raft_surface_program(exit_before_setup2 surface/exit_before_setup2.cc compiled_helper)
 add_test(NAME surface.a_program_whose_setup_fails_says_why_and_exits COMMAND exit_before_setup2 setup)
 set_tests_properties(surface.a_program_whose_setup_fails_says_why_and_exits PROPERTIES
-  PASS_REGULAR_EXPRESSION "expected a file that can be read" FAIL_REGULAR_EXPRESSION "too late")
+  PASS_REGULAR_EXPRESSION "expected a readable file" FAIL_REGULAR_EXPRESSION "too late")
 add_test(NAME surface.what_was_said_is_written_when_the_sink_exits COMMAND exit_before_setup2 sink)
 set_tests_properties(surface.what_was_said_is_written_when_the_sink_exits PROPERTIES
   PASS_REGULAR_EXPRESSION "refused: second.*from a static destructor" FAIL_REGULAR_EXPRESSION "sink got[^\n]*second")

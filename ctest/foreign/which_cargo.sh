@@ -39,5 +39,5 @@ if BUILDS_NOTHING=1 cmake --build "$work/build" --target mako_raft_cargo >"$work
   echo "a cargo that builds nothing passes for one that does"
   exit 1
 fi
-grep -q "has built no libmako_raft.so" "$work/nothing.txt" || { cat "$work/nothing.txt"; exit 1; }
+grep -q "did not build libmako_raft.so" "$work/nothing.txt" || { cat "$work/nothing.txt"; exit 1; }
 echo "a missing library is an error that says so"

@@ -156,7 +156,7 @@ static void administration(struct replica *shard) {
   CHECK(mako_raft_shard_init(shard[1].shard, TIMEOUT_MS) == MAKO_RAFT_ORDER);
   CHECK(mako_raft_shard_resume(shard[1].shard) == MAKO_RAFT_ORDER);
   CHECK(mako_raft_shard_submit(shard[1].shard, 0, "", 0, NULL) == MAKO_RAFT_NOT_LEADER);
-  CHECK(strstr(mako_raft_last_error(), "a does") != NULL);
+  CHECK(strstr(mako_raft_last_error(), "the leader is a") != NULL);
   CHECK(mako_raft_shard_status(shard[1].shard, &text) == MAKO_RAFT_OK &&
         strstr(text, "\"follower\"") != NULL);
   mako_raft_text_free(text);

@@ -222,9 +222,10 @@ impl<R: Read> Reader<R> {
     }
 
     fn piece(&mut self, mut body: Bytes) -> Result<Item, String> {
-        let partition = PartitionId(body.try_get_u32_le().map_err(|_| "a piece is too short")?);
+        let partition =
+            PartitionId(body.try_get_u32_le().map_err(|_| "a snapshot chunk is too short")?);
         let (length, hasher) =
-            self.parts.get_mut(&partition).ok_or("a piece belongs to no part")?;
+            self.parts.get_mut(&partition).ok_or("a snapshot chunk belongs to no part")?;
         *length += body.len() as u64;
         hasher.write(&body);
         Ok(Item::Piece(partition, body))
@@ -300,7 +301,7 @@ impl<R: Read> Records<R> {
     fn read(&mut self, bytes: &mut [u8]) -> Result<(), String> {
         self.next_offset += bytes.len() as u64;
         self.input.read_exact(bytes).map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => self.damaged("it is cut off"),
+            ErrorKind::UnexpectedEof => self.damaged("it is truncated"),
             _ => format!("cannot read the backup: {error}"),
         })
     }

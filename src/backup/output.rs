@@ -55,7 +55,10 @@ impl BackupFile {
     /// If the file system requires a name for the unfinished file, `on_partial` is told it first.
     pub fn create(path: &Path, on_partial: fn(&Path)) -> Result<Self, String> {
         if path.symlink_metadata().is_ok() {
-            return Err(format!("{} exists, and a backup replaces nothing", path.display()));
+            return Err(format!(
+                "{} already exists; choose another name for the backup",
+                path.display()
+            ));
         }
         let (file, destination) = Destination::create(path, on_partial)
             .map_err(|error| format!("cannot create {}: {error}", path.display()))?;

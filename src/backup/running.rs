@@ -42,7 +42,10 @@ pub fn from_replica(
     let Holdings { lineage, commit, .. } = *source.holdings();
     if lineage != before.lineage {
         let path = data_dir.display();
-        return Err(format!("its {path} is another directory for this command; use -r").into());
+        return Err(format!(
+            "its {path} is not the directory that this command sees at that path; use -r"
+        )
+        .into());
     }
     copy(&mut source, commit, output)
 }

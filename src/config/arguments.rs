@@ -87,7 +87,7 @@ impl Arguments {
             _ => return Err(unknown(argument)),
         };
         let value = joined.or_else(|| rest.next()).filter(|value| !value.is_empty());
-        let value = value.ok_or_else(|| refused(&format!("--{name}"), "no value", "a value behind it"))?;
+        let value = value.ok_or_else(|| refused(&format!("--{name}"), "no value", "a value after it"))?;
         *field = Some(value.to_owned());
         Ok(())
     }
@@ -111,7 +111,7 @@ impl Arguments {
             let joined = &letters[at + letter.len_utf8()..];
             let value = if joined.is_empty() { rest.next() } else { Some(joined) };
             let key = format!("-{letter}");
-            let value = value.ok_or_else(|| refused(&key, "no value", "a value behind it"))?;
+            let value = value.ok_or_else(|| refused(&key, "no value", "a value after it"))?;
             return self.set(letter, &key, value);
         }
         Ok(())
@@ -158,7 +158,7 @@ fn unknown(argument: &str) -> ConfigError {
     refused(
         "",
         &format!("unknown argument {}", quoted(argument)),
-        "an option of Mako's (-b, -d 60, -f FILE.yml, -P PROC, -r DIR, ...), --replication or --raft-groups",
+        "a Mako option (-b, -d 60, -f FILE.yml, -P PROC, -r DIR, ...), --replication or --raft-groups",
     )
 }
 
@@ -228,8 +228,8 @@ mod tests {
     fn what_is_not_understood_is_refused_and_named() {
         let unknown = |argument: &str| {
             format!(
-                "command line: unknown argument {argument}; expected an option of Mako's (-b, -d 60, -f FILE.yml, \
-                 -P PROC, -r DIR, ...), --replication or --raft-groups"
+                "command line: unknown argument {argument}; expected a Mako option (-b, -d 60, -f FILE.yml, -P \
+                 PROC, -r DIR, ...), --replication or --raft-groups"
             )
         };
         let cases: &[(&[&str], String)] = &[
@@ -242,9 +242,9 @@ mod tests {
             (&["-f", "a.yml", ""], unknown("\"\"")),
             (&["-f", "a.yml", "--raft"], unknown("\"--raft\"")),
             (&["-f", "a.yml", "-ü"], unknown("\"-ü\"")),
-            (&["-f"], "command line: -f: no value; expected a value behind it".into()),
-            (&["-f", "a.yml", "--replication"], "command line: --replication: no value; expected a value behind it".into()),
-            (&["-f", "a.yml", "--raft-groups="], "command line: --raft-groups: no value; expected a value behind it".into()),
+            (&["-f"], "command line: -f: no value; expected a value after it".into()),
+            (&["-f", "a.yml", "--replication"], "command line: --replication: no value; expected a value after it".into()),
+            (&["-f", "a.yml", "--raft-groups="], "command line: --raft-groups: no value; expected a value after it".into()),
             (&[], "command line: -f: no file is given; expected at least one -f FILE.yml".into()),
             (&["-f", "a.txt"], "command line: -f: \"a.txt\"; expected a file whose name ends in yml or yaml".into()),
             (&["-f", "a.yml", "-P", ""], "command line: -P: an empty name; expected the name of a process".into()),

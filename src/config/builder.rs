@@ -174,7 +174,7 @@ mod tests {
             (two().partitions(0), "partitions: 0"),
             (two().member("c", "nowhere"), "is not HOST:PORT"),
             (two().member("c", "10.0.0.1:1"), "is the address of another site"),
-            (two().set("tick", "1"), "the nearest is tick_ms"),
+            (two().set("tick", "1"), "the closest match is tick_ms"),
             (two().election_timeout(Duration::ZERO), "raft.election_ms"),
         ] {
             let error = builder.build().unwrap_err().to_string();

@@ -45,8 +45,10 @@ pub(super) fn read(
         files: names.join(", "),
     };
     if let Some(missing) = files.iter().find(|file| !Path::new(file).exists()) {
-        let found = format!("there is no {}", missing.display());
-        return Err(order.refused(found, "the files that the shard had before, kept beside these"));
+        let found = format!("{} does not exist", missing.display());
+        return Err(
+            order.refused(found, "the shard's former files, stored next to the current ones")
+        );
     }
     let (former, _) = shard::topology(&Sections::read(&names)?, None)?;
     let checked = check(&order, &former, present);
@@ -57,7 +59,8 @@ fn check(order: &Order, former: &Topology, present: &Topology) -> Result<(), Con
     let files = &order.files;
     if former.fingerprint == present.fingerprint {
         let found = format!("{files} has the same processes, hosts and ports as these files");
-        return Err(order.refused(found, "the files that the shard had before, or no such order"));
+        return Err(order
+            .refused(found, "the shard's former files; remove the setting if nothing has moved"));
     }
     let (before, now) = (former.partitions.len(), present.partitions.len());
     if before != now {
@@ -81,16 +84,18 @@ fn check_numbers(order: &Order, former: &Topology, present: &Topology) -> Result
     };
     let (number, files) = (before.id.0 + 1, &order.files);
     let (was, is) = (quoted(&before.name), quoted(&now.name));
-    let found = format!("process {was} is number {number} in {files}, and here that is {is}");
+    let found =
+        format!("process {was} is number {number} in {files}, but {is} has that position here");
     let expected = match (is_in(present, &before.name), is_in(former, &now.name)) {
         (false, true) => {
             let last = quoted(&former.processes[former.processes.len() - 1].name);
             format!(
-                "{was} to stay: only the last processes can be taken out this way, and that is {last}. Use mako-raft member remove"
+                "{was} to stay: only the last processes can be removed this way, starting with \
+                 {last}. Use mako-raft member remove"
             )
         }
         (true, false) => {
-            format!("{is} behind all processes of {files}: new ones come last, in each row")
+            format!("{is} after all processes of {files}: add new processes at the end of each row")
         }
         (false, false) => format!("{was} to keep its name"),
         (true, true) => format!("the processes in the order of {files}"),
@@ -135,7 +140,7 @@ fn check_addresses(
             );
             return Err(order.refused(
                 found,
-                format!("another port, or new files for {other} first and for {name} later"),
+                format!("another port, or two separate moves: first {other}, then {name}"),
             ));
         }
     }

@@ -16,14 +16,11 @@ pub(super) fn check(text: &str) -> Result<(), (String, String)> {
     }
     let bare = bare(text);
     if bare != text && is_host(bare) {
-        let found = format!("{}, which is more than a host", quoted(text));
-        return Err((
-            found,
-            format!("an address or a name alone, here {bare}; the ports stand in site.server"),
-        ));
+        let found = format!("{}, which is not a plain host name or address", quoted(text));
+        return Err((found, format!("only the host, here {bare}; ports belong in site.server")));
     }
     Err((
-        format!("{}, which can't be a host", quoted(text)),
+        format!("{}, which is not a valid host", quoted(text)),
         "an IPv4 or IPv6 address, or a name".to_owned(),
     ))
 }
@@ -103,10 +100,10 @@ mod tests {
             ("[fe80::1%eth0]", "fe80::1%eth0"),
         ] {
             let (found, expected) = check(text).expect_err(text);
-            assert_eq!(found, format!("\"{text}\", which is more than a host"));
+            assert_eq!(found, format!("\"{text}\", which is not a plain host name or address"));
             assert_eq!(
                 expected,
-                format!("an address or a name alone, here {host}; the ports stand in site.server")
+                format!("only the host, here {host}; ports belong in site.server")
             );
         }
     }

@@ -83,8 +83,8 @@ impl Configuration {
         let is_missed = self.arguments.control && self.status_port().is_none();
         is_missed.then(|| {
             format!(
-                "command line: -b: no status endpoint: its port would be {port} + 10000, which is none; give raft.control_port, or a \
-                 process port below 55536"
+                "command line: -b: no status endpoint: its port would be {port} + 10000, which is out of range; set \
+                 raft.control_port, or use a process port below 55536"
             )
         })
     }

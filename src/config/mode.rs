@@ -17,7 +17,7 @@ pub(super) fn warnings(mode: &Table) -> Vec<String> {
         } else if !KNOWN.contains(&key.as_str()) {
             let near = nearest(key, KNOWN).unwrap_or_default();
             let key = super::error::quoted(key);
-            warnings.push(format!("{place}: unknown key {key} in mode is ignored; the nearest known is {near}"));
+            warnings.push(format!("{place}: unknown key {key} in mode is ignored; the closest match is {near}"));
         } else if key == "ab" && !matches!(&given.node.value, Value::Scalar(text) if text.eq_ignore_ascii_case("raft")) {
             let found = given.node.described();
             warnings.push(format!("{place}: mode.ab: {found} is ignored; this library replicates over raft"));

@@ -144,7 +144,7 @@ impl Sections {
         }
         let near = nearest(key, known.iter().copied()).unwrap_or_default();
         let key = quoted(key);
-        self.warnings.push(format!("{place}: unknown section {key} is ignored; the nearest known is {prefix}{near}"));
+        self.warnings.push(format!("{place}: unknown section {key} is ignored; the closest match is {prefix}{near}"));
     }
 }
 
@@ -180,7 +180,7 @@ pub(super) fn name<'a>(node: &'a Node, place: Place, key: &str, expected: &str) 
             place,
             key,
             node.described(),
-            format!("{expected}: 1 to {NAME_BYTES_MAX} bytes without blanks"),
+            format!("{expected}: 1 to {NAME_BYTES_MAX} bytes without whitespace"),
         )),
     }
 }
@@ -240,10 +240,10 @@ fn parse(file: &str, bytes: &[u8]) -> Result<(String, Vec<Entry>), ConfigError> 
 
 fn read(file: &str) -> Result<Vec<u8>, ConfigError> {
     let refused = |found: String, expected: &str| ConfigError::new(Place::whole(file), "", found, expected);
-    let unreadable = |error: std::io::Error| refused(error.to_string(), "a file that can be read");
+    let unreadable = |error: std::io::Error| refused(error.to_string(), "a readable file");
     // Asked before opening it: opening a pipe would wait for its writer.
     if !std::fs::metadata(file).map_err(unreadable)?.is_file() {
-        return Err(refused("not a regular file".to_owned(), "a file that can be read"));
+        return Err(refused("not a regular file".to_owned(), "a readable file"));
     }
     let mut bytes = Vec::new();
     File::open(file).and_then(|f| f.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(unreadable)?;

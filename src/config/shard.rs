@@ -26,7 +26,7 @@ pub(super) fn topology(sections: &Sections, me: Option<&str>) -> Result<(Topolog
             Place::CommandLine,
             "-f",
             format!("no partition in the site.server of {}", sections.files.join(", ")),
-            "one more file, with a list of partitions there, each a list of NAME:PORT",
+            "a file whose site.server lists the partitions, each a list of NAME:PORT",
         ));
     }
     for row in &sections.rows {
@@ -61,7 +61,7 @@ fn warnings(sections: &Sections, topology: &Topology) -> Vec<String> {
     let mut warnings = Vec::new();
     for Process { name, .. } in topology.processes.iter().filter(|process| !sections.host.contains_key(&process.name)) {
         if let Some(near) = nearest(name, sections.host.keys().map(String::as_str)) {
-            warnings.push(format!("host: process {} has no line, so its name is its host; the nearest there is {near}", quoted(name)));
+            warnings.push(format!("host: process {} has no entry, so its name is used as its host; the closest match is {near}", quoted(name)));
         }
     }
     for group in topology.groups() {
@@ -73,7 +73,7 @@ fn warnings(sections: &Sections, topology: &Topology) -> Vec<String> {
         let voters = group.voters.len();
         if voters % 2 == 0 {
             warnings.push(format!(
-                "site.server: {partitions}: {voters} voters, an even number, tolerate {} failed, no more than {} would",
+                "site.server: {partitions}: {voters} voters, an even number, have a failure tolerance of {}, the same as {}",
                 voters / 2 - 1,
                 voters - 1
             ));
@@ -142,7 +142,7 @@ impl<'a> Shard<'a> {
             _ => return Err(refused(row.node.described(), "a list of NAME:PORT, one partition".to_owned())),
         };
         if self.partitions.len() == PARTITIONS_MAX {
-            return Err(refused("one more partition".to_owned(), format!("at most {PARTITIONS_MAX} partitions")));
+            return Err(refused("too many partitions".to_owned(), format!("at most {PARTITIONS_MAX} partitions")));
         }
         let id = PartitionId(u32::try_from(self.partitions.len()).expect("bounded by PARTITIONS_MAX"));
         self.partitions.push(Partition { id, sites: Vec::new() });
@@ -159,7 +159,7 @@ impl<'a> Shard<'a> {
             ));
         }
         if let Some(found) = self.voted_elsewhere(&voters) {
-            let expected = "the voting processes of that row, all of them or none: one process leads all partitions of a shard";
+            let expected = "either the same voters as that partition or none in common: one process leads all partitions that share a voter";
             return Err(refused(found, expected.to_owned()));
         }
         for process in voters {
@@ -179,8 +179,8 @@ impl<'a> Shard<'a> {
     fn voted_elsewhere(&self, voters: &[ProcessId]) -> Option<String> {
         let (shared, first) = voters.iter().find_map(|process| Some((*process, *self.votes_first_in.get(process)?)))?;
         let there = self.voters(first);
-        let only_here = voters.iter().find(|process| !there.contains(process)).map(|process| (process, "here only"));
-        let only_there = there.iter().find(|process| !voters.contains(process)).map(|process| (process, "there only"));
+        let only_here = voters.iter().find(|process| !there.contains(process)).map(|process| (process, "votes only here"));
+        let only_there = there.iter().find(|process| !voters.contains(process)).map(|process| (process, "votes only there"));
         let (other, place) = only_here.or(only_there)?;
         Some(format!(
             "process {} votes here and for partition {first} ({}), but process {} {place}",
@@ -192,22 +192,22 @@ impl<'a> Shard<'a> {
 
     fn add_site(&mut self, partition: PartitionId, column: usize, entry: Entry<'_>) -> Result<(), ConfigError> {
         if self.sites.len() == SITES_MAX {
-            return Err(entry.refused("one more site", format!("at most {SITES_MAX} sites")));
+            return Err(entry.refused("too many sites", format!("at most {SITES_MAX} sites")));
         }
         let id = SiteId(u16::try_from(self.sites.len()).expect("bounded by SITES_MAX"));
         // In another partition the same name is the same process's replica there.
         let last = self.site_ids.insert(entry.name.to_owned(), id);
         if let Some(first) = last.filter(|site| self.sites[usize::from(site.0)].partition == partition) {
             return Err(entry.refused(
-                format!("site {} has the name of another ({})", quoted(entry.name), self.written(first)),
-                "a name of its own for each site of a partition",
+                format!("site {} has the same name as another site ({})", quoted(entry.name), self.written(first)),
+                "a unique name for each site of a partition",
             ));
         }
         let process = self.process_of(&entry)?;
         if let Some(first) = last.filter(|site| self.is_of_another_shard(*site, &entry, process)) {
             return Err(entry.refused(
                 format!(
-                    "site {} has the name of another ({}), which is in another process or on another host by its own file",
+                    "site {} has the same name as another site ({}), whose file assigns it to a different process or host",
                     quoted(entry.name),
                     self.written(first)
                 ),
@@ -218,7 +218,7 @@ impl<'a> Shard<'a> {
         if let Some(first) = self.partitions[partition.0 as usize].sites.iter().find(twin) {
             return Err(entry.refused(
                 format!(
-                    "site {} is in process {}, which replicates partition {partition} already ({})",
+                    "site {} is in process {}, which already replicates partition {partition} ({})",
                     quoted(entry.name),
                     quoted(&self.process(process).name),
                     self.written(*first)
@@ -239,7 +239,7 @@ impl<'a> Shard<'a> {
             let address = HostAddress::parse(&host).with_port(entry.port);
             return Err(entry.refused(
                 format!("{address} is the address of another site ({})", self.written(first)),
-                "a host and port of its own for each site",
+                "a unique host and port for each site",
             ));
         }
         self.partitions[partition.0 as usize].sites.push(id);
@@ -281,7 +281,7 @@ impl<'a> Shard<'a> {
             None if self.sections.host.contains_key(entry.name) => entry.name,
             None => {
                 return Err(entry.refused(
-                    format!("site {} is in no process", quoted(entry.name)),
+                    format!("site {} is not assigned to a process", quoted(entry.name)),
                     format!("a line \"{}: PROCESS\" in the section process", entry.name),
                 ))
             }
@@ -302,7 +302,7 @@ impl<'a> Shard<'a> {
             return match host::check(process) {
                 Ok(()) => Ok(process.to_owned()),
                 Err(_) => Err(entry.refused(
-                    format!("process {} has no host, and its name can't be one", quoted(process)),
+                    format!("process {} has no host, and its name is not a valid host name", quoted(process)),
                     format!("a line \"{process}: ADDRESS\" in the section host"),
                 )),
             };
@@ -321,7 +321,7 @@ impl<'a> Shard<'a> {
         Err(ConfigError::new(
             Place::CommandLine,
             "-P",
-            format!("no site is in a process {}", quoted(name)),
+            format!("no site is assigned to process {}", quoted(name)),
             format!("the name of a process, such as {}", quoted(near.unwrap_or_default())),
         ))
     }
@@ -348,7 +348,7 @@ fn entry<'a>(node: &'a Node, place: Place, key: String) -> Result<Entry<'a>, Con
         return Err(refused(format!("no port in {}", quoted(text)), "NAME:PORT"));
     };
     if name.is_empty() || name.len() > 255 || name.contains(blank) {
-        return Err(refused(quoted(text), "NAME:PORT, the name of 1 to 255 bytes without blanks"));
+        return Err(refused(quoted(text), "NAME:PORT, with a name of 1 to 255 bytes without whitespace"));
     }
     // Mako takes blanks around the port.
     match port.trim().parse::<u16>() {

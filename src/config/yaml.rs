@@ -251,7 +251,7 @@ impl Tree {
         // The bound holds for every open value, so checking the innermost one bounds the whole: a value
         // within the bound is at most once more in each of DEPTH_MAX open ones.
         if open.values > VALUES_MAX {
-            return Err(fault(line, format!("more than {VALUES_MAX} values, aliases counted"), "a smaller file"));
+            return Err(fault(line, format!("more than {VALUES_MAX} values, including expanded aliases"), "a smaller file"));
         }
         match &mut open.content {
             Content::Sequence(items) => items.push(node),

@@ -58,10 +58,10 @@ impl fmt::Display for Error {
             | Self::Io(text)
             | Self::Internal(text) => f.write_str(text),
             Self::NotLeader { leader: Some(leader) } => {
-                write!(f, "this replica does not lead; {leader} does")
+                write!(f, "this replica is not the leader; the leader is {leader}")
             }
             Self::NotLeader { leader: None } => {
-                f.write_str("this replica does not lead, and knows no leader")
+                f.write_str("this replica is not the leader, and no leader is known")
             }
             Self::Lost => f.write_str("the log was not committed; it is safe to submit it again"),
             Self::OutcomeUnknown => f.write_str(

@@ -77,8 +77,8 @@ fn describe(configuration: &Configuration, config: &RuntimeConfig) {
     log::info!("the shard's processes: {}", processes.collect::<Vec<_>>().join(", "));
     let place = config.disk.as_ref().map(|(directory, _)| format!("in {}", directory.display()));
     log::info!(
-        "this is {}, run {}: {} partitions, {} processes, groups {:?}; the others find it at {}, \
-         the port of its first site ({}); the log is {}",
+        "starting process {}, incarnation {}: {} partitions, {} processes, groups {:?}; peers \
+         connect to {}, the port of its first site ({}); the log is {}",
         me.id,
         config.run,
         topology.partitions.len(),

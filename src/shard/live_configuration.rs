@@ -99,7 +99,7 @@ impl MemberObserver for LiveConfiguration {
         if let Some(me) = table.get(before.id).filter(|me| me.name == before.name) {
             if (&me.address.host, me.address.port) != (&before.host, before.listen_port) {
                 log::warn!(
-                    "this process now belongs at {}; stop it and start it there",
+                    "this process has been moved to {}; stop it and start it there",
                     me.address
                 );
             }

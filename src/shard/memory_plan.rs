@@ -94,8 +94,8 @@ impl MemoryPlan {
         let total = PROCESS_BUDGET.total_bytes();
         (shards > 1 && total > usable - usable / 4).then(|| {
             format!(
-                "the {shards} shards of this process may take {} MiB, and it may use {} MiB ({source}); \
-                 raise that limit, or run fewer shards in it",
+                "the {shards} shards of this process may need {} MiB, but it is limited to {} MiB \
+                 ({source}); raise that limit, or run fewer shards in it",
                 mib(total),
                 mib(usable)
             )
@@ -131,8 +131,9 @@ impl MemoryPlan {
         let too_much = (self.log_is_set || self.queue_is_set) && allowed > usable - usable / 4;
         too_much.then(|| {
             format!(
-                "raft.log_memory_bytes ({} MiB) and raft.queue_bytes ({} MiB for each of {} partitions) may take {} MiB, and this \
-                 process may use {} MiB ({source}): the system may kill it; set them lower, or leave them out",
+                "raft.log_memory_bytes ({} MiB) and raft.queue_bytes ({} MiB for each of {} \
+                 partitions) may need {} MiB, but this process is limited to {} MiB ({source}): \
+                 the system may kill it; lower these settings or remove them",
                 mib(self.log_bytes),
                 mib(self.queue_bytes),
                 self.partitions,
@@ -197,7 +198,7 @@ mod tests {
         let warning = small.warning().expect("it is more than there is");
         assert!(
             warning.contains(
-                "may take 1030 MiB, and this process may use 500 MiB (its cgroup's limit)"
+                "may need 1030 MiB, but this process is limited to 500 MiB (its cgroup's limit)"
             ),
             "{warning}"
         );

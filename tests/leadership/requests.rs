@@ -46,7 +46,7 @@ fn a_request_for_leadership_that_nobody_will_follow_is_refused() {
     start_and_lead();
     let refused = helper::set_preferred_leader(2);
     assert!(
-        matches!(&refused, Err(HelperError::Invalid(text)) if text.contains("site 2 (s202) is a learner's")),
+        matches!(&refused, Err(HelperError::Invalid(text)) if text.contains("site 2 (s202) belongs to a learner")),
         "{refused:?}"
     );
     assert_eq!(helper::set_preferred_leader(1), Ok(()));

@@ -41,7 +41,7 @@ pub(crate) fn check(change: &MemberChange) -> Result<(), String> {
     if !super::sections::is_name(change.name()) || change.name().len() > 255 {
         let name = super::error::quoted(change.name());
         return Err(format!(
-            "{name} cannot name a process; expected 1 to 255 bytes without blanks"
+            "{name} is not a valid process name; expected 1 to 255 bytes without whitespace"
         ));
     }
     match change {

@@ -113,7 +113,7 @@ pub fn resolve(
         None if !is_process => table.members[0].id,
         None => {
             let found =
-                format!("{} is no member of the shard, according to {source}", quoted(name));
+                format!("{} is not a member of the shard, according to {source}", quoted(name));
             let expected = format!("a member; add it with mako-raft member add, and start it with the output of {PRINT}");
             return Err(ConfigError::new(Place::CommandLine, "-P", found, expected));
         }
@@ -172,7 +172,7 @@ fn translate_move(
         next = change.apply(&next).map_err(refused)?;
     }
     if next.layout() != wanted.layout() {
-        return Err(refused("other partitions than in the member table".to_owned()));
+        return Err(refused("partitions that differ from the member table".to_owned()));
     }
     // However much changes, it must not outrank a version that the shard has committed meanwhile.
     next.version = table.next_version().version;

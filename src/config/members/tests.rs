@@ -90,7 +90,7 @@ fn another_shard_with_the_same_names_ignores_the_saved_table() {
 #[test]
 fn a_removed_process_does_not_start() {
     let error = with_saved(SHARD, &changed()).load(&["-P", "p1"]).unwrap_err();
-    assert!(error.contains("\"p1\" is no member") && error.contains(".members.yml"), "{error}");
+    assert!(error.contains("\"p1\" is not a member") && error.contains(".members.yml"), "{error}");
 }
 
 #[test]

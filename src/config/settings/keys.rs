@@ -73,8 +73,8 @@ pub const KEYS: &[Key] = &[
         name: "election_ms",
         default: "300",
         about: "The election timeout. A replica campaigns after it has heard no leader for a random time between this and \
-                twice this. It must be at least `heartbeat_ms` and at least two ticks. Allow three heartbeats or more, or one \
-                lost heartbeat can depose the leader. If it is not set, it grows to ten times the measured round trip.",
+                twice this. It must be at least `heartbeat_ms + 2 * tick_ms`. Allow three heartbeats or more, or one lost \
+                heartbeat can depose the leader. If it is not set, it grows to ten times the measured round trip.",
         kind: Kind::Time { min: 3, max: 10 * MINUTE_MS, field: |settings| &mut settings.election_ms },
     },
     Key {
@@ -387,16 +387,16 @@ impl Key {
             Kind::TlsMode => "required, optional or off".to_owned(),
             Kind::StatusTls => "off, on or mutual".to_owned(),
             Kind::Switch { .. } => "true or false".to_owned(),
-            Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port (several \
-                             with commas or as a list)"
+            Kind::Listen => "addresses or names of this machine, or \"*\" for all interfaces, with or without a port \
+                             (comma-separated or as a list)"
                 .to_owned(),
             Kind::StatusListen => "off, or addresses and names as in listen".to_owned(),
             Kind::ControlPort => "a port from 1 to 65535".to_owned(),
             Kind::ControlSocket => "off, or a path of at most 107 bytes".to_owned(),
             Kind::Restore => {
-                "the name of a voting process, a colon, and the lineage's 16 hexadecimal digits (several with commas)".to_owned()
+                "the name of a voting process, a colon, and the lineage's 16 hexadecimal digits (separate several with commas)".to_owned()
             }
-            Kind::MovedFrom => "16 hexadecimal digits, or the shard's former files (several with commas or as a list)".to_owned(),
+            Kind::MovedFrom => "16 hexadecimal digits, or the shard's former files (comma-separated or as a list)".to_owned(),
             Kind::LevelMax => "a whole number".to_owned(),
         }
     }
@@ -414,11 +414,11 @@ fn size(bytes: u64) -> String {
 
 /// The table of settings in `docs/configuration.md`, a row per key, ending in a newline.
 pub fn markdown_table() -> String {
-    let mut table = String::from("| key | value | default | what it is for |\n|---|---|---|---|\n");
+    let mut table = String::from("| key | value | default | description |\n|---|---|---|---|\n");
     for key in KEYS {
         let default = match key.kind {
             Kind::MemorySize { usual, .. } => format!("`{}`, or less", size(usual)),
-            Kind::LevelMax => "the newest that this version speaks".to_owned(),
+            Kind::LevelMax => "the newest that this version supports".to_owned(),
             _ if key.default.is_empty() => "none".to_owned(),
             _ => format!("`{}`", key.default),
         };

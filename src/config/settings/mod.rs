@@ -285,7 +285,7 @@ pub fn mistyped_variables(names: impl Iterator<Item = String>) -> impl Iterator<
     names.filter(|name| name.to_ascii_uppercase().starts_with("MAKO_RAFT_")).filter_map(move |name| {
         let near = nearest(&name, known.iter().map(String::as_str))?;
         let is_mistyped = name != near && is_slip(&name.to_ascii_uppercase(), near);
-        is_mistyped.then(|| format!("environment: {name} is no setting and is ignored; the nearest is {near}"))
+        is_mistyped.then(|| format!("environment: {name} is not a setting and is ignored; the closest match is {near}"))
     })
 }
 
@@ -316,7 +316,7 @@ impl Settings {
                 "single" | "shard" => asking = None,
                 "multi" | "partition" => asking = Some(format!("command line: --raft-groups: {groups}")),
                 _ => warnings.push(format!(
-                    "command line: --raft-groups: {} is ignored; known are single or shard, multi or partition",
+                    "command line: --raft-groups: {} is ignored; expected single, shard, multi or partition",
                     quoted(groups)
                 )),
             }
@@ -326,14 +326,14 @@ impl Settings {
             settings.grouping = Grouping::Partition;
         }
         warnings.extend(asking.map(|asking| {
-            format!("{asking} has no effect: all partitions share one Raft group now, and the setting can be taken out")
+            format!("{asking} has no effect: all partitions share one Raft group; remove the setting")
         }));
         settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;
         settings.tls.check(&given)?;
         if settings.election_ms < 3 * settings.heartbeat_ms {
             warnings.push(format!(
-                "raft.election_ms: {} is less than three times heartbeat_ms {}: one late heartbeat can end a leadership",
+                "raft.election_ms: {} is less than three times heartbeat_ms {}: one late heartbeat can depose the leader",
                 settings.election_ms, settings.heartbeat_ms
             ));
         }
@@ -345,7 +345,7 @@ impl Settings {
             let path = format!("raft.{name}");
             let Some(key) = KEYS.iter().find(|key| key.name == name) else {
                 let near = nearest(name, KEYS.iter().map(|key| key.name)).unwrap_or_default();
-                let expected = format!("a key of the raft section; the nearest is {near}");
+                let expected = format!("a key of the raft section; the closest match is {near}");
                 return Err(ConfigError::new(value.place(), path, "unknown key", expected));
             };
             values::set(self, key, &value.node, Some(topology)).map_err(|refusal| {

@@ -145,7 +145,7 @@ fn the_snapshot_settings_are_checked() {
     for (key, wrong, expected) in [
         ("on_step_down", "pause", "unknown, undo, reload or saves_as_leader"),
         ("pause_timeout_ms", "0", "from 1 to"),
-        ("spill_dir", "~/spill", "the path in full"),
+        ("spill_dir", "~/spill", "the full path"),
         ("spill_bytes", "-1", "from 0 to"),
     ] {
         let message = with(&format!("  {key}: {wrong}\n")).load(&[]).expect_err(key);
@@ -158,7 +158,7 @@ fn the_status_endpoint_can_be_turned_off() {
     assert_eq!(read("  status_listen: off\n").status_listen, Some(Vec::new()));
     assert_eq!(read("  status_listen: Off\n").status_listen, Some(Vec::new()), "as YAML has it");
     let message = with("  control_socket: ~/a.sock\n").load(&[]).unwrap_err();
-    assert!(message.ends_with("expected the path in full, or ./~ for a directory of that name"), "{message}");
+    assert!(message.ends_with("expected the full path, or ./~ for a directory of that name"), "{message}");
     let message = with("  status_listen: {a: b}\n").load(&[]).unwrap_err();
     assert!(message.contains("expected off, or addresses and names as in listen"), "{message}");
 }
@@ -167,7 +167,7 @@ fn the_status_endpoint_can_be_turned_off() {
 fn a_mistyped_environment_variable_is_named_with_the_setting_that_was_meant_and_the_hosts_own_are_not() {
     let names = ["MAKO_RAFT_TICKMS", "MAKO_RAFT_TICK_MS", "mako_raft_listen", "MAKO_RAFT_CARGO", "MAKO_RAFT_TESTS", "HOME"];
     let warnings: Vec<String> = super::mistyped_variables(names.map(String::from).into_iter()).collect();
-    let ignored = |name, near| format!("environment: {name} is no setting and is ignored; the nearest is {near}");
+    let ignored = |name, near| format!("environment: {name} is not a setting and is ignored; the closest match is {near}");
     assert_eq!(
         warnings,
         [ignored("MAKO_RAFT_TICKMS", "MAKO_RAFT_TICK_MS"), ignored("mako_raft_listen", "MAKO_RAFT_LISTEN")]
@@ -256,7 +256,7 @@ fn a_group_for_each_partition_is_accepted_without_effect_and_one_line_says_so() 
         loaded.warnings
     };
     let line = |place: &str| {
-        let rest = "has no effect: all partitions share one Raft group now, and the setting can be taken out";
+        let rest = "has no effect: all partitions share one Raft group; remove the setting";
         vec![format!("{place} {rest}")]
     };
     let (asked, none) = ("  grouping: partition\n", Vec::<String>::new());
@@ -308,7 +308,7 @@ fn mistakes_in_the_section_are_refused_with_line_key_and_what_would_be_right() {
     let queue = "bytes, a whole number with or without KiB, MiB or GiB, from 64 KiB to 1024 GiB";
     let codes = "a map of first, gained and lost to a number other than 2, 3, 4, or null";
     let cases = [
-        ("  tick: 5\n", "a.yml:8: raft.tick: unknown key; expected a key of the raft section; the nearest is tick_ms".into()),
+        ("  tick: 5\n", "a.yml:8: raft.tick: unknown key; expected a key of the raft section; the closest match is tick_ms".into()),
         ("  tick_ms: 0\n", format!("a.yml:8: raft.tick_ms: \"0\"; expected {tick}")),
         ("  tick_ms: 10ms\n", format!("a.yml:8: raft.tick_ms: \"10ms\"; expected {tick}")),
         ("  tick_ms: 1.5\n", format!("a.yml:8: raft.tick_ms: \"1.5\"; expected {tick}")),
@@ -338,7 +338,7 @@ fn mistakes_in_the_section_are_refused_with_line_key_and_what_would_be_right() {
         ("  durability: yes\n", "a.yml:8: raft.durability: \"yes\"; expected fsync or os".into()),
         (
             "  data_dir: ~/logs\n",
-            "a.yml:8: raft.data_dir: \"~/logs\"; expected the path in full, or ./~ for a directory of that name".into(),
+            "a.yml:8: raft.data_dir: \"~/logs\"; expected the full path, or ./~ for a directory of that name".into(),
         ),
         ("  data_dir: [a]\n", "a.yml:8: raft.data_dir: a list; expected the path of a directory".into()),
         ("  data_dir: \"\"\n", "a.yml:8: raft.data_dir: \"\"; expected the path of a directory".into()),
@@ -346,21 +346,21 @@ fn mistakes_in_the_section_are_refused_with_line_key_and_what_would_be_right() {
         ("  election_codes: 1\n", format!("a.yml:8: raft.election_codes: \"1\"; expected {codes}")),
         (
             "  election_codes:\n    first: 1\n    gained: 3\n",
-            "a.yml:10: raft.election_codes.gained: 3, which starts a fail-over action in Mako; expected a number other \
+            "a.yml:10: raft.election_codes.gained: 3, which starts a failover action in Mako; expected a number other \
              than 2, 3 and 4, or null"
                 .into(),
         ),
         (
             "  election_codes: {gain: 1}\n",
-            "a.yml:8: raft.election_codes.gain: unknown key; expected first, gained or lost; the nearest is gained".into(),
+            "a.yml:8: raft.election_codes.gain: unknown key; expected first, gained or lost; the closest match is gained".into(),
         ),
         (
             "  election_codes: {lost: no}\n",
-            "a.yml:8: raft.election_codes.lost: \"no\"; expected a number of 32 bits, or null".into(),
+            "a.yml:8: raft.election_codes.lost: \"no\"; expected a 32-bit integer, or null".into(),
         ),
         (
             "  election_codes: {lost: [0]}\n",
-            "a.yml:8: raft.election_codes.lost: a list; expected a number of 32 bits, or null".into(),
+            "a.yml:8: raft.election_codes.lost: a list; expected a 32-bit integer, or null".into(),
         ),
     ];
     for (raft, message) in cases {
@@ -371,7 +371,7 @@ fn mistakes_in_the_section_are_refused_with_line_key_and_what_would_be_right() {
 #[test]
 fn election_codes_2_3_and_4_are_refused_and_their_neighbours_are_not() {
     for code in [2, 3, 4] {
-        with(&format!("  election_codes: {{lost: {code}}}\n")).load(&[]).expect_err("a fail-over action");
+        with(&format!("  election_codes: {{lost: {code}}}\n")).load(&[]).expect_err("a failover action");
     }
     for code in [-1, 0, 1, 5] {
         assert_eq!(read(&format!("  election_codes: {{lost: {code}}}\n")).election_codes.lost, Some(code));
@@ -402,7 +402,7 @@ fn values_that_do_not_go_together_are_refused_at_the_one_that_was_given() {
         (
             "  restore: p1\n",
             "a.yml:8: raft.restore: \"p1\"; expected the name of a voting process, a colon, and the lineage's 16 hexadecimal \
-             digits (several with commas)",
+             digits (separate several with commas)",
         ),
         (
             "  restore: p7:0123456789abcdef\n",
@@ -412,12 +412,12 @@ fn values_that_do_not_go_together_are_refused_at_the_one_that_was_given() {
         (
             "  restore: p1:0123456789abcde\n",
             "a.yml:8: raft.restore: \"p1:0123456789abcde\"; expected the name of a voting process, a colon, and the lineage's 16 \
-             hexadecimal digits (several with commas)",
+             hexadecimal digits (separate several with commas)",
         ),
         (
             "  moved_from: 123\n",
-            "a.yml:8: raft.moved_from: \"123\"; expected 16 hexadecimal digits, or the shard's former files (several \
-             with commas or as a list)",
+            "a.yml:8: raft.moved_from: \"123\"; expected 16 hexadecimal digits, or the shard's former files \
+             (comma-separated or as a list)",
         ),
         (
             "  absent_ms: 599\n",
@@ -444,7 +444,7 @@ fn an_election_time_under_three_heartbeats_is_a_warning() {
     assert_eq!(with("  heartbeat_ms: 100\n").load(&[]).unwrap().warnings, Vec::<String>::new());
     assert_eq!(
         with("  heartbeat_ms: 101\n").load(&[]).unwrap().warnings,
-        ["raft.election_ms: 300 is less than three times heartbeat_ms 101: one late heartbeat can end a leadership"]
+        ["raft.election_ms: 300 is less than three times heartbeat_ms 101: one late heartbeat can depose the leader"]
     );
 }
 
@@ -457,7 +457,7 @@ fn a_wrong_variable_is_named_as_such() {
     );
     assert_eq!(
         message("MAKO_RAFT_ELECTION_CODES", "{first: 4}"),
-        "environment: MAKO_RAFT_ELECTION_CODES.first: 4, which starts a fail-over action in Mako; expected a number \
+        "environment: MAKO_RAFT_ELECTION_CODES.first: 4, which starts a failover action in Mako; expected a number \
          other than 2, 3 and 4, or null"
     );
 }
@@ -476,7 +476,7 @@ fn a_learners_site_can_not_be_preferred() {
     let text = "site: {server: [[a:1, l:2]]}\nprocess: {a: localhost, l: learner}\nraft: {preferred_leader: l}\n";
     assert_eq!(
         Files::with(text).load(&[]).unwrap_err(),
-        "a.yml:3: raft.preferred_leader: site \"l\", which is a learner's; expected designated, none, or the name of a \
+        "a.yml:3: raft.preferred_leader: site \"l\", which belongs to a learner; expected designated, none, or the name of a \
          voting site"
     );
 }

@@ -16,7 +16,7 @@ use crate::types::snapshot::OnStepDown;
 use crate::types::tls::{StatusTls, TlsMode};
 
 /// Only a shell knows whose home it is.
-pub(in crate::config) const NO_TILDE: &str = "the path in full, or ./~ for a directory of that name";
+pub(in crate::config) const NO_TILDE: &str = "the full path, or ./~ for a directory of that name";
 
 /// What the system has room for.
 const SOCKET_PATH_BYTES_MAX: usize = 107;
@@ -312,7 +312,7 @@ fn site(name: &str, topology: Option<&Topology>) -> Result<PreferredLeader, Refu
     let process = topology.map(|topology| topology.process(site.process));
     if process.is_some_and(|process| process.role == Role::Learner) {
         return Err(refused(
-            format!("site {}, which is a learner's", quoted(name)),
+            format!("site {}, which belongs to a learner", quoted(name)),
             "designated, none, or the name of a voting site".to_owned(),
         ));
     }
@@ -334,7 +334,7 @@ fn codes(node: &Node, key: &Key) -> Result<ElectionCodes, Refusal> {
             "lost" => &mut codes.lost,
             unknown => {
                 let near = nearest(unknown, ["first", "gained", "lost"]).unwrap_or_default();
-                return Err(refused("unknown key".to_owned(), format!("first, gained or lost; the nearest is {near}")));
+                return Err(refused("unknown key".to_owned(), format!("first, gained or lost; the closest match is {near}")));
             }
         };
         *field = match &entry.value.value {
@@ -342,14 +342,14 @@ fn codes(node: &Node, key: &Key) -> Result<ElectionCodes, Refusal> {
             Value::Scalar(text) => match text.parse::<i32>() {
                 Ok(2..=4) => {
                     return Err(refused(
-                        format!("{text}, which starts a fail-over action in Mako"),
+                        format!("{text}, which starts a failover action in Mako"),
                         "a number other than 2, 3 and 4, or null".to_owned(),
                     ))
                 }
                 Ok(code) => Some(code),
-                Err(_) => return Err(refused(quoted(text), "a number of 32 bits, or null".to_owned())),
+                Err(_) => return Err(refused(quoted(text), "a 32-bit integer, or null".to_owned())),
             },
-            _ => return Err(refused(entry.value.described(), "a number of 32 bits, or null".to_owned())),
+            _ => return Err(refused(entry.value.described(), "a 32-bit integer, or null".to_owned())),
         };
     }
     Ok(codes)

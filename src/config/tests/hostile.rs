@@ -39,7 +39,7 @@ fn an_alias_bomb_is_refused_before_it_is_expanded() {
         text.push_str(&format!("a{level}: &a{level} [{}]\n", [alias.as_str(); 10].join(", ")));
     }
     let message = refused(&text);
-    assert_eq!(message, "a.yml:6: more than 500000 values, aliases counted; expected a smaller file");
+    assert_eq!(message, "a.yml:6: more than 500000 values, including expanded aliases; expected a smaller file");
     let merged = text.replace("x, x", "{k: v}, {l: w}") + "site:\n  <<: *a9\n";
     refused(&merged);
 }
@@ -103,7 +103,7 @@ fn more_partitions_or_sites_than_the_bounds_are_refused_and_as_many_are_accepted
     assert_eq!(Files::with(&shard(4_096)).load(&[]).unwrap().topology.partitions.len(), 4_096);
     assert_eq!(
         refused(&shard(4_097)),
-        "a.yml:4099: site.server[4096]: one more partition; expected at most 4096 partitions"
+        "a.yml:4099: site.server[4096]: too many partitions; expected at most 4096 partitions"
     );
 }
 

@@ -43,32 +43,32 @@ fn mistakes_in_the_sites_are_refused_with_file_line_key_and_what_would_be_right(
         (
             "s202:7102",
             ":7102",
-            "a.yml:4: site.server[1][1]: \":7102\"; expected NAME:PORT, the name of 1 to 255 bytes without blanks",
+            "a.yml:4: site.server[1][1]: \":7102\"; expected NAME:PORT, with a name of 1 to 255 bytes without whitespace",
         ),
         (
             "s202:7102",
             "s 202:7102",
-            "a.yml:4: site.server[1][1]: \"s 202:7102\"; expected NAME:PORT, the name of 1 to 255 bytes without blanks",
+            "a.yml:4: site.server[1][1]: \"s 202:7102\"; expected NAME:PORT, with a name of 1 to 255 bytes without whitespace",
         ),
         ("\"s202:7102\"", "{s202: 7102}", "a.yml:4: site.server[1][1]: a map; expected NAME:PORT"),
         ("\"s202:7102\"", "~", "a.yml:4: site.server[1][1]: nothing; expected NAME:PORT"),
         (
             "s202:7102",
             "s102:7102",
-            "a.yml:4: site.server[1][1]: site \"s102\" has the name of another (s102 at a.yml:4); expected a name of \
-             its own for each site of a partition",
+            "a.yml:4: site.server[1][1]: site \"s102\" has the same name as another site (s102 at a.yml:4); expected a unique \
+             name for each site of a partition",
         ),
         (
             "s202:7102",
             "s999:7102",
-            "a.yml:4: site.server[1][1]: site \"s999\" is in no process; expected a line \"s999: PROCESS\" in the \
+            "a.yml:4: site.server[1][1]: site \"s999\" is not assigned to a process; expected a line \"s999: PROCESS\" in the \
              section process",
         ),
         (
             "s202: p1",
             "s202: localhost",
-            "a.yml:4: site.server[1][1]: site \"s202\" is in process \"localhost\", which replicates partition 1 \
-             already (s102 at a.yml:4); expected the replicas of a partition in different processes",
+            "a.yml:4: site.server[1][1]: site \"s202\" is in process \"localhost\", which already replicates partition 1 \
+             (s102 at a.yml:4); expected the replicas of a partition in different processes",
         ),
         (
             "    - [\"s102:7002\", \"s202:7102\", \"s302:7202\"]",
@@ -83,17 +83,17 @@ fn mistakes_in_the_sites_are_refused_with_file_line_key_and_what_would_be_right(
         (
             "s202: p1",
             "s202: [p1]",
-            "a.yml:5: process.s202: a list; expected the name of a process: 1 to 255 bytes without blanks",
+            "a.yml:5: process.s202: a list; expected the name of a process: 1 to 255 bytes without whitespace",
         ),
         (
             "s202: p1",
             "s202: ",
-            "a.yml:5: process.s202: nothing; expected the name of a process: 1 to 255 bytes without blanks",
+            "a.yml:5: process.s202: nothing; expected the name of a process: 1 to 255 bytes without whitespace",
         ),
         (
             "p1: 10.0.0.1",
             "p1: \"\"",
-            "a.yml:6: host.p1: \"\"; expected an address: 1 to 255 bytes without blanks",
+            "a.yml:6: host.p1: \"\"; expected an address: 1 to 255 bytes without whitespace",
         ),
     ];
     for (from, to, message) in cases {
@@ -106,8 +106,8 @@ fn two_names_of_the_loopback_are_one_host() {
     let text = "site: {server: [[a:1, b:1]]}\nprocess: {a: localhost, b: p1}\nhost: {p1: 127.0.0.1}\n";
     assert_eq!(
         Files::with(text).load(&[]).unwrap_err(),
-        "a.yml:1: site.server[0][1]: 127.0.0.1:1 is the address of another site (a at a.yml:1); expected a host and \
-         port of its own for each site"
+        "a.yml:1: site.server[0][1]: 127.0.0.1:1 is the address of another site (a at a.yml:1); expected a unique \
+         host and port for each site"
     );
 }
 
@@ -132,14 +132,14 @@ fn rows_whose_voters_overlap_and_differ_are_refused() {
     };
     let refused = |what: &str| {
         Err(format!(
-            "a.yml:4: site.server[1]: process \"b\" votes here and for partition 0 (a.yml:3), but process {what}; expected the \
-             voting processes of that row, all of them or none: one process leads all partitions of a shard"
+            "a.yml:4: site.server[1]: process \"b\" votes here and for partition 0 (a.yml:3), but process {what}; expected \
+             either the same voters as that partition or none in common: one process leads all partitions that share a voter"
         ))
     };
-    assert_eq!(rows("b1:11, c1:12, d1:13"), refused("\"d\" here only"));
-    assert_eq!(rows("d1:13, b1:11"), refused("\"d\" here only"));
-    assert_eq!(rows("b1:11, c1:12"), refused("\"a\" there only"));
-    assert_eq!(rows("b1:11, l1:12"), refused("\"a\" there only"));
+    assert_eq!(rows("b1:11, c1:12, d1:13"), refused("\"d\" votes only here"));
+    assert_eq!(rows("d1:13, b1:11"), refused("\"d\" votes only here"));
+    assert_eq!(rows("b1:11, c1:12"), refused("\"a\" votes only there"));
+    assert_eq!(rows("b1:11, l1:12"), refused("\"a\" votes only there"));
     assert_eq!(rows("c1:11, l1:14, a1:12, b1:13"), Ok(()), "learners may differ");
     assert_eq!(rows("d1:11, e1:12, f1:13"), Ok(()), "two shards in one file");
 }
@@ -148,12 +148,12 @@ fn rows_whose_voters_overlap_and_differ_are_refused() {
 fn a_process_name_that_no_site_is_mapped_to_is_refused_with_the_nearest() {
     assert_eq!(
         Files::with(SHARD).load(&["-P", "p3"]).unwrap_err(),
-        "command line: -P: no site is in a process \"p3\"; expected the name of a process, such as \"p1\""
+        "command line: -P: no site is assigned to process \"p3\"; expected the name of a process, such as \"p1\""
     );
     let clients_only = SHARD.replace("process: {", "process: {c1: client, ");
     assert_eq!(
         Files::with(&clients_only).load(&["-P", "client"]).unwrap_err(),
-        "command line: -P: no site is in a process \"client\"; expected the name of a process, such as \"localhost\""
+        "command line: -P: no site is assigned to process \"client\"; expected the name of a process, such as \"localhost\""
     );
 }
 
@@ -166,8 +166,8 @@ fn files_that_are_no_configuration_are_refused() {
         (b"a: 1\nb: \xff\n", "a.yml:2: b: a character that is not UTF-8 (byte 0xFF); expected a file saved as UTF-8; only comments may have another encoding"),
         (
             b"",
-            "command line: -f: no partition in the site.server of a.yml; expected one more file, with a list of \
-             partitions there, each a list of NAME:PORT",
+            "command line: -f: no partition in the site.server of a.yml; expected a file whose site.server \
+             lists the partitions, each a list of NAME:PORT",
         ),
         (b"site: 1\n", "a.yml:1: site: \"1\"; expected a map of keys to values"),
         (
@@ -221,9 +221,9 @@ fn files_that_can_not_be_read_are_refused_without_waiting_for_them() {
     let made = Command::new("mkfifo").arg(files.path("pipe.yml")).status().expect("mkfifo runs");
     assert!(made.success());
     for (name, message) in [
-        ("missing.yml", "missing.yml: No such file or directory (os error 2); expected a file that can be read"),
-        ("pipe.yml", "pipe.yml: not a regular file; expected a file that can be read"),
-        ("folder.yml", "folder.yml: not a regular file; expected a file that can be read"),
+        ("missing.yml", "missing.yml: No such file or directory (os error 2); expected a readable file"),
+        ("pipe.yml", "pipe.yml: not a regular file; expected a readable file"),
+        ("folder.yml", "folder.yml: not a regular file; expected a readable file"),
     ] {
         assert_eq!(files.load(&["-f", &files.path(name)]).unwrap_err(), message);
     }

@@ -54,13 +54,13 @@ fn a_change_that_would_mix_processes_up_is_refused_with_its_cause() {
             &[("a", 100), ("c", 300)],
             &[
                 "process \"b\" is number 2 in ",
-                "and here that is \"c\"",
-                "only the last processes can be taken out this way, and that is \"c\"",
+                "but \"c\" has that position here",
+                "only the last processes can be removed this way, starting with \"c\"",
             ],
         ),
         (
             &[("a", 100), ("d", 400), ("b", 200), ("c", 300)],
-            &["\"d\" behind all processes of ", "new ones come last"],
+            &["\"d\" after all processes of ", "add new processes at the end"],
         ),
         (&[("a", 100), ("x", 200), ("c", 300)], &["\"b\" to keep its name"]),
         (&[("a", 100), ("b", 300), ("c", 900)], &["which is the address of \"c\" in "]),
@@ -78,7 +78,7 @@ fn a_change_that_would_mix_processes_up_is_refused_with_its_cause() {
 fn former_files_are_named_as_seen_from_the_file_that_names_them_and_have_to_be_there() {
     let missing = Files::with(&(shard(&THREE) + "raft: {moved_from: [gone.yml]}\n"));
     let message = missing.load(&["-P", "a"]).unwrap_err();
-    assert!(message.contains("raft.moved_from: there is no gone.yml"), "{message}");
+    assert!(message.contains("raft.moved_from: gone.yml does not exist"), "{message}");
     let files = Files::with(&shard(&THREE));
     std::fs::write(files.path("before.yml"), shard(&THREE[..2])).unwrap();
     let named = files.path("before.yml");

@@ -191,10 +191,10 @@ fn what_is_odd_and_ignored_is_a_warning_with_its_place() {
     assert_eq!(
         loaded.warnings,
         [
-            "a.yml:10: unknown section \"hosts\" is ignored; the nearest known is host",
+            "a.yml:10: unknown section \"hosts\" is ignored; the closest match is host",
             "a.yml:8: mode.ab: \"multi_paxos\" is ignored; this library replicates over raft",
-            "a.yml:9: unknown key \"cd\" in mode is ignored; the nearest known is cc",
-            "command line: --raft-groups: \"seven\" is ignored; known are single or shard, multi or partition",
+            "a.yml:9: unknown key \"cd\" in mode is ignored; the closest match is cc",
+            "command line: --raft-groups: \"seven\" is ignored; expected single, shard, multi or partition",
             "command line: --replication: \"paxos\" is ignored; this library replicates over raft",
         ]
     );
@@ -205,7 +205,7 @@ fn an_even_number_of_voters_is_a_warning() {
     let text = "site: {server: [[a:1, b:2, l:3], [c:4, d:5, m:6]]}\nprocess: {a: localhost, b: p1, l: learner, c: localhost, d: p1, m: learner}\n";
     assert_eq!(
         Files::with(text).load(&[]).unwrap().warnings,
-        ["site.server: 2 partitions from 0 to 1: 2 voters, an even number, tolerate 0 failed, no more than 1 would"]
+        ["site.server: 2 partitions from 0 to 1: 2 voters, an even number, have a failure tolerance of 0, the same as 1"]
     );
 }
 
@@ -294,8 +294,8 @@ fn a_port_that_leaves_none_for_the_status_endpoint_is_a_warning_where_one_is_ask
     };
     assert_eq!(
         warnings(55_536, "", &["-b"]),
-        ["command line: -b: no status endpoint: its port would be 55536 + 10000, which is none; give raft.control_port, or a process \
-          port below 55536"]
+        ["command line: -b: no status endpoint: its port would be 55536 + 10000, which is out of range; set raft.control_port, or \
+          use a process port below 55536"]
     );
     let none = Vec::<String>::new();
     assert_eq!(warnings(55_536, "", &[]), none, "nobody asked");
@@ -330,8 +330,8 @@ fn hosts_of_a_missing_file_or_section_is_an_error_that_says_so() {
     assert_eq!(message("a.yml"), "a.yml: host: no such section; expected a map of process name to address");
     assert_eq!(
         message("b.yml"),
-        "b.yml:2: host.p1: a list; expected an address: 1 to 255 bytes without blanks"
+        "b.yml:2: host.p1: a list; expected an address: 1 to 255 bytes without whitespace"
     );
     assert_eq!(message("c.yml"), "c.yml:1: host: \"p1\"; expected a map of keys to values");
-    assert_eq!(message("d.yml"), "d.yml: No such file or directory (os error 2); expected a file that can be read");
+    assert_eq!(message("d.yml"), "d.yml: No such file or directory (os error 2); expected a readable file");
 }

@@ -151,16 +151,16 @@ fn refused(host: &str) -> String {
 fn a_host_that_can_not_be_dialled_is_refused_with_the_right_form() {
     for text in ["10.0.0.1:5000", "http://10.0.0.1", "http://10.0.0.1:5000/"] {
         let more = format!(
-            "a.yml:6: host.p1: {text:?}, which is more than a host; expected an address or a name alone, here 10.0.0.1; the \
-             ports stand in site.server"
+            "a.yml:6: host.p1: {text:?}, which is not a plain host name or address; expected only the host, here 10.0.0.1; \
+             ports belong in site.server"
         );
         assert_eq!(refused(text), more);
     }
-    let impossible = "a.yml:6: host.p1: \"127.0.0.300\", which can't be a host; expected an IPv4 or IPv6 address, or a name";
+    let impossible = "a.yml:6: host.p1: \"127.0.0.300\", which is not a valid host; expected an IPv4 or IPv6 address, or a name";
     assert_eq!(refused("127.0.0.300"), impossible);
     assert_eq!(
         Files::with("site: {server: [[a:1]]}\nprocess: {a: \"p:1\"}\n").load(&["-P", "p:1"]).unwrap_err(),
-        "a.yml:1: site.server[0][0]: process \"p:1\" has no host, and its name can't be one; expected a line \"p:1: ADDRESS\" in \
+        "a.yml:1: site.server[0][0]: process \"p:1\" has no host, and its name is not a valid host name; expected a line \"p:1: ADDRESS\" in \
          the section host"
     );
 }
@@ -170,7 +170,7 @@ fn a_mistyped_process_that_nobody_would_find_is_a_warning() {
     let text = SHARD.replace("s301: p2", "s301: P2").replace("s302: p2", "s302: P2");
     assert_eq!(
         Files::with(&text).load(&[]).unwrap().warnings,
-        ["host: process \"P2\" has no line, so its name is its host; the nearest there is p2"]
+        ["host: process \"P2\" has no entry, so its name is used as its host; the closest match is p2"]
     );
     let (without_hosts, _) = text.split_once("host:").unwrap();
     assert_eq!(

@@ -56,8 +56,8 @@ fn a_name_may_repeat_in_a_second_file_where_it_means_the_same_there() {
     assert_eq!(more("process: {first: localhost}\nhost: {p1: 10.0.0.1}\n"), Ok(3));
     let refused = |column: usize, name: &str, line: usize| {
         Err(format!(
-            "b.yml:1: site.server[0][{column}]: site \"{name}\" has the name of another ({name} at a.yml:{line}), which is in another \
-             process or on another host by its own file; expected the files of one shard"
+            "b.yml:1: site.server[0][{column}]: site \"{name}\" has the same name as another site ({name} at a.yml:{line}), whose file assigns \
+             it to a different process or host; expected the files of one shard"
         ))
     };
     assert_eq!(more("host: {p1: 10.0.9.1}\n"), refused(1, "second", 4));

@@ -16,8 +16,8 @@ impl Instance {
         let process = id.and_then(|id| topology.process_of_site(id)).map(|it| topology.process(it));
         if let Some(id) = id.filter(|_| process.is_some_and(|it| it.role == Role::Learner)) {
             return Err(Error::Invalid(format!(
-                "set_preferred_leader: site {site} ({}) is a learner's; expected a voting site, or \
-                 an id that is in no partition",
+                "set_preferred_leader: site {site} ({}) belongs to a learner; expected a voting \
+                 site, or an id that is in no partition",
                 topology.site(id).name
             )));
         }
@@ -25,7 +25,7 @@ impl Instance {
         asked.map_err(|why| unanswered("set_preferred_leader", &self.runtime, why))?;
         match process {
             Some(it) => log::info!("preferred leader: process {}, which runs site {site}", it.name),
-            None => log::info!("preferred leader: nobody (site {site} is in no partition)"),
+            None => log::info!("preferred leader: none (site {site} is in no partition)"),
         }
         Ok(())
     }

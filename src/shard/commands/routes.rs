@@ -60,7 +60,7 @@ pub(in crate::shard) fn execute(path: &str, instance: &Instance, backups: &mut B
         SNAPSHOT | ADOPT => instance.request_snapshot(path == ADOPT).into(),
         _ => {
             let known = format!("{PREFER}SITE, {INIT}, {RESUME}, {FORCE}, {SNAPSHOT} and {ADOPT}");
-            Reply::NotFound(format!("no such order; known are {known}"))
+            Reply::NotFound(format!("unknown command; expected one of {known}"))
         }
     }
 }

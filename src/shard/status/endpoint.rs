@@ -143,7 +143,7 @@ impl Server {
             match self.poll.poll(&mut events, Some(self.patience())) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) => {
-                    log::warn!("the status endpoint ends: {error}");
+                    log::warn!("the status endpoint has stopped: {error}");
                     return;
                 }
                 Ok(()) => {}

@@ -32,17 +32,23 @@ pub(super) fn write(metrics: &mut Metrics, report: &Report) {
     each("peer_in_flight_bytes", "The bytes of entries that are unacknowledged.", |link| {
         Some(link.in_flight_bytes as f64)
     });
-    each("peer_bytes_per_second", "Acknowledged in the last second, before compression.", |link| {
-        Some(link.bytes_per_second as f64)
-    });
-    each("peer_lag_entries", "The leader's entries that it has not acknowledged.", |link| {
+    each(
+        "peer_bytes_per_second",
+        "Bytes acknowledged in the last second, before compression.",
+        |link| Some(link.bytes_per_second as f64),
+    );
+    each("peer_lag_entries", "Entries that the follower has not acknowledged.", |link| {
         link.lag_entries.map(|entries| entries as f64)
     });
     let limits = links.filter_map(|(to, link)| Some((to, link.limited_by.known()?)));
     let rows = limits.flat_map(|(to, present)| {
         FlowLimit::ALL.map(|limit| (format!("{to},limit=\"{limit}\""), u8::from(limit == present)))
     });
-    metrics.labelled("peer_limited_by", "1 for what limits the follower's throughput.", rows);
+    metrics.labelled(
+        "peer_limited_by",
+        "1 for the factor that limits the follower's throughput.",
+        rows,
+    );
     metrics.one(
         "election_timeout_seconds",
         "The election timeout in effect.",

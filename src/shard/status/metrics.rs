@@ -165,7 +165,11 @@ fn disk(metrics: &mut Metrics, sample: &Sample<'_>, settings: &Settings) {
 fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {
     let (lives, accepts) = (report.live, report.shard_accepts_logs);
     let database = report.database.known().filter(|&it| it != Completeness::Unknown);
-    metrics.one("live", "1 while the process can go on by itself.", Some(u8::from(lives)));
+    metrics.one(
+        "live",
+        "1 while the process can continue without intervention.",
+        Some(u8::from(lives)),
+    );
     metrics.one("shard_accepts_logs", "1 while the shard accepts logs.", Some(u8::from(accepts)));
     metrics.one(
         "database_complete",
@@ -177,15 +181,19 @@ fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {
     let mut one = |name: &str, help: &str, value: u64| metrics.one(name, help, Some(value));
     one("has_leader", "1 while a leader is known.", u64::from(status.leader.is_some()));
     one("is_leader", "1 while this process leads.", u64::from(report.is_leader()));
-    one("leader_changes_total", "Leaders that were seen, but the first.", status.leader_changes);
+    one(
+        "leader_changes_total",
+        "Leader changes seen by this process, excluding the first leader.",
+        status.leader_changes,
+    );
     one("term", "The Raft term.", status.term);
     one("commit_index", "The last committed entry.", status.commit_index);
     one(
         "delivered_index",
-        "The last entry whose logs came back from callbacks.",
+        "The last entry whose log callbacks have returned.",
         status.delivered_index,
     );
-    one("log_memory_bytes", "The log in memory.", status.log_memory_bytes as u64);
+    one("log_memory_bytes", "The size of the Raft log in memory.", status.log_memory_bytes as u64);
     one("voters", "Voting members.", status.voters.len() as u64);
     one("connected_peers", "Connected processes.", status.connected.len() as u64);
     one("foreign_peers", "Connected processes of another lineage.", status.foreign_peers as u64);
@@ -201,7 +209,7 @@ fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {
     );
     one(
         "refused_messages_total",
-        "Messages that no peer of this library sends.",
+        "Peer messages that were rejected as invalid.",
         sample.replica().map_or(0, |it| it.refused_messages),
     );
     metrics.one(
@@ -229,13 +237,14 @@ fn durations(metrics: &mut Metrics, sample: &Sample<'_>) {
     let delivery = times.fold(Durations::default(), Durations::with);
     metrics.histogram(
         "delivery_duration_seconds",
-        "From the acceptance of a log here until its callback begins; one log in sixteen is timed.",
+        "The time from the acceptance of a log until its callback begins; one log in sixteen is \
+         timed.",
         &[(String::new(), delivery)],
     );
     let syncs = sample.disk.as_ref().map(|disk| (String::new(), disk.sync_times));
     metrics.histogram(
         "disk_fsync_duration_seconds",
-        "Writing to the log on disk, until fdatasync has returned.",
+        "The duration of a write to the Raft log on disk, including fdatasync.",
         &syncs.into_iter().collect::<Vec<_>>(),
     );
     let answers = sample
@@ -244,7 +253,7 @@ fn durations(metrics: &mut Metrics, sample: &Sample<'_>) {
         .map(|peer| (format!("to=\"{}\"", label(sample.name(peer.process))), peer.round_trips));
     metrics.histogram(
         "peer_round_trip_duration_seconds",
-        "From a heartbeat of this process, while it leads, to its answer.",
+        "The round-trip time of the heartbeats that this process sends as leader.",
         &answers.collect::<Vec<_>>(),
     );
 }
@@ -259,20 +268,24 @@ fn of_partitions(metrics: &mut Metrics, sample: &Sample<'_>) {
         let labels = |row: &PartitionSample| format!("partition=\"{}\"", row.counters.partition);
         metrics.labelled(name, help, sample.partitions.iter().map(|row| (labels(row), value(row))));
     };
-    each("submitted_logs_total", "Logs that the host handed over.", |row| row.counters.submitted);
+    each("submitted_logs_total", "Logs that the host submitted.", |row| row.counters.submitted);
     each("refused_logs_total", "Logs that were not accepted.", |row| row.counters.refused);
     each("lost_logs_total", "Accepted logs that will never be delivered.", |row| row.counters.lost);
     each("delivered_logs_total", "Logs whose callback has returned.", |row| row.delivered_logs);
-    each("delivered_bytes_total", "The bytes of those logs.", |row| row.counters.delivered_bytes);
+    each("delivered_bytes_total", "The bytes of logs whose callback has returned.", |row| {
+        row.counters.delivered_bytes
+    });
     each("committed_slot", "The last committed slot.", |row| row.counters.committed_slot);
     each("delivered_slot", "The last slot whose callback has returned.", |row| {
         row.counters.delivered_slot
     });
-    each("outstanding_logs", "Accepted, and neither delivered nor lost.", |row| {
+    each("outstanding_logs", "Accepted logs that are neither delivered nor lost.", |row| {
         row.counters.outstanding
     });
-    each("queued_bytes", "What counts against raft.queue_bytes.", |row| row.counters.queued_bytes);
-    each("waiting_submitters", "Threads that wait in a submission.", |row| {
+    each("queued_bytes", "Queued bytes that count against raft.queue_bytes.", |row| {
+        row.counters.queued_bytes
+    });
+    each("waiting_submitters", "Threads that are blocked in a submission.", |row| {
         row.counters.waiting_submitters as u64
     });
 }

@@ -51,12 +51,12 @@ use request::Asked;
 use sample::Sample;
 
 /// What is there, for those who ask for something else.
-const PAGES: &str = "/         for people\n\
-                     /live     200 while this process can go on by itself\n\
+const PAGES: &str = "/         status page\n\
+                     /live     200 while this process can continue without intervention\n\
                      /health   200 while the shard accepts logs\n\
                      /status   JSON\n\
-                     /metrics  for Prometheus\n\
-                     /text     what `nc` gets\n";
+                     /metrics  Prometheus metrics\n\
+                     /text     plain-text status\n";
 
 /// Opens the endpoint of a running library where its configuration asks for one; a warning where that fails.
 pub(super) fn open(
@@ -163,7 +163,7 @@ fn addresses(
     };
     let place = |(host, port): &(String, Option<u16>)| {
         let port = port.or(usual_port).ok_or_else(|| {
-            format!("\"{host}\" has no port; write one behind it, or give raft.control_port")
+            format!("\"{host}\" has no port; use HOST:PORT, or set raft.control_port")
         })?;
         Ok((host.clone(), port))
     };

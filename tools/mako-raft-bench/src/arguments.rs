@@ -15,15 +15,15 @@ use crate::wan::WanOptions;
 
 const EXAMPLES: &str = "\
 Examples:
-  mako-raft-bench run --size 1024 --outstanding 64      one figure in some seconds
+  mako-raft-bench run --size 1024 --outstanding 64      one quick measurement
   mako-raft-bench run --durable /var/tmp --partitions 6
   mako-raft-bench floor latency 100                     the same machine without Raft
-  mako-raft-bench suite --only latency                  a part of the standard set
+  mako-raft-bench suite --only latency                  part of the standard suite
   mako-raft-bench failover 5                            milliseconds without a leader
 
-`mako-raft-bench COMMAND --help` lists what a command takes. scripts/bench.sh builds and calls it.";
+`mako-raft-bench COMMAND --help` lists a command's options. scripts/bench.sh builds and runs it.";
 
-/// Measures three replicas on this machine, called through the library's public functions.
+/// Benchmarks three replicas on this machine through the library's public API.
 #[derive(Debug, Parser)]
 #[command(name = "mako-raft-bench", args_override_self = true, after_help = EXAMPLES)]
 pub struct Line {
@@ -35,40 +35,41 @@ pub struct Line {
 /// What can be asked for.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// One cell: a line for people, a line of JSON
+    /// Measures one workload (a cell), and prints a summary line and a line of JSON
     Run(RunOptions),
-    /// What the machine gives without Raft
+    /// Measures a baseline of this machine without Raft
     #[command(subcommand)]
     Floor(FloorKind),
-    /// The standard set, and the report
+    /// Measures the standard cells and writes the report
     Suite(SuiteOptions),
-    /// Full load for long, and its section of the report: are latency, rate and memory flat?
+    /// Checks that latency, throughput and memory stay stable under prolonged full load
     Endure(EndureOptions),
-    /// Three replicas on an emulated wide-area network, and the tables of performance-wan.md
+    /// Measures three replicas on an emulated wide-area network, and updates performance.md
     Wan(WanOptions),
-    /// The report anew from its files, without measuring
+    /// Regenerates the report from saved results
     Report {
-        /// Where performance.json and the folder performance/ lie
+        /// The directory that contains performance.json and performance/
         #[arg(value_name = "DIR", default_value = "docs")]
         folder: PathBuf,
     },
-    /// Two builds of this program, interleaved; fails where something is worse beyond the noise
+    /// Compares two builds in alternating runs; fails on a regression that exceeds the noise
     Compare(CompareOptions),
-    /// kill -9 of the leader under load
+    /// Measures failover after the leader is killed under load
     Failover {
-        /// So many times, each with a fresh shard
+        /// The number of runs, each with a new shard
         #[arg(default_value_t = 10)]
         count: usize,
     },
-    /// kill -9 of a follower under 100 MB/s, its return when the log was cut, and kill -9 of the other one a second later
+    /// Kills a follower at 100 MB/s, restarts it after compaction, and kills the other follower a
+    /// second later
     Comeback {
-        /// So many times, each with a fresh shard
+        /// The number of runs, each with a new shard
         #[arg(default_value_t = 10)]
         count: usize,
     },
-    /// 40 MB/s while followers are killed or stand still: does every log come back, and is memory flat?
+    /// Checks delivery and memory use at 40 MB/s while followers are killed or paused
     Soak {
-        /// For so long
+        /// The duration in minutes
         #[arg(default_value_t = 60)]
         minutes: usize,
     },
@@ -78,7 +79,7 @@ pub enum Command {
     /// Continues a stopped process at the end of the input
     #[command(hide = true)]
     Watcher(WatcherOptions),
-    /// The far end of a floor
+    /// The receiver of a baseline measurement
     #[command(hide = true)]
     FloorReceiver(ReceiverOptions),
 }

@@ -26,25 +26,26 @@ const WORSE: &str = "WORSE";
 /// What `compare` is asked for.
 #[derive(Clone, Debug, Args)]
 pub struct CompareOptions {
-    /// The benchmark of the one build
+    /// The benchmark program of the reference build
     #[arg(long, value_name = "PROGRAM", value_parser = arguments::program)]
     before: PathBuf,
-    /// The benchmark of the other one
+    /// The benchmark program of the build to compare with it
     #[arg(long, value_name = "PROGRAM", value_parser = arguments::program)]
     after: PathBuf,
-    /// How often both are measured; with fewer than 3 nothing is judged, with fewer than 7 more often by chance
+    /// The number of runs of each build; a verdict needs 3, and false alarms are more likely with
+    /// fewer than 7
     #[arg(long, value_name = "N", default_value = "7", allow_negative_numbers = true, value_parser = arguments::repeats)]
     repeats: usize,
     /// How long each cell is measured
     #[arg(long, value_name = "S", default_value = "2", allow_negative_numbers = true, value_parser = arguments::seconds)]
     seconds: f64,
-    /// Only cells whose name contains this
+    /// Measures only the cells whose name contains this text
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
-    /// Where logs that last go meanwhile
+    /// The directory for the temporary data of durable cells
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
     data: PathBuf,
-    /// Loaded before the others in each replica: the host's allocator
+    /// A library to preload into each replica, such as the host's allocator
     #[arg(long, value_name = "LIBRARY", value_parser = arguments::file)]
     preload: Option<PathBuf>,
 }

@@ -30,16 +30,16 @@ const BIG_EVERY_MS: u64 = 1_000;
 /// What `endure` is asked for.
 #[derive(Clone, Debug, Args)]
 pub struct EndureOptions {
-    /// Of full load
+    /// The duration of the load in minutes
     #[arg(long, value_name = "M", default_value = "10", allow_negative_numbers = true, value_parser = minutes)]
     minutes: f64,
-    /// So many seconds make one figure
+    /// The sampling interval in seconds
     #[arg(long = "interval", value_name = "S", default_value = "10", allow_negative_numbers = true, value_parser = arguments::seconds)]
     interval_s: f64,
-    /// Load before the first interval: the log of the default settings fills in this time
+    /// The warm-up time in seconds, during which the Raft log in memory fills up
     #[arg(long = "warmup", value_name = "S", default_value = "15", allow_negative_numbers = true, value_parser = arguments::warmup)]
     warmup_s: f64,
-    /// Where the report and its files are
+    /// The directory for the report and its results
     #[arg(long, value_name = "DIR", default_value = "docs")]
     out: PathBuf,
 }

@@ -11,27 +11,27 @@ use crate::payload::{Sizes, BYTES_MIN};
 /// A cell, and with which program its replicas run.
 #[derive(Clone, Debug, Args)]
 pub struct RunOptions {
-    /// Of a log, from 16 on; "mix" has logs of 1 KiB to 25 MB
+    /// The size of a log in bytes, at least 16; "mix" uses sizes from 1 KiB to 25 MB
     #[arg(long, value_name = "BYTES|mix", default_value = "100")]
     size: Sizes,
-    /// Streams, each with a submitting thread
+    /// The number of partitions, each with a submitting thread
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u32).range(1..=1_000))]
     partitions: u32,
     #[command(flatten)]
     pace: PaceOptions,
-    /// Logs on disk below DIR, and fdatasync before a log is acknowledged
+    /// Stores the Raft log under DIR, and calls fdatasync before acknowledging a log
     #[arg(long, value_name = "DIR", overrides_with = "memory")]
     durable: Option<PathBuf>,
-    /// No logs on disk (the default)
+    /// Keeps the Raft log in memory only (the default)
     #[arg(long, overrides_with = "durable")]
     memory: bool,
-    /// The last partition carries logs of this size, which are not in the figures
+    /// Submits background logs of this size to the last partition; the results exclude them
     #[arg(long, value_name = "BYTES", value_parser = big_bytes)]
     beside: Option<usize>,
-    /// The least time between two of them
+    /// The minimum interval between background logs
     #[arg(long, value_name = "MS", requires = "beside")]
     beside_every_ms: Option<u64>,
-    /// raft.log_memory_bytes; while the log fills it, every byte costs a page fault
+    /// Sets raft.log_memory_bytes; the Raft log causes page faults until it reaches this size
     #[arg(long, value_name = "BYTES")]
     log_memory: Option<u64>,
     /// One follower is stopped while the cell is measured
@@ -43,13 +43,13 @@ pub struct RunOptions {
     /// How long the cell is measured
     #[arg(long, value_name = "S", default_value = "5", allow_negative_numbers = true, value_parser = arguments::seconds)]
     seconds: f64,
-    /// Load before that
+    /// The warm-up time before the measurement
     #[arg(long, value_name = "S", default_value = "1", allow_negative_numbers = true, value_parser = arguments::warmup)]
     warmup: f64,
-    /// Replicas of another program that speaks the same lines, for example ctest's bench_node
+    /// Runs the replicas with another program that uses the same line protocol, such as bench_node
     #[arg(long, value_name = "PROGRAM", value_parser = arguments::program)]
     pub node: Option<PathBuf>,
-    /// Loaded before the others in each replica: the host's allocator
+    /// A library to preload into each replica, such as the host's allocator
     #[arg(long, value_name = "LIBRARY", value_parser = arguments::file)]
     preload: Option<PathBuf>,
     /// Accepted for earlier scripts, and without effect: all partitions share one Raft group
@@ -61,16 +61,17 @@ pub struct RunOptions {
 #[derive(Clone, Debug, Args)]
 #[group(multiple = false)]
 struct PaceOptions {
-    /// So many per partition are on their way; the submitter waits for them [default: 1]
+    /// The maximum number of outstanding logs per partition [default: 1]
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     outstanding: Option<u64>,
-    /// The same, shared by the partitions
+    /// The maximum number of outstanding logs across all partitions
     #[arg(long, value_name = "N")]
     outstanding_in_all: Option<u64>,
-    /// So many logs per second in all, whatever became of earlier ones; latency counts from when a log was due
+    /// Submits this many logs per second in total, without waiting for earlier ones; latency is
+    /// measured from each log's scheduled time
     #[arg(long, value_name = "R", allow_negative_numbers = true, value_parser = rate)]
     rate: Option<f64>,
-    /// None: what does a shard cost that does nothing?
+    /// Submits nothing, to measure the cost of an idle shard
     #[arg(long)]
     idle: bool,
 }

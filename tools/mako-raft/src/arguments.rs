@@ -6,12 +6,13 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use mako_raft::config::members::{parse_address, Address};
 
-/// Looks at a mako-raft shard and at the files of its replicas, and gives it orders.
+/// Inspects and operates a mako-raft shard and the files of its replicas.
 #[derive(Parser)]
 #[command(name = "mako-raft", version, disable_help_subcommand = true, max_term_width = 100)]
 #[command(
-    after_help = "Exit status: 0 done, or all is well; 1 it failed; 2 the arguments are wrong; 3 something has to be \
-                        done first, or a replica is missing; 4 a replica's database has diverged; 5 the shard is split."
+    after_help = "Exit status: 0 success; 1 failure; 2 invalid arguments; 3 another step is \
+                        needed first, or a replica is missing; 4 a replica's database has \
+                        diverged; 5 the shard is split."
 )]
 pub struct Arguments {
     #[command(subcommand)]
@@ -20,18 +21,18 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Shows all replicas of a shard, those that can't be reached too
+    /// Shows the status of every replica, including unreachable ones
     Status(Status),
     /// Creates a new, empty shard from running processes; needed once with raft.bootstrap: manual
     Init(Init),
     /// Lets a halted shard continue, after the older shard that it met is gone
     Resume(Resume),
-    /// Makes another process the leader, and keeps it so: it is preferred from then on
+    /// Transfers leadership to a process and makes it the preferred leader
     Transfer(Transfer),
     /// Lists, adds, moves and removes the processes of a running shard
     #[command(subcommand, after_help = "Example:  mako-raft member list -f shard.yml")]
     Member(Member),
-    /// Compares the databases of all replicas; the leader stops while it hashes its own
+    /// Compares the databases of all replicas; the leader pauses while it hashes its own
     Check(CheckDatabases),
     /// Takes a snapshot of the database now, and waits until it is stored
     Snapshot(Snapshot),
@@ -39,24 +40,24 @@ pub enum Command {
     Backup(Backup),
     /// Creates the data directory of a new shard's first replica from a backup
     Restore(Restore),
-    /// Lets one survivor go on alone, after more processes were lost for good than the shard tolerates
+    /// Recovers a shard from one survivor after a majority of its voters is permanently lost
     ForceNewCluster(ForceNewCluster),
-    /// Looks at the log in a data directory, and changes nothing there
+    /// Inspects the Raft log in a data directory without changing it
     #[command(subcommand, after_help = "Example:  mako-raft log verify /data/p1")]
     Log(Log),
-    /// Says what the library understands of a shard's files
+    /// Validates a shard's configuration files
     #[command(subcommand, after_help = "Example:  mako-raft config check shard.yml")]
     Config(Config),
     /// Creates a CA and a TLS certificate for each process
     Certs(Certs),
-    /// Makes a data directory of today from one with several Raft groups (raft.grouping: partition)
+    /// Converts a data directory with several Raft groups (raft.grouping: partition) to one group
     #[command(disable_help_flag = true)]
     Convert {
-        /// `mako-raft convert --help` says more
+        /// See `mako-raft convert --help`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "REPLICA")]
         words: Vec<String>,
     },
-    /// Prints the manual page, or the completions of a shell
+    /// Prints the manual page or shell completions
     #[command(subcommand, hide = true)]
     Generate(Generate),
 }
@@ -64,32 +65,35 @@ pub enum Command {
 /// The shard, as its processes get it.
 #[derive(Args)]
 pub struct Shard {
-    /// A file of the shard, as its processes get it; several with several -f. For a shard without files, a replica's data
-    /// directory or control socket
+    /// A configuration file of the shard; repeat -f for several. For a shard without files, a
+    /// replica's data directory or control socket
     #[arg(short = 'f', long = "file", value_name = "FILE.yml|DIR|SOCKET", required = true)]
     pub files: Vec<String>,
 }
 
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft status -f shard.yml --can-stop p1 --wait 600\n\n\
-    The processes need a status port: they are started with -b, as Mako does, or the files have raft.control_port.\n\n\
-    Exit status: 0 the shard accepts logs, every replica is running with a complete database, and every voter counts \
-    towards the failure tolerance; 3 it accepts logs, and something is missing; 4 it accepts logs, and a replica's database has diverged or a check has found a difference; 1 it accepts none; 5 it is split \
-    into lineages that do not replicate to each other. With --can-stop: 0 the process can be stopped; 3 the shard needs \
-    it; 1 and 5 as before.")]
+    The processes need a status port: start them with -b, as Mako does, or set \
+    raft.control_port.\n\n\
+    Exit status: 0 the shard accepts logs, every replica is running with a complete database, and \
+    every voter counts towards the failure tolerance; 3 it accepts logs, but is degraded; 4 it \
+    accepts logs, and a replica's database has diverged or a check has found a difference; 1 it \
+    accepts none; 5 it is split into lineages that do not replicate to each other. With \
+    --can-stop: 0 the process can be stopped; 3 the shard needs it; 1 and 5 as before.")]
 pub struct Status {
     #[command(flatten)]
     pub shard: Shard,
-    /// Shows it again every two seconds, until Ctrl-C
+    /// Refreshes the status every two seconds, until Ctrl-C
     #[arg(long)]
     pub watch: bool,
     /// Exits with 0 only if the shard keeps its quorum, a usable database and every committed log without this process
     #[arg(long, value_name = "PROCESS", conflicts_with = "watch")]
     pub can_stop: Option<String>,
-    /// Asks again until the exit status is 0, for at most this many seconds, and prints the last answer
+    /// Retries until the exit status is 0, for at most this many seconds, and prints the last
+    /// result
     #[arg(long, value_name = "SECONDS", conflicts_with = "watch", value_parser = seconds)]
     pub wait: Option<Duration>,
-    /// Prints what each replica says as JSON
+    /// Prints each replica's status as JSON
     #[arg(long)]
     pub json: bool,
     /// How long to wait for the replicas, in seconds; one that takes longer is shown as not reached
@@ -128,29 +132,31 @@ pub struct Resume {
 
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft transfer -f shard.yml --to p1\n\n\
-    Run it on the machine of any replica of the shard, as the user that the replica runs as: orders go over its control \
-    socket (raft.control_socket). No log is lost. The preference lasts until another one is given or all processes have \
-    ended; raft.preferred_leader in the files is for then.\n\n\
-    The command is refused if the process's callbacks hang, if it makes no progress, or if its data directory is not \
-    recoverable.")]
+    Run it on the machine of any replica of the shard, as the user that the replica runs as: the \
+    command is sent over its control socket (raft.control_socket). No log is lost. The preference \
+    lasts until another one is set or all processes have stopped; set raft.preferred_leader to \
+    make it permanent.\n\n\
+    The command is refused if the process's callbacks hang, if it makes no progress, or if its \
+    data directory is not recoverable.")]
 pub struct Transfer {
     #[command(flatten)]
     pub shard: Shard,
-    /// The process that is to lead
+    /// The new leader
     #[arg(long, value_name = "PROCESS")]
     pub to: String,
-    /// How long to wait until it does, in seconds
+    /// How long to wait for the transfer, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
     pub timeout: Duration,
 }
 
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft check -f shard.yml\n\n\
-    Run it on the machine of any replica, as the user that the replica runs as. The host must have a digest callback. A \
-    follower against which the leader and a majority agree is rebuilt. After the first check, versions without this \
-    command can no longer join the shard.\n\n\
-    Exit status: 0 every configured voter was compared and all agree; 4 two databases differ; 3 a voter was not compared, \
-    or the timeout has passed; 1 it failed, or an election cancelled it.")]
+    Run it on the machine of any replica, as the user that the replica runs as. The host must \
+    have a digest callback. A follower is rebuilt if the leader and a majority agree and its \
+    database differs from theirs. After the first check, versions without this command can no \
+    longer join the shard.\n\n\
+    Exit status: 0 every configured voter was compared and all agree; 4 two databases differ; 3 a \
+    voter was not compared, or the timeout has passed; 1 it failed, or an election cancelled it.")]
 pub struct CheckDatabases {
     #[command(flatten)]
     pub shard: Shard,
@@ -192,15 +198,17 @@ pub struct Snapshot {
 
 #[derive(Args)]
 #[command(after_help = "Example:  mako-raft force-new-cluster -f shard.yml -P p2\n\n\
-    Run it on the survivor's machine, as the user that the process runs as. Without --yes it changes nothing and says what \
-    would happen. The manual's page on backup says which survivor to choose.")]
+    Run it on the survivor's machine, as the user that the process runs as. Without --yes it \
+    changes nothing and says what would happen. See docs/recovery.md for how to choose the \
+    survivor.")]
 pub struct ForceNewCluster {
     #[command(flatten)]
     pub shard: Shard,
     /// The survivor
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: String,
-    /// The lost processes are dead for sure, and what only they had may be lost
+    /// Confirms that the other replicas are permanently stopped, and that logs which only they had
+    /// may be lost
     #[arg(long)]
     pub yes: bool,
 }
@@ -210,8 +218,8 @@ pub struct ForceNewCluster {
     Run it on the replica's machine, as the user that the replica runs as. Commits continue meanwhile. A replica in \
     memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.")]
 pub struct Backup {
-    /// A file of the shard, as its processes get it; several with several -f. For a shard without files, a replica's data
-    /// directory or control socket
+    /// A configuration file of the shard; repeat -f for several. For a shard without files, a
+    /// replica's data directory or control socket
     #[arg(
         short = 'f',
         long = "file",
@@ -222,7 +230,7 @@ pub struct Backup {
     /// The replica to back up; by default, the first that runs on this machine
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: Option<String>,
-    /// Reads this data directory, and asks no replica
+    /// Reads this data directory instead of contacting a replica
     #[arg(short = 'r', long, value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
     /// The backup, which must not exist yet; - for standard output
@@ -234,14 +242,14 @@ pub struct Backup {
 }
 
 #[derive(Args)]
-#[command(
-    after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost monday.backup\n\n\
-    Run it for one process only, as the user that the replica will run as. Start that replica, and when it leads, start \
-    the others without data. With raft.bootstrap: manual, any order of starts works. \
-    The new shard may have any addresses and size, but needs the same partitions."
-)]
+#[command(after_help = "Example:  mako-raft restore -f shard.yml -P localhost -r /data/localhost \
+    monday.backup\n\n\
+    Run it for one process only, as the user that the replica will run as. Start that replica, \
+    and when it leads, start the others without data. With raft.bootstrap: manual, the replicas \
+    can start in any order. The new shard may have any addresses and size, but needs the same \
+    partitions.")]
 pub struct Restore {
-    /// A file of the new shard, as its processes get it; several with several -f
+    /// A configuration file of the new shard; repeat -f for several
     #[arg(
         short = 'f',
         long = "file",
@@ -268,7 +276,7 @@ pub struct Restore {
 
 #[derive(Subcommand)]
 pub enum Member {
-    /// Shows the members, or prints the shard's file with the present members
+    /// Shows the members, or prints the shard's file with the current members
     #[command(after_help = "Example:  mako-raft member list -f shard.yml --yaml")]
     List(MemberList),
     /// Adds a process, which joins as a learner and votes once it has caught up
@@ -295,10 +303,10 @@ pub enum Member {
 pub struct MemberList {
     #[command(flatten)]
     pub shard: Shard,
-    /// Prints the shard's file with the present members
+    /// Prints the shard's file with the current members
     #[arg(long)]
     pub yaml: bool,
-    /// Writes that to this file, which may be the shard's own
+    /// Writes the configuration with the current members to this file, which may be the input file
     #[arg(short, long, value_name = "FILE.yml")]
     pub output: Option<PathBuf>,
 }
@@ -308,7 +316,7 @@ pub struct Placement {
     /// The name of the process, as in its -P
     #[arg(value_name = "PROCESS")]
     pub name: String,
-    /// Where the other replicas reach it
+    /// The address at which the other replicas reach it
     #[arg(value_name = "HOST:PORT", value_parser = parse_address)]
     pub address: Address,
     #[command(flatten)]
@@ -328,7 +336,7 @@ pub struct Removal {
 pub struct ChangeOptions {
     #[command(flatten)]
     pub shard: Shard,
-    /// Writes the shard's file with the new members to this file, which may be the shard's own
+    /// Writes the configuration with the new members to this file, which may be the input file
     #[arg(short, long, value_name = "FILE.yml")]
     pub output: Option<PathBuf>,
     /// How long to wait for the change, in seconds
@@ -338,19 +346,19 @@ pub struct ChangeOptions {
 
 #[derive(Subcommand)]
 pub enum Log {
-    /// Lists the log's files, and what is in them
+    /// Lists the files of the Raft log and summarizes their contents
     List {
         /// A data directory (raft.data_dir), or a group's folder in it
         directory: PathBuf,
     },
-    /// Prints entries, one a line
+    /// Prints entries, one per line
     Show {
         /// A data directory (raft.data_dir), or a group's folder in it
         directory: PathBuf,
-        /// The first entry; the last twenty without it
+        /// The first entry to print; by default, the last twenty are printed
         #[arg(long, value_name = "INDEX")]
         from: Option<u64>,
-        /// How many
+        /// The number of entries to print
         #[arg(long, default_value_t = 20)]
         count: u64,
     },
@@ -364,16 +372,16 @@ pub enum Log {
 
 #[derive(Subcommand)]
 pub enum Config {
-    /// Reads the files as a process does, and prints the shard as understood, or the first mistake
+    /// Loads the files as a replica does, and prints the resulting configuration or the first error
     Check(Check),
 }
 
 #[derive(Args)]
 pub struct Check {
-    /// All files of the shard, in the order in which its processes get them
+    /// All configuration files of the shard, in the order in which the replicas load them
     #[arg(value_name = "FILE.yml", required_unless_present = "file")]
     pub files: Vec<String>,
-    /// The same as for the other commands: a file of the shard; several with several -f
+    /// A configuration file of the shard, as for the other commands; repeat -f for several
     #[arg(short = 'f', long, value_name = "FILE.yml", conflicts_with = "files")]
     pub file: Vec<String>,
     /// Checks the TLS files of this process; by default, all that are on this machine
@@ -401,7 +409,7 @@ pub struct Certs {
 pub enum Generate {
     /// The manual page
     Man,
-    /// A shell's completions
+    /// The completion script for a shell
     Completions { shell: Shell },
 }
 
@@ -413,18 +421,18 @@ pub enum Shell {
 }
 
 fn member(text: &str) -> Result<(String, String), String> {
-    let (name, address) = text.rsplit_once('=').ok_or("NAME=HOST:PORT is expected")?;
+    let (name, address) = text.rsplit_once('=').ok_or("expected NAME=HOST:PORT")?;
     Ok((name.to_owned(), address.to_owned()))
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
     // 32 bits, so that adding it to the current time cannot overflow.
-    let expected = |_| format!("a whole number of seconds up to {} is expected", u32::MAX);
+    let expected = |_| format!("expected a whole number of seconds up to {}", u32::MAX);
     Ok(Duration::from_secs(text.parse::<u32>().map_err(expected)?.into()))
 }
 
 fn positive_seconds(text: &str) -> Result<Duration, String> {
-    Some(seconds(text)?).filter(|time| !time.is_zero()).ok_or("at least 1 is expected".to_owned())
+    Some(seconds(text)?).filter(|time| !time.is_zero()).ok_or("expected at least 1".to_owned())
 }
 
 #[cfg(test)]

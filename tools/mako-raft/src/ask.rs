@@ -128,7 +128,7 @@ pub fn fetch(socket: &Socket, path: &str) -> Result<Bytes, String> {
     let length = format!("Content-Length: {}\r\n", body.len());
     let is_whole = head.as_ref().is_ok_and(|head| String::from_utf8_lossy(head).contains(&length));
     match peer.answer(head)?.status {
-        _ if !is_whole => Err(peer.unreached("its answer was cut off").into()),
+        _ if !is_whole => Err(peer.unreached("its answer was truncated").into()),
         200 => Ok(body),
         404 => Err("it runs an earlier version; upgrade it, or back up its data directory with -r if it has one".to_owned()),
         _ => Err(printable(String::from_utf8_lossy(&body).trim_end())),
@@ -184,7 +184,9 @@ impl<'a> Peer<'a> {
             Ok(status) if !status.process.is_empty() => {
                 Err(self.wrong_replica(&format!("{:.255}, not to {expected}", status.process)))
             }
-            _ => Err(self.unreached("it shows no status: an earlier version, or another program")),
+            _ => Err(self.unreached(
+                "it returned no status; it may be an earlier version or another program",
+            )),
         }
     }
 

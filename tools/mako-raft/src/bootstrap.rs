@@ -71,12 +71,14 @@ fn check_version(status: &Report) -> Result<(), String> {
 pub fn start_order(mode: BootstrapMode, first: &str) -> String {
     match mode {
         BootstrapMode::Manual => {
-            "With raft.bootstrap: manual, any order of starts works. Do not run mako-raft init.\n"
+            "With raft.bootstrap: manual, the replicas can start in any order. Do not run \
+             mako-raft init.\n"
                 .to_owned()
         }
         BootstrapMode::Auto => format!(
             "Start them only while {first} leads and they can reach it, or they may bootstrap an \
-             empty shard.\nTo make any order of starts safe, set raft.bootstrap: manual \
+             empty shard.\n\
+             To make it safe to start them in any order, set raft.bootstrap: manual \
              (recommended).\n"
         ),
     }

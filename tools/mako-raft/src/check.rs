@@ -95,9 +95,9 @@ fn conclusion(comparison: &Comparison) -> Result<String, Unfinished> {
              and then run `mako-raft snapshot --adopt -P PROCESS` on its machine."
         ))),
         Some(CheckVerdict::Different) => Err(Unfinished::Diverged(format!(
-            "The databases differ at entry {index}. The leader and a majority agree against \
-             {outvoted}. A diverged database is rebuilt from a new snapshot, unless `mako-raft \
-             status` asks for a restart. Repeat the check afterwards."
+            "The databases differ at entry {index}. The leader and a majority agree, and differ \
+             from {outvoted}. A diverged database is rebuilt from a new snapshot, unless \
+             `mako-raft status` asks for a restart. Repeat the check afterwards."
         ))),
         _ if comparison.replicas.iter().filter(|it| it.digest.is_some()).count() < 2 => {
             Err(Unfinished::NotYet(format!("Nothing was compared: there is no digest of {left_out}.")))

@@ -122,11 +122,18 @@ fn changes(former: &Topology, present: &Topology) -> String {
     }
     let (before, now) = (former.processes.len(), present.processes.len());
     for process in present.processes.iter().skip(before) {
-        let _ =
-            writeln!(text, "{} is new: start it when all others have these files", process.name);
+        let _ = writeln!(
+            text,
+            "{} is new: start it after all other processes have these files",
+            process.name
+        );
     }
     for process in former.processes.iter().skip(now) {
-        let _ = writeln!(text, "{} is taken out: end it when the leader says so", process.name);
+        let _ = writeln!(
+            text,
+            "{} is removed: stop it when the leader's log reports its removal",
+            process.name
+        );
     }
     text
 }

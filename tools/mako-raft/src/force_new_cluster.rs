@@ -18,9 +18,10 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
         let missing = others.filter(|process| !connected(&process.name));
         let missing: Vec<&str> = missing.map(|process| process.name.as_str()).collect();
         return Err(Unfinished::NotYet(format!(
-            "Nothing is changed yet. {name} would begin a new generation of the shard from its log, alone. Its database is {}. \
-             Not connected to it: {}. Logs that only they had will be lost, and if they still run with their data, \
-             there will be two shards. Confirm that they are permanently stopped, then repeat with --yes.",
+            "Nothing has been changed. {name} would begin a new generation of the shard from its \
+             own log, as the only voter. Its database is {}. Not connected to it: {}. Logs that \
+             only they had will be lost, and if they still run with their data, there will be two \
+             shards. Confirm that they are permanently stopped, then repeat with --yes.",
             status.database,
             if missing.is_empty() { "nobody".to_owned() } else { missing.join(", ") }
         )));
@@ -28,7 +29,9 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     ask::order(&socket, "/force-new-cluster")?;
     let mode = status.bootstrap.known().unwrap_or(BootstrapMode::Auto);
     Ok(format!(
-        "{name} goes on alone. Start the others with their data directories moved away.\n{}",
+        "{name} continues as the only voter. Start the others with their data directories moved \
+         away.\n\
+         {}",
         bootstrap::start_order(mode, name)
     ))
 }

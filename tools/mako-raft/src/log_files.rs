@@ -95,8 +95,9 @@ fn each_log(
 fn damage(survey: &Survey) -> Vec<String> {
     let (first, last) = (survey.first_index, survey.last_index);
     let in_log = survey.damage.as_ref();
-    let in_log = in_log
-        .map(|damage| format!("Damaged: {damage}. Entries {first} to {last} before it are whole."));
+    let in_log = in_log.map(|damage| {
+        format!("Damaged: {damage}. Entries {first} to {last} before it are intact.")
+    });
     let in_snapshot = survey.snapshot.as_ref().and_then(|snapshot| snapshot.damage.as_ref());
     in_log
         .into_iter()
@@ -155,8 +156,8 @@ fn described(survey: &Survey) -> String {
     let state = &survey.hard_state;
     let end = match survey.damage {
         Some(_) => "damaged",
-        None if survey.is_closed => "closed in good order",
-        None => "its replica runs, or was killed",
+        None if survey.is_closed => "closed cleanly",
+        None => "its replica is running or was killed",
     };
     let lineage = survey.membership.as_ref().map_or_else(String::new, |(lineage, member)| {
         format!(
@@ -166,7 +167,7 @@ fn described(survey: &Survey) -> String {
             lineage.generation
         )
     });
-    let begins = if survey.first_index > 1 { ", behind a log start" } else { "" };
+    let begins = if survey.first_index > 1 { " (earlier entries are compacted)" } else { "" };
     format!(
         "  entries {} to {}{begins}; committed through {}, term {}; {end}{lineage}\n",
         survey.first_index, survey.last_index, state.commit, state.term
@@ -227,7 +228,7 @@ fn up_to(timestamp: u64) -> String {
 
 fn content(entry: &Entry) -> String {
     if entry.entry_type != EntryType::EntryNormal {
-        return "a change of members".to_owned();
+        return "a membership change".to_owned();
     }
     if entry.data.is_empty() {
         return "the beginning of a term".to_owned();
@@ -236,14 +237,14 @@ fn content(entry: &Entry) -> String {
         Ok(Payload::Logs { partition, logs, origin }) => {
             let bytes: usize = logs.iter().flatten().map(|log| log.bytes().len()).sum();
             format!(
-                "partition {partition}: {} logs, {bytes} bytes, of {}{}",
+                "partition {partition}: {} logs, {bytes} bytes, from {}{}",
                 logs.count(),
                 origin.process,
                 up_to(logs.timestamp())
             )
         }
         Ok(Payload::Fragment { partition, fragment, origin }) => format!(
-            "partition {partition}: bytes {} to {} of a log of {}, of {}{}",
+            "partition {partition}: bytes {} to {} of a log of {} bytes, from {}{}",
             fragment.offset,
             fragment.offset + fragment.bytes.len() as u64,
             fragment.total,
@@ -254,7 +255,7 @@ fn content(entry: &Entry) -> String {
             format!("partition {partition}: a promise up to timestamp {timestamp}")
         }
         Ok(Payload::Control(control)) => match Control::decode(&control) {
-            Ok(Control::Prefer(_)) => "a wish for a preferred leader".to_owned(),
+            Ok(Control::Prefer(_)) => "a change of the preferred leader".to_owned(),
             Ok(Control::Takeover) => "a takeover".to_owned(),
             Ok(Control::CleanStop) => "a clean stop".to_owned(),
             Ok(Control::Void) => "nothing".to_owned(),
@@ -268,7 +269,7 @@ fn content(entry: &Entry) -> String {
                     format!("{process} is outvoted at entry {index}")
                 }
             },
-            Ok(Control::Level(level)) => format!("the shard goes over to {level}"),
+            Ok(Control::Level(level)) => format!("the shard is upgraded to {level}"),
             Ok(Control::Members(table)) => {
                 let members = table.staying().map(|it| format!("{} at {}", it.name, it.address));
                 format!(

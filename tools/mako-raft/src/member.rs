@@ -142,7 +142,7 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
         );
     }
     if let Some(path) = &options.output {
-        let failed = |why| format!("{text}The change is made, but {why}");
+        let failed = |why| format!("{text}The change was made, but {why}");
         text += &write_file(replicas.files(), &table, path).map_err(failed)?;
     }
     Ok(text)

@@ -151,7 +151,7 @@ impl Replicas {
         processes().find(|process| process.name == name).ok_or_else(|| {
             let names: Vec<&str> = processes().map(|process| process.name.as_str()).collect();
             let known = names.join(", ");
-            Unfinished::Arguments(format!("no process is called {name:?}; there are {known}"))
+            Unfinished::Arguments(format!("unknown process {name:?}; expected one of {known}"))
         })
     }
 
@@ -162,7 +162,7 @@ impl Replicas {
             let names: Vec<&str> = voters().map(|process| process.name.as_str()).collect();
             let known = names.join(", ");
             Unfinished::Arguments(format!(
-                "no voting process is called {name:?}; there are {known}"
+                "{name:?} is not a voting process; expected one of {known}"
             ))
         })
     }
@@ -281,7 +281,7 @@ impl Replicas {
         std::thread::scope(|scope| {
             let ask = |process| (process, scope.spawn(move || self.status(process, timeout)));
             let asked: Vec<_> = self.processes().iter().map(ask).collect();
-            let gone = |_| Err("asking it failed".to_owned());
+            let gone = |_| Err("the request failed".to_owned());
             asked
                 .into_iter()
                 .map(|(process, it)| (process, it.join().unwrap_or_else(gone)))

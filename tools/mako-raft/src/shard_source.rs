@@ -42,6 +42,9 @@ fn fetch(socket: &str) -> Result<String, Box<dyn std::error::Error>> {
     let answer = std::io::read_to_string(stream.take(ANSWER_BYTES_MAX))?;
     match answer.split_once("\r\n\r\n") {
         Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
-        _ => Err("it describes no replica: an earlier version, or another program".into()),
+        _ => Err(
+            "it returned no replica description; it may be an earlier version or another program"
+                .into(),
+        ),
     }
 }

@@ -170,7 +170,7 @@ fn progress(status: &Report) -> String {
 fn adoption_warning(name: &str, status: &Report) -> String {
     let state = status.database_state.known().map_or("in an unknown state", |it| it.as_str());
     let mut text = format!(
-        "Nothing is changed yet. The database of {name}, which is {state}, would replace every \
+        "Nothing has been changed. The database of {name}, which is {state}, would replace every \
          other database and snapshot of the shard, including any transactions in it that were \
          never committed. This cannot be undone, and versions without this command can no longer \
          join the shard.\n"

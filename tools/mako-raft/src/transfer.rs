@@ -33,7 +33,7 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
         let left = until.saturating_duration_since(Instant::now()).max(AGAIN);
         let reason = match ask::status_within(&socket, left) {
             Ok(status) if status.leader() == Some(name) => {
-                return Ok(format!("{name} leads, and is preferred from now on.\n"));
+                return Ok(format!("{name} is now the leader and the preferred leader.\n"));
             }
             Ok(status) => status.reason.clone(),
             Err(why) => Some(why.into()),
@@ -41,8 +41,9 @@ pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
         if Instant::now() >= until {
             let reason = reason.map_or_else(String::new, |reason| format!(" ({reason})"));
             return Err(Unfinished::NotYet(format!(
-                "{name} is preferred from now on, and does not lead after {} s{reason}. It leads once it runs, is connected and \
-                 has a complete database: see mako-raft status.",
+                "{name} is now the preferred leader, but has not taken over after {} s{reason}. \
+                 It will take over once it is running, is connected and has a complete database; \
+                 see mako-raft status.",
                 wish.timeout.as_secs()
             )));
         }

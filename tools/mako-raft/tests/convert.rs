@@ -201,14 +201,14 @@ fn only_the_replica_with_the_longest_logs_is_converted() {
         assert!(shard.path(process).join("group-2/META").exists(), "it is as it was");
     };
     refused("p1", &words, 3, "localhost is the replica to convert");
-    refused("localhost", &words[..2], 3, "The same is needed of p2");
+    refused("localhost", &words[..2], 3, "Tokens are still needed from p2");
     refused(
         "localhost",
         &["--lost", "p1", "--lost", "p3"],
         2,
-        "--lost p3: no replica of this name",
+        "--lost p3: the shard has no voter of this name",
     );
-    refused("localhost", &["--ends=0:4.15:e13dc77a94d6a197@p1"], 2, "p1 has other groups");
+    refused("localhost", &["--ends=0:4.15:e13dc77a94d6a197@p1"], 2, "p1 has different Raft groups");
     // The others are gone: what this one has is all that is left.
     let alone = shard.convert("p2", &["--lost", "p1", "--lost=localhost"]);
     assert!(alone.status.success(), "{alone:?}");
@@ -245,7 +245,7 @@ fn the_new_directory_may_be_made_elsewhere_and_the_former_one_stays() {
     assert!(shard.path("localhost/group-2/META").exists());
     let again = shard.convert("localhost", &options);
     assert_eq!(again.status.code(), Some(1));
-    assert!(text(&again).contains("there is something in it"), "{again:?}");
+    assert!(text(&again).contains("the directory is not empty"), "{again:?}");
 }
 
 #[test]

@@ -30,11 +30,11 @@ fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     shard.once(
         2,
         &["status", "--can-stop", "p4", "--wait", "30"],
-        &["there are localhost, p1, p2"],
+        &["expected one of localhost, p1, p2"],
     );
-    shard.until(0, &["transfer", "--to", "p1"], &["p1 leads, and is preferred from now on"]);
+    shard.until(0, &["transfer", "--to", "p1"], &["p1 is now the leader and the preferred leader"]);
     shard.until(0, &["status"], &["p1         leader"]);
-    shard.until(2, &["transfer", "--to", "p4"], &["there are localhost, p1, p2"]);
+    shard.until(2, &["transfer", "--to", "p4"], &["expected one of localhost, p1, p2"]);
 
     running[2].as_ref().unwrap().freeze();
     shard.until(3, &["status", "--timeout", "1"], &["p1         leader", "no answer within 1 s"]);
@@ -45,9 +45,13 @@ fn an_operator_sees_the_shard_moves_its_leader_and_rescues_its_last_survivor() {
     running[0] = None;
     shard.until(1, &["status"], &["The shard accepts no logs: "]);
 
-    let unchanged = ["Nothing is changed yet.", "Not connected to it: localhost, p2."];
+    let unchanged = ["Nothing has been changed.", "Not connected to it: localhost, p2."];
     shard.until(3, &["force-new-cluster", "-P", "p1"], &unchanged);
-    shard.until(0, &["force-new-cluster", "-P", "p1", "--yes"], &["p1 goes on alone"]);
+    shard.until(
+        0,
+        &["force-new-cluster", "-P", "p1", "--yes"],
+        &["p1 continues as the only voter"],
+    );
     shard.until(3, &["status"], &["p1         leader", "The shard accepts logs."]);
 }
 
@@ -79,7 +83,7 @@ fn a_log_is_looked_at_without_a_change_and_damage_is_named_with_its_place() {
     shard.until(0, &["status"], &[]);
     let data = shard.data("p1").display().to_string();
     let live = shard.command(&["log", "verify", &data]);
-    assert!(live.status.success() && said(&live).contains("its replica runs"), "{live:?}");
+    assert!(live.status.success() && said(&live).contains("its replica is running"), "{live:?}");
     drop((first, second, third));
     let segment = first_segment(&shard.data("p1"));
     let before = std::fs::read(&segment).unwrap();
@@ -87,7 +91,7 @@ fn a_log_is_looked_at_without_a_change_and_damage_is_named_with_its_place() {
     assert!(said(&listed).contains("segment-0000000001.log      2097152 bytes"), "{listed:?}");
     let shown = shard.command(&["log", "show", &data, "--from", "1", "--count", "5"]);
     let text = said(&shown);
-    assert!(text.contains("partition 1: ") && text.contains("bytes, of "), "{text}");
+    assert!(text.contains("partition 1: ") && text.contains("bytes, from "), "{text}");
     assert_eq!(text.lines().count(), 6, "{text}");
     assert!(std::fs::read(&segment).unwrap() == before, "nothing was written");
 
@@ -118,7 +122,7 @@ fn files_are_shown_as_they_are_understood_or_their_mistake_is_named() {
     std::fs::write(&file, wrong).unwrap();
     let refused = shard.command(&["config", "check", &file]);
     assert_eq!(refused.status.code(), Some(1));
-    assert!(said(&refused).contains("the nearest is tick_ms"), "{refused:?}");
+    assert!(said(&refused).contains("the closest match is tick_ms"), "{refused:?}");
 }
 
 #[test]
@@ -200,7 +204,7 @@ fn the_socket_is_found_from_another_environment_while_the_status_port_is_taken()
     let _taken =
         TcpListener::bind(shard.page("p1").trim_start_matches("http:").trim_matches('/')).unwrap();
     let _running = shard.start("p1");
-    shard.until(3, &["force-new-cluster", "-P", "p1"], &["Nothing is changed yet."]);
+    shard.until(3, &["force-new-cluster", "-P", "p1"], &["Nothing has been changed."]);
     let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
     let output = command.args(["status", "-f", &shard.file()]).env_clear().output().unwrap();
     assert!(said(&output).contains("p1         unformed"), "{output:?}");

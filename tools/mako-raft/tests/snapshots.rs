@@ -147,7 +147,7 @@ fn check_exits_with_0_only_if_all_voters_agree_and_status_reports_a_difference()
     shard.once(0, &["check", "-P", "p1"], &["3  000000000000000a", "all voters are equal"]);
 
     shard.set_digest("p2", 0xb);
-    shard.once(4, &["check"], &["000000000000000b (diverged)", "agree against p2."]);
+    shard.once(4, &["check"], &["000000000000000b (diverged)", "agree, and differ from p2."]);
     shard.once(4, &["status"], &["The databases differed"]);
     shard.set_digest("p2", 0xa);
     shard.once(0, &["check", "--json"], &[r#"{"verdict":"equal","#]);
@@ -199,7 +199,7 @@ fn arguments_are_checked_and_documented() {
     let shard = Shard::new();
     snapshot(&shard, 2, &["--adopt", "--yes"], "--process");
     snapshot(&shard, 2, &["-P", "p1", "--yes"], "--adopt");
-    snapshot(&shard, 2, &["-P", "p4"], "there are localhost, p1, p2");
+    snapshot(&shard, 2, &["-P", "p4"], "expected one of localhost, p1, p2");
     snapshot(&shard, 1, &[], "Run this on a replica's machine");
     expect(&shard, 0, &["generate", "man"], "RAFT SNAPSHOT");
     for shell in ["bash", "fish", "zsh"] {

@@ -47,7 +47,7 @@ impl Drop for Stopped {
 /// What `watcher` is told.
 #[derive(Clone, Debug, Args)]
 pub struct WatcherOptions {
-    /// The number of the stopped process
+    /// The ID of the stopped process
     #[arg(value_parser = clap::value_parser!(i32).range(2..))]
     process: i32,
 }

@@ -15,34 +15,35 @@ const SECONDS: f64 = 2.0;
 pub enum FloorKind {
     /// Quorum round trips without Raft
     Latency {
-        /// Of a message
+        /// The message size
         #[arg(value_parser = value_parser!(u32).range(1..))]
         bytes: u32,
     },
-    /// The same through the library's threads: submitter, event loop, receivers, apply thread
+    /// Quorum round trips through threads like the library's: submitter, event loop, receivers and
+    /// apply thread
     Hops {
-        /// Of a message
+        /// The message size
         #[arg(value_parser = value_parser!(u32).range(1..))]
         bytes: u32,
     },
-    /// Blocks of 1 MiB to two receivers
+    /// The bandwidth of sending 1 MiB blocks to two receivers
     Bandwidth,
-    /// The same out of and into 256 MiB in turn, as a log has it
+    /// The bandwidth when cycling through 256 MiB of memory, like a full Raft log
     Kept,
-    /// The same out of and into memory that was never used, as a growing log has it
+    /// The bandwidth with newly allocated memory, like a growing Raft log
     Fresh,
-    /// pwrite and fdatasync
+    /// The latency of pwrite and fdatasync
     Fsync {
-        /// Where the file goes
+        /// The directory for the test file
         #[arg(value_name = "DIR")]
         directory: PathBuf,
-        /// Of a write
+        /// The size of each write
         #[arg(value_parser = value_parser!(u32).range(1..))]
         bytes: u32,
     },
-    /// The wake-ups of a round of N partitions' threads
+    /// The cost of waking the threads of N partitions once
     Threads {
-        /// Four threads each
+        /// The number of partitions, each with four threads
         #[arg(value_name = "N", value_parser = value_parser!(u32).range(1..))]
         partitions: u32,
     },

@@ -15,9 +15,9 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// What `floor-receiver` is told.
 #[derive(Clone, Debug, Args)]
 pub struct ReceiverOptions {
-    /// Of the sender, on loopback
+    /// The sender's port on loopback
     port: u16,
-    /// Of a message; each is answered, or none where this is 0
+    /// The size of each message to acknowledge; 0 turns acknowledgements off
     bytes: usize,
     /// The memory to receive into
     memory: Memory,

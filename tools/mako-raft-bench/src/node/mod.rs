@@ -43,16 +43,16 @@ pub struct NodeOptions {
     /// The shard's configuration
     #[arg(long, value_name = "YAML")]
     file: String,
-    /// Which of its processes this is
+    /// The name of this process
     #[arg(long, value_name = "NAME")]
     process: String,
-    /// Of the configuration
+    /// The number of partitions in the configuration
     #[arg(long, value_name = "N", default_value_t = 1)]
     partitions: u32,
-    /// Where logs that last go
+    /// The data directory
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
-    /// Added to each callback of partition 0
+    /// A delay added to each callback of partition 0, in microseconds
     #[arg(long, value_name = "US", default_value_t = 0)]
     slow_us: u64,
 }

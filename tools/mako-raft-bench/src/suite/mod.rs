@@ -29,31 +29,31 @@ const RECLAIM_PAUSE: Duration = Duration::from_secs(10);
 /// What `suite` is asked for.
 #[derive(Clone, Debug, Args)]
 pub struct SuiteOptions {
-    /// How often the whole set is measured
+    /// The number of runs of the whole suite
     #[arg(long, value_name = "N", default_value = "3", allow_negative_numbers = true, value_parser = arguments::repeats)]
     repeats: usize,
-    /// Where performance.md, performance.json and performance/ go [default: docs, or nowhere with --only]
+    /// The directory for performance.md and its results [default: docs, or none with --only]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Where logs that last go meanwhile
+    /// The directory for the temporary data of durable cells
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
     pub data: PathBuf,
-    /// How often a leader is killed
+    /// The number of failovers to measure
     #[arg(long, value_name = "N", default_value_t = 50)]
     failovers: usize,
     /// How long each cell is measured
     #[arg(long, value_name = "S", default_value = "2", allow_negative_numbers = true, value_parser = arguments::seconds)]
     seconds: f64,
-    /// Load before that
+    /// The warm-up time before each measurement
     #[arg(long, value_name = "S", default_value = "1", allow_negative_numbers = true, value_parser = arguments::warmup)]
     warmup: f64,
-    /// Only cells whose name contains this; then there is a report only with --out
+    /// Measures only the cells whose name contains this text; writes no report without --out
     #[arg(long, value_name = "TEXT")]
     only: Option<String>,
-    /// Replicas on the C++ surface (ctest's bench_node), for the cells that are taken through both
+    /// The C++ replica program (bench_node), for the cells that compare the C++ and Rust APIs
     #[arg(long, value_name = "PROGRAM", value_parser = arguments::program)]
     cxx: Option<PathBuf>,
-    /// The host's allocator, for the cells that are taken with both
+    /// The allocator to preload, for the cells that compare allocators
     #[arg(long, value_name = "LIBRARY", value_parser = arguments::file)]
     preload: Option<PathBuf>,
 }

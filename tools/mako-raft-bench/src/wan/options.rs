@@ -42,7 +42,7 @@ pub struct WanOptions {
     /// A directory on the disk to measure [default: the directory for temporary files]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// The directory of performance-wan.md and performance/wan.json
+    /// The directory of performance.md and performance/wan.json
     #[arg(long, value_name = "DIR", default_value = "docs")]
     pub out: PathBuf,
     /// Names the measured library in the saved results [default: the commit of the work tree]

@@ -39,7 +39,7 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let missing = "no data directory: give -r DIRECTORY, or set raft.data_dir";
     let data_dir = data_dir.ok_or_else(|| Unfinished::Arguments(missing.to_owned()))?;
     let group = topology.groups().into_iter().find(|group| group.voters.contains(&process.id));
-    let group = group.ok_or_else(|| format!("{} votes for no partition", process.name))?;
+    let group = group.ok_or_else(|| format!("{} is not a voter of any partition", process.name))?;
     let options = DiskOptions {
         segment_bytes: disk::segment_bytes(settings.log_disk_bytes),
         prepare: Prepare::OnDemand,
@@ -163,7 +163,10 @@ fn check_partitions(found: &[PartitionId], options: &DiskOptions) -> Result<(), 
         return Ok(());
     }
     let (found, here) = (found.len(), options.partitions.len());
-    Err(format!("it has {found} partitions, which are not the {here} in the shard's files or in --partitions"))
+    Err(format!(
+        "it has {found} partitions, which do not match the {here} in the shard's files or \
+         in --partitions"
+    ))
 }
 
 /// Removes what it has created unless it is committed.

@@ -29,7 +29,10 @@ impl FormerLog {
             DiskLog::open(&directory, replica.options(group, partitions), Arc::new(RealFiles));
         let (recovered, log) = opened.map_err(|error| error.to_string())?;
         if recovered.as_ref().is_some_and(|recovered| recovered.start.is_some()) {
-            return Err(format!("{}: the log lacks its beginning", directory.display()));
+            return Err(format!(
+                "{}: the beginning of the Raft log is missing",
+                directory.display()
+            ));
         }
         Ok(Self { group, recovered, log })
     }

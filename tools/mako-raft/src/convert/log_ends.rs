@@ -115,8 +115,8 @@ pub fn choose(
     for name in lost {
         let what = match replica.voter_named(name) {
             Some(process) if !known.contains_key(&process) => continue,
-            Some(_) => "there is a word that says where its logs end",
-            None => "no replica of this name votes here",
+            Some(_) => "this replica's log position is known, so its logs are not lost",
+            None => "the shard has no voter of this name",
         };
         return Err(Unfinished::Arguments(format!("--lost {name}: {what}")));
     }
@@ -141,15 +141,19 @@ fn add_word(
     known: &mut BTreeMap<ProcessId, LogEnds>,
     word: &str,
 ) -> Result<(), String> {
-    let ends = LogEnds::parse(word).ok_or("not a whole word that this command has printed")?;
-    let process = replica.voter_named(&ends.name).ok_or("of no replica that votes here")?;
+    let ends = LogEnds::parse(word)
+        .ok_or("invalid token; copy the whole token that this command printed")?;
+    let process = replica
+        .voter_named(&ends.name)
+        .ok_or("the token does not belong to a voter of this shard")?;
     if !known.values().all(|other| other.groups.keys().eq(ends.groups.keys())) {
-        return Err(format!("{} has other groups", ends.name));
+        return Err(format!("{} has different Raft groups", ends.name));
     }
     match known.insert(process, ends.clone()) {
-        Some(other) if other != ends => {
-            Err(format!("the logs of {} end elsewhere by now: take the word anew", ends.name))
-        }
+        Some(other) if other != ends => Err(format!(
+            "the logs of {} have changed since this token was printed; get a new token",
+            ends.name
+        )),
         _ => Ok(()),
     }
 }
@@ -170,8 +174,8 @@ fn longest(candidates: &[LogEnds]) -> Result<Result<&LogEnds, String>, String> {
                 Some(Ordering::Less) => {}
                 None => {
                     return Err(format!(
-                        "the logs of {} and {} in group {group} have different beginnings: these \
-                         are two shards. Decide which one goes on, and give the replicas of the \
+                        "the logs of {} and {} in group {group} have unrelated lineages: these \
+                         are two shards. Decide which one to keep, and name the replicas of the \
                          other with --lost",
                         best[0].name, other.name
                     ))
@@ -233,7 +237,7 @@ mod tests {
         assert_eq!(longest_of(&["0:7.90:a@x", "0:2.5:b+a@y"]), chosen("y"));
         assert_eq!(longest_of(&["0:2.5:b+a@y", "0:7.90:a@x"]), chosen("y"));
         let text = longest_of(&["0:7.90:b+a@x", "0:2.5:c+a@y"]).unwrap_err();
-        let part = "the logs of x and y in group 0 have different beginnings";
+        let part = "the logs of x and y in group 0 have unrelated lineages";
         assert!(text.contains(part), "{text}");
     }
 }

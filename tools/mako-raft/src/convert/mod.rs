@@ -27,24 +27,24 @@ use replica::{Found, Replica};
 use successor::{Successor, Summary};
 
 const HELP: &str = "\
-Makes a data directory of today from one that an earlier version wrote with several groups
-(raft.grouping: partition). Stop the whole shard first. One replica is converted: the one with
-the longest logs. The others start empty and get the logs from it.
+Converts a data directory that an earlier version wrote with several Raft groups
+(raft.grouping: partition) to one group. Stop the whole shard first. Only the replica with the
+longest logs is converted. The others start empty and catch up from it.
 
   mako-raft convert REPLICA [OPTION]...
 
-  REPLICA         as the replica is started: -f FILE.yml (several), -P PROCESS, and -r DIR where
+  REPLICA         the replica's arguments: -f FILE.yml (repeatable), -P PROCESS, and -r DIR if
                   the files have no raft.data_dir; Mako's other arguments are accepted
-  --ends WORD     where the logs of another replica end: what this command prints there
-  --lost PROCESS  the logs of that replica are lost, and the others go on without them
-  --into DIR      makes the new directory here and leaves the former one where it is: for one
-                  that is a file system of its own, or has no room for a copy beside it
+  --ends TOKEN    the token that this command printed for another replica
+  --lost PROCESS  continues without this replica, whose logs are lost
+  --into DIR      creates the new directory here and leaves the former one in place; use it if
+                  the former one is a mount point, or its disk has no space for a copy
 
-Run it for each voting replica: it prints where the logs end. Then run it for one of them with
-the words of all: it converts that one, or says which replica has to be converted.
+Run it for each voter to print a token that records where its logs end. Then run it for one voter
+with all the tokens. It either converts that replica or names the one to convert.
 
-Exit status: 0 converted, or nothing has to be; 1 failed, and what was there is as it was;
-2 wrong arguments; 3 not converted: words are missing, or another replica is the one.
+Exit status: 0 converted, or nothing to convert; 1 failed, and the existing data is unchanged;
+2 invalid arguments; 3 not converted: tokens are missing, or another replica must be converted.
 ";
 
 /// Obeys the command line; the text says what was done.
@@ -81,21 +81,21 @@ fn why_not(replica: &Replica, choice: &Choice) -> Option<String> {
     match choice {
         Choice::This => None,
         Choice::Missing(others) => Some(format!(
-            "The word above says where the logs of {name} end. The same is needed of {}: run this \
-             command there, and add each word here with --ends WORD. For a replica whose logs are \
-             lost add --lost PROCESS.",
+            "The token above records where the logs of {name} end. Tokens are still needed from \
+             {}: run this command there, then repeat it here with --ends TOKEN for each. If a \
+             replica's logs are lost, add --lost PROCESS instead.",
             others.join(", ")
         )),
         Choice::Other(longest) => Some(format!(
-            "{longest} is the replica to convert: no other has a longer log in any group. Run this \
-             command there, with the same words. When {longest} leads, start {name} with an empty \
-             data directory: move {} away before.",
+            "{longest} is the replica to convert: no other has a longer log in any group. Run \
+             this command there, with the same tokens. When {longest} leads, move {} away and \
+             start {name} with an empty data directory.",
             replica.data_dir.display()
         )),
         Choice::Nobody(longest) => Some(format!(
             "No replica has the longest log in every group ({longest}). Start all replicas once \
              more with the version that wrote their logs, without load. When all show the same \
-             `last` for each group, stop them and begin anew."
+             `last` for each group, stop them and repeat the conversion."
         )),
     }
 }
@@ -125,7 +125,7 @@ fn nothing_to_do(replica: &Replica, place: &Place) -> Result<String, Unfinished>
     let directory = replica.data_dir.display();
     Ok(match place.keep_former()? {
         Some(kept) => {
-            format!("{directory} is converted. The former directory is {} now.\n", kept.display())
+            format!("{directory} is converted. The former directory is now {}.\n", kept.display())
         }
         None => format!("Nothing to convert: {directory} has all partitions in one group.\n"),
     })
@@ -139,7 +139,7 @@ fn described(replica: &Replica, place: &Place, summary: &Summary) -> String {
     }
     if summary.unfinished > 0 {
         let count = summary.unfinished;
-        text += &format!("\nLong logs left out, since their ends were never written: {count}\n");
+        text += &format!("\nPartly written logs that were omitted: {count}\n");
     }
     text += &format!(
         "\n{}\n\nStart {name} now, without raft.grouping and --raft-groups.\n",

@@ -57,7 +57,7 @@ impl Place {
             Self::Beside { data_dir, making, kept } => {
                 check_replaceable(data_dir)?;
                 if kept.exists() {
-                    return Err(format!("{} is there already: move it away", kept.display()));
+                    return Err(format!("{} already exists; move it away", kept.display()));
                 }
                 // Of a run that was interrupted.
                 remove(making)?;
@@ -65,7 +65,7 @@ impl Place {
             }
             Self::Apart { data_dir, into } => {
                 if fs::read_dir(into).is_ok_and(|mut files| files.next().is_some()) {
-                    return Err(format!("--into {}: there is something in it", into.display()));
+                    return Err(format!("--into {}: the directory is not empty", into.display()));
                 }
                 (into, data_dir)
             }
@@ -118,8 +118,8 @@ fn check_replaceable(data_dir: &Path) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "{} is a file system of its own, which can't be replaced: use --into DIR, with a new \
-         directory in it or elsewhere",
+        "{} is a mount point and cannot be replaced; use --into DIR, with a new directory in it \
+         or elsewhere",
         data_dir.display()
     ))
 }
@@ -151,8 +151,9 @@ fn exchange(making: &Path, data_dir: &Path) -> Result<(), String> {
         Err(error @ (Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP)) => {
             let (making, data_dir) = (making.display(), data_dir.display());
             Err(format!(
-                "the new directory is complete, but this file system can't exchange two \
-                 directories ({error}). Do it by hand: mv {data_dir} {data_dir}{KEPT} && mv {making} {data_dir}"
+                "the new directory is complete, but this file system cannot exchange two \
+                 directories ({error}). Do it by hand: mv {data_dir} {data_dir}{KEPT} && mv \
+                 {making} {data_dir}"
             ))
         }
         Err(error) => Err(failed("exchange", making)(error.into())),

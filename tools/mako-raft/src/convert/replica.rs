@@ -47,14 +47,14 @@ impl Replica {
         let mut groups = topology.groups().into_iter();
         let group = groups.find(|group| group.voters.contains(&me.id)).ok_or_else(|| {
             wrong(format!(
-                "{} is a learner, and a shard can't begin with its logs: convert a voting replica, \
-                 and start this one with an empty data directory",
+                "{} is a learner, so a shard cannot be created from its logs; convert a voting \
+                 replica, and start this one with an empty data directory",
                 me.name
             ))
         })?;
         let data_dir = loaded.arguments.data_dir.or(loaded.settings.data_dir);
         let data_dir = data_dir.ok_or_else(|| {
-            wrong("no data directory: give -r DIR, or a file with raft.data_dir".to_owned())
+            wrong("no data directory: give -r DIR, or set raft.data_dir".to_owned())
         })?;
         Ok(Self { bootstrap: loaded.settings.bootstrap, topology, group, data_dir, moved_from })
     }
@@ -121,7 +121,7 @@ impl Replica {
         };
         Err(Unfinished::Failed(format!(
             "{data_dir} has the logs of partitions {}, and this replica has partitions {} in the \
-             shard's files: a group's directory is missing, or the files are another shard's",
+             shard's files: a group's directory is missing, or the files belong to another shard",
             listed(&partitions),
             listed(&self.group.partitions)
         )))

@@ -66,7 +66,9 @@ impl Successor {
         directory: &Path,
     ) -> Result<Self, String> {
         let recovered: Vec<_> = former.iter().filter_map(|log| log.recovered.as_ref()).collect();
-        let parent = recovered.first().ok_or("nothing was ever logged: start it empty")?;
+        let parent = recovered
+            .first()
+            .ok_or("the Raft log is empty; start the replica with an empty data directory")?;
         let terms = recovered.iter().map(|recovered| recovered.hard_state.term);
         let options = replica.options(replica.group.id, replica.group.partitions.clone());
         let directory = disk::group_directory(directory, replica.group.id);
@@ -133,7 +135,7 @@ impl Successor {
         self.written_bytes += std::mem::take(&mut self.gathered_bytes) as u64;
         if self.said.elapsed() >= SAY_EVERY {
             self.said = Instant::now();
-            log::info!("{} MB are converted", self.written_bytes / 1_000_000);
+            log::info!("converted {} MB", self.written_bytes / 1_000_000);
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// `--can-stop` does not rely on an answer that is older than this.
 const ANSWER_AGE_MAX: Duration = Duration::from_millis(500);
-const SEE_MANUAL: &str = "The manual's page on troubleshooting says what to do.";
+const SEE_MANUAL: &str = "See docs/recovery.md for troubleshooting.";
 
 /// The name of each process, with its status or the reason why it was not reached.
 type Answers<'a> = [(&'a str, Result<Reported, String>)];
@@ -143,8 +143,8 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
     check_service(answers)?;
     if !diverged.is_empty() {
         return Err(Unfinished::Diverged(format!(
-            "The database has diverged from the log on {}. Restart the process unless it reloads by \
-             itself; see the manual's page on snapshots.",
+            "The database has diverged from the log on {}. Restart the process unless it reloads \
+             by itself; see docs/recovery.md.",
             diverged.join(", ")
         )));
     }
@@ -326,7 +326,7 @@ fn verdict(answers: &Answers<'_>) -> String {
         let reason = reasons.filter_map(|answer| answer.reason.as_deref()).next();
         return format!(
             "The shard accepts no logs: {}.",
-            printable(reason.unwrap_or("no replica is reached"))
+            printable(reason.unwrap_or("no replica is reachable"))
         );
     }
     let text = match voters(answers) {

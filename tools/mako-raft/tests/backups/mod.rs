@@ -28,7 +28,7 @@ fn a_restore_uses_the_segment_size_of_the_replica() {
     let backup = path(&shard, "backup");
     shard.until(0, &["backup", "-P", "p1", "-o", &backup], &[]);
     shard.once(0, &["restore", "-P", "p1", "-r", &path(&shard, "restored"), &backup], &[]);
-    expect(&shard, 0, &["log", "verify", &path(&shard, "restored")], "closed in good order");
+    expect(&shard, 0, &["log", "verify", &path(&shard, "restored")], "closed cleanly");
     let segment_bytes = |name| fs::metadata(first_segment(&shard.data(name))).unwrap().len();
     assert_eq!(segment_bytes("restored"), segment_bytes("p1"));
 }

@@ -92,7 +92,7 @@ fn a_data_directory_stands_in_for_the_files() {
     machine.until(0, "init -f a", "Created the shard");
     machine.until(0, "status -f b", "The shard accepts logs");
     machine.until(1, "resume -f a", "Cannot resume a");
-    machine.until(0, "transfer -f a --to b", "b leads");
+    machine.until(0, "transfer -f a --to b", "b is now the leader");
     machine.until(0, "snapshot -f b", "b has stored a snapshot");
     machine.until(0, "backup -f b -o backup", "Wrote a backup");
 
@@ -104,7 +104,7 @@ fn a_data_directory_stands_in_for_the_files() {
     machine.until(0, "snapshot -f a -P c", "c has stored a snapshot");
 
     drop((a, b));
-    machine.until(0, "force-new-cluster -f c -P c --yes", "c goes on alone");
+    machine.until(0, "force-new-cluster -f c -P c --yes", "c continues as the only voter");
     machine.until(3, "status -f a", "not found on this machine");
     drop(c);
     machine.until(2, "status -f .", "give its files or its control socket");

@@ -134,7 +134,7 @@ fn a_survivor_drops_what_is_above_the_watermark_of_its_log() {
     // In this order, b does not get the clean stop.
     drop((b, a));
     let survivor = Replica::start(&machine, "b", &members);
-    machine.until(0, "force-new-cluster -f b -P b --yes", "b goes on alone");
+    machine.until(0, "force-new-cluster -f b -P b --yes", "b continues as the only voter");
     assert_eq!(survivor.next_start(), (2, vec![1]));
 }
 

@@ -29,7 +29,7 @@ fn a_stopped_replica_is_restored_through_a_pipe_and_does_not_mix_with_its_old_sh
     let tables = shard[0].tell("")["tables"].clone();
     shard.all().for_each(|i| shard[i].shut_down());
     shard.tool(0, "backup -r p2.data -o good", 0);
-    assert!(shard.tool(0, "backup -r p2.data -o good", 1).contains("good exists"));
+    assert!(shard.tool(0, "backup -r p2.data -o good", 1).contains("good already exists"));
     assert!(shard.tool(0, "log verify good", 0).contains("intact"));
 
     let restore = "restore -f shard.yml -P localhost -r";

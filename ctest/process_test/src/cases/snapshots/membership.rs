@@ -105,7 +105,7 @@ fn unsafe_membership_changes_are_refused_with_the_reason(plan: Plan) {
     shard.await_log(leader, &format!("{dead_name} is disconnected"));
     let refusal = member(&shard, follower, &format!("remove {name}"), 1);
     assert!(refusal.contains("no quorum") && refusal.contains(&dead_name), "{refusal}");
-    assert!(member(&shard, follower, "remove p9", 2).contains("no process is called"));
+    assert!(member(&shard, follower, "remove p9", 2).contains("unknown process"));
     member(&shard, follower, "add p3 127.0.0.1:1", 0);
     assert!(member(&shard, leader, "add p4 127.0.0.1:2", 1).contains("p3 does not vote yet"));
     assert!(member(&shard, leader, "list", 0).contains("not joined"));
@@ -166,7 +166,7 @@ fn replaced_machines_that_come_back_do_not_bootstrap_a_second_shard(plan: Plan) 
         shard.await_log(i, "starting: action");
         returned.push(i);
     }
-    shard.await_log(returned[0], "this process now belongs at");
+    shard.await_log(returned[0], "this process has been moved to");
     shard.await_log(returned[0], "voter processes are connected");
     shard.await_commits(MIB);
     assert!(returned.iter().all(|&i| shard[i].lineage().is_none()));
@@ -192,7 +192,7 @@ fn a_replica_that_missed_changes_rejoins_with_its_stale_file(plan: Plan) {
     assert!(member(&shard, 2, "remove localhost", 0).contains("already been removed"));
     shard.await_log(0, "has been removed from the shard");
     shard[0].shut_down();
-    assert!(shard.failed_start(0).contains("is no member of the shard"));
+    assert!(shard.failed_start(0).contains("is not a member of the shard"));
     shard.drop_replica(0);
     member(&shard, 0, "list -o shard.yml", 0);
     shard.restart_all();

@@ -61,7 +61,7 @@ fn restore_last(shard: &mut Shard, restored: usize, logs: u64) {
     let others: Vec<usize> = shard.all().filter(|&i| i != restored).collect();
     others.iter().for_each(|&i| shard.start(i));
     shard.assert_stay_empty(&others);
-    assert!(restore(shard, restored).contains("any order of starts works"));
+    assert!(restore(shard, restored).contains("the replicas can start in any order"));
     shard.start_on_disk(restored);
     shard.await_voters();
     assert_eq!(shard.converge(), logs);
