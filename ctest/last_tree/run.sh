@@ -76,7 +76,7 @@ comes_back "${others[0]}" "$leader"
 logged "${others[1]}" "snapshot save failed: the host's snapshot callback returned an empty string"
 echo "${others[0]} is back with the database of ${others[1]}, which refused once"
 
-refusal="partition 0: the host does not take over another process's database"
+refusal="partition 0: the host failed to load the snapshot"
 replica_kill "${others[1]}"
 comes_back "${others[1]}" "$leader" "prepare commit"
 logged "${others[1]}" "$refusal: null"

@@ -33,7 +33,7 @@ bool ok_or_logged(const char* function, mako_raft_status status) {
 [[noreturn]] void terminate_after(const char* where, const char* what) {
   char line[1024];
   std::snprintf(line, sizeof line,
-                "%s threw an exception: %s. This replica can't go on; terminating the process",
+                "%s threw an exception: %s. This replica cannot continue; terminating the process",
                 where, what);
   mako_raft_log(kError, line);
   std::terminate();

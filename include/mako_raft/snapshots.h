@@ -94,8 +94,8 @@ class Snapshots {
     } catch (const std::exception& error) {
       mako_raft_state_finish(writer, error.what());
     } catch (...) {
-      mako_raft_state_finish(writer,
-                             "the host's snapshot callback threw what is no std::exception");
+      mako_raft_state_finish(
+          writer, "the host's snapshot callback threw an exception that is not a std::exception");
     }
   }
 
@@ -204,8 +204,7 @@ class Snapshots {
   // The library tries again.
   static bool refused(uint32_t partition, const char* why) noexcept {
     char line[1024];
-    std::snprintf(line, sizeof line,
-                  "partition %u: the host does not take over another process's database: %s",
+    std::snprintf(line, sizeof line, "partition %u: the host failed to load the snapshot: %s",
                   partition, why);
     mako_raft_log(kError, line);
     return false;

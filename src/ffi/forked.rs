@@ -35,8 +35,8 @@ pub(super) fn is_child() -> bool {
 /// `MAKO_RAFT_ORDER` in a forked child.
 pub(super) fn refuse() -> Result<(), HelperError> {
     if is_child() {
-        let text = "this process was forked from one in which the library is set up: it has none of its threads, and its \
-                    sockets and data directory are the parent's; call the library in the parent only, or call exec first";
+        let text = "this process was forked from one in which the library is set up: the library's threads, sockets and data \
+             directory belong to the parent; call the library in the parent only, or call exec first";
         return Err(HelperError::Order(text.to_owned()));
     }
     Ok(())

@@ -122,7 +122,7 @@ pub unsafe extern "C" fn mako_raft_set_log_sink(
     let context = Context::new(context, destructor).with(function, Purpose::Sink);
     checked(|| {
         if !install() {
-            let text = "the program has installed a logger of its own; messages go there";
+            let text = "the program has installed its own logger, which receives the messages";
             return Err(HelperError::Order(text.to_owned()));
         }
         WRITER.replace_sink(sink.map(|call| Arc::new(Sink::new(call, context))));

@@ -128,8 +128,8 @@ impl MessageQueue {
 
 fn gap_message(dropped: u64) -> Message {
     let text = format!(
-        "{dropped} messages were dropped here: whoever reads standard error, or the host's log sink, stood still; look at the \
-         log collector"
+        "{dropped} messages were dropped here because standard error or the host's log sink was \
+         blocked; the replica was not affected. Check the log collector"
     );
     Message { said: SystemTime::now(), level: Level::Warn, target: OWN_TARGET.into(), text }
 }

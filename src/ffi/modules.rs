@@ -114,7 +114,9 @@ pub extern "C" fn mako_raft_withdraw_module(inside: *const c_void) -> mako_raft_
         }
         if helper::in_callback() {
             return Err(HelperError::Order(
-                "withdraw_module was called inside a callback, which it would wait for".into(),
+                "withdraw_module was called inside a callback, which would deadlock; call it \
+                 from another thread"
+                    .into(),
             ));
         }
         if held().values().any(|held| held.module == module && held.purpose == Purpose::Shard) {
@@ -141,7 +143,10 @@ pub extern "C" fn mako_raft_withdraw_module(inside: *const c_void) -> mako_raft_
             unsafe { logging::mako_raft_set_log_sink(None, std::ptr::null_mut(), None) };
         }
         if !wait_until_unused(|held| held.module == module, Instant::now() + PATIENCE) {
-            let text = format!("withdraw_module: a function of the module is still running after {PATIENCE:?}; don't unload it");
+            let text = format!(
+                "withdraw_module: a function of the module is still running after {PATIENCE:?}; \
+                 do not unload it"
+            );
             return Err(HelperError::Unfinished(text));
         }
         Ok(())

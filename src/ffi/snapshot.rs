@@ -113,9 +113,9 @@ impl HostDatabase for CallbacksOfDatabase {
         let has_loaded = call_host(|| unsafe {
             (self.load)(self.context.pointer(), partition.0, slot.0, reader)
         });
-        has_loaded
-            .then_some(())
-            .ok_or_else(|| format!("the callback of partition {partition} did not take it"))
+        has_loaded.then_some(()).ok_or_else(|| {
+            format!("the load callback of partition {partition} rejected the snapshot")
+        })
     }
 
     fn saves_as_leader(&self) -> bool {

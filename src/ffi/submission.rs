@@ -95,10 +95,10 @@ unsafe fn log_bytes<'a>(log: *const c_char, len: usize) -> Result<&'a [u8], Stri
         return Ok(&[]);
     }
     if log.is_null() {
-        return Err(format!("log is null and its length {len}; only an empty log may be null"));
+        return Err(format!("log is null and its length is {len}; only an empty log may be null"));
     }
     if isize::try_from(len).is_err() {
-        return Err(format!("a log of {len} bytes is longer than any memory"));
+        return Err(format!("a log of {len} bytes exceeds the address space"));
     }
     // SAFETY: not null, readable for `len` bytes, and `len` fits an isize.
     Ok(unsafe { std::slice::from_raw_parts(log.cast(), len) })
@@ -113,7 +113,7 @@ pub unsafe extern "C" fn mako_raft_refuse(partition: u32, reason: *const c_char)
         logging::install();
         // SAFETY: null or a C string.
         let reason = unsafe { c_text::read(reason, "reason") };
-        helper::refuse(partition, reason.as_deref().unwrap_or("refused by the caller's own layer"));
+        helper::refuse(partition, reason.as_deref().unwrap_or("refused by the calling wrapper"));
     });
 }
 

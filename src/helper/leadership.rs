@@ -39,15 +39,16 @@ pub fn upgrade_to_leader() -> Result<(), HelperError> {
     let (configuration, runtime) = (instance.live.get(), &instance.runtime);
     runtime.seek_leadership().map_err(|why| match why {
         NotSought::NeverLeads(NeverLeads::Learner) => HelperError::Invalid(format!(
-            "{call}: {} is a learner, which can't lead; call it in a process with voting sites",
+            "{call}: {} is a learner, which cannot lead; call it in a process with voting sites",
             configuration.topology.process(configuration.topology.me).name
         )),
         NotSought::NeverLeads(NeverLeads::Leaving) => HelperError::ShutDown,
         NotSought::NeverLeads(NeverLeads::Out) => HelperError::Order(format!(
-            "{call}: this replica is out of its shard, as its log says, and can't lead while it is"
+            "{call}: this replica cannot lead because it no longer belongs to the shard; see its earlier log messages"
         )),
         NotSought::NeverLeads(NeverLeads::Witness) => HelperError::Order(format!(
-            "{call}: this replica is a witness: its database misses logs that were dropped before it came, so it can't lead"
+            "{call}: this replica is a witness and cannot lead: its database lacks logs that were compacted before it received \
+             them"
         )),
         NotSought::NoAnswer(no_answer) => unanswered(call, runtime, no_answer).into(),
     })

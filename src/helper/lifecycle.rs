@@ -160,10 +160,10 @@ fn why_not_down(life: &Life) -> Option<String> {
         Life::Ready(_) => Some(format!("setup was called a second time; call setup2, or shut down first. {MORE_SHARDS}")),
         Life::Running(..) => Some(format!("setup was called while the library runs; shut down first. {MORE_SHARDS}")),
         Life::Changing | Life::Starting(_) | Life::Ending(_) => {
-            Some("setup was called while another call changes the library's life".into())
+            Some("setup was called while another call is starting or stopping the library".into())
         }
         Life::Broken(left) => Some(format!(
-            "setup was called after a shutdown that left something running ({left}); only a new process can go on"
+            "setup was called after a shutdown that left something running ({left}); restart the process"
         )),
     }
 }

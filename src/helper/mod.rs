@@ -138,7 +138,7 @@ fn refuse_in_callback(call: &str) -> Result<(), HelperError> {
     if in_callback() {
         let text = format!(
             "{call} was called from inside a callback, or from a destructor that runs for the library (of a callback's \
-             context, or of a thread_local object on one of its threads), which it would wait for; call it from another thread"
+             context, or of a thread_local object on one of its threads), which would deadlock; call it from another thread"
         );
         return Err(HelperError::Order(text));
     }

@@ -63,7 +63,7 @@ pub fn worker_info_stats(partitions: usize) {
 fn say_refused_elsewhere() {
     let (elsewhere, early) = (directory::refused_elsewhere(), directory::refused_early());
     if elsewhere > 0 {
-        log::info!("refused for partitions that this process does not have, or outside its life: {elsewhere} logs");
+        log::info!("refused for partitions that this process does not have, or while the library was not set up: {elsewhere} logs");
     }
     if early > 0 {
         log::info!("refused between setup and setup2: {early} logs");

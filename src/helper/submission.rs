@@ -47,8 +47,8 @@ pub(super) fn explain(refusal: Refusal, port: &Partition) -> HelperError {
             leader: leader.and_then(|process| directory::site_of(partition, process)),
         },
         Refusal::QueueFull { waited_ms, queued_bytes, queue_bytes } => HelperError::QueueFull(format!(
-            "partition {partition}: the queue stayed full for {waited_ms} ms (raft.submit_wait_ms): \
-             {queued_bytes} of {queue_bytes} bytes (raft.queue_bytes) wait to be committed"
+            "partition {partition}: the queue stayed full for {waited_ms} ms (raft.submit_wait_ms): {queued_bytes} of \
+             {queue_bytes} bytes (raft.queue_bytes) are waiting to be committed"
         )),
         Refusal::TooLong { length, max_log_bytes } => HelperError::Invalid(format!(
             "partition {partition}: a log of {length} bytes; raft.max_log_bytes allows {max_log_bytes}"

@@ -41,10 +41,14 @@ impl fmt::Display for StartError {
             Self::Transport(error) => error.fmt(f),
             Self::Disk(error) => error.fmt(f),
             Self::System(error) => {
-                write!(f, "can't start: {error}; look at the limits of this process (ulimit -n, -u and -v)")
+                write!(
+                    f,
+                    "cannot start: {error}; check the limits of this process (ulimit -n, -u and \
+                     -v)"
+                )
             }
             Self::Replica(text) | Self::Spill(text) => f.write_str(text),
-            Self::Unread(text) => write!(f, "can't start: {text}"),
+            Self::Unread(text) => write!(f, "cannot start: {text}"),
         }
     }
 }
@@ -83,10 +87,18 @@ pub enum NoAnswer {
 impl fmt::Display for NoAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Late => "the event loop does not answer: it is held up, by a disk or a machine that is out of memory",
-            Self::TakenUp => "the event loop has begun with it and is held up; whether it was done is not known yet",
+            Self::Late => {
+                "the event loop does not answer; check for a blocked disk or a lack of memory"
+            }
+            Self::TakenUp => {
+                "the event loop has started the request but is blocked; the outcome is not known \
+                 yet"
+            }
             Self::Ended => "the event loop has ended",
-            Self::Itself => "asked on the event loop's own thread, which would wait for itself; call it from another thread",
+            Self::Itself => {
+                "called on the event loop's own thread, which would deadlock; call it from \
+                 another thread"
+            }
         })
     }
 }

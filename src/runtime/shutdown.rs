@@ -58,7 +58,10 @@ impl Shutdown {
             self.drain_accepted(began);
         }
         if !self.notifier.wait_quiet(began + timeout) {
-            log::warn!("drain: the election callback is still running after {timeout:?}");
+            log::warn!(
+                "drain: the election callback is still running after {timeout:?}; check what \
+                 blocks it"
+            );
         }
     }
 
@@ -74,14 +77,15 @@ impl Shutdown {
         let timeout = limit - ABANDON_TIME.min(limit / 4);
         if !self.event_loop.wait_until_drained(began + timeout) {
             log::warn!(
-                "drain: {} accepted logs are not delivered after {timeout:?}",
+                "drain: {} accepted logs are not delivered after {timeout:?} and may be lost; \
+                 check for an unreachable majority or a blocked callback",
                 outstanding()
             );
             self.event_loop.requests().tell(EventLoop::abandon);
             self.event_loop.wait_until_drained(began + limit.max(ABANDON_TIME));
         } else if accepted > 0 {
             log::info!(
-                "drain: over after {} ms, {} are left",
+                "drain: finished after {} ms with {} logs outstanding",
                 began.elapsed().as_millis(),
                 outstanding()
             );
@@ -111,7 +115,8 @@ impl Shutdown {
         let threads = self.describe(roster.join(deadline));
         for line in &threads {
             log::error!(
-                "shutdown: still running after a wait of {timeout:?}, and left alone: {line}"
+                "shutdown: abandoning a thread that is still running after {timeout:?}: {line}; \
+                 check what blocks it"
             );
         }
         if threads.is_empty() {
@@ -128,8 +133,8 @@ impl Shutdown {
         self.stop_apply_workers();
         for line in self.describe(roster.join_callers_of_host(deadline)) {
             log::warn!(
-                "exit: still running after {timeout:?}, beside the end of static objects: {line}; \
-                 shut down before exit()"
+                "exit: still running after {timeout:?}, while static objects are being \
+                 destroyed: {line}; shut down before exit()"
             );
         }
     }

@@ -226,7 +226,7 @@ impl Threads {
             return Err(StartError::System(error));
         }
         if !handle.wait_for_first_turn(Instant::now() + FIRST_TURN_TIMEOUT) {
-            log::warn!("the event loop has not made its first turn after {FIRST_TURN_TIMEOUT:?}");
+            log::warn!("the event loop did not start within {FIRST_TURN_TIMEOUT:?}");
         }
         Ok(())
     }

@@ -108,7 +108,7 @@ mod tests {
     fn an_unreadable_log_is_an_io_error_and_a_wrong_one_is_invalid() {
         let error = |reason| Error::from(StartError::of_replica(reason));
         let unread = NotResumed::Unread("Too many open files".into());
-        assert_eq!(error(unread), Error::Io("can't start: Too many open files".into()));
+        assert_eq!(error(unread), Error::Io("cannot start: Too many open files".into()));
         assert_eq!(error("wrong".to_owned().into()), Error::Invalid("wrong".into()));
     }
 }

@@ -280,7 +280,7 @@ mod tests {
         assert_eq!(configured(zero, None).shard_fingerprint, configured(one, None).shard_fingerprint);
         assert_eq!(open(&configured(zero, None)), Ok(()));
         let said = open(&configured(one, None)).unwrap_err();
-        assert!(said.contains(&format!("say so with raft.moved_from: {former:016x}")), "{said}");
+        assert!(said.contains(&format!("set raft.moved_from: {former:016x}")), "{said}");
         assert_eq!(open(&configured(zero, None)), Ok(()), "nothing was changed");
         assert_eq!(open(&configured(one, Some(former))), Ok(()));
         assert_eq!(open(&configured(one, Some(former))), Ok(()), "an order that was carried out is no error");

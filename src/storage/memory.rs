@@ -166,7 +166,7 @@ impl MemoryLog {
         let start = start.map_or((0, 0), |start| (start.index.0, start.term.0));
         if start.0 > hard_state.commit.min(last_index) {
             let ends = format!("commit index {} and last index {last_index}", hard_state.commit);
-            return Err(format!("the log begins behind index {}, and has {ends}", start.0).into());
+            return Err(format!("the log begins after index {}, and has {ends}", start.0).into());
         }
         let tail = with_all_uncommitted(tail, hard_state.commit, last_index, older.as_deref())?;
         let first = tail.first().map_or(last_index + 1, |e| e.index);

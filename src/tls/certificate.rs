@@ -127,7 +127,7 @@ fn unsupported_key(key: &SubjectPublicKeyInfoOwned) -> Option<String> {
     let kind = match key.algorithm.parameters.as_ref().and_then(|it| it.decode_as().ok()) {
         None => "ECDSA with explicit parameters instead of a named curve",
         Some(curve) if ![oids::SECP_256_R_1, oids::SECP_384_R_1].contains(&curve) => {
-            "ECDSA with another curve than P-256 or P-384"
+            "ECDSA with a curve other than P-256 or P-384"
         }
         Some(_) if bytes.first() != Some(&UNCOMPRESSED) => "ECDSA with a compressed point",
         Some(_) => return None,

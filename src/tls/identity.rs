@@ -65,7 +65,7 @@ pub fn check_name(der: &CertificateDer<'_>, subject: &Subject) -> Result<(), Str
     if certificate.uris.contains(&Subject::uri(process)) || !has_uris && has_name(process) {
         Ok(())
     } else if has_uris || names_another {
-        Err(format!("the certificate is for another process than {process}: it names {names}"))
+        Err(format!("the certificate is for a process other than {process}: it names {names}"))
     } else if hosts.iter().any(|host| has_host(der, &certificate, host)) {
         Ok(())
     } else {

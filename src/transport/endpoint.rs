@@ -243,8 +243,8 @@ impl Transport {
             Err(SendError::QueueFull { queued_bytes }) => {
                 self.events.log(topic, Warning, now, || {
                     format!(
-                        "frames for {to} are being dropped: it has not taken {queued_bytes} bytes \
-                     that are queued for it"
+                        "frames for {to} are being dropped: {queued_bytes} bytes are already \
+                         queued for it; check that process and the network"
                     )
                 })
             }
@@ -327,7 +327,10 @@ impl Transport {
             }
             Err(error) if self.dialler.dials(id) => {
                 self.events.log(Topic::Unresolved(id), Warning, self.local.now, || {
-                    format!("the host of {peer} can't be looked up: {error}; trying again")
+                    format!(
+                        "cannot resolve the host of {peer}: {error}; trying again. If this \
+                         persists, check DNS and its entry in `host`"
+                    )
                 });
             }
             // The peer dials this process, so the link does not depend on its name.
@@ -361,15 +364,15 @@ impl Transport {
                 Ok(Some(limit)) => {
                     self.events.log(Topic::TooManyHandshakes, Warning, context.now, || {
                         format!(
-                            "more than {limit} connections have not said who they are: the oldest \
-                         are dropped"
+                            "more than {limit} connections have not completed the handshake; \
+                             closing the oldest"
                         )
                     })
                 }
                 Err(error) => self.events.log(Topic::AcceptFailed, Warning, context.now, || {
                     format!(
-                        "new connections can't be accepted: {error}; trying again. If too many \
-                         files are open, raise ulimit -n"
+                        "cannot accept new connections: {error}; trying again. If too many files \
+                         are open, raise ulimit -n"
                     )
                 }),
             }

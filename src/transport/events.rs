@@ -198,7 +198,7 @@ mod tests {
             queue.log(Topic::FramesDropped(PEER), Warning, at(millis), || format!("at {millis}"));
         }
         queue.log(Topic::Refused(PEER), Info, at(0), || "other".into());
-        assert_eq!(lines(&queue), ["at 0", "at 1000 (999 similar lines left out)", "other"]);
+        assert_eq!(lines(&queue), ["at 0", "at 1000 (999 similar messages suppressed)", "other"]);
     }
 
     #[test]
@@ -208,7 +208,7 @@ mod tests {
             queue
                 .log(Topic::AcceptFailed, Warning, at(1_000 * second), || format!("at {second} s"));
         }
-        assert_eq!(lines(&queue), ["at 0 s", "at 30 s (29 similar lines left out)"]);
+        assert_eq!(lines(&queue), ["at 0 s", "at 30 s (29 similar messages suppressed)"]);
     }
 
     #[test]

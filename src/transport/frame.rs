@@ -102,7 +102,7 @@ impl fmt::Display for FrameError {
                 write!(f, "a frame of {length} bytes was announced; the limit is {limit}")
             }
             Self::Header => write!(f, "a frame header is malformed"),
-            Self::Checksum { length } => write!(f, "a frame of {length} bytes was damaged on the way (checksum)"),
+            Self::Checksum { length } => write!(f, "a frame of {length} bytes was corrupted in transit (checksum)"),
         }
     }
 }

@@ -108,12 +108,12 @@ pub(super) fn listen_also(
     match found.and_then(|more| Ok((listen(&more)?, more))) {
         Ok((_, more)) if more.is_empty() => Vec::new(),
         Ok((listeners, more)) => {
-            let text = format!("listening on {} too, where the former files have this process", listed(&more));
+            let text = format!("listening on {} too, this process's address in the former files", listed(&more));
             lines.push((NoticeLevel::Info, text));
             listeners
         }
         Err(error) => {
-            let text = format!("processes with the former files don't reach this one: {error}");
+            let text = format!("processes with the former files cannot reach this one: {error}; restart them with the new files");
             lines.push((NoticeLevel::Warning, text));
             Vec::new()
         }
@@ -141,7 +141,7 @@ fn as_told(listen_on: &[(String, u16)], machine: &Machine<'_>) -> Result<Choice,
     let addresses = without_covered(&addresses);
     let line = Some((
         NoticeLevel::Info,
-        format!("listening on {}, as raft.listen says", listed(&addresses)),
+        format!("listening on {} (raft.listen)", listed(&addresses)),
     ));
     Ok(Choice { addresses, line })
 }
@@ -149,7 +149,7 @@ fn as_told(listen_on: &[(String, u16)], machine: &Machine<'_>) -> Result<Choice,
 fn of_own_host(host: &str, port: u16, machine: &Machine<'_>) -> Result<Choice, TransportError> {
     let everywhere = |level: NoticeLevel, why: String| {
         let text = format!(
-            "{why}: listening on all interfaces, port {port}; raft.listen sets another address"
+            "{why}: listening on all interfaces, port {port}; set raft.listen to choose an address"
         );
         Ok(Choice { addresses: vec![SocketAddr::new(EVERYWHERE, port)], line: Some((level, text)) })
     };
@@ -160,7 +160,7 @@ fn of_own_host(host: &str, port: u16, machine: &Machine<'_>) -> Result<Choice, T
             Some(_) => {
                 return everywhere(
                     NoticeLevel::Warning,
-                    format!("this process's host \"{host}\" has no address here ({cause})"),
+                    format!("this process's host \"{host}\" cannot be resolved ({cause})"),
                 )
             }
             None => return Err(unresolved(host, cause)),
@@ -170,7 +170,7 @@ fn of_own_host(host: &str, port: u16, machine: &Machine<'_>) -> Result<Choice, T
     let own = without_covered(&own);
     if own.is_empty() {
         let why = format!(
-            "this process's host \"{host}\" ({}) is no address of this machine, as in a container or behind NAT",
+            "this process's host \"{host}\" ({}) is not an address of this machine, as in a container or behind NAT",
             listed(&found)
         );
         return everywhere(NoticeLevel::Warning, why);
@@ -180,14 +180,14 @@ fn of_own_host(host: &str, port: u16, machine: &Machine<'_>) -> Result<Choice, T
         if let Some(peer) = (machine.peer_elsewhere)() {
             if is_name && !is_localhost(host) {
                 let why = format!(
-                    "\"{host}\" is {} on this machine, where {peer} doesn't reach it",
+                    "\"{host}\" is {} on this machine, which {peer} cannot reach",
                     listed(&own)
                 );
                 return everywhere(NoticeLevel::Info, why);
             }
             let text = format!(
-                "this process's host is \"{host}\", where only processes of this machine reach it, and {peer} is not on this \
-                 machine; write an address or name that the others reach into the configuration of all processes"
+                "this process's host is \"{host}\", which is reachable only from this machine, but {peer} is not on this \
+                 machine; configure a reachable address or name in the files of all processes"
             );
             return Ok(Choice { addresses: own, line: Some((NoticeLevel::Warning, text)) });
         }
@@ -409,7 +409,7 @@ mod tests {
                 said(
                     &warned,
                     NoticeLevel::Warning,
-                    &[host, "only processes of this machine", "process two"]
+                    &[host, "reachable only from this machine", "process two"]
                 ),
                 "{warned:?}"
             );
@@ -432,11 +432,11 @@ mod tests {
     #[test]
     fn a_name_without_an_address_is_an_error_only_where_all_peers_are_on_this_machine() {
         let error = choice("us", &[], &["10.0.0.7"], false).unwrap_err();
-        assert_eq!(error, "can't listen: the host \"us\" has no address: no such name");
+        assert_eq!(error, "cannot listen: the host \"us\" has no address: no such name");
         let choice = choice("us", &[], &["10.0.0.7"], true).unwrap();
         assert_eq!(choice.addresses, at(&["::"]));
         assert!(
-            said(&choice, NoticeLevel::Warning, &["\"us\" has no address here", "all interfaces"]),
+            said(&choice, NoticeLevel::Warning, &["\"us\" cannot be resolved", "all interfaces"]),
             "{choice:?}"
         );
     }

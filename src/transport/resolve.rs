@@ -44,7 +44,7 @@ impl Resolver {
             // The room may be gone by now.
             let _ = sender.send((who, look_all_up(&places)));
         });
-        spawned.err().map(|error| Err(format!("no thread to look \"{hosts}\" up: {error}")))
+        spawned.err().map(|error| Err(format!("cannot start a thread to resolve \"{hosts}\": {error}")))
     }
 
     /// An answer that has come, if any.

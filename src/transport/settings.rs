@@ -165,18 +165,19 @@ impl fmt::Display for TransportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Resolve { host, cause } => {
-                write!(f, "can't listen: the host \"{host}\" has no address: {cause}")
+                write!(f, "cannot listen: the host \"{host}\" has no address: {cause}")
             }
             Self::Listen { address, cause } if cause.kind() == std::io::ErrorKind::AddrNotAvailable => write!(
                 f,
-                "can't listen on {address}: the address does not belong to this machine ({cause}); \
-                 raft.listen (MAKO_RAFT_LISTEN for this process alone) must name its own addresses, or \"*\" for all"
+                "cannot listen on {address}: the address does not belong to this machine ({cause}); raft.listen \
+                 (MAKO_RAFT_LISTEN for this process alone) must name its own addresses, or \"*\" for all"
             ),
             Self::Listen { address, cause } if cause.kind() == std::io::ErrorKind::AddrInUse => write!(
                 f,
-                "can't listen on {address}: another program listens there ({cause}); is this process running already?"
+                "cannot listen on {address}: the address is in use ({cause}); stop any earlier instance of this process, or \
+                 change the port in the files of all processes"
             ),
-            Self::Listen { address, cause } => write!(f, "can't listen on {address}: {cause}"),
+            Self::Listen { address, cause } => write!(f, "cannot listen on {address}: {cause}"),
             Self::Peers(what) => write!(f, "{what}"),
         }
     }

@@ -36,7 +36,7 @@ pub fn is_connected(stream: &TcpStream) -> io::Result<bool> {
         // A socket that dials a free port of its own machine can connect to itself, and would then
         // occupy the port on which the peer wants to listen.
         Ok(remote) if remote == stream.local_addr()? => {
-            Err(io::Error::new(ErrorKind::ConnectionRefused, "nobody listens there"))
+            Err(io::Error::new(ErrorKind::ConnectionRefused, "connection refused"))
         }
         Ok(_) => Ok(true),
         Err(error) if error.kind() == ErrorKind::NotConnected => Ok(false),

@@ -72,14 +72,14 @@ impl KeptState {
         let (lineage, index, bytes) = (rest.u64()?, LogIndex(rest.u64()?), rest.u64()?);
         let count = rest.u32()? as usize;
         if count.saturating_mul(4) > rest.rest().len() {
-            return Err("fewer partitions than counted");
+            return Err("fewer partitions than declared");
         }
         let partitions =
             (0..count).map(|_| rest.u32().map(PartitionId)).collect::<Result<_, _>>()?;
         let start = rest.bytes(rest.rest().len())?;
         let its = LogStart::decode(start.clone())?;
         if its.index != index {
-            return Err("another entry than its log start");
+            return Err("an entry that does not match its log start");
         }
         Ok(Self { lineage, index, bytes, partitions, start })
     }

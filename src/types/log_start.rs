@@ -244,7 +244,7 @@ impl LogStart {
             None
         };
         if !rest.rest().is_empty() {
-            return Err("bytes behind a log start");
+            return Err("bytes after a log start");
         }
         let (index, term) = (LogIndex(index), Term(term));
         let start = Self {
@@ -274,7 +274,7 @@ impl LogStart {
         let all = [&conf.voters, &conf.learners, &conf.voters_outgoing, &conf.learners_next];
         let is_wrong =
             if self.index == LogIndex(0) || self.index.0 > INDEX_MAX || self.term == Term(0) {
-                "a log start at an index or a term that can't be"
+                "a log start with an invalid index or term"
             } else if self.epoch.entry > self.index || self.epoch.first_index() > self.epoch.entry {
                 "a log start with an adoption that lies ahead"
             } else if conf.voters.is_empty() {
@@ -282,15 +282,15 @@ impl LogStart {
             } else if !all.iter().all(|ids| unique(ids)) || conf.learners.iter().any(is_voter) {
                 "a log start that names a member twice"
             } else if !conf.learners_next.iter().all(|id| conf.voters_outgoing.contains(id)) {
-                "a log start with a learner to be that does not vote"
+                "a log start with a pending learner that is not a voter"
             } else if conf.voters_outgoing.is_empty() && conf.auto_leave {
                 "a log start that leaves a joint configuration which it is not in"
             } else if !all.iter().all(|ids| ids.iter().all(|id| known.contains(id))) {
-                "a log start with a member of no process"
+                "a log start with a member that has no process"
             } else if self.highest_member.get() > MEMBER_ID_MAX
                 || known.iter().any(|&id| id > self.highest_member.get())
             {
-                "a log start with a member id that can't be"
+                "a log start with an invalid member id"
             } else if !self.streams.is_sorted_by(|a, b| a.partition < b.partition) {
                 "a log start whose partitions are out of order"
             } else if self.streams.iter().flat_map(|s| s.open).any(|open| open.length >= open.total)
@@ -436,14 +436,14 @@ pub(crate) mod tests {
         };
         type Change = fn(&mut LogStart);
         let cases: [(&str, Change); 9] = [
-            ("an index or a term", |start| start.index = LogIndex(0)),
-            ("an index or a term", |start| start.index = LogIndex(u64::MAX)),
+            ("invalid index or term", |start| start.index = LogIndex(0)),
+            ("invalid index or term", |start| start.index = LogIndex(u64::MAX)),
             ("without voters", |start| start.configuration.voters.clear()),
             ("names a member twice", |start| start.configuration.voters.push(1)),
             ("names a member twice", |start| start.configuration.learners.push(2)),
-            ("does not vote", |start| start.configuration.learners_next.push(4)),
-            ("member of no process", |start| start.members.truncate(4)),
-            ("can't be", |start| start.highest_member = MemberId::new(4).unwrap()),
+            ("is not a voter", |start| start.configuration.learners_next.push(4)),
+            ("member that has no process", |start| start.members.truncate(4)),
+            ("invalid member id", |start| start.highest_member = MemberId::new(4).unwrap()),
             ("out of order", |start| start.streams.reverse()),
         ];
         for (why, change) in cases {

@@ -406,7 +406,7 @@ impl LogRun {
         (1..=self.count).map(move |number| {
             let log = cut_log(&mut rest, self.newest.is_some())?;
             let is_last = number == self.count;
-            if is_last && !rest.is_empty() { Err(PayloadError("bytes behind the last log")) } else { Ok(log) }
+            if is_last && !rest.is_empty() { Err(PayloadError("bytes after the last log")) } else { Ok(log) }
         })
     }
 }
@@ -415,9 +415,9 @@ impl LogRun {
 fn cut_log<'a>(rest: &mut &'a [u8], is_timed: bool) -> Result<LogBytes<'a>, PayloadError> {
     let mut timestamp = 0;
     if is_timed {
-        timestamp = u64_at(rest.split_off(..TIMESTAMP_BYTES).ok_or(PayloadError("fewer logs than counted"))?, 0);
+        timestamp = u64_at(rest.split_off(..TIMESTAMP_BYTES).ok_or(PayloadError("fewer logs than declared"))?, 0);
     }
-    let (length, tail) = rest.split_first_chunk().ok_or(PayloadError("fewer logs than counted"))?;
+    let (length, tail) = rest.split_first_chunk().ok_or(PayloadError("fewer logs than declared"))?;
     let length = u32::from_le_bytes(*length) as usize;
     match tail.get(length) {
         Some(0) => {
@@ -500,7 +500,7 @@ impl Payload {
         let timestamp = newest.unwrap_or(0);
         match kind {
             KIND_LOGS | KIND_TIMED_LOGS if count == 0 => Err(PayloadError("no logs")),
-            KIND_LOGS | KIND_TIMED_LOGS if body.len() / PER_LOG_BYTES < count as usize => Err(PayloadError("fewer logs than counted")),
+            KIND_LOGS | KIND_TIMED_LOGS if body.len() / PER_LOG_BYTES < count as usize => Err(PayloadError("fewer logs than declared")),
             KIND_LOGS | KIND_TIMED_LOGS => Ok(Payload::Logs { origin, partition, logs: LogRun { region: body, count, newest } }),
             KIND_FRAGMENT | KIND_TIMED_FRAGMENT => {
                 if body.len() < FRAGMENT_HEADER_BYTES {
@@ -599,8 +599,8 @@ mod tests {
         };
         let (first, nul) = (HEADER_BYTES, HEADER_BYTES + 4 + 5);
         assert_eq!(with(16, 0), "no logs");
-        assert_eq!(with(16, 1), "bytes behind the last log");
-        assert_eq!(with(16, 4), "fewer logs than counted");
+        assert_eq!(with(16, 1), "bytes after the last log");
+        assert_eq!(with(16, 4), "fewer logs than declared");
         assert_eq!(with(nul, 1), "a log does not end in NUL");
         assert_eq!(with(first + 2, 1), "a log is longer than its entry");
     }

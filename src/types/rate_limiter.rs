@@ -33,7 +33,7 @@ impl fmt::Display for Suppressed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             0 => Ok(()),
-            count => write!(f, " ({count} similar lines left out)"),
+            count => write!(f, " ({count} similar messages suppressed)"),
         }
     }
 }

@@ -610,7 +610,7 @@ pub fn decode_introduction(body: Bytes) -> Result<(GroupId, Introduction), WireE
     let mut r = Reader::new(body);
     let mut part = || r.u32().and_then(|length| r.bytes(length as usize));
     let (group, PeerMessage::Standing(standing)) = decode(part()?)? else {
-        return Err(WireError("an introduction without a standing"));
+        return Err(WireError("an introduction without a bootstrap state"));
     };
     let table = Some(part()?).filter(|bytes| !bytes.is_empty()).map(MemberTable::decode).transpose()?;
     Ok((group, Introduction { standing, table: table.map(Into::into) }))
@@ -630,7 +630,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
                     let id = r.member_id()?;
                     Some((r.lineage()?, id))
                 }
-                _ => return Err(WireError("a standing of no kind")),
+                _ => return Err(WireError("an unknown bootstrap state")),
             };
             let log_end = if member.is_some() { (Term(r.u64()?), LogIndex(r.u64()?)) } else { Default::default() };
             let (blank, is_witness) = (kind == BLANK_MEMBER, kind == WITNESS);
@@ -658,7 +658,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         REPORT => {
             let (delivered, droppable, flags) = (LogIndex(r.u64()?), LogIndex(r.u64()?), r.u8()?);
             if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT | HAS_HEALTH) != 0 {
-                return Err(WireError("a report with a flag that there is not"));
+                return Err(WireError("a report with an unknown flag"));
             }
             let start = LogIndex(if flags & HAS_A_START != 0 { r.u64()? } else { 0 });
             if flags & HAS_A_START != 0 && start == LogIndex(0) {
@@ -688,7 +688,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
     if r.rest().is_empty() {
         Ok((group, message))
     } else {
-        Err(WireError("bytes behind the end"))
+        Err(WireError("bytes after the end"))
     }
 }
 

@@ -57,7 +57,10 @@ fn a_write_that_holds_the_event_loop_is_shown_while_it_lasts_and_said_when_it_is
         std::thread::yield_now();
     }
     let shown = report(&node);
-    assert!(shown.contains("\nthe event loop does not answer: it is held up"), "{shown}");
+    assert!(
+        shown.contains("\nthe event loop does not answer; check for a blocked disk"),
+        "{shown}"
+    );
     assert!(
         shown.contains("\npartition 0: role unknown, term unknown, leader localhost, submitted "),
         "{shown}"

@@ -42,18 +42,22 @@ fn restart_durably(shard: &Shard) -> mpsc::Receiver<u64> {
 /// more.
 fn assert_stopped_for_its_directory(shard: &Shard, what: &str) {
     let line = LINES
-        .wait(log::Level::Error, "this replica stops and acknowledges nothing from now on", 1)
+        .wait(
+            log::Level::Error,
+            "this replica stops and acknowledges nothing until it is restarted",
+            1,
+        )
         .remove(0);
     assert_shows(
         &line,
         &[
-            "was moved or deleted under this process",
+            "was moved or deleted while in use",
             what,
             "move it back",
-            "rebuilt from the others",
+            "rebuilds this replica from the others",
         ],
     );
-    let reason = line.split_once("from now on: ").expect("a reason").1;
+    let reason = line.split_once("until it is restarted: ").expect("a reason").1;
     assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
     assert!(helper::submit(b"late", 0).is_err());
     assert_eq!(helper::shutdown(), Ok(()));
@@ -140,13 +144,11 @@ fn a_shard_that_moved_to_other_ports_has_everything_when_the_operator_says_so() 
     shard.replace("s101:21001", "s101:21011");
     // It might as well be another shard: they have the same names.
     let Err(HelperError::Io(line)) = shard.try_set_up() else { panic!("a site has another port") };
-    let (_, former) = line.rsplit_once("say so with raft.moved_from: ").expect(&line);
+    let (_, former) = line.rsplit_once("set raft.moved_from: ").expect(&line);
     shard.replace("raft: {", &format!("raft: {{moved_from: {former}, "));
     assert_eq!(restart_durably(&shard).recv_timeout(SOON), Ok(1));
     assert_eq!(
-        LINES
-            .now(log::Level::Warn, "as raft.moved_from says; take that order out of the files")
-            .len(),
+        LINES.now(log::Level::Warn, "because of raft.moved_from; remove that setting").len(),
         1
     );
     assert_eq!(helper::counters(0).map(|counters| counters.delivered_replayed).ok(), Some(1));
@@ -154,9 +156,7 @@ fn a_shard_that_moved_to_other_ports_has_everything_when_the_operator_says_so() 
     // An order that was carried out has no effect any more.
     assert_eq!(restart_durably(&shard).recv_timeout(SOON), Ok(1));
     assert_eq!(
-        LINES
-            .now(log::Level::Warn, "as raft.moved_from says; take that order out of the files")
-            .len(),
+        LINES.now(log::Level::Warn, "because of raft.moved_from; remove that setting").len(),
         1
     );
     assert_eq!(helper::shutdown(), Ok(()));

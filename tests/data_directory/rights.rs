@@ -106,7 +106,7 @@ fn a_limit_for_the_length_of_files_is_an_error_and_not_the_hosts_end() {
             .unwrap()
             .to_string();
         let parts = [
-            &format!("may have {} bytes (ulimit -f)", SEGMENT_BYTES - 1),
+            &format!("limit is {} bytes (ulimit -f)", SEGMENT_BYTES - 1),
             "unlimited",
             "LimitFSIZE",
         ];

@@ -25,7 +25,7 @@ fn a_log_that_is_opened_on_a_disk_with_little_room_says_so() {
     let (_, log) = DiskLog::open(Path::new("/data"), options, Arc::new(files)).unwrap();
     assert_shows(
         &LINES.wait(log::Level::Warn, "are left for the log", 1)[0],
-        &["durable log: /data: ", "it is never cut"],
+        &["durable log: /data: ", "the log is not being compacted"],
     );
     log.close().unwrap();
 }

@@ -247,7 +247,7 @@ fn wrong_arguments_are_refused_with_what_would_be_right() {
         (0, "127.0.0.1", "nthreads is 0; expected 1 to 512"),
         (100_000, "127.0.0.1", "nthreads is 100000"),
         (1, "no-such-host.invalid", "\"no-such-host.invalid\" has no address"),
-        (1, "192.0.2.1", "can't listen on 192.0.2.1:10010"),
+        (1, "192.0.2.1", "cannot listen on 192.0.2.1:10010"),
     ] {
         let error = open(ports, host).unwrap_err().to_string();
         assert!(error.contains(words), "{error}");

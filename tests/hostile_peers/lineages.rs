@@ -20,10 +20,10 @@ fn lineages_that_nobody_can_decide_are_refused_however_they_come() {
         (before_the_first, "more ancestors than generations before it"),
         (its_own_parent, "its own ancestor"),
         (with(Vec::new()), "without members"),
-        (same_id, "one member id twice"),
-        (same_process, "one process twice"),
-        (huge_id, "a member id that can't be"),
-        (last_generation, "a generation that can't be"),
+        (same_id, "a duplicate member id"),
+        (same_process, "a duplicate process"),
+        (huge_id, "an invalid member id"),
+        (last_generation, "an invalid generation"),
         (history_of_nobody, "inherits from no parent"),
     ];
     let ballot = Ballot { round: 1, process: LIAR.0 };
@@ -69,7 +69,7 @@ fn ballots_that_nobody_can_pass_are_refused() {
         }
         bench.forget();
         bench.receive(LIAR, message);
-        bench.assert_refused("a ballot that can't be");
+        bench.assert_refused("an invalid ballot");
         (0..60).for_each(|_| bench.tick());
         let proposes = |(_, m): &(ProcessId, PeerMessage)| matches!(m, PeerMessage::Prepare(b) if b.round < 100);
         assert!(bench.sent.iter().any(proposes), "it goes on forming: {:?}", bench.sent);

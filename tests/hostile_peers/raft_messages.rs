@@ -19,7 +19,7 @@ fn an_append_at_the_end_of_the_numbers_is_refused() {
     ] {
         let mut bench = Bench::follower(false, 3);
         bench.append(Message { term: 1, index, log_term: 1, ..Message::default() }, entries);
-        bench.assert_refused("past the last index");
+        bench.assert_refused("beyond the highest possible index");
     }
 }
 
@@ -28,7 +28,7 @@ fn an_append_behind_an_entry_of_no_term_is_refused() {
     for entries in [vec![], vec![entry(51, 1)]] {
         let mut bench = Bench::follower(false, 3);
         bench.append(Message { term: 1, index: 50, commit: 50, ..Message::default() }, entries);
-        bench.assert_refused("behind an entry without a term");
+        bench.assert_refused("after an entry without a term");
     }
 }
 
@@ -75,7 +75,7 @@ fn a_message_in_this_members_own_name_is_refused() {
     let mut lie = Message { from: 1, to: 1, term: bench.term(), index: 4, ..Message::default() };
     lie.set_msg_type(MessageType::MsgAppendResponse);
     bench.receive(LIAR, PeerMessage::Raft(FORMATION, Box::new(lie)));
-    bench.assert_refused("in this member's own name");
+    bench.assert_refused("with this member's own id");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_call_to_campaign_waits_until_the_log_is_on_disk() {
             Message { term: 2, ..Message::default() },
         );
     }
-    bench.assert_refused("before what it has is on disk");
+    bench.assert_refused("before its log is on disk");
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn terms_that_cannot_be_are_refused_in_every_message() {
         MsgRequestPreVote,
         MsgRequestPreVoteResponse,
     ] {
-        for (term, why) in [(u64::MAX, "a term that can't be"), (0, "without a term")] {
+        for (term, why) in [(u64::MAX, "an invalid term"), (0, "without a term")] {
             let mut bench = Bench::follower(false, 3);
             bench.raft(LIAR, kind, Message { term, ..Message::default() });
             bench.assert_refused(why);
@@ -162,5 +162,8 @@ fn a_data_directory_put_back_from_a_copy_is_told_from_a_heartbeat_that_commits_w
         MessageType::MsgHeartbeat,
         Message { term: 1, commit: 9, ..Message::default() },
     );
-    bench.assert_refused("acknowledged and does not have: where raft.data_dir is an older copy, move it away and restart");
+    bench.assert_refused(
+        "acknowledged and does not have; if raft.data_dir is an older copy, move it away and \
+         restart",
+    );
 }

@@ -24,7 +24,7 @@ fn a_partition_without_a_callback_waits_and_says_so() {
     assert_eq!(helper::counters(1).unwrap().delivered_own, 1);
     LINES.wait(
         log::Level::Info,
-        "partition 1: a callback is registered, delivery goes on at slot 1",
+        "partition 1: a callback is registered; delivery resumes at slot 1",
         1,
     );
     assert_eq!(helper::shutdown(), Ok(()));
@@ -88,8 +88,8 @@ fn a_callback_that_does_not_return_holds_its_leader_at_the_bound_and_each_wait_i
     });
     helper::wait_for_submit(0).unwrap();
     LINES.wait(log::Level::Info, "no longer waiting for its callbacks, after", 1);
-    LINES.wait(log::Level::Info, "partition 0: a callback has returned, after 1", 1);
-    LINES.wait(log::Level::Info, "partition 0: submitters go on, after", 1);
+    LINES.wait(log::Level::Info, "partition 0: a callback has returned after 1", 1);
+    LINES.wait(log::Level::Info, "partition 0: submitters resumed after", 1);
     assert!(shard.status().contains("waits for nothing"));
     assert_eq!(helper::shutdown(), Ok(()));
 }
@@ -183,9 +183,13 @@ fn a_replica_that_stopped_itself_says_and_shows_why() {
     start_and_lead();
     helper::submit(b"log", 0).unwrap();
     let line = LINES
-        .wait(log::Level::Error, "this replica stops and acknowledges nothing from now on", 1)
+        .wait(
+            log::Level::Error,
+            "this replica stops and acknowledges nothing until it is restarted",
+            1,
+        )
         .remove(0);
-    let reason = line.split_once("from now on: ").expect("a reason").1.to_owned();
+    let reason = line.split_once("until it is restarted: ").expect("a reason").1.to_owned();
     assert_shows(&reason, &["partition 0", "slot 1", "as the test wants it"]);
     assert_shows(&shard.status(), &[&format!("\nstopped itself: {reason}\n")]);
     assert_eq!(helper::shutdown(), Ok(()));

@@ -206,7 +206,7 @@ impl CallbackApplier {
         }
         if self.has_callback() && self.warned_at.take().is_some() {
             log::info!(
-                "partition {partition}: a callback is registered, delivery goes on at slot {slot}"
+                "partition {partition}: a callback is registered; delivery resumes at slot {slot}"
             );
         }
     }

@@ -53,7 +53,7 @@ pub fn open(ports: i32, host: &str) -> Result<(), HelperError> {
     *server = Some(Server::open(&addresses, &waiting[..ports])?);
     *locked(&WAITING) = waiting;
     IS_OPEN.store(true, Ordering::SeqCst);
-    log::info!("network clients: listening on {host}, {ports} ports from {FIRST_PORT} on");
+    log::info!("network clients: listening on {host}, {ports} ports starting at {FIRST_PORT}");
     Ok(())
 }
 

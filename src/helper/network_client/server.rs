@@ -67,7 +67,7 @@ impl Server {
         }
         let started = start(listeners);
         let (stop, thread) = started.map_err(|error| {
-            HelperError::Io(format!("can't start the server for network clients: {error}"))
+            HelperError::Io(format!("cannot start the server for network clients: {error}"))
         })?;
         Ok(Self { stop, thread: Some(thread) })
     }
@@ -86,7 +86,7 @@ fn cant_listen(error: TransportError) -> HelperError {
     HelperError::Io(match error {
         // The transport's words are about replicas and their settings.
         TransportError::Listen { address, cause } => {
-            format!("can't listen on {address} for network clients: {cause}")
+            format!("cannot listen on {address} for network clients: {cause}")
         }
         other => other.to_string(),
     })
@@ -106,7 +106,7 @@ fn start(mut listeners: Vec<Listener>) -> io::Result<(Waker, JoinHandle<()>)> {
     let thread = std::thread::Builder::new().name("mako-raft-nc".into()).spawn(move || {
         affinity::inherit_from_process();
         if let Err(error) = room.run() {
-            log::error!("the server for network clients ends: {error}");
+            log::error!("the server for network clients has stopped: {error}");
         }
     })?;
     Ok((stop, thread))
@@ -180,7 +180,10 @@ impl Room {
                 ErrorKind::WouldBlock => return Next::AtAnEvent,
                 ErrorKind::Interrupted | ErrorKind::ConnectionAborted => return Next::AtOnce,
                 _ => {
-                    warn(&format!("port {port}: new connections can't be accepted: {error}; trying again. Where files are too many, raise ulimit -n"));
+                    warn(&format!(
+                        "port {port}: cannot accept new connections: {error}; trying again. If \
+                         too many files are open, raise ulimit -n"
+                    ));
                     return Next::Later;
                 }
             },
@@ -208,7 +211,8 @@ impl Room {
         let token = silent.map(|(token, _)| *token);
         if let Some(mut client) = token.and_then(|token| self.clients.remove(&token)) {
             client.part(End::Dropped(format!(
-                "of {CLIENTS_MAX} clients it was silent for longest, and another one connects"
+                "the limit of {CLIENTS_MAX} clients was reached, and this one had been idle the \
+                 longest"
             )));
         }
     }
@@ -311,15 +315,16 @@ impl Client {
                     }
                     Admission::Refused => (
                         wire::FULL,
-                        format!("too many wait already; take them with nc_get_{name}_requests"),
+                        format!("the queue is full; take the requests with nc_get_{name}_requests"),
                     ),
                 }
             }
             Content::Malformed(kind) => {
-                (wire::MALFORMED, format!("{} with arguments that are no list", kind.name()))
+                (wire::MALFORMED, format!("{} with arguments that are not a list", kind.name()))
             }
             Content::Unknown(id) => {
-                let remedy = "name the ids of your network.h with mako_raft_nc_name_procedure";
+                let remedy =
+                    "register the procedure ids of your network.h with mako_raft_nc_name_procedure";
                 (wire::UNKNOWN, format!("the procedure {id:#010x} is unknown; {remedy}"))
             }
         };
@@ -331,7 +336,7 @@ impl Client {
     fn part(&mut self, end: End) {
         let reason = match end {
             End::ByClient if self.heard.is_empty() => return,
-            End::ByClient => "it ended in the middle of a request".to_owned(),
+            End::ByClient => "the connection ended in the middle of a request".to_owned(),
             End::Dropped(reason) => reason,
         };
         // What was received before is answered, as far as the connection takes it.

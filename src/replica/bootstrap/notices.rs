@@ -63,7 +63,7 @@ pub fn formed(lineage: &Lineage, voters: usize) -> Vec<(Severity, String)> {
         };
         let text = format!(
             "only {members} of {voters} voters are members until the others are admitted: the \
-             shard stops if {fatal} of them fails"
+             shard stops if {fatal} of them fails; start any voter that is not running"
         );
         notices.push((Severity::Warning, text));
     }
@@ -123,8 +123,8 @@ pub fn foreign(
             Severity::Error,
         ),
         Kinship::Unrelated => (
-            "the lineages are unrelated, so two shards exist, and both may hold \
-                 logs"
+            "the lineages are unrelated, so two shards exist, and both may hold logs; choose \
+             one, and restart the processes of the other with empty data directories"
                 .to_owned(),
             Severity::Error,
         ),

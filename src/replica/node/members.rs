@@ -139,7 +139,7 @@ pub fn decode_member(bytes: &[u8]) -> Result<Member, PayloadError> {
     let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
     let id = MemberId::new(u64_at(0)).filter(|id| id.get() <= MEMBER_ID_MAX);
     Ok(Member {
-        id: id.ok_or(PayloadError("a member id that can't be"))?,
+        id: id.ok_or(PayloadError("an invalid member id"))?,
         process: ProcessId(u16::from_le_bytes([bytes[8], bytes[9]])),
         run: RunId(u64_at(10)),
     })

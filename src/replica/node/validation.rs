@@ -92,7 +92,7 @@ impl View {
             return Err("a ballot of another process");
         }
         if ballot.round > highest_round.saturating_add(JUMP_MAX) {
-            return Err("a ballot that can't be");
+            return Err("an invalid ballot");
         }
         Ok(())
     }
@@ -106,13 +106,13 @@ pub(in crate::replica) fn lineage(lineage: &Lineage) -> Validity {
     if members.is_empty() {
         Err("a lineage without members")
     } else if ids.len() < members.len() {
-        Err("a lineage with one member id twice")
+        Err("a lineage with a duplicate member id")
     } else if processes.len() < members.len() {
-        Err("a lineage with one process twice")
+        Err("a lineage with a duplicate process")
     } else if ids.iter().any(|id| id.get() > MEMBER_ID_MAX) {
-        Err("a lineage with a member id that can't be")
+        Err("a lineage with an invalid member id")
     } else if lineage.generation == 0 || lineage.generation == u32::MAX {
-        Err("a lineage of a generation that can't be")
+        Err("a lineage with an invalid generation")
     } else if lineage.ancestors.is_empty() && lineage.inherited != 0 {
         Err("a lineage that inherits from no parent")
     } else if lineage.ancestors.len() >= lineage.generation as usize {
@@ -130,7 +130,7 @@ fn holds(lineage: &Lineage, id: MemberId, process: ProcessId) -> Validity {
     if other {
         Err("a member id that belongs to another process")
     } else if id.get() > MEMBER_ID_MAX {
-        Err("a member id that can't be")
+        Err("an invalid member id")
     } else {
         Ok(())
     }
@@ -144,10 +144,10 @@ pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message
         return Err("addressed to another member");
     }
     if message.from == raft.id {
-        return Err("in this member's own name");
+        return Err("sent with this member's own id");
     }
     if message.term > raft.term.saturating_add(JUMP_MAX) {
-        return Err("a term that can't be");
+        return Err("an invalid term");
     }
     if message.term == 0 {
         return Err("without a term");
@@ -179,9 +179,9 @@ pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message
         MsgSnapshot => log_start(raft, message),
         // A leader commits here no more than this member has acknowledged, in this life or an earlier one.
         MsgHeartbeat if message.commit > last => {
-            Err("a heartbeat commits entries that this member has acknowledged and does not have: \
-             where raft.data_dir is an older copy, move it away and restart, and this replica is \
-             rebuilt from the others")
+            Err("a heartbeat commits entries that this member has acknowledged and does not \
+                 have; if raft.data_dir is an older copy, move it away and restart to rebuild \
+                 this replica from the others")
         }
         MsgAppendResponse | MsgHeartbeatResponse if message.request_snapshot != 0 => {
             Err("asks for a snapshot")
@@ -193,7 +193,7 @@ pub(in crate::replica) fn raft_message(raft: &Raft<MemoryLog>, message: &Message
         }
         // A candidate's log must be on disk. An orderly hand-over waits for that; raft-rs does not look again.
         MsgTimeoutNow if raft.raft_log.persisted != last => {
-            Err("asks this member to campaign before what it has is on disk")
+            Err("asks this member to campaign before its log is on disk")
         }
         _ => Ok(()),
     }
@@ -222,7 +222,7 @@ fn log_start(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     } else if !is_member {
         Err("a log start without this member")
     } else if metadata.term > message.term {
-        Err("a log start of a term to come")
+        Err("a log start from a future term")
     } else {
         Ok(())
     }
@@ -235,11 +235,11 @@ fn append(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     }
     let entries = &message.entries;
     if message.index.checked_add(entries.len() as u64 + 1).is_none() {
-        return Err("an append past the last index that there is");
+        return Err("an append beyond the highest possible index");
     }
     // raft-rs says "term 0" of every index outside its log, and would take such an append for one that fits.
     if message.log_term == 0 && message.index != 0 {
-        return Err("an append behind an entry without a term");
+        return Err("an append after an entry without a term");
     }
     let mut term = message.log_term.max(1);
     for (entry, index) in entries.iter().zip(message.index + 1..) {

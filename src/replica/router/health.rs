@@ -116,7 +116,10 @@ impl Replica {
         }
         // Taking the error allows another attempt.
         if let Some(error) = self.node().and_then(|node| node.log().take_put_off()) {
-            let text = format!("cannot read the entries to deliver: {error}; retrying");
+            let text = format!(
+                "cannot read the entries to deliver: {error}; retrying. If too many files are \
+                 open, raise ulimit -n"
+            );
             self.remind("read to deliver", "", Severity::Warning, text);
         }
     }

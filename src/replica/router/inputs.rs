@@ -314,7 +314,8 @@ impl Replica {
         let text = format!(
             "{from} acknowledged entries up to {} but restarted with entries up to {}: its data \
              directory is an old copy, or has lost synced writes. The missing entries are being \
-             sent again; until now it could have voted for a leader that lacks them",
+             sent again; until now it could have voted for a leader that lacks them. Never start \
+             a replica from an old copy",
             acknowledged.0, response.reject_hint
         );
         self.remind("forgotten", "", Severity::Warning, text);
@@ -360,7 +361,7 @@ impl Replica {
             "refused",
             "",
             Severity::Warning,
-            format!("refused a message of {from}: {why}"),
+            format!("refused a message from {from}: {why}"),
         );
     }
 

@@ -243,7 +243,13 @@ impl Replica {
         }
         match self.restore_alone() {
             Ok(()) => {
-                self.log(Severity::Warning, format!("forced a new cluster because of {source}"));
+                self.log(
+                    Severity::Warning,
+                    format!(
+                        "forced a new cluster because of {source}; remove the setting once the \
+                         other processes have joined"
+                    ),
+                );
             }
             Err(why) => {
                 let text = format!("cannot force a new cluster despite {source}: {why}");

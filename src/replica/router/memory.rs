@@ -45,8 +45,9 @@ impl Replica {
         // With the log on disk, that member loses nothing.
         if let Some(member) = abandoned.filter(|_| !is_on_disk) {
             let text = format!(
-                "no longer waiting for {member}, which has kept the log at its memory limit for {} \
-                 ms; it becomes a witness if it needs a compacted entry",
+                "no longer waiting for {member}, which has kept the log at its memory limit for \
+                 {} ms; it becomes a witness if it needs a compacted entry. Check its callbacks \
+                 and network",
                 rule.patience_ms
             );
             self.log(Severity::Warning, text);

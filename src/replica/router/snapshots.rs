@@ -105,7 +105,7 @@ impl Replica {
     ) -> Result<Vec<Entry>, String> {
         self.snapshots.backup_continues(after, &self.snapshot_view());
         let node = self.node().filter(|node| node.lineage().id == lineage);
-        let node = node.ok_or("the replica has left the shard of which the backup was begun")?;
+        let node = node.ok_or("the replica has left the shard since the backup began")?;
         self.history.read_for_backup(node.log(), (after, self.dispatcher.head().applied()))
     }
 

@@ -207,7 +207,9 @@ impl Catalog {
     pub fn damaged(&mut self, reason: &str, out: &mut Actions) {
         (self.stored, self.verification) = (None, Verification::None);
         self.damaged += 1;
-        let text = format!("the stored snapshot is damaged and will be replaced: {reason}");
+        let text = format!(
+            "the stored snapshot is damaged and will be replaced: {reason}; check the disk"
+        );
         out.push(Action::Log(Severity::Warning, text));
     }
 

@@ -55,8 +55,8 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     Some(match own.database {
         _ if view.is_retired => return None,
         _ if is_stuck && policy.source_count(view) == 0 && !is_any_clean => {
-            "no snapshot source remains: start a replica with a clean database, or declare one \
-             database the truth with `mako-raft snapshot --adopt`"
+            "no snapshot source remains: start a replica with a clean database, or make one \
+             database authoritative with `mako-raft snapshot --adopt`"
         }
         DatabaseState::Diverged if !database.needs_reload() && database.is_outvoted() => {
             "a check has found this database wrong: delete the host's own files, if it has any, \
@@ -120,9 +120,10 @@ pub fn gap_notice(policy: Policy<'_>, index: LogIndex) -> (Severity, String) {
         (Severity::Warning, format!("{text}: the log is compacted up to entry {index}"))
     } else {
         let text = format!(
-            "this process is a witness from now on: the others have compacted the log up to entry \
-             {index}, so its database is incomplete. It votes and keeps the log, but its host gets \
-             no logs and never leads"
+            "this process is a witness from now on: the others have compacted the log up to \
+             entry {index}, so its database is incomplete. It votes and keeps the log, but its \
+             host gets no logs and never leads. Rebuilding the database requires snapshot \
+             callbacks"
         );
         (Severity::Warning, text)
     }

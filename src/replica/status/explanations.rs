@@ -309,26 +309,27 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
             node.commit_index()
         ),
         WaitsFor::Callbacks if node.is_leader() => format!(
-            "the callbacks are {bound} bytes behind the log (raft.log_memory_bytes); \
-             submitters wait until they catch up"
+            "the callbacks are {bound} bytes behind the log (raft.log_memory_bytes); submitters \
+             wait until they catch up. Check what blocks them"
         ),
         WaitsFor::Callbacks => {
             format!(
-                "the callbacks are {bound} bytes behind the log; refusing entries until \
-                 they catch up"
+                "the callbacks are {bound} bytes behind the log; refusing entries until they \
+                 catch up. Check what blocks them"
             )
         }
         WaitsFor::SlowMember => format!(
-            "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} \
-             has not delivered it; submitters wait until it has, or for raft.slow_member_ms \
-             ({})",
+            "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} has \
+             not delivered it; submitters wait until it has, or for raft.slow_member_ms ({}). \
+             Check its callbacks and network",
             log_holder(view, node),
             view.shard.config.timing.slow_member_ms
         ),
         WaitsFor::NeededMember => format!(
-            "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} \
-             has not delivered it; submitters wait until it has, because it holds the only \
-             other complete database",
+            "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} has \
+             not delivered it; submitters wait until it has, because it holds the only other \
+             complete database. Unblock its callbacks; a restart without a data directory would \
+             lose that database",
             log_holder(view, node)
         ),
         WaitsFor::Database => "the leader cannot accept logs: this process has the longest log \

@@ -58,7 +58,7 @@ mod tests {
 
         let mut due = |ms| Vec::from_iter(log.take_due(Time(0).plus_millis(ms)));
         assert!(due(9_999).is_empty());
-        assert_eq!(due(10_000), ["process 1 change 19 (9 similar lines left out)"]);
+        assert_eq!(due(10_000), ["process 1 change 19 (9 similar messages suppressed)"]);
         assert!(due(60_000).is_empty());
     }
 }

@@ -63,9 +63,9 @@ impl Network {
     /// Disconnects a peer that has sent nonsense, because its other messages cannot be trusted.
     pub fn reject(&mut self, from: ProcessId, what: &str) {
         if let Some(suppressed) = self.bad_frames.admit(clock::now()) {
-            log::warn!("{from} sent what can't be understood: {what}{suppressed}");
+            log::warn!("{from} sent an invalid message: {what}{suppressed}");
         }
-        self.transport.disconnect(from, format!("it sent what can't be understood: {what}"));
+        self.transport.disconnect(from, format!("it sent an invalid message: {what}"));
     }
 
     pub fn log_bad_introduction(&mut self, from: ProcessId, what: &str) {

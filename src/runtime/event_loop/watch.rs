@@ -92,12 +92,12 @@ impl Watch {
         let callback = stand(&mut self.callbacks, index).look(calling.map(|slot| slot.0), now, CALLBACK_PATIENCE_MS);
         lines.extend(callback.map(|news| match news {
             News::LastsMs(ms) => warning(format!(
-                "partition {partition}: the callback of slot {} has been running for {} s: nothing more of this partition \
-                 is delivered here until it returns",
+                "partition {partition}: the callback of slot {} has been running for {} s: delivery of this partition is \
+                 paused until it returns; check what blocks it",
                 calling.unwrap_or_default(),
                 ms / 1_000
             )),
-            News::OverMs(ms) => info(format!("partition {partition}: a callback has returned, after {} s", ms / 1_000)),
+            News::OverMs(ms) => info(format!("partition {partition}: a callback has returned after {} s", ms / 1_000)),
         }));
         let (waiting, queued, bound) = port.intake().waiting();
         let stands_at = (waiting > 0).then(|| port.committed().0);
@@ -105,10 +105,10 @@ impl Watch {
         lines.extend(submitters.map(|news| match news {
             News::LastsMs(ms) => warning(format!(
                 "partition {partition}: {waiting} submitter(s) wait, and nothing has been committed for {} s: {queued} of \
-                 {bound} bytes (raft.queue_bytes) are on their way; this replica waits for {waits_for}",
+                 {bound} bytes (raft.queue_bytes) are outstanding; this replica waits for {waits_for}",
                 ms / 1_000
             )),
-            News::OverMs(ms) => info(format!("partition {partition}: submitters go on, after {} s", ms / 1_000)),
+            News::OverMs(ms) => info(format!("partition {partition}: submitters resumed after {} s", ms / 1_000)),
         }));
     }
 
@@ -122,7 +122,7 @@ impl Watch {
                  nothing; check the disk of raft.data_dir",
                 ms / 1_000
             )),
-            News::OverMs(ms) => info(format!("the disk has finished a write, after {} s", ms / 1_000)),
+            News::OverMs(ms) => info(format!("the disk has finished a write after {} s", ms / 1_000)),
         }));
     }
 

@@ -247,7 +247,7 @@ impl NotifierThread<'_> {
             return;
         }
         let event = match change {
-            Leadership::Gained { first: true } => "this process leads, as the first of this shard",
+            Leadership::Gained { first: true } => "this process leads, as the shard's first leader",
             Leadership::Gained { first: false } => "this process leads",
             Leadership::Lost => "this process no longer leads",
         };

@@ -54,7 +54,7 @@ fn a_write_that_does_not_end_is_said_after_a_second_and_again_when_it_ended() {
     assert!(lines[0].text.contains("the disk has not finished a write for 1 s"), "{}", lines[0].text);
     writer.persisted.store(1, Ordering::Release);
     watch.writer(0, &writer, ms(3_000), &mut lines);
-    assert_eq!(lines[1].text, "the disk has finished a write, after 3 s");
+    assert_eq!(lines[1].text, "the disk has finished a write after 3 s");
 }
 
 /// A writer with its thread, on a disk in memory, whose membership is written.

@@ -128,7 +128,7 @@ impl HostJob {
         let mut state = waited.unwrap_or_else(PoisonError::into_inner).0;
         if state.is_waiting() && state.arrived < self.workers {
             let reason = format!(
-                "the callbacks of {} partitions have not come to a stop within {ARRIVAL_TIMEOUT:?}",
+                "the callbacks of {} partitions did not stop within {ARRIVAL_TIMEOUT:?}",
                 self.workers - state.arrived
             );
             let event = SnapshotEvent::Failed(self.id, reason.clone());

@@ -89,7 +89,8 @@ impl Load {
         match reader.read(&mut [0])? {
             0 => Ok(()),
             _ => Err(format!(
-                "the callback of partition {partition} returned before it had read all"
+                "the callback of partition {partition} returned before it had read all of its \
+                 snapshot data"
             )),
         }
     }

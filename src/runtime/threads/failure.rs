@@ -19,7 +19,8 @@ impl Failure {
 
     /// Stops the replica. Every reason is logged, and the first one is kept.
     pub fn report(&self, reason: String) {
-        let line = format!("this replica stops and acknowledges nothing from now on: {reason}");
+        let line =
+            format!("this replica stops and acknowledges nothing until it is restarted: {reason}");
         let _ = self.reason.set(reason);
         self.wakeup.notify();
         // Last, because the host's logger may be slow.

@@ -115,7 +115,7 @@ impl DiskLog {
         files: Arc<dyn FileSystem>,
     ) -> Result<(Option<Recovered>, DiskLog), DiskError> {
         if !SEGMENT_BYTES.contains(&options.segment_bytes) {
-            let text = format!("segments of {} bytes; 8 KiB to 1 GiB are possible", options.segment_bytes);
+            let text = format!("the segment size is {} bytes; expected 8 KiB to 1 GiB", options.segment_bytes);
             return Err(DiskError::Invalid(text));
         }
         files.check_length(options.segment_bytes).map_err(|e| DiskError::io("reserve space in", directory, e))?;
@@ -125,7 +125,7 @@ impl DiskLog {
         let (meta, found) = meta_and_log(&*files, &directory, &options)?;
         if let Err(error) = directory.make_private() {
             let path = directory.path.display();
-            log::warn!("durable log: other users may have rights in {path}, and they can't be taken away: {error}");
+            log::warn!("durable log: cannot restrict the permissions of {path}, so other users may have access: {error}");
         }
         let opening = meta.incarnation;
         let workshop = Workshop {
@@ -241,7 +241,7 @@ impl DiskLog {
     pub fn presence(&self) -> Result<Presence, DiskError> {
         let known = |path: &PathBuf, file: &Arc<dyn LogFile>| match file.identity() {
             Ok(identity) => Ok((path.clone(), identity)),
-            Err(error) => Err(DiskError::io("look at", path, error)),
+            Err(error) => Err(DiskError::io("inspect", path, error)),
         };
         let Segment { path, file, .. } = &self.segment;
         let known = [known(&self.meta_file.0, &self.meta_file.1)?, known(path, file)?];
@@ -380,7 +380,7 @@ impl DiskLog {
             self.membership = Some(Arc::new(membership.clone()));
         }
         if self.membership.is_none() {
-            return refuse("the first write must say which member this process is".into());
+            return refuse("the first write must include this process's membership".into());
         }
         if let Some(start) = &write.start {
             LogStart::decode(start.encode()).map(drop).or_else(|error| refuse(error.into()))?;
@@ -395,14 +395,14 @@ impl DiskLog {
         if let Some(first) = write.entries.first() {
             let (begin, last) = (self.first_index, self.last_index);
             if !(begin..=last + 1).contains(&first.index) {
-                return refuse(format!("entries from {} on, and the log has {begin}..={last}", first.index));
+                return refuse(format!("the entries start at {}, but the log has {begin}..={last}", first.index));
             }
             if first.index <= self.commit && write.membership.is_none() {
-                return refuse(format!("entry {} would be replaced, and {} is committed", first.index, self.commit));
+                return refuse(format!("entry {} would be replaced, but {} is committed", first.index, self.commit));
             }
             for (entry, index) in write.entries.iter().zip(first.index..) {
                 if entry.index != index {
-                    return refuse(format!("entry {} stands where {index} is due", entry.index));
+                    return refuse(format!("found entry {}; expected entry {index}", entry.index));
                 }
                 if entry_bytes(entry) > BODY_MAX_BYTES / 2 {
                     return refuse(format!("entry {index} has {} bytes", entry.data.len()));
@@ -426,7 +426,7 @@ impl DiskLog {
         let all = checkpoint.index.0 + 1..self.last_index + 1;
         if checkpoint.index.0 + 1 < self.first_index || !write.entries.iter().map(|entry| entry.index).eq(all.clone()) {
             let found = write.entries.first().map_or(0, |entry| entry.index);
-            return Err(format!("a checkpoint with {} entries from {found} on, and it needs {all:?}", write.entries.len()));
+            return Err(format!("a checkpoint has {} entries starting at {found}; expected {all:?}", write.entries.len()));
         }
         Ok(())
     }
@@ -604,10 +604,10 @@ fn meta_and_log(
         meta.check(options, &directory.path)?;
         if meta.fingerprint != expected.fingerprint {
             let has_files = options.moved_from.is_some_and(|order| order.shard_fingerprint.is_some());
-            let when = if has_files { ", once all processes have these" } else { "" };
+            let when = if has_files { " once all processes run with the new files" } else { "" };
             log::warn!(
-                "durable log: {} was of a shard whose hosts and ports had the fingerprint {:016x}, and is of one with {:016x} from \
-                 now on, as raft.moved_from says; take that order out of the files{when}",
+                "durable log: {}: the address fingerprint has changed from {:016x} to {:016x} because of raft.moved_from; \
+                 remove that setting{when}",
                 directory.path.display(),
                 meta.fingerprint,
                 expected.fingerprint
@@ -635,7 +635,7 @@ fn meta_and_log(
         // Or a power cut takes the directory with everything that was synced in it. An opening that was cut short may have
         // created it: so not only by who creates it, but by whoever begins the log.
         let path = &directory.path;
-        files.sync_parents(path).map_err(|e| DiskError::io("sync the directories above", path, e))?;
+        files.sync_parents(path).map_err(|e| DiskError::io("sync the parent directories of", path, e))?;
     }
     // The recovery does not look into entries, and a shard never leaves level 7.
     let kept = meta.as_ref().map(|meta| meta.format).filter(|&format| format == meta::FORMAT_WITH_WATERMARK);
@@ -665,7 +665,7 @@ fn recovered(
         return Ok(None);
     }
     let Some((lineage, member)) = found.membership.clone() else {
-        let what = "the log does not say which member this process is";
+        let what = "the log has no membership record for this process";
         return Err(DiskError::corrupt(&found.segment.path, found.end, what));
     };
     let last_index = shared.index.read().last_index();

@@ -69,11 +69,11 @@ fn nothing_before(directory: &Directory, segment: &Segment) -> Result<DiskError,
     let before = segment.number - 1;
     Ok(match Scanner::new(segment).record(RECORDS_START)? {
         Some(_) => {
-            let what = format!("it is missing, but segment {} is there", segment.number);
+            let what = format!("it is missing, but segment {} exists", segment.number);
             DiskError::corrupt(&segment::path(&directory.path, before), 0, what)
         }
         None => {
-            let what = format!("no whole record is here, and segment {before} is missing");
+            let what = format!("there is no complete record, and segment {before} is missing");
             DiskError::corrupt(&segment.path, RECORDS_START, what)
         }
     })
@@ -119,6 +119,6 @@ fn remove(directory: &Directory, number: u32) -> Result<(), DiskError> {
 
 /// They cost room and nothing else.
 fn given_up(error: &DiskError) -> Obsolete {
-    log::warn!("segments that are not needed any more stay until the next start: {error}");
+    log::warn!("obsolete segments remain until the next start: {error}");
     Obsolete::default()
 }

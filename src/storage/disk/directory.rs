@@ -81,7 +81,7 @@ impl Directory {
     pub fn make_private(&self) -> io::Result<()> {
         if self.handle.make_private()? {
             let path = self.path.display();
-            log::info!("durable log: other users had rights in {path}; it is its owner's alone from now on");
+            log::info!("durable log: other users had access to {path}; restricted its permissions to the owner");
         }
         Ok(())
     }

@@ -188,13 +188,15 @@ impl fmt::Display for DiskError {
             }
             Self::Full { operation, path, source } => write!(
                 f,
-                "durable log: {operation} {}: the disk is full ({source}); make room there (no file of the log may be deleted) and restart",
+                "durable log: {operation} {}: the disk is full ({source}); free some space without deleting any file of the \
+                 log, and restart",
                 path.display()
             ),
             Self::Denied { operation, path, source, user } => write!(
                 f,
-                "durable log: {operation} {}: {source}: this process runs as user {user}, who may not do that. Make that user the \
-                 owner of raft.data_dir and of all in it (chown -R {user}); a host that gives up its privileges does so before `setup`",
+                "durable log: {operation} {}: {source}: this process runs as user {user}, who lacks permission. Make that user \
+                 the owner of raft.data_dir and its contents (chown -R {user}); a host that drops its privileges must do so \
+                 before `setup`",
                 path.display()
             ),
             Self::TooLong { operation, path, source, limit_bytes } => {
@@ -202,8 +204,8 @@ impl fmt::Display for DiskError {
                 match limit_bytes {
                     Some(bytes) => write!(
                         f,
-                        ": a file of this process may have {bytes} bytes (ulimit -f), and a segment of the log has more; set that \
-                         limit to unlimited (LimitFSIZE=infinity for systemd) and restart"
+                        ": the file size limit is {bytes} bytes (ulimit -f), which is less than a log segment; set that limit \
+                         to unlimited (LimitFSIZE=infinity for systemd) and restart"
                     ),
                     None => Ok(()),
                 }
@@ -211,36 +213,38 @@ impl fmt::Display for DiskError {
             Self::Locked { directory, pid } => {
                 write!(f, "durable log: {} is in use by ", directory.display())?;
                 match pid {
-                    Some(pid) => write!(f, "process {pid} (of its own container, where it has one)")?,
+                    Some(pid) => write!(f, "process {pid} (the id inside its container, if any)")?,
                     None => write!(f, "another process")?,
                 }
-                write!(f, "; each replica process needs a data directory of its own")
+                write!(f, "; each replica process needs its own data directory. A forked child also holds the lock; do not \
+                     remove the LOCK file")
             }
             Self::Shard { path, found, expected } => write!(
                 f,
-                "durable log: {} has shard fingerprint {found:016x}, this process is configured with {expected:016x}; is \
-                 raft.data_dir the directory of another shard? If not, the names of sites or processes, their order, or the \
-                 partitions are others (hosts and ports do not count)",
+                "durable log: {} has shard fingerprint {found:016x}, but this process is configured with {expected:016x}; \
+                 either raft.data_dir belongs to another shard, or the names of sites or processes, their order, or the \
+                 partitions have changed (hosts and ports do not count). Correct raft.data_dir or the configuration",
                 path.display()
             ),
             Self::Moved { path, names_are_known, found, expected } => {
                 let check = if *names_are_known {
                     ""
                 } else {
-                    " (an earlier version wrote it: look that names and partitions are the same, which can't be told here)"
+                    " (check first that the names and partitions are unchanged; an earlier version wrote the directory and did \
+                     not record them)"
                 };
                 write!(
                     f,
-                    "durable log: {} is of a shard whose hosts and ports have the fingerprint {found:016x}, this process is \
-                     configured with {expected:016x}; is raft.data_dir the directory of another shard (shards may have the same \
-                     names)? If not, and it is this shard that has moved{check}, say so with raft.moved_from: {found:016x}",
+                    "durable log: {} has address fingerprint {found:016x}, but this process is configured with \
+                     {expected:016x}; check whether raft.data_dir belongs to another shard with the same names. If this \
+                     shard's hosts or ports have changed{check}, set raft.moved_from: {found:016x}",
                     path.display()
                 )
             }
             Self::Mismatch { path, what, found, expected } => write!(
                 f,
-                "durable log: {} has {what} {found}, this process is configured with {expected}; \
-                 is raft.data_dir the directory of another process or shard?",
+                "durable log: {} has {what} {found}, but this process is configured with {expected}; check whether \
+                 raft.data_dir belongs to another process or shard",
                 path.display()
             ),
             Self::RemovedMember { path, found, name } => write!(
@@ -252,35 +256,34 @@ impl fmt::Display for DiskError {
             ),
             Self::Layout { path, found, expected } => write!(
                 f,
-                "durable log: {} is of a log of {found}, this process is configured with {expected}: an earlier version \
-                 wrote the directory with other groups (raft.grouping: partition). Stop the shard and convert one replica's \
-                 directory with `mako-raft convert`: see \"Convert from several groups\" in docs/upgrading.md",
+                "durable log: {} belongs to a log of {found}, but this process is configured with {expected}: an earlier \
+                 version wrote the directory with other groups (raft.grouping: partition). Stop the shard and convert one \
+                 replica's directory with `mako-raft convert`: see \"Convert from several groups\" in docs/upgrading.md",
                 path.display()
             ),
             Self::Format { path, found, expected } => write!(
                 f,
-                "durable log: {} has log format {found}, this version of the library reads formats up to {expected}; start the \
-                 version that wrote it, or move the directory away, and this replica is rebuilt from the others",
+                "durable log: {} has log format {found}, but this version of the library reads formats up to {expected}; start \
+                 the version that wrote it, or move the directory away to rebuild this replica from the others",
                 path.display()
             ),
             Self::Later { path, offset, what } => write!(
                 f,
                 "durable log: {} has {what} at byte {offset}, which this version of the library does not know; start the \
-                 version that wrote it, or move the directory away, and this replica is rebuilt from the others",
+                 version that wrote it, or move the directory away to rebuild this replica from the others",
                 path.display()
             ),
             Self::Corrupt { path, offset, what } => write!(
                 f,
-                "durable log: {} is damaged at byte {offset}: {what}; move the directory away, and this replica is \
-                 rebuilt from the others (an older copy of it lacks what was acknowledged since)",
+                "durable log: {} is damaged at byte {offset}: {what}; check the disk, and move the directory away to rebuild \
+                 this replica from the others. Do not use an older copy, which lacks acknowledged entries",
                 path.display()
             ),
             Self::Gone { directory, path, found } => write!(
                 f,
-                "durable log: {} was moved or deleted under this process ({} {found}): a restart does not find there what \
-                 this replica has acknowledged. If it was moved, move it back before the restart, and nothing is lost. If it \
-                 was deleted, all of it is: the restart makes this a new member, rebuilt from the others; stop none of them \
-                 until it votes again",
+                "durable log: {} was moved or deleted while in use ({} {found}), so a restart would not find the acknowledged \
+                 entries. If it was moved, move it back before the restart, and nothing is lost. If it was deleted, a restart \
+                 rebuilds this replica from the others; stop none of them until it votes again",
                 directory.display(),
                 path.file_name().unwrap_or_default().display()
             ),

@@ -326,8 +326,7 @@ impl Current {
         let Err(error) = &self.file else { return };
         if !std::mem::replace(&mut self.warned, true) {
             log::warn!(
-                "the next segment can't be prepared: {error} (it is tried again until the one in use is full; only then \
-                 does the log stop)"
+                "cannot prepare the next segment: {error} (retrying; the log stops only when the current segment is full)"
             );
         }
     }
@@ -393,7 +392,8 @@ impl Worker {
         if let (None, Some(seconds), false) = (line, seconds_left, is_said) {
             self.room.has_said_rate = true;
             let (hours, gigabytes) = (seconds as f64 / 3_600.0, free_bytes / 1_000_000_000);
-            log::info!("durable log: {path}: {gigabytes} GB are left for the log, for {hours:.1} hours at the present rate; it is not cut");
+            log::info!("durable log: {path}: {gigabytes} GB are left for the log, enough for {hours:.1} hours at the present \
+                 rate; the log is not being compacted");
         }
     }
 

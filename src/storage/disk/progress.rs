@@ -44,6 +44,6 @@ impl<'a> Progress<'a> {
         }
         self.said_at = now;
         let [read, all] = [self.read_bytes, self.all_bytes].map(|bytes| bytes / 1_000_000);
-        (self.teller.say)(format!("{}: {read} of at most {all} MB are read", self.directory.display()));
+        (self.teller.say)(format!("{}: read {read} of at most {all} MB", self.directory.display()));
     }
 }

@@ -93,14 +93,14 @@ impl Shared {
         while wanted.next < end && !wanted.full {
             let damaged = |what: &str| DiskError::corrupt(&segment.path, offset, what);
             let Some((header, body)) = scanner.record(offset)? else {
-                return Err(damaged("a record that was whole when it was written is not any more"));
+                return Err(damaged("a record has been damaged since it was written"));
             };
             if header.kind != Kind::Write && header.kind != Kind::Closed {
                 return Err(damaged("the segment ends before the entries that the index places in it"));
             }
             if let Some(batch) = Sections::parse(&header, body).map_err(damaged)?.entries {
                 if batch.first_index != expected {
-                    return Err(damaged("entries that do not follow those before"));
+                    return Err(damaged("the entries are not consecutive"));
                 }
                 wanted.take(&batch, end);
                 expected = batch.end_index();

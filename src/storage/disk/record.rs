@@ -136,7 +136,7 @@ impl Header {
         let kind = Kind::from_number(bytes[4]).ok_or_else(|| Unknown(format!("a record of kind {}", bytes[4])))?;
         let (sections, reserved) = (bytes[5], [bytes[6], bytes[7]]);
         if sections & !SECTIONS_KNOWN != 0 || reserved != [0, 0] {
-            return Err(Unknown(format!("a record with sections {sections:#04x} and {reserved:02x?} behind them")));
+            return Err(Unknown(format!("a record with sections {sections:#04x} and {reserved:02x?} after them")));
         }
         Ok(Some(Header {
             kind,
@@ -478,11 +478,11 @@ impl Sections {
         }
         if header.has_log_start() {
             let length = u64_at(&cursor.take(LOG_START_BYTES, "a log start without a length")?, 0);
-            let bytes = cursor.take(usize::try_from(length).unwrap_or(usize::MAX), "a log start that is cut short")?;
+            let bytes = cursor.take(usize::try_from(length).unwrap_or(usize::MAX), "a truncated log start")?;
             out.log_start = Some(LogStart::decode(bytes)?);
         }
         if header.sections & SECTION_HARD_STATE != 0 {
-            let bytes = cursor.take(HARD_STATE_BYTES, "a hard state that is cut short")?;
+            let bytes = cursor.take(HARD_STATE_BYTES, "a truncated hard state")?;
             out.hard_state = Some(HardState {
                 term: u64_at(&bytes, 0),
                 vote: u64_at(&bytes, 8),
@@ -494,16 +494,16 @@ impl Sections {
             out.entries = Some(parse_entries(&mut cursor)?);
         }
         if !cursor.rest.is_empty() {
-            return Err("bytes behind the last section");
+            return Err("bytes after the last section");
         }
         Ok(out)
     }
 }
 
 fn parse_membership(cursor: &mut Cursor) -> Result<(Lineage, MemberId), &'static str> {
-    let fixed = cursor.take(MEMBERSHIP_BYTES, "a membership that is cut short")?;
+    let fixed = cursor.take(MEMBERSHIP_BYTES, "a truncated membership")?;
     let count = u32_at(&fixed, 36) as usize;
-    let rows = cursor.take(count.saturating_mul(MEMBER_BYTES), "a membership with fewer members than counted")?;
+    let rows = cursor.take(count.saturating_mul(MEMBER_BYTES), "a membership with fewer members than declared")?;
     let member = |raw: u64| MemberId::new(raw).ok_or("a member id of 0");
     let mut members = Vec::with_capacity(count);
     for row in rows.chunks_exact(MEMBER_BYTES) {
@@ -525,19 +525,19 @@ fn parse_membership(cursor: &mut Cursor) -> Result<(Lineage, MemberId), &'static
 }
 
 fn parse_ancestors(cursor: &mut Cursor) -> Result<Vec<u64>, &'static str> {
-    let count = cursor.take(ANCESTORS_BYTES, "ancestors that are cut short")?;
+    let count = cursor.take(ANCESTORS_BYTES, "a truncated list of ancestors")?;
     let bytes = (u64_at(&count, 0) as usize).saturating_mul(ANCESTOR_BYTES);
-    let rows = cursor.take(bytes, "fewer ancestors than counted")?;
+    let rows = cursor.take(bytes, "fewer ancestors than declared")?;
     Ok(rows.chunks_exact(ANCESTOR_BYTES).map(|row| u64_at(row, 0)).collect())
 }
 
 fn parse_entries(cursor: &mut Cursor) -> Result<Batch, &'static str> {
-    let fixed = cursor.take(ENTRIES_BYTES, "entries that are cut short")?;
+    let fixed = cursor.take(ENTRIES_BYTES, "truncated entries")?;
     let (first_index, count) = (u64_at(&fixed, 0), u64_at(&fixed, 8));
     if first_index == 0 || count == 0 {
         return Err("entries without an index");
     }
-    let rows = cursor.take((count as usize).saturating_mul(ROW_BYTES), "fewer entries than counted")?;
+    let rows = cursor.take((count as usize).saturating_mul(ROW_BYTES), "fewer entries than declared")?;
     let mut bytes = 0u64;
     for row in rows.chunks_exact(ROW_BYTES) {
         bytes += u64::from(u32_at(row, 8)) + u64::from(u32_at(row, 12));
@@ -546,9 +546,9 @@ fn parse_entries(cursor: &mut Cursor) -> Result<Batch, &'static str> {
         }
     }
     if first_index.checked_add(count).is_none() {
-        return Err("indexes past the end of the numbers");
+        return Err("entry indexes that overflow");
     }
-    let data = cursor.take(usize::try_from(bytes).unwrap_or(usize::MAX), "entries with fewer bytes than counted")?;
+    let data = cursor.take(usize::try_from(bytes).unwrap_or(usize::MAX), "entries with fewer bytes than declared")?;
     Ok(Batch { first_index, rows, data })
 }
 

@@ -89,7 +89,7 @@ pub(super) fn recover(directory: &Directory) -> Result<Option<Found>, DiskError>
 pub(super) fn recover_telling(directory: &Directory, teller: Teller<'_>) -> Result<Option<Found>, DiskError> {
     let numbers = beginning::segment_numbers(directory)?;
     let Some(&first) = numbers.first() else { return Ok(None) };
-    let say = |line| (teller.say)(format!("{line}; it starts when all are"));
+    let say = |line| (teller.say)(format!("{line}; the replica starts once the whole log has been read"));
     let teller = Teller { say: &say, ..teller };
     let mut progress = Progress::new(teller, &directory.path, length(directory, &numbers)?);
     let mut found = Found::nothing(Segment::open(directory, first)?);
@@ -131,7 +131,7 @@ impl Found {
                     let next = self.segment.number + 1;
                     let Some(&number) = numbers.get(behind) else {
                         let path = segment::path(&directory.path, next);
-                        return Err(DiskError::corrupt(&path, 0, "the log goes on in this segment, and it is missing"));
+                        return Err(DiskError::corrupt(&path, 0, "the log continues in this segment, but it is missing"));
                     };
                     self.segment = Segment::open(directory, number)?;
                 }
@@ -158,7 +158,7 @@ impl Found {
             let begins = self.ordinal == 0 && header.has_log_start();
             let due = if begins { header.ordinal.clamp(1, u64::MAX / 2) } else { self.ordinal + 1 };
             if header.ordinal != due {
-                return Err(damaged(format!("record {} where {due} is due", header.ordinal)));
+                return Err(damaged(format!("found record {}; expected record {due}", header.ordinal)));
             }
             self.ordinal = header.ordinal;
             self.synced = header.synced;
@@ -204,12 +204,12 @@ impl Found {
         if let Some(batch) = sections.entries {
             let (first, last) = (self.index.first_index(), self.index.last_index());
             if !(first..=last + 1).contains(&batch.first_index) {
-                return Err(format!("entries from {} on, and the log has {first}..={last}", batch.first_index));
+                return Err(format!("the entries start at {}, but the log has {first}..={last}", batch.first_index));
             }
             let mut term = self.index.term(batch.first_index - 1).unwrap_or(0);
             for (index, its) in batch.terms() {
                 if its < term {
-                    return Err(format!("entry {index} of term {its} behind one of term {term}"));
+                    return Err(format!("entry {index} of term {its} follows one of term {term}"));
                 }
                 term = its;
             }
@@ -238,8 +238,8 @@ impl Found {
         let dropped = here + elsewhere;
         if dropped > 0 {
             log::warn!(
-                "durable log: {} ends at byte {}: the last write was cut short, and at least {dropped} records \
-                 behind it that were never acknowledged as durable are dropped",
+                "durable log: {} ends at byte {}: the last write was incomplete; dropping at least {dropped} later records, \
+                 which were never acknowledged as durable",
                 self.segment.path.display(),
                 self.end
             );
@@ -297,10 +297,10 @@ impl Found {
     /// No damage: nothing says that it was ever on the disk.
     fn gone(&self, segment: &Segment, offset: u64) -> DiskError {
         let what = format!(
-            "the record at byte {offset} was there a moment ago and is not any more: the disk did not take it when it was \
-             written, and the system has dropped it meanwhile; look at the disk, and restart"
+            "the record at byte {offset} disappeared during recovery: it never reached the disk, and has left the page cache; \
+             check the disk, and restart"
         );
-        DiskError::io("write again", &segment.path, std::io::Error::other(what))
+        DiskError::io("rewrite", &segment.path, std::io::Error::other(what))
     }
 
     /// Whether the log begins with a checkpoint because the segments before it were removed.
@@ -343,10 +343,10 @@ pub(super) fn check_follows(before: &HardState, state: &HardState, first_index: 
         return Err(format!("commit index {} in a log that begins at {first_index}", state.commit));
     }
     if state.term < before.term {
-        return Err(format!("term {} behind term {}", state.term, before.term));
+        return Err(format!("term {} follows term {}", state.term, before.term));
     }
     if state.term == before.term && before.vote != 0 && state.vote != before.vote {
-        return Err(format!("a vote for member {} in term {}, in which member {} has it", state.vote, state.term, before.vote));
+        return Err(format!("a vote for member {} in term {}, after a vote for member {} in the same term", state.vote, state.term, before.vote));
     }
     Ok(())
 }
@@ -365,7 +365,7 @@ fn write_range_again(segment: &Segment, range: Range<u64>) -> Result<(), DiskErr
             break;
         }
         let pieces = [IoSlice::new(&piece[..read])];
-        segment.file.write_at(&pieces, at).map_err(|e| DiskError::io("write again", &segment.path, e))?;
+        segment.file.write_at(&pieces, at).map_err(|e| DiskError::io("rewrite", &segment.path, e))?;
         at += read as u64;
     }
     segment.sync()
@@ -380,8 +380,8 @@ fn check_behind(segment: &Segment, from: u64, last: &Segment, end: Position) -> 
     while let Some((at, header)) = scanner.next_header(offset, length)? {
         if header.synced > end {
             let what = format!(
-                "no whole record here, but the one at byte {at} of {} was written after everything before byte {} \
-                 of segment {} had been synced",
+                "no complete record here, but the one at byte {at} of {} was written after everything before byte {} of \
+                 segment {} had been synced",
                 segment.path.display(),
                 header.synced.offset,
                 header.synced.segment

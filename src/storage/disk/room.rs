@@ -96,11 +96,11 @@ impl Room {
             return None;
         }
         self.warned_at_bytes = Some(free_bytes);
-        let lasts = seconds_left.map_or_else(String::new, |seconds| format!(", for {seconds} s at the present rate"));
-        let never_cut = if self.is_cut { "" } else { "; it is never cut" };
+        let lasts = seconds_left.map_or_else(String::new, |seconds| format!(", enough for {seconds} s at the present rate"));
+        let never_cut = if self.is_cut { "" } else { "; the log is not being compacted" };
         Some(format!(
-            "{} MB are left for the log{lasts}{never_cut}, and this replica stops when there are none: give it more room (no file of \
-             it may be deleted)",
+            "{} MB are left for the log{lasts}{never_cut}. This replica stops when the disk is full; free some space without \
+             deleting any file of the log",
             free_bytes / 1_000_000
         ))
     }
@@ -126,7 +126,7 @@ mod tests {
         let mut after = |seconds_left, free_gb| room.look(free_gb * GB, SEGMENT_BYTES, Some(seconds_left));
         assert_eq!(after(610, 61), None);
         let said = after(295, 59).expect("less than ten minutes");
-        assert!(said.starts_with("59000 MB are left for the log, for 295 s at the present rate"), "{said}");
+        assert!(said.starts_with("59000 MB are left for the log, enough for 295 s at the present rate"), "{said}");
         assert_eq!([after(580, 58), after(57_000, 57), after(11, 30)], [None, None, None]);
         assert!(after(290, 29).is_some());
         assert_eq!(after(1_000, 100), None, "room was made");
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(left.seconds(), None);
         let mut room = Room { is_cut: true, ..Room::default() };
         let said = room.look(4 * SEGMENT_BYTES, SEGMENT_BYTES, None).expect("four segments");
-        assert!(said.starts_with("268 MB are left for the log, and this replica stops"), "{said}");
+        assert!(said.starts_with("268 MB are left for the log. This replica stops"), "{said}");
     }
 
     #[test]
@@ -170,6 +170,6 @@ mod tests {
         let mut room = Room::default();
         assert_eq!(room.look(5 * SEGMENT_BYTES, SEGMENT_BYTES, None), None);
         let said = room.look(5 * SEGMENT_BYTES - 1, SEGMENT_BYTES, None).expect("four segments");
-        assert!(said.starts_with("335 MB are left for the log; it is never cut"), "{said}");
+        assert!(said.starts_with("335 MB are left for the log; the log is not being compacted"), "{said}");
     }
 }

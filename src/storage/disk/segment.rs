@@ -90,7 +90,7 @@ impl Segment {
 
     /// The file's length.
     pub fn length(&self) -> Result<u64, DiskError> {
-        self.file.length().map_err(|e| DiskError::io("look at", &self.path, e))
+        self.file.length().map_err(|e| DiskError::io("inspect", &self.path, e))
     }
 
     /// It is full, synced, and read by nobody who is in a hurry. See [`LogFile::forget`].

@@ -125,7 +125,7 @@ impl Survey {
     }
 
     fn once(directory: Directory) -> Result<Survey, DiskError> {
-        let missing = || io::Error::new(io::ErrorKind::NotFound, "no log of mako-raft is there");
+        let missing = || io::Error::new(io::ErrorKind::NotFound, "no mako-raft log was found");
         let meta = Meta::read(&directory)?;
         let meta =
             meta.ok_or_else(|| DiskError::io("read", &directory.path_of("META"), missing()))?;

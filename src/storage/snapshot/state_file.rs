@@ -115,7 +115,9 @@ impl StateFile {
         }
         // Further sections are ignored, so that a later release can add one.
         let state = Self::new(Manifest::decode(section(&mut rest)?)?);
-        (state.summary == summary).then_some(state).ok_or("the manifest is of another snapshot")
+        (state.summary == summary)
+            .then_some(state)
+            .ok_or("the manifest belongs to another snapshot")
     }
 }
 

@@ -6,7 +6,7 @@ use super::policy::Policy;
 use super::rules::{compare_files, unsupported_level};
 use crate::ids::{Files, Level, Levels};
 
-const OTHER_PROTOCOL: &str = "what it sent is not this protocol";
+const OTHER_PROTOCOL: &str = "it does not use the mako-raft protocol";
 const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
 const MIGRATION: &str = "to change a running shard, use raft.tls.mode: optional";
 
@@ -16,9 +16,11 @@ pub(super) fn explain_failure(failure: &Failure, policy: &Policy) -> Option<Stri
         Failure::Abandoned | Failure::NeedsOtherFingerprint { .. } => return None,
         Failure::Io(error) => error.to_string(),
         Failure::ClosedDuringTls => "it closed the connection during the TLS handshake".into(),
-        Failure::ClosedBeforeGreeting => "it closed the connection before it said who it is".into(),
+        Failure::ClosedBeforeGreeting => {
+            "it closed the connection before it identified itself".into()
+        }
         Failure::ConnectTimeout { ms } => format!("no answer for {ms} ms"),
-        Failure::GreetingTimeout { ms } => format!("it did not say who it is for {ms} ms"),
+        Failure::GreetingTimeout { ms } => format!("it did not identify itself within {ms} ms"),
         Failure::NeedsPlaintext => "it does not use TLS".into(),
         Failure::Unauthenticated(error) => match error {
             AuthenticationError::TlsOff => format!("it uses TLS, which is off here; {MIGRATION}"),
@@ -73,21 +75,29 @@ pub fn explain_refusing(
         Refusal::Fingerprint => fingerprints(ours, theirs),
         Refusal::UnknownProcess => {
             let remedy = match compare_files(theirs, ours) {
-                Some(Files::Later) => ": it has later files; restart this process with those",
+                Some(Files::Later) => {
+                    ": it has newer configuration files; restart this process with those"
+                }
                 _ => "",
             };
-            format!("it says it is {}, which this topology does not have{remedy}", theirs.sender)
+            format!(
+                "it identifies itself as {}, which this topology does not have{remedy}",
+                theirs.sender
+            )
         }
         Refusal::WrongReceiver => format!(
             "{} was looking for {} here, but this is {}: two addresses are mixed up",
             theirs.sender, theirs.receiver, ours.me
         ),
         Refusal::WrongDirection => {
-            format!("{} dialled, but of two processes the higher one dials", theirs.sender)
+            format!(
+                "{} opened the connection, but the process with the higher id must do so",
+                theirs.sender
+            )
         }
         Refusal::Claimed => format!(
-            "two processes claim to be {}: incarnation {} was refused, because incarnation {} was \
-             heard within the last {claim_ms} ms",
+            "two processes claim to be {}: incarnation {} was refused, because incarnation {} \
+             was heard within the last {claim_ms} ms; stop one of them",
             theirs.sender,
             theirs.run,
             refused.holder.map_or_else(|| "unknown".into(), |run| run.to_string())
@@ -123,10 +133,10 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
         Refusal::WrongReceiver => {
             format!("that address belongs to {}: two addresses are mixed up", theirs.sender)
         }
-        Refusal::WrongDirection => "of two processes the higher one dials".into(),
+        Refusal::WrongDirection => "the process with the higher id must open the connection".into(),
         Refusal::Claimed => format!(
             "two processes claim to be {}: this is incarnation {}, but incarnation {:016x} is \
-             connected there and alive",
+             connected there and alive; stop one of them",
             ours.me, ours.run, theirs.holder
         ),
     }
@@ -134,11 +144,12 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
 
 fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
     format!(
-        "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were started \
-         with different configuration files, or belong to different shards, or one is of an \
-         earlier version with raft.grouping: partition (--raft-groups). If this shard's files \
-         have changed, the new ones name the former ones: raft.moved_from. After mako-raft \
-         member, start a new process with the output of mako-raft member list --yaml",
+        "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were \
+         started with different configuration files, or belong to different shards, or one runs \
+         an earlier version with raft.grouping: partition (--raft-groups). Give both the same \
+         files; if this shard's files have changed, name the former ones in raft.moved_from. \
+         After mako-raft member, start a new process with the output of mako-raft member list \
+         --yaml",
         ours.fingerprint,
         theirs.files()
     )

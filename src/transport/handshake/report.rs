@@ -67,7 +67,10 @@ impl FailedHandshake {
             _ if context.links.state(id, now).is_some() => return,
             _ => {
                 return events.log(Topic::Unreachable(id), Info, now, || {
-                    format!("no connection to {peer} yet: {cause} (at {address}); trying again")
+                    format!(
+                        "no connection to {peer} yet: {cause} (at {address}); trying again. \
+                         Start that process, or check its entry in `host`"
+                    )
                 });
             }
         };

@@ -153,7 +153,7 @@ impl Unpacker {
     ) -> Result<Bytes, &'static str> {
         let is_damaged = |block: &Block| xxh3(&block.stored) != block.checksum;
         if payload.integrity == Integrity::Checksums && payload.blocks.iter().any(is_damaged) {
-            return Err("a frame was damaged on the way (checksum)");
+            return Err("a frame was corrupted in transit (checksum)");
         }
         if !payload.is_compressed() {
             return Ok(payload.stored.clone());

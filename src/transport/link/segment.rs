@@ -101,7 +101,7 @@ impl Header {
     pub fn decode(bytes: &[u8; HEADER_BYTES]) -> Result<Self, &'static str> {
         let (mut fields, mut checksum) = bytes.split_at(HEADER_BYTES - 4);
         if crc32c(fields) != checksum.get_u32_le() {
-            return Err("a segment header was damaged on the way (checksum)");
+            return Err("a segment header was corrupted in transit (checksum)");
         }
         let is_compressed = match fields.get_u8() {
             KEEP_ALIVE => return Ok(Self::KeepAlive),

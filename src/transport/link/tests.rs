@@ -206,7 +206,7 @@ fn checksums_are_verified_unless_tls_protects_the_link() {
         encrypted.rely_on_tls();
         arrive(&mut plain, 0, &payload);
         arrive(&mut encrypted, 0, &payload);
-        assert_eq!(plain.deliver(0), Err("a frame was damaged on the way (checksum)"));
+        assert_eq!(plain.deliver(0), Err("a frame was corrupted in transit (checksum)"));
         assert_eq!(encrypted.deliver(0), Ok(Some(text(5_000).bytes)));
     }
 }

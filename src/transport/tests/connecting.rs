@@ -61,9 +61,9 @@ fn a_dialled_connection_and_the_greeting_on_it_have_a_time_of_their_own() {
     };
     wait(&mut one, handshake_ms - 100);
     wait(&mut one, handshake_ms - 100);
-    assert!(!one.said(&["it did not say who it is"]), "{:?}", one.notices());
+    assert!(!one.said(&["it did not identify itself"]), "{:?}", one.notices());
     wait(&mut one, 100);
-    assert!(one.said(&["it did not say who it is"]), "{:?}", one.notices());
+    assert!(one.said(&["it did not identify itself"]), "{:?}", one.notices());
     drop(accepted);
 }
 
@@ -200,7 +200,7 @@ fn a_peer_whose_name_is_unknown_is_reported_and_does_not_keep_the_others_away() 
     config.peers[1].host = "no-such-host.invalid".into();
     let mut two = Node::start(config);
     until("connected and reported", &mut [&mut zero, &mut two], |nodes| {
-        nodes[1].is_up(0) && nodes[1].said(&["process p1 (no-such-host.invalid", "can't be looked up"])
+        nodes[1].is_up(0) && nodes[1].said(&["process p1 (no-such-host.invalid", "cannot resolve the host"])
     });
 }
 

@@ -168,7 +168,7 @@ fn a_client_is_refused_unless_it_proves_that_it_is_the_process() {
         (Some(padded), "more than 4 intermediate certificates"),
         (Some(other_ca.issue(&["p1"])), "was not issued by a CA in raft.tls.ca"),
         (Some(expired), "its certificate expired on 2020-01-01"),
-        (Some(ca.issue(&["p2"])), "for another process than p1: it names DNS:p2"),
+        (Some(ca.issue(&["p2"])), "for a process other than p1: it names DNS:p2"),
         (Some(ca.issue(&["elsewhere"])), "names neither process p1 nor its host"),
         (None, "it presented no certificate"),
         (Some(ca.issue(&["p1"])), ""),
@@ -189,7 +189,7 @@ fn a_server_is_refused_unless_it_proves_that_it_is_the_process() {
     let (ca, other_ca) = (Authority::new("ca"), Authority::new("other"));
     let both = ca.pem() + &other_ca.pem();
     for (issuer, name, cause) in
-        [(&other_ca, "p0", "not issued by a CA"), (&ca, "p1", "another process")]
+        [(&other_ca, "p0", "not issued by a CA"), (&ca, "p1", "a process other than")]
     {
         let keys = [Keys::new(&both, issuer, name, true), Keys::required(&ca, "p1")];
         let shard = Shard::new(2);
@@ -314,7 +314,7 @@ fn a_handshake_that_stops_is_closed_after_its_time() {
     let (mut zero, mut socket) = (keys.start(config), dial(&shard));
     keys.tls.connect("p0").unwrap().flush(&socket).unwrap();
     beside(&mut [&mut zero], || drop(socket.read_to_end(&mut Vec::new())));
-    assert!(zero.said(&["for 50 ms"]), "{:?}", zero.notices());
+    assert!(zero.said(&["within 50 ms"]), "{:?}", zero.notices());
 }
 
 #[test]

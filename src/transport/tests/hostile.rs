@@ -69,7 +69,7 @@ fn garbage_is_answered_with_a_refusal_and_logged_at_a_bounded_rate() {
     }
     exchange(&mut zero, &mut one, (0, 1), "undisturbed");
     assert_eq!(zero.transport.counters().handshakes_refused, 50);
-    let lines = zero.notices().iter().filter(|line| line.contains("not this protocol")).count();
+    let lines = zero.notices().iter().filter(|line| line.contains("does not use the mako-raft protocol")).count();
     assert!((1..20).contains(&lines), "{lines} lines");
     assert_eq!((zero.downs(1), one.downs(0)), (0, 0));
 }
@@ -126,7 +126,7 @@ fn hundreds_of_silent_connections_neither_lock_peers_out_nor_pile_up() {
     connect(&mut zero, &mut one, (0, 1));
     exchange(&mut zero, &mut one, (0, 1), "through the flood");
     until("the silent are closed", &mut [&mut zero, &mut one], |nodes| open(nodes[0]) == 1);
-    assert!(zero.said(&["have not said who they are"]));
+    assert!(zero.said(&["have not completed the handshake"]));
     exchange(&mut zero, &mut one, (0, 1), "and after it");
 }
 
@@ -160,7 +160,7 @@ fn a_listener_that_is_something_else_is_reported_and_dialled_again() {
         let _ = stream.read_to_end(&mut rest);
     });
     let mut one = shard.node(1);
-    until("reported", &mut [&mut one], |nodes| nodes[0].said(&["process p0 (", "not this protocol"]));
+    until("reported", &mut [&mut one], |nodes| nodes[0].said(&["process p0 (", "does not use the mako-raft protocol"]));
     talker.join().unwrap();
     let mut zero = shard.node(0);
     connect(&mut zero, &mut one, (0, 1));

@@ -338,8 +338,8 @@ fn a_checkpoint_that_would_change_the_log_is_refused_before_it_is_written() {
         write
     };
     let cases = [
-        ("it needs 11..15", changed(|write| drop(write.entries.pop()))),
-        ("it needs 11..15", changed(|write| write.entries[0].index = 12)),
+        ("expected 11..15", changed(|write| drop(write.entries.pop()))),
+        ("expected 11..15", changed(|write| write.entries[0].index = 12)),
         ("without a hard state", changed(|write| write.hard_state = None)),
         ("commit index 9", changed(|write| write.hard_state.as_mut().unwrap().commit = 9)),
     ];

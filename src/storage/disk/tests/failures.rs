@@ -96,7 +96,7 @@ fn what_an_erasing_that_failed_left_on_the_disk_does_not_come_back_behind_new_re
 #[test]
 fn a_term_that_falls_is_damage() {
     let error = recovered_behind_a_failed_erasing(true).unwrap_err();
-    assert!(matches!(&error, DiskError::Corrupt { what, .. } if what == "term 5 behind term 6"), "{error}");
+    assert!(matches!(&error, DiskError::Corrupt { what, .. } if what == "term 5 follows term 6"), "{error}");
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn what_the_system_drops_from_memory_while_a_log_is_opened_is_not_told_of() {
         let told = match open(&files) {
             Ok((recovered, _)) => recovered.unwrap().hard_state,
             Err(error) => {
-                assert!(error.to_string().contains("was there a moment ago"), "{error}");
+                assert!(error.to_string().contains("disappeared during recovery"), "{error}");
                 refused += 1;
                 files.kill_process();
                 open(&files).unwrap().0.unwrap().hard_state
@@ -348,7 +348,7 @@ fn a_directory_of_an_earlier_version_that_moved_is_taken_on_the_order_and_has_bo
         ..options()
     };
     let text = open_with(&files, moved(None)).map(drop).unwrap_err().to_string();
-    let parts = ["0000000000000add,", "000000000000add2;", "an earlier version wrote it", "raft.moved_from: 0000000000000add"];
+    let parts = ["0000000000000add,", "000000000000add2;", "an earlier version wrote the directory", "raft.moved_from: 0000000000000add"];
     assert!(parts.iter().all(|part| text.contains(part)), "{text}");
     open_with(&files, moved(Some(0xadd))).unwrap().1.close().unwrap();
     let meta = Meta::read(&directory).unwrap().unwrap();

@@ -148,7 +148,7 @@ fn a_log_start_that_the_system_drops_from_memory_while_it_is_read_brings_the_old
         let told = match open(&files) {
             Ok((recovered, _)) => Model::of(recovered.as_ref()),
             Err(error) => {
-                assert!(error.to_string().contains("was there a moment ago"), "{error}");
+                assert!(error.to_string().contains("disappeared during recovery"), "{error}");
                 refused += 1;
                 files.kill_process();
                 Model::of(open(&files).unwrap().0.as_ref())
@@ -199,7 +199,7 @@ fn a_log_start_with_a_number_that_no_log_reaches_is_damage() {
         files.replace_contents(&path, bytes);
         files.kill_process();
         let error = open(&files).map(drop).unwrap_err();
-        assert!(error.to_string().contains(&format!("record {ordinal} where")), "{error}");
+        assert!(error.to_string().contains(&format!("found record {ordinal};")), "{error}");
     }
 }
 
@@ -238,9 +238,9 @@ fn a_log_start_that_could_not_be_recovered_is_refused_before_it_is_written() {
                 write.hard_state.as_mut().unwrap().commit = 29;
             }),
         ),
-        ("term 2 behind term 3", start(|_| {})),
-        ("from 30 on, and the log has 31..=30", start(|write| write.entries[0].index = 30)),
-        ("from 32 on, and the log has 31..=30", start(|write| write.entries[0].index = 32)),
+        ("term 2 follows term 3", start(|_| {})),
+        ("start at 30, but the log has 31..=30", start(|write| write.entries[0].index = 30)),
+        ("start at 32, but the log has 31..=30", start(|write| write.entries[0].index = 32)),
         (
             "without voters",
             start(|write| {
@@ -264,7 +264,7 @@ fn a_log_start_that_could_not_be_recovered_is_refused_before_it_is_written() {
 fn behind_a_log_start_nothing_before_it_can_be_written_or_be_undecided() {
     let lower = Some(HardState { term: 2, commit: 29, ..HardState::default() });
     let cases = [
-        ("from 30 on, and the log has 31..=30", entries_write(4, vec![entry(30, 2, vec![])])),
+        ("start at 30, but the log has 31..=30", entries_write(4, vec![entry(30, 2, vec![])])),
         ("commit index 29 in a log", Write { id: 4, hard_state: lower, ..Write::default() }),
     ];
     for (reason, write) in cases {

@@ -45,9 +45,9 @@ fn the_reading_of_a_long_log_says_every_five_seconds_how_far_it_is() {
         let lines = lines.into_inner();
         assert_eq!((looks.get(), lines.len()), (11, expected), "{lines:?}");
         let first = lines.first().map_or("", |line| line);
-        assert!(expected == 0 || first.starts_with("/log: ") && first.ends_with("MB are read; it starts when all are"), "{lines:?}");
+        assert!(expected == 0 || first.starts_with("/log: ") && first.ends_with("MB; the replica starts once the whole log has been read"), "{lines:?}");
         if seconds_a_look == 1 {
-            assert_eq!(first, "/log: 5 of at most 15 MB are read; it starts when all are");
+            assert_eq!(first, "/log: read 5 of at most 15 MB; the replica starts once the whole log has been read");
         }
     }
 }
@@ -147,17 +147,17 @@ fn a_read_stops_before_the_entry_that_would_exceed_its_bytes_and_returns_at_leas
 #[test]
 fn what_could_not_be_recovered_is_refused_before_it_is_written() {
     let cases: [(&str, Vec<Write>); 6] = [
-        ("which member", vec![entries_write(1, vec![entry(1, 1, vec![])])]),
-        ("from 3 on", vec![first_write(), entries_write(2, vec![entry(3, 1, vec![])])]),
-        ("where 2 is due", vec![first_write(), entries_write(2, vec![entry(1, 1, vec![]), entry(5, 1, vec![])])]),
+        ("this process's membership", vec![entries_write(1, vec![entry(1, 1, vec![])])]),
+        ("start at 3,", vec![first_write(), entries_write(2, vec![entry(3, 1, vec![])])]),
+        ("expected entry 2", vec![first_write(), entries_write(2, vec![entry(1, 1, vec![]), entry(5, 1, vec![])])]),
         ("1 is committed", {
             let state = HardState { commit: 1, ..HardState::default() };
             let committed = Write { id: 3, hard_state: Some(state), ..Write::default() };
             let one = |id| entries_write(id, vec![entry(1, 1, vec![])]);
             vec![first_write(), one(2), committed, one(4)]
         }),
-        ("term 5 behind term 6", vec![first_write(), vote(2, 6, 1), vote(3, 5, 1)]),
-        ("a vote for member 3 in term 6, in which member 1", vec![first_write(), vote(2, 6, 1), vote(3, 6, 3)]),
+        ("term 5 follows term 6", vec![first_write(), vote(2, 6, 1), vote(3, 5, 1)]),
+        ("a vote for member 3 in term 6, after a vote for member 1", vec![first_write(), vote(2, 6, 1), vote(3, 6, 3)]),
     ];
     for (reason, writes) in cases {
         let files = SimulatedFiles::new();

@@ -94,7 +94,7 @@ fn a_fault_of_the_issuer_is_named() {
         (P256, "TRUE inhibitAnyPolicy=critical,0", "with an unsupported critical extension, inh"),
         (P256, "FALSE", "lacks basicConstraints CA:TRUE"),
         ("genrsa -out $key 1024", "TRUE", "whose key is not supported: RSA with 1024 bits"),
-        ("ecparam -genkey -name secp521r1 -out $key", "TRUE", "another curve than P-256"),
+        ("ecparam -genkey -name secp521r1 -out $key", "TRUE", "a curve other than P-256"),
     ] {
         issue(&shard, ("middle", "ca"), key, &format!("basicConstraints=CA:{extensions}"));
         issue(&shard, ("p1", "middle"), P256, &format!("{SAN},URI:spiffe://example.com/p1"));
@@ -146,7 +146,7 @@ fn a_certificate_that_peers_would_refuse_is_refused_with_its_file_and_the_cause(
             "subjectAltName=DNS:elsewhere".into(),
             "it has DNS:elsewhere, and needs DNS:p1 or IP:127.",
         ),
-        ("subjectAltName=DNS:p2".into(), "for another process than p1"),
+        ("subjectAltName=DNS:p2".into(), "for a process other than p1"),
         (format!("{SAN} extendedKeyUsage=serverAuth"), "both serverAuth and clientAuth"),
         (format!("{SAN} extendedKeyUsage=clientAuth"), "both serverAuth and clientAuth"),
         (format!("{SAN} keyUsage=keyEncipherment"), "lacks digitalSignature"),
