@@ -1,5 +1,5 @@
 // Registers a C++ function that hashes the host's database, for `mako-raft check`. This header
-// needs only the C ABI, so it can be included beside Mako's own headers. See docs/check.md.
+// needs only the C ABI, so it can be included beside Mako's own headers. See docs/snapshots.md.
 #ifndef MAKO_RAFT_DIGEST_H
 #define MAKO_RAFT_DIGEST_H
 
