@@ -277,7 +277,7 @@ typedef struct mako_raft_state_writer mako_raft_state_writer;
 // from one and the same thread, one at a time, in slot order; partitions run in parallel, and a
 // call that blocks holds up its own partition only. That holds until raft.log_memory_bytes (1 GiB or less) of
 // the shard's logs lie behind it: then a follower takes no more, and gets none of them once the others
-// have stopped waiting for it; a leader makes all submitters wait (docs/troubleshooting.md, "The
+// have stopped waiting for it; a leader makes all submitters wait (docs/configuration.md, "The
 // log in memory").
 //
 // Returns timestamp * 10 + status as Mako defines it (see mako_raft_decode_value); return 0 where
@@ -662,7 +662,7 @@ mako_raft_status mako_raft_shutdown(void);
 
 // Forces a new cluster. Use it on a survivor that can no longer reach a quorum because too many members
 // have lost their state. This process continues alone from its own log, and the others then join as
-// new members. Entries that only the lost processes had are lost. docs/backup.md says when to use it.
+// new members. Entries that only the lost processes had are lost. docs/recovery.md says when to use it.
 // A repeated call changes nothing. It takes at most 10 s.
 //
 // Errors: MAKO_RAFT_ORDER where this process is not in that state, where the library is held up and

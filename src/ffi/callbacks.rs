@@ -21,7 +21,7 @@ pub type mako_raft_failure_callback =
 /// from one and the same thread, one at a time, in slot order; partitions run in parallel, and a
 /// call that blocks holds up its own partition only. That holds until raft.log_memory_bytes (1 GiB or less) of
 /// the shard's logs lie behind it: then a follower takes no more, and gets none of them once the others
-/// have stopped waiting for it; a leader makes all submitters wait (docs/troubleshooting.md, "The
+/// have stopped waiting for it; a leader makes all submitters wait (docs/configuration.md, "The
 /// log in memory").
 ///
 /// Returns timestamp * 10 + status as Mako defines it (see mako_raft_decode_value); return 0 where

@@ -160,7 +160,7 @@ pub extern "C" fn mako_raft_shutdown() -> mako_raft_status {
 
 /// Forces a new cluster. Use it on a survivor that can no longer reach a quorum because too many members
 /// have lost their state. This process continues alone from its own log, and the others then join as
-/// new members. Entries that only the lost processes had are lost. docs/backup.md says when to use it.
+/// new members. Entries that only the lost processes had are lost. docs/recovery.md says when to use it.
 /// A repeated call changes nothing. It takes at most 10 s.
 ///
 /// Errors: MAKO_RAFT_ORDER where this process is not in that state, where the library is held up and

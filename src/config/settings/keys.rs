@@ -81,7 +81,7 @@ pub const KEYS: &[Key] = &[
         name: "fast_failover",
         default: "true",
         about: "Whether a refused connection to the leader's port starts an election immediately. Turn it off if a firewall or \
-                a load balancer may refuse connections to a live replica: see [networking](networking.md#failure-detection).",
+                a load balancer may refuse connections to a live replica: see [networking](deployment.md#failure-detection).",
         kind: Kind::Switch { field: |settings| &mut settings.fast_failover },
     },
     Key {
@@ -148,8 +148,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "grouping",
         default: "shard",
-        about: "Obsolete, like `--raft-groups`. It is accepted for older files and has no effect, because all partitions of a \
-                shard share one Raft group.",
+        about: "Obsolete, like `--raft-groups`. It is accepted for older files and has no effect, because partitions with the \
+                same voters share one Raft group.",
         kind: Kind::Grouping,
     },
     Key {
@@ -219,7 +219,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "check_interval_ms",
         default: "0",
-        about: "The time between two [comparisons of the followers' databases](check.md#check-at-an-interval). 0 turns them off.",
+        about: "The time between two [comparisons of the followers' databases](monitoring.md#check-at-an-interval). 0 turns them off.",
         kind: Kind::Time { min: 0, max: 7 * 24 * HOUR_MS, field: |settings| &mut settings.check_interval_ms },
     },
     Key {
@@ -337,7 +337,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "restore",
         default: "",
-        about: "Lets the named process [continue the shard alone](backup.md#continue-from-one-survivor) after a majority is \
+        about: "Lets the named process [continue the shard alone](recovery.md#continue-from-one-survivor) after a majority is \
                 lost for good. The survivor logs the value to use. A value works only once, because the shard then has a new \
                 lineage.",
         kind: Kind::Restore,
@@ -345,7 +345,7 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "moved_from",
         default: "",
-        about: "Declares that the shard's hosts, ports or processes have [changed](moved-from.md). If it names the former \
+        about: "Declares that the shard's hosts, ports or processes have [changed](membership.md#change-members-by-editing-the-files). If it names the former \
                 files, relative to this file, processes with the old and the new files form one shard. If it is a fingerprint, \
                 it only lets the process open a data directory with that fingerprint, which the error about the directory \
                 gives. In both cases the directory is updated to the new fingerprint.",

@@ -326,7 +326,7 @@ impl Settings {
             settings.grouping = Grouping::Partition;
         }
         warnings.extend(asking.map(|asking| {
-            format!("{asking} has no effect: all partitions share one Raft group; remove the setting")
+            format!("{asking} has no effect: partitions with the same voters share one Raft group; remove the setting")
         }));
         settings.adapts_election = !given.contains_key("election_ms");
         settings.check_together(&given)?;

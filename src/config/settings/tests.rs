@@ -256,7 +256,7 @@ fn a_group_for_each_partition_is_accepted_without_effect_and_one_line_says_so() 
         loaded.warnings
     };
     let line = |place: &str| {
-        let rest = "has no effect: all partitions share one Raft group; remove the setting";
+        let rest = "has no effect: partitions with the same voters share one Raft group; remove the setting";
         vec![format!("{place} {rest}")]
     };
     let (asked, none) = ("  grouping: partition\n", Vec::<String>::new());

@@ -1,4 +1,4 @@
-//! An operator who does what docs/backup.md says: all members but one are lost for good, the survivor is let go on
+//! An operator who does what docs/recovery.md says: all members but one are lost for good, the survivor is let go on
 //! alone, and the others are started again with nothing. In the profile `rescue` the shard must then heal.
 //!
 //! One of the lost ones may come back with what it had: a member of the parent generation, or of one long past when it was away
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// A partition that hides the survivor from those that come back with nothing is not what this is about: no design
-    /// in memory survives that (docs/backup.md).
+    /// in memory survives that (docs/recovery.md).
     fn calm_the_network(&mut self) {
         self.end_network_faults();
         self.network.datagram = Datagram::default();

@@ -239,7 +239,7 @@ pub enum Profile {
     Calm,
     /// More memories are lost than the shard tolerates: only agreement among lineages is checked.
     Reckless,
-    /// All but one are lost, and an operator does what docs/backup.md says: the shard must heal.
+    /// All but one are lost, and an operator does what docs/recovery.md says: the shard must heal.
     Rescue,
     /// A shard with a small log in memory, whose members are killed one after the other and come back without memory.
     Replaced,

@@ -158,7 +158,7 @@ fn instances_of_the_systemd_unit_each_have_a_control_socket() {
     let value = |text: &'static str, key| {
         text.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap()
     };
-    let socket = value(include_str!("../../../docs/linking.md"), "control_socket: /run/");
+    let socket = value(include_str!("../../../docs/deployment.md"), "control_socket: /run/");
     let unit = include_str!("../../../examples/mako-raft-replica@.service");
     assert_eq!(socket.split_once('/').unwrap().0, value(unit, "RuntimeDirectory="));
 
