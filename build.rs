@@ -1,17 +1,18 @@
 //! Generates the C header from `src/ffi` with cbindgen, into cargo's output directory.
 //!
-//! Hosts use the committed copy, `include/mako_raft.h`. `tests/header.rs` compares the two, and
-//! `MAKO_RAFT_ACCEPT=1 cargo test --test header` updates the committed one.
+//! Hosts use the committed copy, `include/mako_raft.h`. `tools/header` compares the two, and
+//! `MAKO_RAFT_ACCEPT=1 cargo test --workspace --test header` updates the committed one.
 
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 fn main() {
-    let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
+    let package = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo sets it"));
+    let root = package.join("../..");
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
     for input in ["build.rs", "cbindgen.toml", "src/ffi"] {
-        println!("cargo:rerun-if-changed={input}");
+        println!("cargo:rerun-if-changed=../../{input}");
     }
 
     let generated = out.join("mako_raft.h");

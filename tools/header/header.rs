@@ -3,7 +3,7 @@
 use std::fs;
 
 const GENERATED: &str = include_str!(env!("MAKO_RAFT_GENERATED_HEADER"));
-const COMMITTED_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/include/mako_raft.h");
+const COMMITTED_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../include/mako_raft.h");
 
 #[test]
 fn the_committed_header_matches_the_source() {
