@@ -5,6 +5,7 @@
 //! - `shard.rs`: the processes of a shard, and the waits and checks that tests share
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `status.rs`: the result of `mako-raft status`
+//! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
 //! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
 //! - `injector.rs`: the choice of random faults
 //! - `sandbox.rs`: private namespaces, and disks that can fill up
@@ -18,6 +19,7 @@ mod demo;
 mod harness;
 mod injector;
 mod network;
+mod node;
 mod replica;
 mod sandbox;
 mod shard;

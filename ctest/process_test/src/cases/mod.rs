@@ -10,6 +10,7 @@ macro_rules! cases {
     };
 }
 
+mod cluster;
 pub mod network;
 pub mod snapshots;
 
@@ -20,6 +21,7 @@ pub struct Test {
 
 pub fn all() -> Vec<Test> {
     let mut tests = Vec::new();
+    tests.extend(group("cluster", cluster::all(), |case| case()));
     tests.extend(group("network", network::all(), |case| case(Plan::default())));
     tests.extend(group("snapshots", snapshots::all(), |case| case(Plan::default())));
     tests

@@ -106,8 +106,9 @@ fn unsafe_membership_changes_are_refused_with_the_reason(plan: Plan) {
     let refusal = member(&shard, follower, &format!("remove {name}"), 1);
     assert!(refusal.contains("no quorum") && refusal.contains(&dead_name), "{refusal}");
     assert!(member(&shard, follower, "remove p9", 2).contains("unknown process"));
-    member(&shard, follower, "add p3 127.0.0.1:1", 0);
-    assert!(member(&shard, leader, "add p4 127.0.0.1:2", 1).contains("p3 does not vote yet"));
+    let [p3, p4] = [shard.unused_address(), shard.unused_address()];
+    member(&shard, follower, &format!("add p3 {p3}"), 0);
+    assert!(member(&shard, leader, &format!("add p4 {p4}"), 1).contains("p3 does not vote yet"));
     assert!(member(&shard, leader, "list", 0).contains("not joined"));
     member(&shard, leader, "remove p3", 0);
 
