@@ -1,18 +1,22 @@
 #!/usr/bin/env bash
 # Runs three replicas of a bank that executes first, as Mako does, on this machine. The leader is killed under load, returns
 # after the others have compacted their logs, and loads a snapshot. Then `mako-raft check` compares the databases.
-# Installs cmake and a C++ compiler if they are missing. The first build takes a few minutes.
+# Installs cmake and a C++ compiler if they are missing.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
 . "$(dirname "$0")/tools.sh"
 no_arguments "$@"
 # shellcheck disable=SC2119
 need_tools
-echo "Building (the first time takes a few minutes) ..."
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-# The Debug build is optimised enough for the demo, needs no link-time optimisation, and is shared with the tests.
-(build_tests Debug process_test bank_host) >"$log" 2>&1 || { cat "$log"; echo "The build failed."; exit 1; }
+
+if [ -x "$root_dir/build/debug/ctest/process_test/process-test" ]; then
+  # The tests have already built everything that the demo needs.
+  configure_tests debug
+else
+  echo "Building without optimisation and TLS. The first build takes about two minutes on two cores."
+  export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
+  CARGO_TARGET_DIR=$root_dir/build/demo/cargo configure_tests demo -DCMAKE_BUILD_TYPE=Debug -DMAKO_RAFT_TLS=OFF
+fi
+build_targets process_test bank_host
 echo
-cd "$root_dir/build/debug"
-timeout 180 ctest/process_test/process-test demo
+timeout 180 "$build/ctest/process_test/process-test" demo
