@@ -3,8 +3,9 @@
 #   scripts/fuzz.sh [TARGET...] [--minutes M]     fuzzes each target for M minutes (default 1), starting from its corpus
 #   scripts/fuzz.sh --add TARGET FILE...          adds these inputs to the corpus, fuzz/corpus/TARGET.txt
 #   scripts/fuzz.sh --minimise [TARGET...]        removes the inputs that add no coverage, unless they have a descriptive name
-# New inputs go to fuzz/work/TARGET, and failing ones to fuzz/artifacts/TARGET. A failure is a panic, an overflow, an
-# input that takes more than 20 s, an allocation of more than 64 MiB, or more than 1 GiB in total.
+# New inputs go to fuzz/work/TARGET, and failing ones to fuzz/artifacts/TARGET. A failure is a panic, an overflow, a
+# report of AddressSanitizer, an input that takes more than 20 s, an allocation of more than 64 MiB,
+# or more than 1 GiB in total.
 # The exit status is 1 after a failure, and 2 if nothing could be fuzzed.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh
@@ -48,7 +49,7 @@ unpack_corpus() { # CORPUS_FILE DIRECTORY
 }
 
 run_fuzzer() { # TARGET DIRECTORY... -- LIBFUZZER_OPTION...
-  cargo fuzz run --sanitizer none --dev "$@" -timeout=20 -malloc_limit_mb=64 -rss_limit_mb=1024
+  cargo fuzz run --sanitizer address --dev "$@" -timeout=20 -malloc_limit_mb=64 -rss_limit_mb=1024
 }
 
 fuzz_target() { # TARGET
@@ -149,8 +150,8 @@ if ! cargo fuzz --version >/dev/null 2>&1; then
   exit 2
 fi
 mkdir -p fuzz/work
-# No sanitizer: the targets reach only safe code, and these builds check overflows and bounds.
-if ! cargo fuzz build --sanitizer none --dev >fuzz/work/build.log 2>&1; then
+# c_abi reaches unsafe code. The other targets share its build, so that the library is compiled once.
+if ! cargo fuzz build --sanitizer address --dev >fuzz/work/build.log 2>&1; then
   tail -30 fuzz/work/build.log >&2
   echo "fuzz.sh: the targets cannot be built; nothing was fuzzed" >&2
   exit 2
