@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use crate::harness::programs;
-use crate::replica::Replica;
-use crate::shard::{Plan, Shard};
+use crate::shard::{Plan, Replica, Shard};
 
 /// The sum of all balances.
 pub const MONEY: u64 = 1_024_000;

@@ -1,10 +1,8 @@
 //! The driver of all tests with real processes. A failed check is a panic.
 //!
 //! - `harness/`: processes, addresses, directories and waits, for every host. Start here
-//! - `replica.rs`: one host process and its files
-//! - `shard.rs`: the processes of a shard, and the waits and checks that tests share
+//! - `shard/`: shards of the hosts in `ctest/snapshots`
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
-//! - `status.rs`: the result of `mako-raft status`
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
 //! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
 //! - `injector.rs`: the choice of random faults
@@ -20,11 +18,9 @@ mod harness;
 mod injector;
 mod network;
 mod node;
-mod replica;
 mod sandbox;
 mod shard;
 mod soak;
-mod status;
 
 use std::process::ExitCode;
 

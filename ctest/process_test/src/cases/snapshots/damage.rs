@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use mako_raft::shard::report::DatabaseState;
 
-use crate::replica::Replica;
-use crate::shard::{Plan, Shard, MIB};
+use crate::shard::{Plan, Replica, Shard, MIB};
 
 cases! {
     a_zeroed_truncated_or_missing_snapshot_is_replaced_without_new_logs,

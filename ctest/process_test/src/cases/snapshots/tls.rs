@@ -32,7 +32,7 @@ fn install(shard: &Shard, from: &str, authorities: &[&str], reloads: u64) {
 }
 
 fn await_links(shard: &Shard, is_encrypted: bool) {
-    let has_links = |replica: &crate::replica::Replica| {
+    let has_links = |replica: &crate::shard::Replica| {
         let links = replica.report().processes.into_iter().filter_map(|peer| peer.link);
         links.filter(|link| link.encrypted == is_encrypted).count() == 2
     };
