@@ -5,7 +5,7 @@
 #   node/      the replica that it starts, which knows Mako's declarations only
 #   snapshots/ a host that behaves like Mako, and the snapshot tests, soaks and demo that use it
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
-#   examples/  what the README does by hand with the programs of examples/
+#   examples/  a library that makes syncs fail, for the tests of examples/table.c
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
 #   foreign/   mako-raft used from another CMake project
@@ -97,7 +97,6 @@ mako_raft_cluster_tests(big 240 big_logs_beside_small_ones huge_log)
 set_tests_properties(cluster.big_logs_beside_small_ones cluster.huge_log PROPERTIES RUN_SERIAL ON)
 
 add_subdirectory(snapshots)
-add_subdirectory(network)
 add_subdirectory(wan)
 
 # Driven by mako-raft-bench run --node.
@@ -134,25 +133,18 @@ mako_raft_bench_test(long_logs_beside_short_ones --partitions 2 --outstanding 8 
 foreach(language c cc)
   add_executable(example_${language} "${MAKO_RAFT_ROOT}/examples/replica.${language}")
   mako_raft_strict(example_${language})
-  add_test(NAME examples.three_replicas_and_one_is_killed_${language}
-    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/examples/by_hand.sh" $<TARGET_FILE:example_${language}>
-            "${MAKO_RAFT_ROOT}/examples/shard.yml")
+  mako_raft_driver_test(examples.three_replicas_and_one_is_killed_${language} TIMEOUT 60)
 endforeach()
 add_executable(example_table "${MAKO_RAFT_ROOT}/examples/table.c")
 target_link_libraries(example_table PRIVATE MakoRaft::mako_raft)
 mako_raft_strict(example_table)
-add_test(NAME examples.a_replica_is_rebuilt_from_the_table_of_another
-  COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/examples/rebuild.sh" $<TARGET_FILE:example_table>
-          "${MAKO_RAFT_ROOT}/examples/shard.yml")
-set_tests_properties(examples.a_replica_is_rebuilt_from_the_table_of_another PROPERTIES TIMEOUT 240 RUN_SERIAL ON)
+mako_raft_driver_test(examples.a_replica_is_rebuilt_from_the_table_of_another TIMEOUT 240 RUN_SERIAL ON)
 add_library(failing_sync SHARED examples/failing_sync.c)
 mako_raft_strict(failing_sync)
-add_test(NAME examples.a_shard_whose_logs_are_cut_comes_back_from_its_disks
-  COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/examples/long_run.sh" $<TARGET_FILE:example_table>
-          "${MAKO_RAFT_ROOT}/examples/shard.yml" $<TARGET_FILE:failing_sync>)
-set_tests_properties(examples.a_shard_whose_logs_are_cut_comes_back_from_its_disks PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
+mako_raft_driver_test(examples.a_shard_whose_logs_are_cut_comes_back_from_its_disks TIMEOUT 300 RUN_SERIAL ON)
 target_link_libraries(example_c PRIVATE MakoRaft::mako_raft)
 target_link_libraries(example_cc PRIVATE MakoRaft::helper)
+mako_raft_driver_programs(example_c example_cc example_table failing_sync)
 
 # --- the surface --------------------------------------------------------------------------------
 
@@ -282,9 +274,8 @@ mako_raft_surface_program(last_tree_helper last_tree/replica.cc last_tree_config
 mako_raft_surface_program(last_tree_raft_impl last_tree/replica.cc last_tree_config MakoRaft::raft_impl)
 target_sources(last_tree_raft_impl PRIVATE last_tree/replication_helper.cc)
 foreach(surface helper raft_impl)
-  add_test(NAME surface.the_last_tree_in_cxx_${surface}
-    COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/last_tree/run.sh" $<TARGET_FILE:last_tree_${surface}>)
-  set_tests_properties(surface.the_last_tree_in_cxx_${surface} PROPERTIES TIMEOUT 120)
+  mako_raft_driver_programs(last_tree_${surface})
+  mako_raft_driver_test(surface.the_last_tree_in_cxx_${surface} TIMEOUT 120)
 endforeach()
 
 add_subdirectory(mako_stand_in)

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Runs the simulator for long, on every profile in turn:   scripts/soak.sh [MINUTES]   (default 60)
-# Each step begins at seeds that no step before it had. Failures are listed as they come and again at the end.
+# Runs the simulator on every profile in turn, with new seeds, and lists the failures at the end:
+#   scripts/soak.sh [MINUTES]            (default 60)
 #
-# Or a killed replica that returns under load after the log was cut, and the next failure a second later:
-#   scripts/soak.sh --returns [COUNT]   (default 100, 4 s each; `mako-raft-bench comeback`)
-# Or one shard in memory under 40 MB/s, whose followers are killed or stand still:
-#   scripts/soak.sh --volume [MINUTES]  (default 60, 144 GB; `mako-raft-bench soak`)
-# Or a shard with logs on disk that are cut behind the host's database, whose replicas are killed one by one and all at once, and
-# whose disks fill or fail; a sixth of the time is added without faults:
-#   scripts/soak.sh --disk [MINUTES] [MEGABYTES]     (default 60, and 200 for the database)
-# Or a killed replica that gets a database of so many megabytes from another one:  scripts/soak.sh --rebuild [MEGABYTES]   (default 2000)
-# and what that costs the others:                                                  scripts/soak.sh --transfer [MEGABYTES]  (default 2000)
+# Or a shard in memory under load (`mako-raft-bench comeback` and `soak`):
+#   scripts/soak.sh --returns [COUNT]    a killed replica returns after compaction, then another fails (default 100)
+#   scripts/soak.sh --volume [MINUTES]   followers are killed or frozen under 40 MB/s (default 60)
+#
+# Or examples/table.c with a table of that size:
+#   scripts/soak.sh --disk [MINUTES] [MEGABYTES]   kills, full disks and failed syncs, then a sixth of the time
+#                                                  without faults (default 60 and 200)
+#   scripts/soak.sh --rebuild [MEGABYTES]          each replica is killed and loads a snapshot (default 2000)
+#   scripts/soak.sh --transfer [MEGABYTES]         the throughput during such a transfer (default 2000)
 #
 # Or examples/kv.rs as a separate crate that depends on the HEAD of this repository by git URL:
 #   scripts/soak.sh --git-dependency
@@ -19,8 +19,8 @@
 #   scripts/soak.sh --backups            fifty backups under load, each restored and checked
 #   scripts/soak.sh --recovery           a wiped follower recovers 1 GB under 50 MB/s
 #   scripts/soak.sh --faults [MINUTES]   random kills, wipes, freezes, transfers and restarts of the shard (default 30)
-#   scripts/soak.sh --upgrade            a rolling upgrade from each of the commits d8e1c2c and d6cc33e, and a rollback
-# Each of these three takes --rtt MS, which puts emulated links with that round trip between the replicas.
+#   scripts/soak.sh --upgrade            a rolling upgrade from each earlier release, and a rollback
+# Each of the last three takes --rtt MS, which puts emulated links with that round trip between the replicas.
 #
 # Or failover with the watermark, on a bank:
 #   scripts/soak.sh --bank [MINUTES]     random faults, checks and restored backups (default 30)
@@ -72,7 +72,8 @@ fi
 # The crate is outside the repository and has no lock file, as a user's would be.
 git_dependency() {
     [ $# -eq 0 ] || wrong_line "nothing is done with \"$1\""
-    need_cargo
+    need_tools
+    build_tests Debug process_test
     local commit target
     commit=$(git rev-parse --verify HEAD)
     target=${CARGO_TARGET_DIR:-$root_dir/target}/git-dependency
@@ -90,7 +91,7 @@ edition = "2021"
 mako-raft = { git = "file://$root_dir", rev = "$commit" }
 END
     cargo build --manifest-path "$crate/Cargo.toml" --target-dir "$target"
-    ctest/examples/kv.sh "$target/debug/kv"
+    "$build/ctest/process_test/process-test" kv "$target/debug/kv"
 }
 
 if [ "${1:-}" = --git-dependency ]; then
@@ -98,23 +99,23 @@ if [ "${1:-}" = --git-dependency ]; then
     exit
 fi
 
-# A test of examples/table.c, with more than ctest gives it.
+# Runs a subcommand of the driver on examples/table.c.
 table() {
     need_tools
-    build_tests Release example_table failing_sync
-    exec "ctest/examples/$1" "$(find "$build" -name example_table -type f)" examples/shard.yml "${@:2}"
+    build_tests Release process_test example_table failing_sync
+    exec "$build/ctest/process_test/process-test" "$@"
 }
 
 if [ "${1:-}" = --disk ]; then
     whole_number MINUTES "${2:-60}"
     whole_number MEGABYTES "${3:-200}"
-    table long_run.sh "$root_dir/build/release/ctest/libfailing_sync.so" "${2:-60}" "${3:-200}"
+    table disk "${2:-60}" "${3:-200}" "$(date +%s)"
 elif [ "${1:-}" = --rebuild ]; then
     whole_number MEGABYTES "${2:-2000}"
-    table rebuild.sh "${2:-2000}"
+    table rebuild "${2:-2000}"
 elif [ "${1:-}" = --transfer ]; then
     whole_number MEGABYTES "${2:-2000}"
-    table transfer_cost.sh "${2:-2000}"
+    table transfer "${2:-2000}"
 fi
 
 # Real processes under load: COMMAND of the benchmark, what its argument is called, and that.

@@ -10,8 +10,9 @@
 #   scripts/soak.sh --backups [disk|memory]
 #       Fifty backups under load and compaction, each restored and compared with the committed log.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
-#       A rolling upgrade and a rollback. The earlier version (by default d8e1c2c and then d6cc33e) is
-#       built from the git history, or in the given source directory.
+#       A rolling upgrade and a rollback. The earlier version (by default 6391976, d8e1c2c and d6cc33e in turn) is
+#       built from the git history, or in the given source directory. 6391976 has no snapshots, so
+#       its host is examples/replica.c.
 #   scripts/soak.sh --bank [disk|memory] [MINUTES] [--seed N]
 #       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
 #   scripts/soak.sh --slow-scan
@@ -26,7 +27,7 @@ set -euo pipefail
 . "$(dirname "$0")/tools.sh"
 
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
-releases=(d8e1c2c d6cc33e) build_type=Release cargo_profile=release
+releases=(6391976 d8e1c2c d6cc33e) build_type=Release cargo_profile=release
 case $mode in
   --recovery | --backups | --faults | --upgrade | --bank) shift ;;
   --slow-scan) rtt=50 && shift ;;
@@ -69,28 +70,20 @@ exclusively() { # COMMAND...
 
 # shellcheck disable=SC2119
 exclusively need_tools
-exclusively build_tests "$build_type" process_test snapshot_host bank_host link_emulator
+exclusively build_tests "$build_type" process_test snapshot_host bank_host example_c link_emulator
 programs=$build/ctest/snapshots
 
 # Each call gets a network of its own, so the variants can run side by side.
-in_network() { # COMMAND...
-  if [ -n "$rtt" ]; then
-    "$root_dir/ctest/network/with_network.sh" "$build/ctest/wan/link_emulator" "$rtt" "$@"
-  else
-    "$@"
-  fi
-}
-
 drive() { # ARGUMENT...
-  in_network "$build/ctest/process_test/process-test" "$@"
+  "$build/ctest/process_test/process-test" ${rtt:+--rtt "$rtt"} "$@"
 }
 
 # A machine that does not allow the network ends the script here, with status 77.
-in_network true
+drive list >/dev/null
 
 # Builds today's host against an earlier library. Sets `old_host`, and `old_level` to that library's highest level.
 build_old_host() { # COMMIT|DIRECTORY
-  local source=$1 old flags=()
+  local source=$1 old compile
   if [ -d "$source" ]; then
     old=$programs/old/directory-$(realpath "$source" | cksum | cut -d ' ' -f 1)
     mkdir -p "$old"
@@ -100,17 +93,20 @@ build_old_host() { # COMMIT|DIRECTORY
     mkdir -p "$source"
     git -C "$root_dir" archive "$1" | tar -xf - -C "$source"
   fi
-  old_host=$old/snapshot_host old_level=5
-  # The pause callbacks came after the release with level 2.
-  if ! grep -q mako_raft_register_pause "$source/include/mako_raft.h"; then
-    old_level=2 flags=(-DEARLIER_LIBRARY)
+  old_host=$old/host old_level=5
+  compile=("${CXX:-g++}" -std=c++14 "$root_dir/ctest/snapshots/host/main.cc"
+    "$source/include/mako_raft/raft_main_helper.cc")
+  # The snapshot callbacks came with level 2, and the pause callbacks after it.
+  if ! grep -q mako_raft_register_database "$source/include/mako_raft.h"; then
+    old_level=0 compile=("${CC:-gcc}" "$root_dir/examples/replica.c")
+  elif ! grep -q mako_raft_register_pause "$source/include/mako_raft.h"; then
+    old_level=2 compile+=(-DEARLIER_LIBRARY)
   fi
   cargo build --quiet --locked --profile "$cargo_profile" --workspace --lib \
     --manifest-path "$source/Cargo.toml" --target-dir "$source/target"
   # This replaces the file instead of writing into it, because another call may be running it.
   install "$source/target/${build_type,,}/libmako_raft.so" "$old/libmako_raft.so.0"
-  "${CXX:-g++}" -std=c++14 -O1 -pthread "${flags[@]}" -I"$source/include" -o "$old_host.new" \
-    "$root_dir/ctest/snapshots/host/main.cc" "$source/include/mako_raft/raft_main_helper.cc" \
+  "${compile[@]}" -O1 -pthread -I"$source/include" -o "$old_host.new" \
     "$old/libmako_raft.so.0" -Wl,-rpath,"$old" -ldl
   mv "$old_host.new" "$old_host"
 }
@@ -118,7 +114,7 @@ build_old_host() { # COMMIT|DIRECTORY
 # xargs keeps the runs in the foreground, so that Ctrl-C ends them all.
 faults() {
   export root_dir build rtt
-  export -f in_network drive
+  export -f drive
   # shellcheck disable=SC2016
   for storage in "${storages[@]}"; do
     for host in "${hosts[@]}"; do echo "$storage $host $minutes $seed"; done
@@ -127,7 +123,7 @@ faults() {
 
 bank() {
   export root_dir build rtt
-  export -f in_network drive
+  export -f drive
   # shellcheck disable=SC2016
   for storage in "${storages[@]}"; do echo "$storage $minutes $seed"; done |
     xargs -P 2 -L 1 bash -o pipefail -c 'drive bank "$@" 2>&1 | sed -u "s/^/$1: /"' bank

@@ -1,5 +1,5 @@
 // Compiles mako_raft/dbtest.h against a stand-in for Mako (see mako.hh). Without arguments it tests
-// the header's parts. With FILE PROCESS [SHARDS THREADS [COUNTER]] it is a replica for run.sh.
+// the header's parts. With FILE PROCESS [SHARDS THREADS [COUNTER]] it is a replica for the driver.
 #include "workload.h"
 
 thread_local StringAllocator* pending_batch;

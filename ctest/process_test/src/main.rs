@@ -4,7 +4,8 @@
 //! - `shard/`: shards of the hosts in `ctest/snapshots`
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
-//! - `network/`: the emulated network, if the driver runs under `ctest/network/with_network.sh`
+//! - `terminals.rs`: shards of the examples, and of other hosts that print their events
+//! - `network/`: the emulated network
 //! - `injector.rs`: the choice of random faults
 //! - `sandbox.rs`: private namespaces, and disks that can fill up
 //! - `cases/`: the tests that ctest runs
@@ -21,7 +22,9 @@ mod node;
 mod sandbox;
 mod shard;
 mod soak;
+mod terminals;
 
+use std::path::absolute;
 use std::process::ExitCode;
 
 use harness::{launcher, programs};
@@ -36,7 +39,12 @@ Usage: process-test list
        process-test faults disk|memory pause|reload MINUTES SEED
        process-test bank disk|memory MINUTES SEED
        process-test slow-scan
-       process-test upgrade disk|memory OLD_HOST OLD_LEVEL";
+       process-test upgrade disk|memory OLD_HOST OLD_LEVEL
+       process-test disk MINUTES MEGABYTES SEED
+       process-test rebuild MEGABYTES
+       process-test transfer MEGABYTES
+       process-test kv PROGRAM
+       process-test --rtt MS recovery|faults|bank|upgrade ...";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -53,6 +61,11 @@ fn run(arguments: &[&str]) -> Option<()> {
     let plan = Plan::default();
     match *arguments {
         [launcher::EXEC, program, ref rest @ ..] => launcher::exec(program, rest),
+        ["--rtt", round_trip_ms, ref rest @ ..] => {
+            let round_trip_ms = round_trip_ms.parse().ok()?;
+            network::Network::start().set_links(round_trip_ms, 0);
+            run(rest)?;
+        }
         ["list"] => cases::all().iter().for_each(|test| println!("{}", test.name)),
         ["test", name] => (cases::all().into_iter().find(|test| test.name == name)?.run)(),
         ["demo"] => _ = demo::run(plan),
@@ -68,6 +81,16 @@ fn run(arguments: &[&str]) -> Option<()> {
             soak::bank::run(plan.storage(storage(place)?), minutes, seed);
         }
         ["slow-scan"] => cases::network::slow_scan::run_whole_minute(plan),
+        ["disk", minutes, megabytes, seed] => {
+            let [minutes, megabytes, seed] = [minutes, megabytes, seed].map(|it| it.parse().ok());
+            soak::table::disk_faults::run(minutes?, megabytes?, seed?);
+        }
+        ["rebuild", megabytes] => soak::table::rebuild::run(megabytes.parse().ok()?),
+        ["transfer", megabytes] => soak::table::transfer_cost::run(megabytes.parse().ok()?),
+        ["kv", program] => soak::kv::run(&absolute(program).ok()?),
+        ["upgrade", place, old, "0"] => {
+            soak::first_release::run(storage(place)?, &absolute(old).ok()?)
+        }
         ["upgrade", place, old, level] => {
             let old = soak::upgrade::Release::new(old.as_ref(), level)?;
             soak::upgrade::run(

@@ -1,6 +1,7 @@
 //! The tests that ctest runs, each in a process of its own. The test `GROUP.NAME` is the function
 //! `NAME` in the module `GROUP`.
 
+use crate::network::Network;
 use crate::shard::Plan;
 
 /// Defines the module's list of tests. The compiler reports an unlisted test as unused.
@@ -11,8 +12,13 @@ macro_rules! cases {
 }
 
 mod cluster;
+mod examples;
 pub mod network;
 pub mod snapshots;
+mod surface;
+mod wan;
+
+type Case = (&'static str, fn());
 
 pub struct Test {
     pub name: String,
@@ -22,8 +28,14 @@ pub struct Test {
 pub fn all() -> Vec<Test> {
     let mut tests = Vec::new();
     tests.extend(group("cluster", cluster::all(), |case| case()));
-    tests.extend(group("network", network::all(), |case| case(Plan::default())));
+    tests.extend(group("network", network::all(), |case| {
+        Network::start();
+        case(Plan::default());
+    }));
     tests.extend(group("snapshots", snapshots::all(), |case| case(Plan::default())));
+    tests.extend(group("examples", examples::CASES, |case| case()));
+    tests.extend(group("surface", surface::all(), |case| case()));
+    tests.extend(group("wan", wan::CASES, |case| case()));
     tests
 }
 

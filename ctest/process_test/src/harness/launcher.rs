@@ -80,6 +80,15 @@ impl Launcher {
         running.child.id()
     }
 
+    /// A size from `/proc/PID/status`, such as `VmHWM` for the peak of its resident memory.
+    #[track_caller]
+    pub fn memory_bytes(&self, field: &str) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).unwrap();
+        let mut words =
+            status.split_whitespace().skip_while(|it| it.strip_suffix(':') != Some(field));
+        words.nth(1).expect("the process is alive").parse::<u64>().unwrap() * 1024
+    }
+
     /// Writes a line to its standard input. Returns false if the process has ended.
     #[must_use]
     pub fn send(&self, line: &str) -> bool {
@@ -99,13 +108,16 @@ impl Launcher {
         self.running_mut().child.stdin = None;
     }
 
+    #[track_caller]
+    pub fn signal(&mut self, signal: Signal) {
+        kill_process(Pid::from_child(&self.running_mut().child), signal).unwrap();
+    }
+
     /// Sends SIGSTOP or SIGCONT.
     #[track_caller]
     pub fn set_frozen(&mut self, is_frozen: bool) {
-        let running = self.running_mut();
-        let signal = if is_frozen { Signal::STOP } else { Signal::CONT };
-        kill_process(Pid::from_child(&running.child), signal).unwrap();
-        running.is_frozen = is_frozen;
+        self.signal(if is_frozen { Signal::STOP } else { Signal::CONT });
+        self.running_mut().is_frozen = is_frozen;
     }
 
     /// Sends SIGKILL and reaps the process. Fails if it has already exited.

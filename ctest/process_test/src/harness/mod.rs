@@ -18,3 +18,9 @@ pub mod wait;
 
 pub use launcher::Launcher;
 pub use scratch::Scratch;
+
+/// Ends the driver with the status that ctest reports as "skipped".
+pub fn skip(reason: &str) -> ! {
+    eprintln!("Skipped: {reason}");
+    std::process::exit(77)
+}

@@ -11,10 +11,7 @@ pub const OFFSET: u16 = 10_000;
 
 /// The body of a page.
 pub fn page(stream: io::Result<TcpStream>, path: &str, timeout: Duration) -> Option<String> {
-    let mut stream = stream.ok()?;
-    stream.set_read_timeout(Some(timeout)).ok()?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
-    let response = io::read_to_string(stream).ok()?;
+    let response = request(stream, &format!("GET {path} HTTP/1.0\r\n\r\n"), timeout)?;
     Some(response.split_once("\r\n\r\n")?.1.to_owned())
 }
 
@@ -25,4 +22,16 @@ pub fn report(stream: io::Result<TcpStream>, timeout: Duration) -> Option<Report
         Err(error) if error.is_data() => panic!("invalid status: {error}: {text}"),
         report => report.ok(),
     }
+}
+
+/// The text status.
+pub fn text(stream: io::Result<TcpStream>, timeout: Duration) -> Option<String> {
+    request(stream, "status\n", timeout)
+}
+
+fn request(stream: io::Result<TcpStream>, request: &str, timeout: Duration) -> Option<String> {
+    let mut stream = stream.ok()?;
+    stream.set_read_timeout(Some(timeout)).ok()?;
+    stream.write_all(request.as_bytes()).ok()?;
+    io::read_to_string(stream).ok()
 }

@@ -1,41 +1,80 @@
-//! The emulated network that `ctest/network/with_network.sh` provides. Replica `i` runs on host `i`.
+//! Three hosts that `ctest/wan/link_emulator.cc` joins. Replica `i` runs on host `i`.
 //!
 //! - `host.rs`: one network namespace
 //! - `firewall.rs`: packet filters that drop or reset connections
 
 mod firewall;
 mod host;
+#[path = "../../../../tools/mako-raft-bench/src/wan/host_setup.rs"]
+mod host_setup;
 
 use std::fs::File;
-use std::io::{Read as _, Write as _};
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::process::Command;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use crate::harness::{programs, skip, Launcher, Scratch};
+use crate::sandbox::{run_tool, Sandbox};
 
 pub use firewall::{Firewall, Verdict};
 pub use host::{Connection, Host};
 
 const HOSTS: usize = 3;
+const EMULATOR_TIMEOUT: Duration = Duration::from_secs(60);
+
+static NETWORK: OnceLock<Network> = OnceLock::new();
 
 #[derive(Clone)]
 pub struct Network {
     hosts: Vec<Host>,
-    /// The standard input and output of the link emulator.
-    link_commands: PathBuf,
-    link_answers: PathBuf,
+    emulator: Arc<Launcher>,
     /// The replicas see this file as `/etc/hosts`.
-    hosts_file: PathBuf,
+    hosts_file: Arc<File>,
 }
 
 impl Network {
-    /// `None` unless the driver runs under `with_network.sh`.
-    pub fn from_environment() -> Option<Self> {
-        let variable = |name| std::env::var(format!("MAKO_TEST_{name}")).ok();
-        Some(Self {
-            hosts: variable("NAMESPACES")?.split(' ').map(Host::new).collect(),
-            link_commands: variable("LINK_COMMANDS")?.into(),
-            link_answers: variable("LINK_ANSWERS")?.into(),
-            hosts_file: variable("HOSTS_FILE")?.into(),
-        })
+    /// The first call enters the [`Sandbox`] and creates the network, without delay or loss. If this
+    /// machine does not allow that, the driver ends as skipped.
+    pub fn start() -> Self {
+        let create = || {
+            Self::create().unwrap_or_else(|reason| skip(&format!("no emulated network: {reason}")))
+        };
+        NETWORK.get_or_init(create).clone()
+    }
+
+    /// `None` before [`Self::start`].
+    pub fn current() -> Option<Self> {
+        NETWORK.get().cloned()
+    }
+
+    fn create() -> Result<Self, String> {
+        Sandbox::enter()?;
+        run_tool(Command::new("nsenter").arg("--version"))?;
+        run_tool(Command::new("ip").args(["tuntap", "add", "mode", "tun"]))
+            .map_err(|error| format!("cannot use /dev/net/tun: {error}"))?;
+
+        // The mount and the open file outlive the directory.
+        let directory = Scratch::create();
+        let path = directory.join("hosts");
+        let hosts_file = Arc::new(File::create(&path).unwrap());
+        run_tool(Command::new("mount").arg("--bind").arg(path).arg("/etc/hosts"))?;
+        // nscd would answer from the machine's /etc/hosts.
+        if Path::new("/run/nscd").is_dir() {
+            run_tool(Command::new("mount").args(["-t", "tmpfs", "none", "/run/nscd"])).unwrap();
+        }
+
+        let mut emulator = Launcher::new("link_emulator", &directory);
+        emulator.start(Command::new(programs::path("link_emulator")).arg(HOSTS.to_string()));
+        let namespaces = emulator.read_line(EMULATOR_TIMEOUT).expect("the link emulator starts");
+        let hosts: Vec<_> = namespaces.split_whitespace().map(Host::new).collect();
+        for (i, host) in hosts.iter().enumerate() {
+            let script = host_setup::script(Self::address(i, 0));
+            run_tool(host.command("sh").args(["-ec", &script])).unwrap();
+        }
+        Ok(Self { hosts, emulator: Arc::new(emulator), hosts_file })
     }
 
     pub fn host(&self, i: usize) -> &Host {
@@ -54,12 +93,11 @@ impl Network {
 
     /// Changes all links, also while they are in use.
     pub fn set_links(&self, round_trip_ms: u32, loss_percent: u32) {
-        let mut commands = File::options().write(true).open(&self.link_commands).unwrap();
-        let mut answers = File::open(&self.link_answers).unwrap();
         for from in 1..=HOSTS {
             for to in (1..=HOSTS).filter(|&to| to != from) {
-                writeln!(commands, "{from} {to} {round_trip_ms} 0 {loss_percent}").unwrap();
-                answers.read_exact(&mut [0; "ok\n".len()]).expect("the link emulator answers");
+                let command = format!("{from} {to} {round_trip_ms} 0 {loss_percent}");
+                assert!(self.emulator.send(&command), "the link emulator has ended");
+                self.emulator.read_line(EMULATOR_TIMEOUT).expect("the link emulator answers");
             }
         }
     }
@@ -68,8 +106,8 @@ impl Network {
     pub fn publish_names(&self, subnets: [u8; HOSTS]) {
         let line = |i| format!("{:15} {}\n", Self::address(i, subnets[i]), Self::name(i));
         // Overwritten with text of the same length, so that no lookup finds the file empty.
-        let mut file = File::options().write(true).open(&self.hosts_file).unwrap();
-        file.write_all((0..HOSTS).map(line).collect::<String>().as_bytes()).unwrap();
+        let text: String = (0..HOSTS).map(line).collect();
+        self.hosts_file.write_all_at(text.as_bytes(), 0).unwrap();
     }
 
     /// Moves host `i` to another subnet. Packets for its former address vanish without an answer.

@@ -183,7 +183,7 @@ impl Plan {
 
     /// Writes `shard.yml`, and returns its replicas, which are not running yet.
     pub(super) fn lay_out(&self, directory: &Scratch) -> Vec<Replica> {
-        let network = Network::from_environment();
+        let network = Network::current();
         let (mut members, mut replicas) = (Vec::new(), Vec::new());
         for number in 0..self.replicas {
             let (i, port) = (usize::from(number), self.first_port + 100 * number);

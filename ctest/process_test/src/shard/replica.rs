@@ -203,9 +203,7 @@ impl Replica {
 
     /// The peak of its resident memory.
     pub fn peak_memory_bytes(&self) -> u64 {
-        let status = fs::read_to_string(self.proc("status")).unwrap();
-        let mut words = status.split_whitespace().skip_while(|word| *word != "VmHWM:");
-        words.nth(1).expect("the host is alive").parse::<u64>().unwrap() * 1024
+        self.process.memory_bytes("VmHWM")
     }
 
     fn proc(&self, name: &str) -> PathBuf {

@@ -3,5 +3,8 @@
 pub mod backups;
 pub mod bank;
 pub mod faults;
+pub mod first_release;
+pub mod kv;
 pub mod recovery;
+pub mod table;
 pub mod upgrade;

@@ -6,6 +6,7 @@
 mod baseline;
 mod cells;
 mod commits;
+mod host_setup;
 mod metric;
 mod network;
 mod options;

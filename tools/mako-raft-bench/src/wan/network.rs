@@ -12,6 +12,7 @@ use std::{env, io, thread};
 
 use rustix::thread::{move_into_link_name_space, LinkNameSpaceType};
 
+use super::host_setup;
 use super::process::{self, Coprocess, Tool};
 
 /// Hosts are numbered from 0. Host 0 leads at the start.
@@ -85,16 +86,7 @@ impl Network {
     }
 
     fn configure_host(&self, host: usize) -> Result<(), String> {
-        // A new namespace inherits the machine's TCP buffer limits. These are Linux's long-standing defaults.
-        let script = format!(
-            "ip link set lo up
-             ip address add {}/32 dev wan
-             ip link set wan txqueuelen 5000 up
-             ip route add 10.77.0.0/29 dev wan congctl cubic
-             echo 4096 16384 4194304 >/proc/sys/net/ipv4/tcp_wmem
-             echo 4096 131072 6291456 >/proc/sys/net/ipv4/tcp_rmem",
-            address(host)
-        );
+        let script = host_setup::script(address(host));
         process::execute(self.command(host, "sh").args(["-ec", &script]))
             .map_err(|error| format!("cannot configure the emulated network: {error}"))
     }

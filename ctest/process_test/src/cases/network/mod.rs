@@ -20,7 +20,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
 }
 
 fn network() -> Network {
-    Network::from_environment().expect("this test runs under ctest/network/with_network.sh")
+    Network::start()
 }
 
 /// Watches a leader from before a fault until after it.

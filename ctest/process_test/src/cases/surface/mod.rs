@@ -1,0 +1,10 @@
+//! The tests of the C++ headers that need several replicas.
+
+use super::Case;
+
+mod last_tree;
+mod stand_in;
+
+pub fn all() -> impl Iterator<Item = &'static Case> {
+    last_tree::CASES.iter().chain(stand_in::CASES)
+}
