@@ -27,22 +27,34 @@
 #   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
 #
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
-# and what else the campaign takes: --history H, --memory, --durable, --only FAULT, --plain (docs/testing.md). It ends at
-# the first broken check. scripts/soak.sh --processes --planted runs them on a library with bugs, and ends with 0 if each is found.
+# It also takes --history H, --memory, --durable, --only FAULT and --plain (docs/testing.md), and stops at the first failed
+# check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
 case "${1:-}" in --recovery | --backups | --faults | --upgrade | --bank | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
 cd "$root_dir"
 
+# Runs the campaign and exits. Its files can be large, so they are kept only after a failure.
+campaign() {
+    files=$(mktemp -d -t mako-raft-campaign-XXXXXX)
+    TMPDIR=$files setpriv --pdeathsig KILL "$build/ctest/process_test/process-test" campaign "$@" &
+    driver=$!
+    trap 'kill "$driver" 2>/dev/null || true; wait; rm -rf "$files"; exit 130' INT TERM
+    local status=0
+    wait "$driver" || status=$?
+    rmdir --ignore-fail-on-non-empty "$files"
+    exit "$status"
+}
+
 # The same copy as that of the planted bugs' simulation test.
 planted() {
     need_tools
-    build_tests Debug
+    build_tests Debug process_test node own_names
     scripts/plant.sh
     cargo build --quiet --locked -p mako-raft-library --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-$root_dir/target}"
     mkdir -p "$build/planted"
     cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/libmako_raft_planted.so" "$build/planted/libmako_raft.so.0"
-    LD_LIBRARY_PATH="$build/planted" exec "$build/ctest/campaign" --planted
+    LD_LIBRARY_PATH="$build/planted" campaign --planted
 }
 
 processes() {
@@ -60,8 +72,8 @@ processes() {
         shift
     done
     need_tools
-    build_tests Debug
-    exec "$build/ctest/campaign" "${length[@]}" "${options[@]}"
+    build_tests Debug process_test node own_names
+    campaign "${length[@]}" "${options[@]}"
 }
 
 if [ "${1:-}" = --processes ]; then

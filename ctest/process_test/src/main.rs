@@ -4,6 +4,7 @@
 //! - `shard/`: shards of the hosts in `ctest/snapshots`
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
+//! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
 //! - `network/`: the emulated network
 //! - `injector.rs`: the choice of random faults
@@ -13,6 +14,7 @@
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
 
 mod bank;
+mod campaign;
 mod cases;
 mod demo;
 mod harness;
@@ -34,6 +36,9 @@ const USAGE: &str = "\
 Usage: process-test list
        process-test test NAME
        process-test demo
+       process-test campaign (--rounds N | --minutes M | --history H) [--seed S]
+                             [--memory | --durable] [--only FAULT] [--plain]
+       process-test campaign --planted
        process-test recovery disk|memory
        process-test backups disk|memory
        process-test faults disk|memory pause|reload MINUTES SEED
@@ -69,6 +74,8 @@ fn run(arguments: &[&str]) -> Option<()> {
         ["list"] => cases::all().iter().for_each(|test| println!("{}", test.name)),
         ["test", name] => (cases::all().into_iter().find(|test| test.name == name)?.run)(),
         ["demo"] => _ = demo::run(plan),
+        ["campaign", "--planted"] => campaign::find_planted_bugs(),
+        ["campaign", ref options @ ..] => campaign::run(campaign::Options::parse(options)?),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
         ["backups", place] => soak::backups::run(plan.storage(storage(place)?), 50),
         ["faults", place, kind @ ("pause" | "reload"), minutes, seed] => {

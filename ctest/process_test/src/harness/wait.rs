@@ -27,3 +27,22 @@ pub fn for_value<T>(what: &str, timeout: Duration, probe: impl FnMut() -> Option
 pub fn until(what: &str, timeout: Duration, mut holds: impl FnMut() -> bool) {
     for_value(what, timeout, || holds().then_some(()));
 }
+
+/// Polls at a fixed interval, for a caller that must react at once. The probe's error describes the
+/// current state, and is shown after the timeout.
+#[track_caller]
+pub fn every<T, E: std::fmt::Display>(
+    interval: Duration,
+    what: &str,
+    timeout: Duration,
+    mut probe: impl FnMut() -> Result<T, E>,
+) -> T {
+    let began = Instant::now();
+    loop {
+        match probe() {
+            Ok(result) => return result,
+            Err(_) if began.elapsed() < timeout => std::thread::sleep(interval),
+            Err(state) => panic!("timed out after {timeout:?} waiting for {what}: {state}"),
+        }
+    }
+}

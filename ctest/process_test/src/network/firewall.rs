@@ -1,51 +1,103 @@
-//! Packet filters on the hosts, made with nftables.
+//! Packet filters on the emulated hosts or in the sandbox, made with nftables.
 
+use std::net::Ipv4Addr;
+use std::process::Command;
 use std::time::Duration;
 
-use super::{Connection, Network};
+use super::{Connection, Host, Network};
+use crate::sandbox::{run_tool, Sandbox};
 
 /// The exit status that ctest reports as "skipped".
 const SKIPPED: i32 = 77;
+const FLUSH: &str = "flush table ip test";
 
 /// What the firewall does with a packet that it blocks.
 #[derive(Clone, Copy, Debug)]
 pub enum Verdict {
     Drop,
+    /// Drops a random share of the packets.
+    Lose {
+        per_mille: u64,
+    },
     Reset,
 }
 
 impl Verdict {
-    fn statement(self) -> &'static str {
+    fn statement(self) -> String {
         match self {
-            Self::Drop => "drop",
-            Self::Reset => "meta l4proto tcp reject with tcp reset",
+            Self::Drop => "drop".into(),
+            Self::Lose { per_mille } => format!("numgen random mod 1000 < {per_mille} drop"),
+            Self::Reset => "meta l4proto tcp reject with tcp reset".into(),
         }
     }
 }
 
+/// A network namespace that the test has made. Rules can go nowhere else.
+#[derive(Clone)]
+enum Namespace {
+    Host(Host),
+    Sandbox,
+}
+
+impl Namespace {
+    /// Creates the table, and checks that the kernel supports these verdicts.
+    fn install(&self, verdicts: &[Verdict]) -> Result<(), String> {
+        let mut script = String::from("add table ip test; ");
+        for hook in ["input", "output"] {
+            script +=
+                &format!("add chain ip test {hook} {{ type filter hook {hook} priority 0; }}; ");
+        }
+        for verdict in verdicts {
+            script += &format!("add rule ip test input ip saddr 0.0.0.0 {}; ", verdict.statement());
+        }
+        self.try_run(&(script + FLUSH))
+            .map_err(|error| format!("the firewall needs nft and a kernel with nf_tables: {error}"))
+    }
+
+    fn run(&self, script: &str) {
+        self.try_run(script).unwrap_or_else(|error| panic!("nft {script}: {error}"));
+    }
+
+    fn try_run(&self, script: &str) -> Result<(), String> {
+        let mut nft = match self {
+            Self::Host(host) => host.command("nft"),
+            Self::Sandbox => Command::new("nft"),
+        };
+        run_tool(nft.arg(script)).map(drop)
+    }
+}
+
+#[derive(Clone)]
 pub struct Firewall {
-    network: Network,
+    hosts: Vec<Namespace>,
 }
 
 impl Firewall {
     /// Ends the driver as skipped if nftables is missing, so call it before starting a shard.
     pub fn install(network: &Network) -> Self {
-        let chain =
-            |hook| format!("add chain ip test {hook} {{ type filter hook {hook} priority 0; }}");
-        let script = [
-            "add table ip test",
-            &chain("input"),
-            &chain("output"),
-            &format!("add rule ip test input ip saddr 0.0.0.0 {}", Verdict::Reset.statement()),
-            "flush table ip test",
-        ];
-        for host in &network.hosts {
-            if let Err(error) = host.try_run("nft", &script.join("; ")) {
-                eprintln!("Skipped: this test needs nft and a kernel with nf_tables: {error}");
+        let hosts: Vec<_> = network.hosts.iter().cloned().map(Namespace::Host).collect();
+        for host in &hosts {
+            if let Err(error) = host.install(&[Verdict::Reset]) {
+                eprintln!("Skipped: {error}");
                 std::process::exit(SKIPPED);
             }
         }
-        Self { network: network.clone() }
+        Self { hosts }
+    }
+
+    /// For replicas on the loopback device of the sandbox, which is then the only host.
+    pub fn install_in(_: Sandbox) -> Result<Self, String> {
+        Namespace::Sandbox.install(&[Verdict::Reset, Verdict::Lose { per_mille: 1 }])?;
+        Ok(Self { hosts: vec![Namespace::Sandbox] })
+    }
+
+    /// Blocks the packets that are sent to `destination`, and those that are sent from `source`.
+    pub fn block(&self, destination: Ipv4Addr, source: Ipv4Addr, verdict: Verdict) {
+        let rules = [format!("daddr {destination}"), format!("saddr {source}")]
+            .map(|it| format!("add rule ip test output ip {it} {}", verdict.statement()));
+        for host in &self.hosts {
+            host.run(&rules.join("; "));
+        }
     }
 
     /// Drops all packets of these connections from now on, at both ends.
@@ -60,8 +112,8 @@ impl Firewall {
         let script = rules.collect::<Vec<_>>().join("; ");
         // In parallel, so that all connections fail at about the same moment.
         std::thread::scope(|scope| {
-            for host in &self.network.hosts {
-                scope.spawn(|| host.run("nft", &script));
+            for host in &self.hosts {
+                scope.spawn(|| host.run(&script));
             }
         });
     }
@@ -71,13 +123,13 @@ impl Firewall {
     pub fn drop_large_packets(&self, from: usize, to: usize, status_port: u16) {
         let source = format!("ip saddr {} tcp sport != {status_port}", Network::address(from, 0));
         let rule = format!("add rule ip test input {source} meta length > 1400 drop");
-        self.network.host(to).run("nft", &rule);
+        self.hosts[to].run(&rule);
     }
 
     /// Removes the rules from all hosts.
     pub fn clear(&self) {
-        for host in &self.network.hosts {
-            host.run("nft", "flush table ip test");
+        for host in &self.hosts {
+            host.run(FLUSH);
         }
     }
 
@@ -85,13 +137,13 @@ impl Firewall {
     pub fn isolate(&self, i: usize, verdict: Verdict, duration: Duration) {
         self.cut_off(i, verdict);
         std::thread::sleep(duration);
-        self.network.host(i).run("nft", "flush table ip test");
+        self.hosts[i].run(FLUSH);
     }
 
     /// Lets host `i` accept connections from the others, but not open any.
     pub fn drop_connection_attempts(&self, i: usize) {
         let rule = "add rule ip test output oifname wan tcp flags & (syn|ack) == syn drop";
-        self.network.host(i).run("nft", rule);
+        self.hosts[i].run(rule);
     }
 
     /// Blocks all traffic between host `i` and the others until [`Self::clear`].
@@ -103,6 +155,6 @@ impl Firewall {
             &format!("add rule ip test output oifname wan {statement}"),
             &format!("add rule ip test input iifname wan {statement}"),
         ];
-        self.network.host(i).run("nft", &script.join("; "));
+        self.hosts[i].run(&script.join("; "));
     }
 }

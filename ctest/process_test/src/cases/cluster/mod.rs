@@ -6,6 +6,7 @@ mod bad_input;
 mod checker;
 mod delivery;
 mod failover;
+mod faults;
 mod lifecycle;
 
 type Case = (&'static str, fn());
@@ -16,7 +17,14 @@ const LOG_BYTES: usize = 300;
 const SECOND: Duration = Duration::from_secs(1);
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [bad_input::CASES, checker::CASES, delivery::CASES, failover::CASES, lifecycle::CASES]
-        .into_iter()
-        .flatten()
+    [
+        bad_input::CASES,
+        checker::CASES,
+        delivery::CASES,
+        failover::CASES,
+        faults::CASES,
+        lifecycle::CASES,
+    ]
+    .into_iter()
+    .flatten()
 }
