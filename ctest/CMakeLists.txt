@@ -1,17 +1,15 @@
 # Our own tests. Only when mako-raft is the top project (MAKO_RAFT_TESTS).
 #
-#   driver/    cluster_test: starts replicas, breaks them, and compares what they saw; campaign: the same for long
+#   process_test/ the driver of all tests with real processes, the soaks and the demo
 #   bench/     a replica for mako-raft-bench on the C++ surface
-#   node/      the replica that it starts, which knows Mako's declarations only
-#   snapshots/ a host that behaves like Mako, and the snapshot tests, soaks and demo that use it
+#   node/      a host that knows only Mako's declarations, and records every callback
+#   snapshots/ two hosts that behave like Mako and take snapshots
 #   wan/       an emulated wide-area network, and the replicas that the benchmark runs on it
 #   examples/  a library that makes syncs fail, for the tests of examples/table.c
 #   surface/   the C ABI from C, the headers, and who is bound when there is a second provider
 #   last_tree/ a replica with the declarations of Mako's last tree in C++
 #   foreign/   mako-raft used from another CMake project
 #   mako_stand_in/ the header for Mako, compiled and run against a stand-in
-#
-# Shell scripts start their replicas with launcher.sh, and C++ drivers with driver/replica.h.
 
 function(mako_raft_strict target)
   target_compile_options(${target} PRIVATE -Wall -Wextra -Wshadow -Werror)
@@ -32,70 +30,7 @@ add_subdirectory(process_test)
 
 # --- clusters -----------------------------------------------------------------------------------
 
-add_executable(node node/node.cc node/mako_model.cc node/recorder.cc)
-target_link_libraries(node PRIVATE compiled_helper)
-mako_raft_strict(node)
-mako_raft_driver_programs(node)
-
-add_executable(cluster_test driver/main.cc driver/cluster.cc driver/replica.cc driver/history.cc
-  driver/life.cc driver/failover.cc driver/delivery.cc driver/hostile.cc
-  driver/campaign/shard.cc driver/campaign/proxy.cc driver/campaign/firewall.cc driver/campaign/sandbox.cc
-  driver/campaign/status.cc)
-target_compile_definitions(cluster_test PRIVATE NODE_PROGRAM="$<TARGET_FILE:node>"
-  OWN_NAMES_LIBRARY="$<TARGET_FILE:own_names>")
-target_link_libraries(cluster_test PRIVATE Threads::Threads)
-add_dependencies(cluster_test node own_names)
-mako_raft_strict(cluster_test)
-
-# Real processes under faults for long: scripts/soak.sh --processes. A short one with every test run, with the
-# faults that ask for no rights.
-add_library(own_names SHARED driver/campaign/own_names.c)
-target_link_libraries(own_names PRIVATE ${CMAKE_DL_LIBS})
-mako_raft_strict(own_names)
-add_executable(campaign driver/campaign/main.cc driver/campaign/faults.cc driver/campaign/figures.cc
-  driver/campaign/firewall.cc driver/campaign/planted.cc driver/campaign/proxy.cc driver/campaign/sandbox.cc
-  driver/campaign/shard.cc driver/campaign/status.cc driver/cluster.cc driver/replica.cc driver/history.cc)
-target_compile_definitions(campaign PRIVATE NODE_PROGRAM="$<TARGET_FILE:node>"
-  OWN_NAMES_LIBRARY="$<TARGET_FILE:own_names>")
-target_link_libraries(campaign PRIVATE Threads::Threads)
-add_dependencies(campaign node own_names)
-mako_raft_strict(campaign)
-add_test(NAME cluster.campaign_short COMMAND campaign --plain --rounds 10 --seed 5)
-set_tests_properties(cluster.campaign_short PROPERTIES TIMEOUT 180 LABELS "cluster;long")
-
-add_executable(history_test driver/history_test.cc driver/history.cc driver/replica.cc)
-target_compile_definitions(history_test PRIVATE NODE_PROGRAM="$<TARGET_FILE:node>")
-mako_raft_strict(history_test)
-add_test(NAME cluster.the_checker_refuses_wrong_records COMMAND history_test)
-set_tests_properties(cluster.the_checker_refuses_wrong_records PROPERTIES TIMEOUT 10 LABELS "cluster;smoke")
-
-# Names of scenarios: "smoke" for the quick ones that scripts/run_mako_mako_raft_smoke.sh runs.
-function(mako_raft_cluster_tests label timeout)
-  foreach(scenario IN LISTS ARGN)
-    add_test(NAME cluster.${scenario} COMMAND cluster_test ${scenario})
-    set_tests_properties(cluster.${scenario} PROPERTIES TIMEOUT ${timeout} LABELS "cluster;${label}")
-  endforeach()
-endfunction()
-
-# More than the minute for which a driver waits for its replicas: it then shows the tails of their logs.
-mako_raft_cluster_tests(smoke 100
-  steady simple_callbacks par_id_callbacks mako_model kill_the_leader_under_load learner
-  shutdown_without_setup bad_input bad_files)
-mako_raft_cluster_tests(long 120
-  two_shards any_start_order one_replica_missing early_submissions_are_kept
-  action_1_leaves_the_first_campaign_to_others second_life shutdown_in_any_order shutdown_without_peers
-  stop_and_continue_the_leader killed_process_returns_and_leads_again killed_follower_returns
-  upgrade_moves_leadership preferred_leader_moves_and_stays aborted_transfer_resumes
-  data_directory_from_a_backup data_directory_without_its_segments
-  submission_inside_callbacks blocking_callback_delays_nobody_else throwing_callback_ends_the_process
-  throwing_election_and_leader_callbacks_end_the_process
-  calls_inside_callbacks_are_refused thread_local_destructor_and_late_submissions
-  stuck_callback_is_left_alone full_queue_waits_then_refuses
-  several_submitters_of_one_partition garbage_on_the_peer_port occupied_port)
-mako_raft_cluster_tests(big 240 big_logs_beside_small_ones huge_log)
-# These fill memory bandwidth, and would make others' time limits meaningless.
-set_tests_properties(cluster.big_logs_beside_small_ones cluster.huge_log PROPERTIES RUN_SERIAL ON)
-
+add_subdirectory(node)
 add_subdirectory(snapshots)
 add_subdirectory(wan)
 
