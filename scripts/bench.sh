@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the library on this machine and writes docs/performance.md, its plots and docs/performance.json.
+# Measures the library on this machine and updates the tables of docs/performance.md, its plots and docs/performance.json.
 #
 #   scripts/bench.sh [OPTION]...            runs the standard suite (options of `mako-raft-bench suite`)
 #   scripts/bench.sh --long [OPTION]...     runs ten minutes of full load (options of `mako-raft-bench endure`)
@@ -9,7 +9,7 @@
 #                                           `mako-raft-bench compare`); reports the differences that exceed the noise
 #   scripts/bench.sh --wan [OPTION]... [CELL]...
 #                                           measures three replicas on an emulated wide-area network, and updates their
-#                                           rows in docs/performance-wan.md (options of `mako-raft-bench wan`)
+#                                           rows in docs/performance.md (options of `mako-raft-bench wan`)
 #
 # Options of --wan:
 #   --library FILE        measures this libmako_raft.so instead of building one

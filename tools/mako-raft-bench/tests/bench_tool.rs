@@ -97,11 +97,12 @@ fn the_report_shows_the_results_and_is_regenerated_with_notes_and_other_systems(
     let peers = r#"{"peers": [{"name": "Another", "version": "1", "setting": "three servers", "date": "2026-11-25",
         "same_run": false, "figures": [{"cell": "latency/100", "p50_us": 400}]}]}"#;
     std::fs::write(folder.path().join("performance/peers.json"), peers).unwrap();
-    std::fs::write(folder.path().join("performance/notes.md"), "It is the kernel.\n").unwrap();
+    std::fs::write(folder.path().join("performance.md"), format!("{first}It is the kernel.\n"))
+        .unwrap();
     printed(&["report", out]);
     let second = read(folder.path(), "performance.md");
     assert!(
-        second.contains("| Another | as in the cell | latency/100 | - | - | 400 µs vs. ")
+        second.contains("| Another | 2026-11-25, separate run | 400 µs | - | - |")
             && second.contains("It is the kernel.")
     );
     let kept = |text: &str| {

@@ -147,33 +147,22 @@ impl Endurance {
 
     /// Its section of the report.
     pub fn section(&self) -> String {
-        let Self { machine, date, load, warmup_s, bound_mib, verified, intervals, .. } = self;
+        let Self { machine, date, load, bound_mib, verified, intervals, .. } = self;
         let minutes = intervals.last().map_or(0.0, |last| last.at_s / 60.0);
-        let worst = intervals.iter().map(|i| i.max_us).fold(0.0, f64::max);
         let mut text = format!(
-            "## Endurance: {} minutes of full load\n\n`scripts/bench.sh --long` measures this section separately. It last ran on \
-             {date} ({machine}). The load was: {load}. The run recorded {} intervals after {warmup_s} s of warm-up. Every \
-             replica delivered {verified} logs in order. Throughput and latency cover only the small logs, whose maximum latency \
-             was {}.\n\n\
-             | metric | first third of the run | last third of the run | trend |\n|---|---|---|---|\n",
+            "Measured on {date}: {machine}.\n\
+             In {} minutes of full load, every replica delivered {verified} logs in order. The load was:\n{load}.\n\n\
+             | metric | first third of the run | last third | trend |\n|---|---|---|---|\n",
             (minutes * 10.0).round() / 10.0,
-            intervals.len(),
-            text::time(worst * 1e3),
         );
         for Trend { what, first, last, flat, show } in self.trends() {
             let verdict = if flat { "flat" } else { "NOT FLAT" };
             let _ = writeln!(text, "| {what} | {} | {} | {verdict} |", show(first), show(last));
         }
-        let _ = writeln!(
-            text,
-            "\nThroughput and latency are medians of the intervals, and count as *flat* if they worsen by at most a factor of \
-             {FLAT_FACTOR}. Resident memory counts as flat if its peak in the last third is at most {FLAT_MEMORY_FACTOR} times that \
-             in the first, plus {FLAT_MEMORY_MIB} MiB.\n"
-        );
         let bounded = if self.is_bounded() { "within the bound" } else { "ABOVE THE BOUND" };
         let _ = writeln!(
             text,
-            "The peak memory of any replica was {:.0} MiB, which is {bounded} of {bound_mib:.0} MiB.\n",
+            "\nThe peak memory of any replica was {:.0} MiB, which is {bounded} of {bound_mib:.0} MiB.\n",
             self.peak_mib()
         );
         text
@@ -270,10 +259,7 @@ mod tests {
     fn one_slow_interval_is_no_creep() {
         let run = run(|number, interval| interval.p99_us *= if number == 7 { 20.0 } else { 1.0 });
         assert!(run.is_flat());
-        assert!(
-            run.section().contains("## Endurance: 1.5 minutes")
-                && !run.section().contains("NOT FLAT")
-        );
+        assert!(run.section().contains("In 1.5 minutes") && !run.section().contains("NOT FLAT"));
     }
 
     #[test]

@@ -1,11 +1,12 @@
-//! Generates `performance.md` and its plots from files: the results of the standard suite ([`record`]) and of the
-//! endurance run ([`endurance`]), the figures of other systems ([`peers`]), and `notes.md`. Each part can
+//! Generates the loopback sections of `performance.md` ([`page`]) and their plots from saved results: those of the
+//! standard suite ([`record`]), the endurance run ([`endurance`]) and other systems ([`peers`]). Each part can
 //! therefore be measured again without the others.
 
 pub mod endurance;
 mod goals;
 mod kept;
 pub mod machine;
+mod page;
 mod peers;
 mod plot;
 mod plots;
@@ -13,7 +14,6 @@ mod record;
 mod results;
 mod tables;
 
-use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
@@ -24,15 +24,12 @@ use kept::Kept as _;
 use peers::Peers;
 use plots::Picture;
 
+pub use page::{Page, Section, FILE};
 pub use record::{Record, Setting};
 pub use results::{Failure, Results, Series, Spread};
 
-/// The report's name.
-pub const FILE: &str = "performance.md";
 /// Pictures, and the files of the other parts, lie in this folder beside the report.
 const FOLDER: &str = "performance";
-/// A file in that folder whose text is copied into the report.
-const NOTES: &str = "notes.md";
 
 /// Writes the report from what lies in `out`.
 ///
@@ -42,22 +39,16 @@ pub fn write(out: &Path) -> Result<(), String> {
     let record = Record::load(out)?;
     let endurance = Endurance::load(&out.join(FOLDER))?;
     let peers = Peers::load(&out.join(FOLDER))?;
-    let mut text = String::from(
-        "# Performance\n\nThis page gives the latency, throughput and failover time of three replicas on one machine, \
-         connected over loopback. `scripts/bench.sh` generates it from `performance.json` and the files in `performance/`.\n\n",
-    );
+    let mut page = Page::load(out)?;
     if let Some(record) = &record {
-        text += &measured(out, record, &peers)?;
+        page.update(Section::Loopback, &loopback(out, record)?)?;
+        page.update(Section::Peers, &peers.table(&record.results))?;
     }
     if let Some(endurance) = &endurance {
-        text += &endurance.section();
-        text += &pictures(out, &endurance.pictures())?;
+        let links = plot_links(out, &endurance.pictures())?;
+        page.update(Section::Endurance, &(endurance.section() + &links))?;
     }
-    if let Some(record) = &record {
-        text += &tables::figures(&record.results);
-        text += &tables::failures(&record.results);
-    }
-    save(&out.join(FILE), &text)
+    Ok(())
 }
 
 /// Whether the files that [`write`] will read can be read: better known before a long run than behind it.
@@ -74,7 +65,7 @@ pub fn check(out: &Path) -> Result<(), String> {
 /// Whether [`write`] will be able to write: also better known before.
 ///
 /// # Errors
-/// A file can't be made in `out`, or in the folder of its parts.
+/// A file can't be made in `out`, or in the folder of its parts, or the page lacks a marker.
 pub fn probe(out: &Path) -> Result<(), String> {
     for folder in [out.to_owned(), out.join(FOLDER)] {
         let file = folder.join(format!(".probe-{}", std::process::id()));
@@ -90,63 +81,33 @@ pub fn probe(out: &Path) -> Result<(), String> {
             _ => {}
         }
     }
-    Ok(())
+    Page::load(out).map(drop)
 }
 
-/// What the standard set measured: all but the long table.
-fn measured(out: &Path, record: &Record, peers: &Peers) -> Result<String, String> {
-    let Record { setting, results } = record;
-    let mut text = head(setting);
-    text += &tables::goals(&goals::judge(results));
-    let plots = plots::draw(results);
-    if !plots.is_empty() {
-        text += plots::INTRODUCTION;
-        text += &pictures(out, &plots)?;
-    }
-    text += &tables::troubles(results);
-    text += &peers.table(results);
-    if let Ok(notes) = fs::read_to_string(out.join(FOLDER).join(NOTES)) {
-        let _ = writeln!(text, "{notes}");
-    }
-    Ok(text)
+/// The section for the standard suite.
+fn loopback(out: &Path, Record { setting, results }: &Record) -> Result<String, String> {
+    let Setting { machine, date, seconds, warmup, repeats, .. } = setting;
+    let parts = [
+        format!(
+            "Measured on {date}: {machine}.\n\
+             Each cell ran {repeats} times for {seconds} s, after {warmup} s of warm-up.\n\n"
+        ),
+        tables::figures(results),
+        tables::goals(&goals::judge(results)),
+        tables::failures(results),
+        plot_links(out, &plots::draw(results))?,
+    ];
+    Ok(parts.concat())
 }
 
-fn head(setting: &Setting) -> String {
-    let Setting { machine, date, load_average, seconds, warmup, repeats, took_seconds, .. } =
-        setting;
-    format!(
-        "## Method\n\n\
-         **Machine.** {machine}. The three replicas and the load generator shared this machine on {date}. The run took \
-         {took_seconds} s and ended with a load average of {load_average}. `performance.json` records the commit that was measured.\n\n\
-         **Logs.** A *log* is one byte string that the application submits to a *partition*, an ordered stream of logs. All \
-         partitions share one *Raft log*. A replica *delivers* a committed log by passing it to the application's callback. \
-         Latency is the time from submission until the leader's callback returns; p50 is its median and p99 its 99th percentile. \
-         Throughput is given in logs per second (k/s for thousands, M/s for millions) or in MB/s of payload. 286,208 B is the \
-         size of a log that Mako writes under TPC-C.\n\n\
-         **Cells.** A *cell* is one benchmark case. Each cell ran {repeats} times for {seconds} s, after {warmup} s of warm-up. \
-         The tables show the median of these repeats, with the minimum and maximum in parentheses. Every replica checks its logs \
-         for order, gaps and duplicates, and a repeat that fails this check is reported as failed.\n\n\
-         **Load.** With \"N outstanding\", the load is a closed loop: a partition's submitter waits when N of its logs are not yet \
-         delivered, and resumes when half of them are. With \"N logs/s offered\", it is an open loop: logs are submitted on a \
-         fixed schedule (N for all partitions together), and latency counts from the scheduled time.\n\n\
-         **Baselines.** A *baseline* is a program that does comparable network, disk or thread work without Raft. It runs in the \
-         same repeat as the cell that is compared with it. Absolute figures differ by a factor of two between machines, so \
-         compare the ratios. Baselines are called `floor` in `performance.json` and on the command line.\n\n\
-         **Raft log limit.** The Raft log is kept only in memory, except in *durable* cells, which also sync it to disk. Most \
-         cells limit it to 256 MiB (`raft.log_memory_bytes`), or to 32 MiB at 191 logs/s, so that a heavy load makes it *full* \
-         during the warm-up. Its memory is then reused, as in a long-running process. The *growing* cells use the default of \
-         1 GiB, so new logs need newly allocated memory.\n\n"
-    )
-}
-
-/// Saves pictures; the lines that show them.
-fn pictures(out: &Path, pictures: &[Picture]) -> Result<String, String> {
-    let mut text = String::new();
+/// Saves the plots, and returns a list of links to them.
+fn plot_links(out: &Path, pictures: &[Picture]) -> Result<String, String> {
+    let mut links = Vec::new();
     for Picture { file, caption, svg } in pictures {
         save(&out.join(FOLDER).join(file), svg)?;
-        let _ = writeln!(text, "![{caption}]({FOLDER}/{file})\n");
+        links.push(format!("- Plot: [{caption}]({FOLDER}/{file})\n"));
     }
-    Ok(text)
+    Ok(links.concat())
 }
 
 /// Writes a file, and its folder where that is missing.

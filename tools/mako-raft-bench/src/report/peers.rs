@@ -11,13 +11,13 @@
 //!     "date": "2026-11-25",
 //!     "same_run": true,
 //!     "figures": [
-//!       { "cell": "rate/1024/64", "what": "256 B, 64 clients", "logs_per_s": 38000, "mb_per_s": 9.7,
+//!       { "cell": "rate/1024/256", "what": "256 B, 64 clients", "logs_per_s": 38000, "mb_per_s": 9.7,
 //!         "p50_us": 375, "p99_us": 900 } ] } ] }
 //! ```
 //!
 //! `same_run` means that the system was measured between mako-raft's repeats, and so under the same conditions.
-//! `cell` names the most similar cell, and `what` describes the other system's load if it differs. The figures are
-//! those that the other system's driver reported.
+//! `cell` names the most similar cell, and `what` describes the other system's load if it differs. The page shows
+//! three figures of each system, and refers to the file for the rest.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -26,7 +26,7 @@ use serde::Deserialize;
 
 use crate::figures::{text, Figures};
 
-use super::results::{bandwidth, p50, p99, rate, Results};
+use super::results::{bandwidth, p50, rate, Results};
 
 /// Its name in the report's folder for parts.
 const FILE: &str = "peers.json";
@@ -40,9 +40,6 @@ pub struct Peers {
 #[derive(Debug, PartialEq, Deserialize)]
 struct Peer {
     name: String,
-    version: String,
-    setting: String,
-    machine: Option<String>,
     date: String,
     same_run: bool,
     figures: Vec<PeerFigure>,
@@ -51,11 +48,46 @@ struct Peer {
 #[derive(Debug, PartialEq, Deserialize)]
 struct PeerFigure {
     cell: String,
-    what: Option<String>,
     logs_per_s: Option<f64>,
     mb_per_s: Option<f64>,
     p50_us: Option<f64>,
-    p99_us: Option<f64>,
+}
+
+/// A figure by which the systems are compared.
+struct Column {
+    title: &'static str,
+    cell: &'static str,
+    ours: fn(&Figures) -> f64,
+    theirs: fn(&PeerFigure) -> Option<f64>,
+    show: fn(f64) -> String,
+}
+
+const COLUMNS: [Column; 3] = [
+    Column {
+        title: "p50 at 100 B",
+        cell: "latency/100",
+        ours: p50,
+        theirs: |figure| figure.p50_us.map(|us| us * 1e3),
+        show: text::time,
+    },
+    Column {
+        title: "logs of 1 KiB, 256 outstanding",
+        cell: "rate/1024/256",
+        ours: rate,
+        theirs: |figure| figure.logs_per_s,
+        show: text::rate,
+    },
+    Column {
+        title: "MB/s at 286,208 B",
+        cell: "bandwidth/286208",
+        ours: bandwidth,
+        theirs: |figure| figure.mb_per_s,
+        show: text::short,
+    },
+];
+
+fn row(value: impl Fn(&Column) -> Option<f64>) -> String {
+    COLUMNS.map(|column| value(&column).map_or("-".into(), column.show)).join(" | ")
 }
 
 impl Peers {
@@ -72,50 +104,19 @@ impl Peers {
         if self.peers.is_empty() {
             return String::new();
         }
-        let mut text = String::from(
-            "## Comparison with other systems\n\nThe results of other systems are read from `performance/peers.json`; \
-             `scripts/bench.sh` does not measure them. If a system was measured in a separate run, only a difference of a factor \
-             of two or more is significant.\n\n",
+        let mut text = format!(
+            "| system | measured | {} |\n|---|---|---|---|---|\n| mako-raft | as above | {} |\n",
+            COLUMNS.map(|column| column.title).join(" | "),
+            row(|column| Some(results.spread(column.cell, column.ours)?.median)),
         );
-        for Peer { name, version, setting, machine, date, same_run, .. } in &self.peers {
-            let machine =
-                machine.as_ref().map_or(String::new(), |machine| format!(", on {machine}"));
-            let run = if *same_run { "the same run as mako-raft" } else { "a separate run" };
-            let _ = writeln!(
-                text,
-                "- **{name}** ({version}), measured on {date} in {run}{machine}: {setting}"
-            );
+        for Peer { name, date, same_run, figures } in &self.peers {
+            let run = if *same_run { "same run" } else { "separate run" };
+            let values = row(|column| {
+                figures.iter().find(|figure| figure.cell == column.cell).and_then(column.theirs)
+            });
+            let _ = writeln!(text, "| {name} | {date}, {run} | {values} |");
         }
-        text += "\nEach pair of figures gives the other system first and mako-raft second. The mako-raft figure is that of the \
-                 most similar cell under [All cells](#all-cells), whose load may differ.\n\n\
-                 | other system | its load | mako-raft cell | logs/s | MB/s | p50 latency | p99 latency |\n\
-                 |---|---|---|---|---|---|---|\n";
-        for peer in &self.peers {
-            for figure in &peer.figures {
-                let _ = writeln!(text, "{}", peer.row(figure, results));
-            }
-        }
-        text + "\n"
-    }
-}
-
-impl Peer {
-    fn row(&self, figure: &PeerFigure, results: &Results) -> String {
-        let PeerFigure { cell, what, .. } = figure;
-        let both = |theirs: Option<f64>, ours: fn(&Figures) -> f64, show: fn(f64) -> String| {
-            let ours =
-                || results.spread(cell, ours).map_or("-".into(), |spread| show(spread.median));
-            theirs.map_or("-".into(), |theirs| format!("{} vs. {}", show(theirs), ours()))
-        };
-        format!(
-            "| {} | {} | {cell} | {} | {} | {} | {} |",
-            self.name,
-            what.as_deref().unwrap_or("as in the cell"),
-            both(figure.logs_per_s, rate, text::rate),
-            both(figure.mb_per_s, bandwidth, text::short),
-            both(figure.p50_us.map(|us| us * 1e3), p50, text::time),
-            both(figure.p99_us.map(|us| us * 1e3), p99, text::time),
-        )
+        text
     }
 }
 
@@ -126,7 +127,7 @@ mod tests {
     use crate::scratch::Scratch;
 
     const ONE: &str = r#"{ "peers": [ { "name": "Other", "version": "1.2", "setting": "3 servers", "date": "2026-11-25",
-        "same_run": true, "figures": [ { "cell": "rate/1024/64", "what": "256 B, 64 clients", "logs_per_s": 38000,
+        "same_run": true, "figures": [ { "cell": "rate/1024/256", "what": "256 B, 64 clients", "logs_per_s": 38000,
         "p50_us": 375.0, "p99_us": null } ] } ] }"#;
 
     fn load(text: &str) -> Result<Peers, String> {
@@ -141,19 +142,12 @@ mod tests {
         let figures = Figures { logs_per_s: 300_000.0, ..Figures::default() };
         results
             .series
-            .push(Series { repeats: vec![Some(figures)], ..Series::of_floor("rate/1024/64", "") });
+            .push(Series { repeats: vec![Some(figures)], ..Series::of_floor("rate/1024/256", "") });
         let text = load(ONE).unwrap().table(&results);
-        let credit =
-            "- **Other** (1.2), measured on 2026-11-25 in the same run as mako-raft: 3 servers\n";
-        assert!(text.contains(credit), "{text}");
+        assert!(text.contains("| mako-raft | as above | - | 300 k/s | - |"), "{text}");
+        assert!(text.contains("| Other | 2026-11-25, same run | - | 38 k/s | - |"), "{text}");
         let separate = load(&ONE.replace("true", "false")).unwrap().table(&results);
-        assert!(separate.contains("on 2026-11-25 in a separate run: 3 servers\n"), "{separate}");
-        let row = "| Other | 256 B, 64 clients | rate/1024/64 | 38 k/s vs. 300 k/s | - | 375 µs vs. 0 µs | - |";
-        assert!(text.contains(row), "{text}");
-        assert!(
-            load(ONE).unwrap().table(&Results::default()).contains("| 38 k/s vs. - |"),
-            "the mako-raft cell may be missing"
-        );
+        assert!(separate.contains("| 2026-11-25, separate run |"), "{separate}");
     }
 
     #[test]

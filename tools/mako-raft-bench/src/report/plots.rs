@@ -6,16 +6,11 @@ use crate::faults::failover;
 use crate::figures::Figures;
 use crate::suite::plan::{OUTSTANDING, OUTSTANDING_IN_ALL, PARTITIONS, SIZES};
 
-/// The heading and text that precede the plots.
-pub const INTRODUCTION: &str = "## Plots\n\nThe plots show results through the Rust API unless a line is marked C++. The \
-    failover plot shows single trials: the fastest, the one closest to the median, and the slowest. Its legend gives the \
-    failover times.\n\n";
-
 /// A picture: its file's name, what it shows, its text.
 pub struct Picture {
     /// Below the report's folder for pictures.
     pub file: &'static str,
-    /// For those who can't see it.
+    /// The text of the link to it.
     pub caption: &'static str,
     /// SVG.
     pub svg: String,

@@ -1,4 +1,4 @@
-//! The wide-area benchmark: three replicas on an emulated network. docs/performance-wan.md describes the method.
+//! The wide-area benchmark: three replicas on an emulated network. docs/performance.md describes the method.
 //!
 //! Read `cells.rs` first for what is measured, then `scenario.rs` for the steps of a run. The replicas and the link
 //! emulator are the C++ programs of ctest/wan, so that any build of the shared library can be measured.
