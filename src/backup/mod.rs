@@ -7,6 +7,13 @@
 //! - `history.rs`: the snapshot and the entries that a data directory can supply
 //! - `membership.rs`: refuses a source that no longer belongs to its shard
 //! - `output.rs`, `temporary.rs`: streams, and files that disappear unless they are complete
+//!
+//! # Design
+//!
+//! - The command reads a data directory itself, so a backup costs the event loop nothing. It opens
+//!   all files first, so that compaction cannot remove them.
+//! - A replica without a data directory serves one small piece per request, so a slow reader uses
+//!   none of its memory.
 
 mod copy;
 mod directory;

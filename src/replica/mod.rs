@@ -5,7 +5,26 @@
 //! replay it exactly.
 //!
 //! Inputs are the methods of [`Replica`], and outputs come from [`Replica::advance`]. Read
-//! `router/mod.rs` first. The other folders are the components, which `docs/architecture.md` lists.
+//! `router/mod.rs` first. The other folders are the components, which keep their state private,
+//! read a view of the replica and return what should be done.
+//!
+//! | folder | subject |
+//! |---|---|
+//! | `router/` | `Replica`, which passes events to the components and carries out the results |
+//! | `node/` | The raft-rs node, and validation of incoming messages |
+//! | `logs/` | The outbox, delivery, slots, held logs, the backlog and retention |
+//! | `election/` | When a member campaigns |
+//! | `leader/` | The leader's role, and what it knows about its followers |
+//! | `transfer/` | Leadership transfer and the preferred leader |
+//! | `bootstrap/` | The first membership, other lineages, a lost quorum and `force-new-cluster` |
+//! | `membership/` | The member table, the admission of members, and what is known about each peer |
+//! | `flow/` | The window for each follower |
+//! | `replication/` | Applies those windows to raft-rs, and sends the periodic reports |
+//! | `reads/` | The read barrier |
+//! | `snapshot/` | Database states, saves, transfers, loads and compaction |
+//! | `digest/` | Checks, which compare digests of the databases |
+//! | `timing/` | The clock, round trips, the pace of logs, and detection of stalls |
+//! | `status/` | The status, and the log messages about what a replica waits for |
 
 pub mod config;
 pub mod output;

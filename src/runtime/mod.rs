@@ -18,6 +18,15 @@
 //! - `host/`: the calls into the host
 //! - `snapshot/`, `log_writer.rs`, `offload.rs`: work that must not block the event loop
 //! - `threads/`: how threads start, wait and fail
+//!
+//! # Design
+//!
+//! - A request is a closure that runs on the event loop. A caller that times out withdraws it, and
+//!   it then never runs. The answer follows the turn, so the caller sees its effects.
+//! - Threads and tasks wait for a full queue in one list, so neither starves the other. A task's
+//!   waker is the host's code, and is called with no lock held.
+//! - Partitions and counters do not refer to the host. They stay readable after a shutdown, which
+//!   releases the host.
 
 mod config;
 mod error;

@@ -13,6 +13,14 @@
 //! | `handshake.rs`, `record/` | its two phases: the handshake by rustls, and then encryption in place |
 //! | `client.rs` | a blocking HTTPS client for the command line |
 //! | `disabled.rs` | the same interface for a build without the feature `tls` |
+//!
+//! # Design
+//!
+//! - The overlap of two CAs is opt-in, because the files look the same after a routine change of
+//!   the CA and after a revocation. With it, each side sends a hash of its CA in the TLS extension
+//!   `certificate_authorities`, from which the other chooses its old or its new certificate.
+//! - The certificate files are polled. Unlike inotify, polling works on every file system and with
+//!   every way of replacing a file.
 
 #[cfg(feature = "tls")]
 mod authorities;

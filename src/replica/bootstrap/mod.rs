@@ -10,6 +10,20 @@
 //! - `hold.rs`: when a restored process may lead
 //! - `seniority.rs`: the age of the lineage, and the halt of an accidental one
 //! - `notices.rs`: what the operator is told about lineages
+//!
+//! # Design
+//!
+//! - Each process reports its lineage and the end of its Raft log to its peers twice a second, in a
+//!   `Standing` message. This is not part of the handshake, because the transport knows nothing
+//!   about Raft and the membership can change while a connection is open.
+//! - `init` lapses two seconds after its last repetition. A command that has timed out must not
+//!   create a shard later.
+//! - The creation time and the halt are in the file `LINEAGE`, in the data directory, and spread
+//!   with the standings. An entry would raise the level of every new shard, and prevent a rollback.
+//! - Wall clocks alone never halt a lineage. One wrong clock would stop the real shard. Members
+//!   also pass on the age of their lineage by monotonic clocks, which is a lower bound. The uptime
+//!   of a founder is an upper bound for its own lineage, and it halts only if the two bounds prove
+//!   the order.
 
 mod coordinator;
 pub(super) mod evidence;

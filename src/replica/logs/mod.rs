@@ -8,6 +8,15 @@
 //! - `history.rs`: evicts old entries from memory, and reads them again
 //! - `memory.rs`, `retention.rs`, `refused.rs`: how much of the Raft log stays in memory, and for whom
 //! - `trimming.rs`: what may leave memory before the limit is reached
+//!
+//! # Design
+//!
+//! - The leader does not wait for a replica whose port refuses connections. It spills that
+//!   replica's entries to a file for a while, in case the process is still alive.
+//! - A leader that is re-elected with nothing lost commits a clean stop before its takeover, and so
+//!   needs no reload. If it has not seen another leader, it commits neither.
+//! - A follower without a data directory trims only what its leader has dropped, so after an
+//!   election it can serve the same members.
 
 pub(super) mod backlog;
 pub(super) mod dispatcher;

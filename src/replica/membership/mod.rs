@@ -9,6 +9,24 @@
 //! - `table_choice.rs`: which table a process without a lineage uses
 //! - `view.rs`: what the components here and in `bootstrap/` read
 //! - `moving.rs`: changes by `raft.moved_from` in a shard that has no member table yet
+//!
+//! # Design
+//!
+//! - A removal takes two versions of the table: the first marks the member as leaving, and the
+//!   second drops it after it has left the Raft configuration.
+//! - An empty process does not pass on a table that it has learned. It saves one only if that gives
+//!   its name a new id. It prefers the table of a leader that lists it, whatever the version. It
+//!   sends only the table with which it was started, so that empty processes agree on the voters. A
+//!   member takes that table only if it is the next version of its own, which is how
+//!   `raft.moved_from` works in a shard with a table.
+//! - The leader completes a move with another version of the table. From then on, a process of that
+//!   name is refused if it was started at another address or has an earlier Raft id. The state of a
+//!   move and the owning lineage are encoded in the table's list of earlier layouts, so that
+//!   version 0.2.0 still reads the table.
+//! - With `raft.moved_from`, members are added and removed only when all processes have the same
+//!   files, because the next leader would otherwise undo the change.
+//! - While the files disagree on the number of processes, a bootstrap needs all of them. A majority
+//!   of three and a majority of five need not overlap.
 
 pub(super) mod admission;
 pub(super) mod contacts;

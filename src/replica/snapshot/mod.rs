@@ -18,6 +18,26 @@
 //!   or the host's own files (`host_files.rs`) cover
 //! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
 //! - `status.rs`: what the operator sees
+//!
+//! # Design
+//!
+//! - A live scan is a snapshot at its first entry, which also records its last (`complete_at`). A
+//!   saved or fetched draft replaces the stored snapshot only after a commit index that covers this
+//!   entry has been synced. Every stored snapshot is therefore usable with the local log, so a
+//!   restart, a backup or `force-new-cluster` never waits for entries that only a lost replica had.
+//! - The leader schedules saves by message. It briefly stops starting fragmented logs, and the
+//!   chosen replica saves at the next entry at which none is incomplete. A marker entry would need
+//!   a new level, which would prevent a rollback and require a second mechanism for shards below
+//!   that level.
+//! - A snapshot that a peer offers and does not send is not waited for. After two attempts that end
+//!   in silence, the replica asks for a newer one, provided that some replica can save it. An
+//!   attempt also counts if its stalled link is closed. Until data arrives, the others keep no
+//!   entries for that replica's snapshot, and it asks for further saves at doubling intervals.
+//! - A snapshot contains no held logs. A save waits in the same queue until the logs before it are
+//!   released. It records the entry that released them, and is usable only with the Raft log up to
+//!   there.
+//! - If an adopter gives up, the leader may already have proposed its entry. Every replica
+//!   therefore keeps that snapshot for another 7 seconds under a leader.
 
 mod adoption;
 mod backfill;

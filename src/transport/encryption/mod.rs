@@ -7,6 +7,14 @@
 //! - `channel.rs`: a socket with or without TLS
 //! - `tls_handshake.rs`: the TLS handshake of one connection
 //! - `io_thread.rs`: a thread that serves sockets
+//!
+//! # Design
+//!
+//! - The checksums of bulk payloads are not verified under TLS, which authenticates every byte.
+//!   They are still sent, because the third release verifies them.
+//! - The peer's name is checked after the TLS handshake, because the accepting side learns which
+//!   process the peer claims to be only from the library's own handshake. Nothing about the shard
+//!   is sent before that check.
 
 mod channel;
 mod io_thread;
