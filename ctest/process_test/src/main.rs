@@ -7,8 +7,6 @@
 //! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
 //! - `network/`: the emulated network
-//! - `injector.rs`: the choice of random faults
-//! - `sandbox.rs`: private namespaces, and disks that can fill up
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
@@ -18,10 +16,8 @@ mod campaign;
 mod cases;
 mod demo;
 mod harness;
-mod injector;
 mod network;
 mod node;
-mod sandbox;
 mod shard;
 mod soak;
 mod terminals;

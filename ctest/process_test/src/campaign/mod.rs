@@ -28,9 +28,9 @@ pub use options::Options;
 use round::Round;
 pub use shard::{LoadedShard, Setup};
 
-use crate::injector::Injector;
+use crate::harness::injector::Injector;
+use crate::harness::sandbox::Sandbox;
 use crate::network::Firewall;
-use crate::sandbox::Sandbox;
 
 /// The records of a history are read in full after each round, which limits its length.
 const ROUNDS_PER_HISTORY: usize = 12;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::audit::now_us;
 use super::links::{self, Link};
 use super::shard::LoadedShard;
-use crate::injector::Injector;
+use crate::harness::injector::Injector;
 use crate::network::Verdict;
 
 pub struct Round<'a> {

@@ -8,11 +8,11 @@ use mako_raft::shard::report::{Report, Role, WaitsFor};
 
 use super::audit::{total, Audit, Findings};
 use super::links::Links;
+use crate::harness::sandbox::{Sandbox, SmallDisk};
 use crate::harness::{programs, status_port, wait};
 use crate::network::Firewall;
 use crate::node::history::Violation;
 use crate::node::{Cluster, Shape};
-use crate::sandbox::{Sandbox, SmallDisk};
 
 /// A log per partition and millisecond, and now and then one that is split into three fragments.
 const LOAD: &str = "300 1000 1200000 1500";

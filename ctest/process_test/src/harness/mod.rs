@@ -6,11 +6,15 @@
 //! - `topology.rs`: loopback addresses, and the configuration file of a shard
 //! - `status_port.rs`: reads a replica's status
 //! - `wait.rs`: polls with a timeout
+//! - `injector.rs`: picks random faults
+//! - `sandbox.rs`: private namespaces, and disks that can fill up
 
+pub mod injector;
 pub mod launcher;
 #[path = "../../../../tests/harness/process.rs"]
 mod process;
 pub mod programs;
+pub mod sandbox;
 mod scratch;
 pub mod status_port;
 pub mod topology;

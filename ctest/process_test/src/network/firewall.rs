@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::{Connection, Host, Network};
-use crate::sandbox::{run_tool, Sandbox};
+use crate::harness::sandbox::{run_tool, Sandbox};
 
 /// The exit status that ctest reports as "skipped".
 const SKIPPED: i32 = 77;

@@ -16,8 +16,8 @@ use std::process::Command;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::harness::sandbox::{run_tool, Sandbox};
 use crate::harness::{programs, skip, Launcher, Scratch};
-use crate::sandbox::{run_tool, Sandbox};
 
 pub use firewall::{Firewall, Verdict};
 pub use host::{Connection, Host};

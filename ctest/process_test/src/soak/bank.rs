@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use mako_raft::shard::report::Role;
 
 use crate::bank::{self, Acknowledged};
-use crate::injector::Injector;
+use crate::harness::injector::Injector;
 use crate::shard::{Plan, Shard};
 
 const FAULTS_PER_AUDIT: usize = 6;

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::injector::Injector;
+use crate::harness::injector::Injector;
 use crate::shard::{Plan, Shard, Storage, MIB};
 
 /// For one replica. The load writes this much in about two minutes.

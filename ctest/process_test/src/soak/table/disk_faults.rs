@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::sums::Sums;
+use crate::harness::injector::Injector;
+use crate::harness::sandbox::{Sandbox, SmallDisk};
 use crate::harness::{programs, wait};
-use crate::injector::Injector;
-use crate::sandbox::{Sandbox, SmallDisk};
 use crate::shard::MIB;
 use crate::terminals::{others, Terminals, ALL};
 
