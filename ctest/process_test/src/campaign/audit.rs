@@ -68,13 +68,13 @@ pub struct Audit {
 }
 
 impl Audit {
-    pub fn allow_losses(&mut self, victim: Option<Incarnation>) {
-        self.windows.push(Window { victim, began_us: now_us(), ended_us: NOT_YET });
+    pub fn allow_losses(&mut self, victim: Option<Incarnation>, began_us: i64) {
+        self.windows.push(Window { victim, began_us, ended_us: NOT_YET });
     }
 
-    pub fn forbid_losses(&mut self) {
+    pub fn forbid_losses(&mut self, ended_us: i64) {
         for window in &mut self.windows {
-            window.ended_us = window.ended_us.min(now_us());
+            window.ended_us = window.ended_us.min(ended_us);
         }
     }
 
@@ -136,8 +136,8 @@ impl Audit {
         lost.len() as u64
     }
 
-    /// Relates a loss to the nearest fault of the incarnation, if that is near enough.
-    fn explain(&self, incarnation: Incarnation, accepted_us: i64) -> Option<Loss> {
+    /// Relates a loss to the nearest of the faults that explain it.
+    pub fn explain(&self, incarnation: Incarnation, accepted_us: i64) -> Option<Loss> {
         self.windows
             .iter()
             .filter(|window| window.victim.is_none_or(|it| it == incarnation))
@@ -145,8 +145,8 @@ impl Audit {
                 before_fault_us: it.began_us - accepted_us,
                 after_fault_us: accepted_us - it.ended_us,
             })
-            .min_by_key(|it| it.before_fault_us.max(it.after_fault_us).max(0))
             .filter(|it| it.before_fault_us <= IN_FLIGHT_US && it.after_fault_us <= UNAWARE_US)
+            .min_by_key(|it| it.before_fault_us.max(it.after_fault_us).max(0))
     }
 
     /// A violation in a single record, which may be the cause if a round fails before its checks.

@@ -22,6 +22,7 @@ mod shard;
 use std::panic::{catch_unwind, resume_unwind, AssertUnwindSafe};
 use std::time::{Duration, Instant};
 
+pub use audit::Audit;
 use audit::Findings;
 use figures::Figures;
 pub use options::Options;

@@ -6,7 +6,7 @@ use std::{fmt, fs};
 
 use mako_raft::shard::report::{Report, Role, WaitsFor};
 
-use super::audit::{total, Audit, Findings};
+use super::audit::{now_us, total, Audit, Findings};
 use super::links::Links;
 use crate::harness::sandbox::{Sandbox, SmallDisk};
 use crate::harness::{programs, status_port, wait};
@@ -213,16 +213,16 @@ impl LoadedShard {
 
     /// Until [`Self::end_fault`], this incarnation may lose the logs that it accepts.
     pub fn allow_losses(&mut self, i: usize) {
-        self.audit.allow_losses(Some((i, self.cluster.incarnation(i))));
+        self.audit.allow_losses(Some((i, self.cluster.incarnation(i))), now_us());
     }
 
     pub fn allow_losses_everywhere(&mut self) {
-        self.audit.allow_losses(None);
+        self.audit.allow_losses(None, now_us());
     }
 
     pub fn end_fault(&mut self) {
         self.links.heal();
-        self.audit.forbid_losses();
+        self.audit.forbid_losses(now_us());
     }
 
     /// Starts the load on every process that has been told that it leads.

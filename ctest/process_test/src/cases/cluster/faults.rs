@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use super::{ALL, SECOND};
-use crate::campaign::{self, LoadedShard, Options, Setup};
+use crate::campaign::{self, Audit, LoadedShard, Options, Setup};
 
 cases! {
     campaign_short,
     aborted_transfer_resumes,
+    only_a_nearby_fault_explains_a_loss,
 }
 
 fn campaign_short() {
@@ -48,4 +49,20 @@ fn aborted_transfer_resumes() {
     shard.await_convergence(20 * SECOND);
     assert_eq!(shard.check().reported_lost, 0, "the former leader lost logs");
     shard.cluster().shut_down(ALL);
+}
+
+fn only_a_nearby_fault_explains_a_loss() {
+    let victim = (0, 1);
+    let mut audit = Audit::default();
+    for began_us in [10_000_000, 13_000_000] {
+        audit.allow_losses(Some(victim), began_us);
+        audit.forbid_losses(began_us + 1_000_000);
+    }
+    let is_explained = |incarnation, ms: i64| audit.explain(incarnation, 1_000 * ms).is_some();
+    // At 12,400 ms the second fault is nearer, but only the first one explains the loss.
+    for ms in [9_500, 10_500, 12_400, 16_000] {
+        assert!(is_explained(victim, ms), "at {ms} ms");
+        assert!(!is_explained((0, 2), ms) && !is_explained((1, 1), ms), "at {ms} ms");
+    }
+    assert!(!is_explained(victim, 9_499) && !is_explained(victim, 16_001));
 }
