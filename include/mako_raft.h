@@ -1165,7 +1165,7 @@ void mako_raft_receipt_free(struct mako_raft_receipt *receipt);
 // local database is then linearizable. It works on the leader and on followers.
 //
 // Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
-// local database is missing, loading or diverged; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
+// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
 // callback.
 mako_raft_status mako_raft_shard_read_barrier(const struct mako_raft_shard *shard,
                                               int64_t timeout_ms);

@@ -271,7 +271,7 @@ impl Shard {
     /// relies on no clock.
     ///
     /// The result is [`Error::Unavailable`] after `timeout`, if the leader runs an earlier release,
-    /// or if the local database is missing, loading or diverged.
+    /// or if the local database is unusable and cannot be reloaded.
     ///
     /// The call only starts the barrier, so the compiler warns if nothing waits for it:
     ///

@@ -184,7 +184,7 @@ pub unsafe extern "C" fn mako_raft_receipt_free(receipt: *mut mako_raft_receipt)
 /// local database is then linearizable. It works on the leader and on followers.
 ///
 /// Errors: MAKO_RAFT_UNAVAILABLE after the timeout, if the leader runs an earlier release, or if the
-/// local database is missing, loading or diverged; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
+/// local database is unusable and cannot be reloaded; MAKO_RAFT_SHUT_DOWN; MAKO_RAFT_ORDER inside a
 /// callback.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_read_barrier(

@@ -134,7 +134,7 @@ pub struct Resume {
 #[command(after_help = "Example:  mako-raft transfer -f shard.yml --to p1\n\n\
     Run it on the machine of any replica of the shard, as the user that the replica runs as: the \
     command is sent over its control socket (raft.control_socket). No log is lost. The preference \
-    lasts until another one is set or all processes have stopped; set raft.preferred_leader to \
+    lasts until another one is set or the Raft log is lost; set raft.preferred_leader to \
     make it permanent.\n\n\
     The command is refused if the process's callbacks hang, if it makes no progress, or if its \
     data directory is not recoverable.")]
