@@ -117,14 +117,14 @@ pub fn file(text: &str) -> Result<PathBuf, String> {
 /// A program that may be started.
 ///
 /// # Errors
-/// There is no such file, or it may not be executed.
+/// There is no such file, or it is not executable.
 pub fn program(text: &str) -> Result<PathBuf, String> {
     let path = file(text)?;
     let is_executable = rustix::fs::access(&path, rustix::fs::Access::EXEC_OK).is_ok();
     if is_executable {
         Ok(path)
     } else {
-        Err("it may not be executed".into())
+        Err("it is not executable".into())
     }
 }
 
@@ -165,9 +165,10 @@ pub fn check_only<'a>(
 ) -> Result<(), String> {
     let names: Vec<&str> = names.collect();
     match only {
-        Some(only) if !names.iter().any(|name| name.contains(only)) => {
-            Err(format!("--only \"{only}\" is in no name; there are:\n  {}", names.join("\n  ")))
-        }
+        Some(only) if !names.iter().any(|name| name.contains(only)) => Err(format!(
+            "--only \"{only}\" matches no cell; the cells are:\n  {}",
+            names.join("\n  ")
+        )),
         _ => Ok(()),
     }
 }

@@ -144,7 +144,7 @@ fn print_table(cells: &[(&str, Cell, &[Number])], figures: &[[Vec<Figures>; 2]])
         let [cell, number, before, after, change, range, verdict] = cells;
         format!("{cell:<30} {number:<12} {before:>9} {after:>9} {change:>8}  {range:<18} {verdict}")
     };
-    say!("{}", row(["cell", "", "before", "after", "change", "least to greatest", ""]).trim_end());
+    say!("{}", row(["cell", "", "before", "after", "change", "range", ""]).trim_end());
     let mut differing = Vec::new();
     for ((name, _, numbers), both) in cells.iter().zip(figures) {
         for number in *numbers {
@@ -165,9 +165,9 @@ fn print_table(cells: &[(&str, Cell, &[Number])], figures: &[[Vec<Figures>; 2]])
             }
         }
     }
-    say!("before, after: medians; change: of the two runs of one repeat, the median");
+    say!("Before and after are medians. The change is the median over the pairs of runs.");
     if figures.iter().any(|both| both[0].len() < REPEATS_JUDGED) {
-        say!("Nothing is judged with fewer than {REPEATS_JUDGED} repeats: how far two of one build lie apart is not known.");
+        say!("At least {REPEATS_JUDGED} repeats are needed to tell a change from noise.");
         return 0;
     }
     match differing.as_slice() {

@@ -123,7 +123,7 @@ fn print_cell(options: &RunOptions) -> Result<(), Wrong> {
 fn print_failovers(count: usize) -> Result<(), String> {
     for number in 1..=count {
         let failover::FailOver { accepted_ms, delivered_ms, .. } = failover::measure()?;
-        say!("fail-over {number}: accepted after {accepted_ms:.0} ms, delivered after {delivered_ms:.0} ms");
+        say!("failover {number}: accepted after {accepted_ms:.0} ms, delivered after {delivered_ms:.0} ms");
     }
     Ok(())
 }
@@ -132,8 +132,8 @@ fn print_soak(minutes: usize) -> Result<(), String> {
     let soak::Soaked { gigabytes, kills, pauses, longest_gap_ms, memory_mib: (first, last) } =
         soak::measure(minutes as f64)?;
     say!(
-        "{gigabytes:.0} GB in {minutes} minutes; {kills} kills and {pauses} stands of followers; nothing delivered for \
-         {longest_gap_ms:.0} ms at most; memory of all three {first:.0} MiB in the first third, {last:.0} MiB in the last"
+        "{gigabytes:.0} GB in {minutes} minutes; {kills} kills and {pauses} freezes of followers; longest gap in delivery \
+         {longest_gap_ms:.0} ms; total memory {first:.0} MiB in the first third, {last:.0} MiB in the last"
     );
     Ok(())
 }
@@ -143,8 +143,8 @@ fn print_comebacks(count: usize) -> Result<(), String> {
         let comeback::ComeBack { gaps_ms: [killed, returned, alone], slowest_ms } =
             comeback::measure()?;
         say!(
-            "return {number}: nothing delivered for {killed:.0} ms behind the kill, {returned:.0} ms behind the return, \
-             {alone:.0} ms behind the kill of the other one; the slowest log took {slowest_ms:.0} ms"
+            "return {number}: nothing delivered for {killed:.0} ms after the kill, {returned:.0} ms after the restart, \
+             {alone:.0} ms after the kill of the other follower; the slowest log took {slowest_ms:.0} ms"
         );
     }
     Ok(())

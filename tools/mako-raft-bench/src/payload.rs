@@ -75,9 +75,9 @@ impl FromStr for Sizes {
         }
         match text.parse() {
             Ok(bytes) if bytes >= BYTES_MIN => Ok(Sizes::Fixed(bytes)),
-            _ => Err(format!(
-                "a log size is \"mix\" or a number of bytes from {BYTES_MIN} on, not \"{text}\""
-            )),
+            _ => {
+                Err(format!("a log size is \"mix\" or at least {BYTES_MIN} bytes, not \"{text}\""))
+            }
         }
     }
 }
@@ -111,7 +111,7 @@ pub fn mark(log: &mut [u8], sequence: u64, stamp: u64) {
 /// What is wrong with it, in words.
 pub fn check(log: &[u8], expected: u64, slot: u64, sizes: Option<Sizes>) -> Result<u64, String> {
     if log.len() < BYTES_MIN {
-        return Err(format!("slot {slot} holds {} bytes, too few for any of ours", log.len()));
+        return Err(format!("slot {slot} holds {} bytes, too few for a benchmark log", log.len()));
     }
     let sequence = word(log, 0);
     if sequence != expected || slot != expected {
@@ -123,10 +123,10 @@ pub fn check(log: &[u8], expected: u64, slot: u64, sizes: Option<Sizes>) -> Resu
         return Err(format!("log {sequence} has {} bytes, not {right}", log.len()));
     }
     if log.len() >= BYTES_WITH_TAIL && word(log, log.len() - 8) != sequence {
-        return Err(format!("the end of log {sequence} is not its own"));
+        return Err(format!("the end of log {sequence} is corrupt"));
     }
     if let Some(at) = inner(log.len()).find(|&at| word(log, at) != sequence ^ at as u64) {
-        return Err(format!("log {sequence} holds at byte {at} what is not its own"));
+        return Err(format!("log {sequence} is corrupt at byte {at}"));
     }
     Ok(word(log, 8))
 }

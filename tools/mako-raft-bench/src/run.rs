@@ -66,7 +66,7 @@ fn drive(cluster: &mut Cluster, cell: &Cell) -> Result<Figures, String> {
     };
     cluster.wait_delivered(whole, submitted, DONE_WITHIN)?;
     if stopped && cluster.wait_caught_up(2, submitted, CAUGHT_UP_WITHIN)? == CaughtUp::AsWitness {
-        eprintln!("The stopped follower was not waited for and has become a witness: its logs are checked as far as it has them.");
+        eprintln!("The stopped follower has become a witness; only the logs that it delivered are checked.");
     }
     let states = check_order(&mut cluster.replicas)?;
     let verified = states.iter().map(|state| state.get("delivered")).collect::<Result<_, _>>()?;
@@ -113,7 +113,7 @@ fn figures(cell: &Cell, loaded: Option<&Words>, windows: &[Words]) -> Result<Fig
     let seconds = leader.get::<u64>("took_ns")? as f64 / 1e9;
     let logs = leader.get::<u64>("done")? as f64;
     if cell.pace != Pace::Idle && logs == 0.0 {
-        return Err("no log was done while it was measured".into());
+        return Err("no log was delivered during the measurement".into());
     }
     let per = if logs > 0.0 { logs } else { seconds };
     let process = |words: &Words| -> Result<ProcessFigures, String> {

@@ -78,7 +78,7 @@ struct PaceOptions {
 
 fn big_bytes(text: &str) -> Result<usize, String> {
     let bytes = text.parse().ok().filter(|bytes| *bytes >= BYTES_MIN);
-    bytes.ok_or_else(|| format!("expected bytes, from {BYTES_MIN} on"))
+    bytes.ok_or_else(|| format!("expected at least {BYTES_MIN} bytes"))
 }
 
 fn rate(text: &str) -> Result<f64, String> {
@@ -203,18 +203,18 @@ mod tests {
         for (line, named) in [
             ("--grouping both", "shard, partition"),
             ("--siez 3", "'--siez'"),
-            ("--size 3", "from 16 on, not \"3\""),
+            ("--size 3", "at least 16 bytes, not \"3\""),
             ("--rate fast", "'fast'"),
             ("--rate -1", "more than 0"),
             ("--beside 50000000", "second partition"),
-            ("--partitions 2 --beside 3", "from 16 on"),
+            ("--partitions 2 --beside 3", "at least 16 bytes"),
             ("--slow-callback", "second partition"),
             ("--beside-every-ms 10", "--beside <BYTES>"),
             ("--partitions", "a value is required"),
             ("--partitions 1001", "1..=1000"),
             ("--preload /no/such.so", "/no/such.so"),
             ("--node /no/such", "no such file"),
-            ("--node Cargo.toml", "may not be executed"),
+            ("--node Cargo.toml", "is not executable"),
         ] {
             let error = cell(line).unwrap_err();
             assert!(error.contains(named), "{line}: {error}");

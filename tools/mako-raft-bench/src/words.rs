@@ -32,7 +32,7 @@ impl Words {
     pub fn get<T: FromStr>(&self, key: &str) -> Result<T, String> {
         let kind = &self.kind;
         let text = self.values.get(key).ok_or_else(|| format!("\"{kind}\" lacks {key}="))?;
-        text.parse().map_err(|_| format!("\"{kind}\": {key}={text} can't be read"))
+        text.parse().map_err(|_| format!("\"{kind}\": cannot parse {key}={text}"))
     }
 
     /// Numbers with commas between them.

@@ -98,7 +98,7 @@ impl Cluster {
         while self.replicas[0].ask("state", ANSWER_WITHIN)?.get::<u8>("leading")? == 0 {
             if Instant::now() > deadline {
                 return Err(format!(
-                    "{} does not lead {} s after its start",
+                    "{} did not become the leader within {} s",
                     PROCESSES[0],
                     START_WITHIN.as_secs()
                 ));
@@ -123,7 +123,7 @@ impl Cluster {
             let left = deadline.saturating_duration_since(Instant::now());
             if self.wait_caught_up(index, logs, left)? == CaughtUp::AsWitness {
                 return Err(format!(
-                    "{} has become a witness: it gets no more logs",
+                    "{} has become a witness and no longer delivers logs",
                     self.replicas[index].name
                 ));
             }
@@ -172,7 +172,7 @@ impl Cluster {
     /// It is gone, or nothing can be started that would let it go on if this process died.
     pub fn stop(&self, index: usize) -> Result<Stopped, String> {
         let replica = &self.replicas[index];
-        let id = Pid::from_raw(replica.id() as i32).ok_or("a process without a number")?;
+        let id = Pid::from_raw(replica.id() as i32).ok_or("the replica has no process id")?;
         Stopped::new(id).map_err(|error| format!("stopping {}: {error}", replica.name))
     }
 
@@ -204,5 +204,6 @@ impl Cluster {
 /// # Errors
 /// The system does not say where it is.
 pub fn own_program() -> Result<PathBuf, String> {
-    std::env::current_exe().map_err(|error| format!("where is this program? {error}"))
+    std::env::current_exe()
+        .map_err(|error| format!("cannot find the path of this program: {error}"))
 }

@@ -90,9 +90,9 @@ impl ReplicaProcess {
     /// It has ended.
     pub fn order(&mut self, line: &str) -> Result<(), String> {
         let name = &self.name;
-        let orders = self.orders.as_mut().ok_or_else(|| format!("{name} has ended"))?;
+        let orders = self.orders.as_mut().ok_or_else(|| format!("{name} has exited"))?;
         writeln!(orders, "{line}")
-            .map_err(|error| format!("{name} takes no orders any more: {error}"))
+            .map_err(|error| format!("{name} no longer accepts commands: {error}"))
     }
 
     /// Waits for the line that starts with `kind`.
@@ -102,7 +102,7 @@ impl ReplicaProcess {
     pub fn expect(&self, kind: &str, within: Duration) -> Result<Words, String> {
         let found = self.find(kind, within)?;
         found.ok_or_else(|| {
-            format!("{} did not say \"{kind}\" within {} s", self.name, within.as_secs())
+            format!("{} did not report \"{kind}\" within {} s", self.name, within.as_secs())
         })
     }
 
@@ -159,7 +159,7 @@ impl ReplicaProcess {
                 Ok(Some(status)) if status.success() => return Ok(()),
                 Ok(Some(status)) => return Err(format!("{} ended with {status}", self.name)),
                 Ok(None) if Instant::now() < deadline => thread::sleep(Duration::from_millis(1)),
-                Ok(None) => return Err(format!("{} does not end", self.name)),
+                Ok(None) => return Err(format!("{} did not exit", self.name)),
                 Err(error) => return Err(format!("{}: {error}", self.name)),
             }
         }

@@ -21,7 +21,7 @@ fn free_ports(partitions: u16) -> Result<u16, String> {
             return Ok(base);
         }
     }
-    Err(format!("no three free ports between {FIRST_PORT} and {LAST_PORT}"))
+    Err(format!("cannot find three free ports between {FIRST_PORT} and {LAST_PORT}"))
 }
 
 /// The text of the file: a row per partition, a column per process, and settings for `raft`.

@@ -57,7 +57,7 @@ pub struct WatcherOptions {
 /// # Errors
 /// There is no such process number.
 pub fn run_watcher(options: &WatcherOptions) -> Result<(), String> {
-    let id = Pid::from_raw(options.process).ok_or("watcher takes the number of a process")?;
+    let id = Pid::from_raw(options.process).ok_or("watcher needs a process id")?;
     let _ = io::stdin().lock().read(&mut [0]);
     // Where it has ended by itself, that is well.
     let _ = kill_process(id, Signal::CONT);

@@ -83,11 +83,13 @@ fn drive(cluster: &mut Cluster, cell: &Cell) -> Result<ComeBack, String> {
 
     let leader = &cluster.replicas[0];
     let timeline = leader.expect("timeline", DONE_WITHIN)?;
-    let loaded = leader.expect("loaded", DONE_WITHIN).map_err(|what| {
-        format!("{what}: the shard does not go on with the follower that returned")
-    })?;
+    let loaded = leader
+        .expect("loaded", DONE_WITHIN)
+        .map_err(|what| format!("{what}: the shard did not commit with the restarted follower"))?;
     if cluster.replicas[2].ask("state", cluster::ANSWER_WITHIN)?.get::<u8>("witness")? == 0 {
-        return Err("the follower that returned got all logs: nothing was cut".into());
+        return Err(
+            "the restarted follower received all logs, so the Raft log was not compacted".into()
+        );
     }
     let gap_ms = |from_ns: u64, to_ns: u64| {
         longest_gap_ms(&timeline, from_ns.saturating_sub(begin), to_ns.saturating_sub(begin))

@@ -100,7 +100,7 @@ fn check_kept(done: u64, behind: u64) -> Result<(), String> {
     match behind >= done {
         true => Ok(()),
         false => Err(format!(
-            "the new leader goes on behind log {behind}, and the old one had delivered {done}"
+            "the new leader continued after log {behind}, but the old one had delivered {done}"
         )),
     }
 }
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn a_log_that_was_done_on_the_dead_leader_may_not_be_missing() {
         assert_eq!((check_kept(5, 5), check_kept(5, 9)), (Ok(()), Ok(())));
-        assert!(check_kept(6, 5).unwrap_err().contains("behind log 5"));
+        assert!(check_kept(6, 5).unwrap_err().contains("after log 5"));
     }
 
     #[test]

@@ -83,8 +83,8 @@ fn drive(cluster: &mut Cluster, cell: &Cell, minutes: f64) -> Result<Soaked, Str
     let submitted: u64 = cluster.replicas[0].expect("loaded", within)?.get("submitted")?;
     cluster.wait_delivered(&[0], submitted, DONE_WITHIN)?;
     soaked.gigabytes = submitted as f64 * LOG_BYTES as f64 / 1e9;
-    soaked.memory_mib =
-        thirds(&memory).ok_or("too short to say anything about memory: give it 2 minutes")?;
+    soaked.memory_mib = thirds(&memory)
+        .ok_or("the run is too short to judge memory use; run it for at least 2 minutes")?;
     match soaked.memory_mib {
         (first, last) if last > first * GROWTH_MAX => {
             Err(format!("memory grew from {first:.0} to {last:.0} MiB"))

@@ -142,7 +142,7 @@ impl Sender {
     pub fn wait(&mut self) -> Result<(), String> {
         let begin = Instant::now();
         if !self.look(PATIENCE)? && begin.elapsed() >= PATIENCE {
-            return Err("the floor's receivers don't answer".into());
+            return Err("the baseline's receivers do not answer".into());
         }
         Ok(())
     }
@@ -188,7 +188,7 @@ impl Peer {
         let mut buffer = [0; 4096];
         loop {
             match self.stream.read(&mut buffer) {
-                Ok(0) => return Err("a receiver of the floor ended".into()),
+                Ok(0) => return Err("a receiver of the baseline exited".into()),
                 Ok(count) => self.answered += count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

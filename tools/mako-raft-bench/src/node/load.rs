@@ -170,10 +170,7 @@ impl<'a> Submitter<'a> {
             }
             let patience = clock::now_ns() + DONE_WITHIN_NS;
             if !self.stream.wait_delivered(self.last - left_when_woken, patience) {
-                return Err(format!(
-                    "partition {}: nothing is delivered any more",
-                    self.stream.partition()
-                ));
+                return Err(format!("partition {}: delivery has stopped", self.stream.partition()));
             }
         }
         Ok(())
@@ -199,7 +196,7 @@ impl<'a> Submitter<'a> {
             self.submit(0)?;
             if !self.stream.wait_delivered(self.last, clock::now_ns() + DONE_WITHIN_NS) {
                 return Err(format!(
-                    "partition {}: a long log is not delivered",
+                    "partition {}: a large log was not delivered",
                     self.stream.partition()
                 ));
             }

@@ -110,7 +110,7 @@ fn obey(streams: &[Arc<Stream>]) -> Result<(), String> {
                 say("bye");
                 return Ok(());
             }
-            other => return Err(format!("no such order: \"{other}\"")),
+            other => return Err(format!("unknown command: \"{other}\"")),
         }
     }
     // The controlling process is gone: so are we, without ceremony.

@@ -99,7 +99,7 @@ pub fn run(options: &SuiteOptions) -> Result<(), String> {
             match &measured {
                 Ok(figures) => progress.say(&describe(item, figures)),
                 Err(what) => {
-                    progress.say(&format!("{}: no figure: {what}", item.name));
+                    progress.say(&format!("{} failed: {what}", item.name));
                     results.failures.push(Failure { name: item.name.clone(), what: what.clone() });
                 }
             }
@@ -116,7 +116,7 @@ pub fn run(options: &SuiteOptions) -> Result<(), String> {
     progress.clear();
     match failed {
         0 => Ok(()),
-        failed => Err(format!("{failed} measurements have no figure; their reasons are above")),
+        failed => Err(format!("{failed} measurements failed; see the errors above")),
     }
 }
 
@@ -178,7 +178,7 @@ fn fail_over(count: usize, results: &mut Results, progress: &mut Progress) {
         match failover::measure() {
             Ok(failover) => results.failovers.push(failover),
             Err(what) => {
-                progress.say(&format!("fail-over: no figure: {what}"));
+                progress.say(&format!("failover failed: {what}"));
                 results.failures.push(Failure { name: "fail-over".into(), what });
             }
         }
