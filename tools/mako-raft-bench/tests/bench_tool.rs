@@ -36,7 +36,8 @@ fn a_cell_is_a_line_for_people_and_a_line_of_json() {
         "--partitions",
         "2",
         "--seconds",
-        "0.3",
+        // Each submitter first fills a buffer of 25 MB, which is slow on a busy machine.
+        "2",
         "--warmup",
         "0",
     ]);
