@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use super::{Connection, Host, Network};
 use crate::harness::sandbox::{run_tool, Sandbox};
+use crate::harness::skip;
 
-/// The exit status that ctest reports as "skipped".
-const SKIPPED: i32 = 77;
 const FLUSH: &str = "flush table ip test";
 
 /// What the firewall does with a packet that it blocks.
@@ -78,8 +77,7 @@ impl Firewall {
         let hosts: Vec<_> = network.hosts.iter().cloned().map(Namespace::Host).collect();
         for host in &hosts {
             if let Err(error) = host.install(&[Verdict::Reset]) {
-                eprintln!("Skipped: {error}");
-                std::process::exit(SKIPPED);
+                skip(&error);
             }
         }
         Self { hosts }

@@ -9,6 +9,8 @@ use std::process::Command;
 
 use rustix::thread::{move_into_link_name_space, LinkNameSpaceType};
 
+use crate::harness::sandbox::run_tool;
+
 /// A TCP connection, as one of its ends sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Connection {
@@ -36,18 +38,8 @@ impl Host {
     /// Runs a program that must succeed, and returns its output.
     #[track_caller]
     pub(super) fn run(&self, program: &str, arguments: &str) -> String {
-        self.try_run(program, arguments)
+        run_tool(self.command(program).args(arguments.split(' ')))
             .unwrap_or_else(|error| panic!("{program} {arguments}: {error}"))
-    }
-
-    pub(super) fn try_run(&self, program: &str, arguments: &str) -> Result<String, String> {
-        let output = self.command(program).args(arguments.split(' ')).output().unwrap();
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-        if output.status.success() {
-            Ok(text(&output.stdout))
-        } else {
-            Err(text(&output.stderr))
-        }
     }
 
     /// Connects from this host. A socket stays in the namespace of the thread that created it.
