@@ -160,7 +160,8 @@ mod tests {
             let arrived_bytes = vec![(ProcessId(1), second * bytes_per_s)];
             let seen =
                 Observation { commit: LogIndex(0), is_majority_ready: is_ready, arrived_bytes };
-            monitor.tick_leader(Some(seen), (1_000, 300), Time(0)).is_some()
+            let message = monitor.tick_leader(Some(seen), (1_000, 300), Time(0));
+            message.inspect(|it| assert!(it.contains("MTU"), "{it}")).is_some()
         })
     }
 

@@ -239,8 +239,8 @@ impl Striping {
         let limit_ms = self.config.limits.stall_ms.max(STALL_ROUND_TRIPS * self.round_trip.ms());
         if self.sender.stalled_ms() >= limit_ms {
             return Err(format!(
-                "a bulk connection has delivered nothing for {limit_ms} ms; check firewalls and \
-                 proxies"
+                "a bulk connection has delivered nothing for {limit_ms} ms; check firewalls, \
+                 proxies and the MTU of the path"
             ));
         }
         Ok(())

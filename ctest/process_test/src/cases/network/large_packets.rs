@@ -66,6 +66,8 @@ fn a_leader_whose_large_packets_are_dropped_is_replaced(plan: Plan) {
     shard.say(&format!("commits resumed after {took:?}"));
     // The goal is 10 s.
     assert!(took < Duration::from_secs(15));
+    // Usually it steps down. If new bulk connections are slow to open, entries take the control
+    // connection and block the heartbeats, so it loses an election. It must name the cause either way.
     shard.await_log(0, "MTU");
 
     // The former leader is still the preferred one, but must not take leadership back.
