@@ -9,4 +9,6 @@
 # Ends with 1 when an invariant did not hold; each failure is one line with the command that repeats it.
 set -eu
 cd "$(dirname "$0")/.."
-exec cargo run --quiet --example simulate -- "$@"
+# With --workspace, which cargo run lacks, this reuses the build of the tests.
+cargo build --quiet --locked --workspace --example simulate
+exec "${CARGO_TARGET_DIR:-target}/debug/examples/simulate" "$@"

@@ -152,7 +152,7 @@ seeds=0
 failures=$(mktemp)
 step=$(mktemp)
 trap 'rm -f "$failures" "$step"' EXIT
-cargo build --quiet --example simulate
+cargo build --quiet --locked --workspace --example simulate
 while :; do
     for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank; do
         if [ "$(date +%s)" -ge "$end" ]; then break 2; fi

@@ -50,7 +50,7 @@ fn the_documented_simulator_commands_run() {
         blocks.iter().flat_map(|(_, block)| block.lines()).filter(is_quick).collect();
     assert!(!quick.is_empty());
     let folder = tempfile::tempdir().unwrap();
-    // The script would rebuild it, because crates get other features outside a workspace build.
+    // The script would build it again if the tests use another profile or fewer packages.
     let folders = std::env::current_exe().unwrap();
     let built = folders.ancestors().nth(2).unwrap().join("examples/simulate");
     for line in quick {
