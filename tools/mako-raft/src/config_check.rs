@@ -52,7 +52,11 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
         );
     }
     let place = settings.data_dir.as_ref().map(|path| path.display().to_string());
-    let _ = writeln!(text, "logs: {}", place.as_deref().unwrap_or("in memory only, unless -r names a data directory"));
+    let _ = writeln!(
+        text,
+        "logs: {}",
+        place.as_deref().unwrap_or("in memory only, unless -r names a data directory")
+    );
     let _ = writeln!(text, "fingerprint: {:016x}", topology.fingerprint);
     configuration.former.iter().for_each(|former| text += &changes(former, topology));
     text += &certificate_check::run(configuration, only)?;

@@ -31,7 +31,7 @@ impl Presence {
         for (path, identity) in &self.known {
             let found = match self.files.identity(path) {
                 Ok(found) if found == *identity => continue,
-                Ok(_) => "has been replaced",
+                Ok(_) => "is now a different file",
                 Err(error) if is_gone(&error) => "is gone",
                 Err(_) => continue,
             };

@@ -177,7 +177,7 @@ fn an_open_log_knows_whether_a_restart_would_find_it() {
     std::fs::remove_file(&directory).unwrap();
     std::fs::create_dir(&directory).unwrap();
     std::fs::copy(elsewhere.join("META"), directory.join("META")).unwrap();
-    assert!(gone(&log).contains("META has been replaced"), "{}", gone(&log));
+    assert!(gone(&log).contains("META is now a different file"), "{}", gone(&log));
     std::fs::remove_dir_all(&directory).unwrap();
     std::fs::rename(&elsewhere, &directory).unwrap();
     assert_eq!(check(&log), Ok(()), "it is back");
