@@ -198,9 +198,9 @@ impl LoadedShard {
 
     /// Returns the process that owns the disk.
     pub fn fill_disk(&mut self) -> usize {
-        let &(i, ref disk) = self.small_disk.as_ref().expect("a small disk");
-        disk.fill();
+        let i = self.small_disk.as_ref().expect("a small disk").0;
         self.allow_losses(i);
+        self.small_disk.as_ref().expect("a small disk").1.fill();
         self.fills += 1;
         self.out_of_space = Some(i);
         i
@@ -321,7 +321,7 @@ impl LoadedShard {
             FAST_POLL,
             "a leader without a majority to step down",
             STEP_DOWN_TIMEOUT,
-            || (self.report(i).role() != Some(Role::Leader)).then_some(()).ok_or(self.name(i)),
+            || self.report(i).role().filter(|&it| it != Role::Leader).ok_or(self.name(i)),
         );
     }
 
@@ -347,7 +347,7 @@ impl LoadedShard {
 
     /// Returns within a millisecond of the log message, so that a fault can hit the transfer.
     pub fn await_transfers_begun(&self, i: usize, count: usize) {
-        wait::every(Duration::from_millis(1), "a leadership transfer", TIMEOUT, || {
+        wait::every(Duration::from_millis(1), "a leadership transfer", TIMEOUT / 2, || {
             (self.transfers_begun(i) >= count).then_some(()).ok_or(self.name(i))
         });
     }
@@ -406,7 +406,9 @@ impl LoadedShard {
 
     /// Call it after [`Self::await_convergence`].
     pub fn check(&mut self) -> Findings {
-        let reports: Vec<_> = (0..self.setup.voters).map(|i| self.report(i)).collect();
+        let complete = |i| Some(self.report(i)).filter(|it| it.replica.is_some());
+        let report = |i| wait::for_value("a complete status", TIMEOUT, || complete(i));
+        let reports: Vec<_> = (0..self.setup.voters).map(report).collect();
         self.audit.check(&self.cluster, &reports)
     }
 

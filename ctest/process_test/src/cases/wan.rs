@@ -2,6 +2,7 @@
 //! describes their commands and answers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::harness::{programs, wait};
 use crate::network::Network;
@@ -64,9 +65,11 @@ fn start(shard: &mut Terminals, i: usize, program: &str, shape: &str) {
 fn count_wrong_logs(shard: &Terminals) -> [i64; 3] {
     ALL.map(|i| {
         let what = format!("{} to have exactly the submitted logs", shard[i].name());
-        wait::until(&what, 2 * shard.timeout(), || {
-            get(shard, i, "delivered") == get(shard, LEADER, "submitted")
-        });
+        let mut delivered = get(shard, i, "delivered");
+        while delivered != get(shard, LEADER, "submitted") {
+            let more = || Some(get(shard, i, "delivered")).filter(|&now| now > delivered);
+            delivered = wait::for_value(&what, Duration::from_secs(10), more);
+        }
         get(shard, i, "wrong")
     })
 }

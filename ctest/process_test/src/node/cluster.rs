@@ -302,7 +302,9 @@ impl Cluster {
 
     pub fn history_of(&self, i: usize, incarnation: usize) -> History {
         let record = fs::read_to_string(self[i].record_file(incarnation)).expect("a record");
-        History::parse(self[i].name(), &record).unwrap()
+        // SIGKILL can leave the last line incomplete.
+        let end = record.rfind('\n').map_or(0, |at| at + 1);
+        History::parse(self[i].name(), &record[..end]).unwrap()
     }
 
     pub fn histories(&self, processes: &[usize]) -> Vec<History> {

@@ -119,9 +119,9 @@ fn occupied_port() {
 
     drop(listener);
     cluster.begin_incarnation(0, 0);
+    cluster[0].run("elections_on");
     cluster.launch(1);
     cluster.launch(2);
-    cluster[0].run("elections_on");
     cluster.await_elections(0, &[1]);
     cluster.shut_down(ALL);
 }

@@ -12,7 +12,10 @@ cases! {
 }
 
 fn campaign_short() {
-    campaign::run(Options { rounds: Some(10), seed: 5, is_plain: true, ..Options::default() });
+    let plain = || Options { seed: 5, is_plain: true, ..Options::default() };
+    campaign::run(Options { rounds: Some(10), ..plain() });
+    // Ten random rounds need not include a freeze.
+    campaign::run(Options { rounds: Some(1), only: "SIGSTOP of the leader".into(), ..plain() });
 }
 
 fn aborted_transfer_resumes() {

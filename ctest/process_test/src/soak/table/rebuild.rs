@@ -1,6 +1,8 @@
 //! Kills and restarts each replica under load, with a Raft log in memory that is much smaller than
 //! the table. In the end all have the table, although none has seen the first logs.
 
+use std::time::Duration;
+
 use super::{HOST, LOADED};
 use crate::harness::{programs, wait};
 use crate::terminals::{others, Terminals, ALL, LEADS};
@@ -21,8 +23,10 @@ pub fn run(megabytes: u64) {
         shard.send(leader, "write 100000");
         shard.start(i, &host, &["-b"]);
         shard.send(leader, "write 100000");
-        println!("{} restarted and {}", shard[i].name(), shard.await_prefix(i, LOADED));
-        wait::until("all replicas to vote", shard.timeout(), || shard.all_vote(leader));
+        let loaded = shard.await_prefix(i, LOADED);
+        assert!(loaded.contains(" bytes, through slot "), "{loaded}");
+        println!("{} restarted and {loaded}", shard[i].name());
+        wait::until("all replicas to vote", Duration::from_secs(30), || shard.all_vote(leader));
         // The membership change is complete after this log.
         compare(&shard, leader);
     }
