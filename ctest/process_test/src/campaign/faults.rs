@@ -184,7 +184,12 @@ fn freeze_transfer_target(round: &mut Round) {
     round.shard.await_transfers_begun(leader, transfers + 1);
     round.injector.idle(9);
     round.freeze(&[TARGET], 800..=1_800);
-    round.shard.await_leader_among(&[TARGET]);
+    // If it had already won, the freeze deposed it, and only a restart makes it preferred again.
+    if !round.shard.await_leading_or_diverged(TARGET) {
+        round.shard.kill(TARGET);
+        round.shard.start(TARGET);
+        round.shard.await_leader_among(&[TARGET]);
+    }
 }
 
 fn shut_down_leader(round: &mut Round) {
