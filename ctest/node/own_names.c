@@ -1,6 +1,7 @@
-/* Preloaded into a replica: gives each process of a shard its own address for each host name, while all of them
- * are configured with the same files. So every line between two processes has an address of its own, on which a
- * proxy can listen and by which a firewall rule can tell it from the others.
+/* Preloaded into a replica: gives each process of a shard its own address for each host name, while
+ * all of them are configured with the same files. So every line between two processes has an
+ * address of its own, on which a proxy can listen and by which a firewall rule can tell it from the
+ * others.
  *
  * MAKO_RAFT_TEST_NAMES is "name=address name=address ...". Other names are looked up as ever. */
 #define _GNU_SOURCE
@@ -20,8 +21,8 @@ static int own_address(const char *name, char address[ADDRESS_CHARS]) {
   const size_t length = strlen(name);
   while (names != NULL && *names != '\0') {
     const size_t entry = strcspn(names, " ");
-    if (entry > length + 1 && entry - length - 1 < ADDRESS_CHARS && strncmp(names, name, length) == 0 &&
-        names[length] == '=') {
+    if (entry > length + 1 && entry - length - 1 < ADDRESS_CHARS &&
+        strncmp(names, name, length) == 0 && names[length] == '=') {
       memcpy(address, names + length + 1, entry - length - 1);
       address[entry - length - 1] = '\0';
       return 1;
@@ -32,7 +33,8 @@ static int own_address(const char *name, char address[ADDRESS_CHARS]) {
   return 0;
 }
 
-int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **result) {
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
+                struct addrinfo **result) {
   lookup next;
   void *found = dlsym(RTLD_NEXT, "getaddrinfo");
   char address[ADDRESS_CHARS];
