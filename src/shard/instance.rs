@@ -77,7 +77,7 @@ fn describe(configuration: &Configuration, config: &RuntimeConfig) {
     log::info!("the shard's processes: {}", processes.collect::<Vec<_>>().join(", "));
     let place = config.disk.as_ref().map(|(directory, _)| format!("in {}", directory.display()));
     log::info!(
-        "starting process {}, incarnation {}: {} partitions, {} processes, groups {:?}; peers \
+        "starting {}, incarnation {}: {} partitions, {} processes, groups {:?}; peers \
          connect to {}, the port of its first site ({}); the log is {}",
         me.id,
         config.run,

@@ -21,6 +21,7 @@ fn setup_says_on_which_port_the_process_will_listen_and_that_it_is_the_first_sit
     let lines = LINES.now(log::Level::Info, &format!("peers connect to {}:21001", shard.host));
     assert_eq!(lines.len(), 1);
     assert!(lines[0].contains("first site (s101)"), "{}", lines[0]);
+    assert_eq!(lines[0].matches("process ").count(), 1, "{}", lines[0]);
     assert_eq!(
         LINES
             .now(
