@@ -4,6 +4,7 @@
 //   helper=$(pkg-config --variable=helper mako-raft)
 //   c++ -o replica replica.cc $helper $(pkg-config --cflags --libs mako-raft)
 //   ./replica -f shard.yml -P localhost         and in two more terminals with -P p1 and -P p2
+#include <mako_raft.h>
 #include <mako_raft/raft_main_helper.h>
 
 #include <iostream>
@@ -28,6 +29,8 @@ int main(int argc, char* argv[]) {
     std::cout << (code == 1 ? "This replica leads: type here.\n" : "Another replica leads.\n")
               << std::flush;
   });
+  // This host acts only on committed logs, so a refused log does not make it diverge.
+  set_on_step_down(MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER);
   if (setup2() != 0) return 1;
 
   // A log that is typed into another replica is refused; the library says so on standard error.
