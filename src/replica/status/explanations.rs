@@ -279,9 +279,10 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
                      log messages"
                 );
             }
+            // A survivor without a data directory would lose the only copy in a restart.
             format!(
                 "{whom}; only if they are lost for good, continue from this process: run \
-                 mako-raft force-new-cluster, or restart with \
+                 mako-raft force-new-cluster, or keep it running and start another voter with \
                  MAKO_RAFT_RESTORE='{}:{:016x}'. If they still run, that would split the \
                  shard",
                 view.shard.config.me.name(),
