@@ -65,7 +65,7 @@ impl Local {
             DatabaseState::Diverged => Some("its database has already diverged"),
             _ if !needs_pause => None,
             _ if !database.can_pause() => {
-                Some("it leads, and its host executes before it submits and cannot pause")
+                Some("it leads, and its host cannot pause: register pause callbacks")
             }
             _ if pause.has_timed_out(view) => {
                 Some("its host did not pause within raft.pause_timeout_ms")
