@@ -51,7 +51,7 @@ planted() {
     need_tools
     build_tests Debug process_test node own_names
     scripts/plant.sh
-    cargo build --quiet --locked -p mako-raft-library --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-$root_dir/target}"
+    cargo build --quiet --locked --workspace --lib --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-$root_dir/target}"
     mkdir -p "$build/planted"
     cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/libmako_raft_planted.so" "$build/planted/libmako_raft.so.0"
     LD_LIBRARY_PATH="$build/planted" campaign --planted

@@ -10,6 +10,8 @@ use crate::network::Verdict;
 
 /// More than two segments of the Raft log, one of which may be allocated in advance.
 const FULL_DISK_BATCHES: usize = 40;
+/// The preferred leader, in a shard that has one.
+const PREFERRED: usize = 0;
 
 enum Needs {
     Nothing,
@@ -19,6 +21,7 @@ enum Needs {
     PreferredLeader,
     Firewall,
     Proxy,
+    ProxyAndPreferredLeader,
 }
 
 /// The name that `--only` matches, the weight, the precondition and the steps.
@@ -36,6 +39,7 @@ const FAULTS: &[Fault] = &[
     ("SIGSTOP of a follower", 2, Needs::Nothing, freeze_follower),
     ("SIGSTOP of all followers", 2, Needs::Nothing, freeze_followers),
     ("SIGSTOP of a hand-over's target", 2, Needs::PreferredLeader, freeze_transfer_target),
+    ("late campaign after a transfer", 2, Needs::ProxyAndPreferredLeader, campaign_late),
     ("goodbye of the leader", 2, Needs::Nothing, shut_down_leader),
     ("goodbye of a follower", 1, Needs::Nothing, shut_down_follower),
     ("leader cut off", 3, Needs::Nothing, cut_off_leader),
@@ -71,6 +75,7 @@ pub fn possible(shard: &LoadedShard, only: &str) -> Vec<(&'static str, usize)> {
         Needs::PreferredLeader => setup.has_preferred_leader,
         Needs::Firewall => setup.firewall.is_some(),
         Needs::Proxy => setup.firewall.is_none(),
+        Needs::ProxyAndPreferredLeader => setup.firewall.is_none() && setup.has_preferred_leader,
     };
     let faults = FAULTS.iter().filter(|(name, _, needs, _)| name.contains(only) && has(needs));
     faults.map(|&(name, weight, ..)| (name, weight)).collect()
@@ -167,28 +172,60 @@ fn freeze_followers(round: &mut Round) {
     round.freeze(&round.followers(), 3_000..=3_000);
 }
 
-/// The target is frozen when it is told to campaign, until the leader has aborted the transfer. It
-/// may still campaign when it wakes, and that must cost no logs. The leader sends the request a
-/// tick or two after its log message, so not every round hits that moment.
+/// The target is frozen at a random moment of the transfer, and that must cost no logs.
 fn freeze_transfer_target(round: &mut Round) {
-    const TARGET: usize = 0;
-    if round.leader() == TARGET {
+    let leader = kill_preferred_leader(round);
+    begin_transfer_back(round, leader);
+    round.injector.idle(9);
+    round.freeze(&[PREFERRED], 800..=1_800);
+    await_preferred_leader(round);
+}
+
+/// The target campaigns just after the leader has aborted the transfer, and that must cost no logs.
+/// The delay keeps the request to campaign in flight until the target is frozen. It also lets the
+/// target win, because nothing that the leader sends after the abort has arrived by then.
+fn campaign_late(round: &mut Round) {
+    const DELAY_MS: u64 = 100;
+    let leader = kill_preferred_leader(round);
+    let mut outgoing = round.all_links();
+    outgoing.retain(|&[from, _]| from == leader);
+    round.delay(&outgoing, DELAY_MS..=DELAY_MS);
+    let aborted = round.shard.transfers_aborted(leader);
+    begin_transfer_back(round, leader);
+    round.shard.await_replication(leader, PREFERRED, Duration::from_secs(20));
+    round.load(DELAY_MS / 4..=DELAY_MS / 2);
+    round.shard.set_frozen(PREFERRED, true);
+    round.shard.await_transfer_end(leader, aborted);
+    round.load(DELAY_MS / 10..=DELAY_MS / 2);
+    round.shard.set_frozen(PREFERRED, false);
+    round.load(DELAY_MS..=3 * DELAY_MS);
+    round.shard.links().heal();
+    await_preferred_leader(round);
+}
+
+/// Returns the next leader, without load, so that a returning process catches up sooner.
+fn kill_preferred_leader(round: &mut Round) -> usize {
+    if round.leader() == PREFERRED {
         round.begin_failover();
     }
-    round.shard.kill(TARGET);
+    round.shard.kill(PREFERRED);
     let leader = round.shard.await_leader();
-    // Without load the target catches up sooner, and the request goes out at once.
     round.shard.stop_load();
+    leader
+}
+
+fn begin_transfer_back(round: &mut Round, leader: usize) {
     let transfers = round.shard.transfers_begun(leader);
-    round.shard.start(TARGET);
+    round.shard.start(PREFERRED);
     round.shard.await_transfers_begun(leader, transfers + 1);
-    round.injector.idle(9);
-    round.freeze(&[TARGET], 800..=1_800);
-    // If it had already won, the freeze deposed it, and only a restart makes it preferred again.
-    if !round.shard.await_leading_or_diverged(TARGET) {
-        round.shard.kill(TARGET);
-        round.shard.start(TARGET);
-        round.shard.await_leader_among(&[TARGET]);
+}
+
+/// If it had already won, the freeze deposed it, and only a restart makes it preferred again.
+fn await_preferred_leader(round: &mut Round) {
+    if !round.shard.await_leading_or_diverged(PREFERRED) {
+        round.shard.kill(PREFERRED);
+        round.shard.start(PREFERRED);
+        round.shard.await_leader_among(&[PREFERRED]);
     }
 }
 

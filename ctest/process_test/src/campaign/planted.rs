@@ -57,9 +57,9 @@ pub const BUGS: &[Planted] = &[
     },
     Planted {
         bug: "GoOnAfterCall",
-        fault: "SIGSTOP of a hand-over's target",
+        fault: "late campaign after a transfer",
         has_preferred_leader: true,
-        rounds: 60,
+        rounds: 12,
         message: "no fault explains the loss",
     },
     Planted {

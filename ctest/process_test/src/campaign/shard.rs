@@ -363,6 +363,19 @@ impl LoadedShard {
         });
     }
 
+    pub fn transfers_aborted(&self, i: usize) -> usize {
+        self.cluster[i].log().matches("timed out; this process remains the leader").count()
+    }
+
+    /// Waits until the leader has aborted more than `aborted` transfers, or has stepped down.
+    pub fn await_transfer_end(&self, i: usize, aborted: usize) {
+        wait::every(FAST_POLL, "the end of a leadership transfer", TIMEOUT, || {
+            let has_ended =
+                self.transfers_aborted(i) > aborted || self.report(i).role() != Some(Role::Leader);
+            has_ended.then_some(()).ok_or(self.name(i))
+        });
+    }
+
     /// Waits under load until every process is a voter, and all follow the same leader.
     pub fn await_voters(&mut self, timeout: Duration) {
         wait::every(SLOW_POLL, "all processes to be voters", timeout, || {
