@@ -40,6 +40,12 @@ fn type_lines_and_kill_the_leader(host: &str) {
         shard.await_line(i, "1: one");
     }
 
+    // A line that is typed into a follower is refused, and leaves the shard healthy.
+    let [_, follower] = others(first);
+    shard.send(follower, "stray");
+    shard.await_log(follower, "refused");
+    shard.tool("status --wait 20");
+
     shard[first].kill();
     shard.send(shard.await_any(&others(first), LEADS), "two");
     for i in others(first) {
