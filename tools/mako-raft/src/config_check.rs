@@ -61,7 +61,10 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
     configuration.former.iter().for_each(|former| text += &changes(former, topology));
     text += &certificate_check::run(configuration, only)?;
     let conflicts = conflicts(configuration);
-    let warnings = configuration.warnings.iter().chain(&conflicts).map(String::as_str);
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let mistyped: Vec<String> = config::mistyped_variables(variables).collect();
+    let warnings = [&configuration.warnings, &mistyped, &conflicts];
+    let warnings = warnings.into_iter().flatten().map(String::as_str);
     warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");
     });

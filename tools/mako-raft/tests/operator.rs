@@ -126,6 +126,15 @@ fn files_are_shown_as_they_are_understood_or_their_mistake_is_named() {
 }
 
 #[test]
+fn config_check_warns_of_a_misspelled_environment_variable() {
+    let shard = Shard::new();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+    command.args(["config", "check", &shard.file()]).env("MAKO_RAFT_DATA_DIRR", "data");
+    let text = said(&command.output().unwrap());
+    assert!(text.contains("the closest match is MAKO_RAFT_DATA_DIR"), "{text}");
+}
+
+#[test]
 fn a_shared_port_or_socket_never_passes_for_another_replica() {
     replicas::be_one_if_told();
     let (shard, other_shard) = (Shard::new(), Shard::new());
