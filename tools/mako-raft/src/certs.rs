@@ -93,19 +93,25 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
                 &pair.write(&parameters.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)?;
         }
     }
-    Ok(text + &instructions(arguments, &directory)?)
+    // During a rotation the settings must keep naming the files that the replicas watch.
+    if replicas.configuration.settings.tls.ca.is_none() {
+        text += &settings_to_add(arguments)?;
+    }
+    Ok(format!(
+        "{text}\nGive each machine ca.pem and the two files of its own process. Keep {} off those \
+         machines: it is needed only to issue more certificates.\n",
+        ca.key.display()
+    ))
 }
 
-fn instructions(arguments: &Certs, directory: &Path) -> Result<String, String> {
+fn settings_to_add(arguments: &Certs) -> Result<String, String> {
     let place = match &arguments.out {
         Some(out) => std::path::absolute(out).map_err(|error| cannot("find", out, &error))?,
         None => PathBuf::from("certs"),
     };
     let path = |name: &str| serde_json::Value::from(place.join(name).to_string_lossy());
     Ok(format!(
-        "\nAdd this to {}:\n\nraft:\n  tls:\n    ca: {}\n    cert: {}\n    key: {}\n\n\
-         Give each machine ca.pem and the two files of its own process. Keep {} off those \
-         machines: it is needed only to issue more certificates.\n",
+        "\nAdd this to {}:\n\nraft:\n  tls:\n    ca: {}\n    cert: {}\n    key: {}\n",
         match arguments.shard.files[0].as_str() {
             path if crate::shard_source::is_replica(path) => "the configuration (Builder::tls)",
             file => file,
@@ -113,7 +119,6 @@ fn instructions(arguments: &Certs, directory: &Path) -> Result<String, String> {
         path("ca.pem"),
         path(&format!("{PROCESS_PLACEHOLDER}.pem")),
         path(&format!("{PROCESS_PLACEHOLDER}.key")),
-        Pair::new(directory, CA).key.display(),
     ))
 }
 

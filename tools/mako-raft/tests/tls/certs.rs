@@ -31,6 +31,14 @@ fn one_command_and_the_lines_that_it_prints_secure_a_shard() {
 }
 
 #[test]
+fn a_shard_that_has_tls_settings_is_not_told_to_change_them() {
+    let shard = shard("");
+    let out = path(&shard, "new").display().to_string();
+    let output = said(&shard.command(&["certs", "-f", &shard.file(), "--out", &out]));
+    assert!(output.contains("Give each machine") && !output.contains("raft:"), "{output}");
+}
+
+#[test]
 fn a_second_run_changes_nothing_and_issues_only_what_is_missing() {
     let shard = shard("");
     shard.until(0, &["certs"], &["created"]);
