@@ -36,14 +36,22 @@ step() {
   return 1
 }
 
-# cargo_test ARGUMENT...: always of the whole workspace, because a smaller selection of packages
-# changes the features of the dependencies, and cargo would compile them again.
-cargo_test() {
-  timeout "$step_seconds" cargo test --locked --workspace --no-fail-fast "$@" 2>&1 | tee "$work/output"
-  local status=$? counts
+# Always of the whole workspace, because a smaller selection of packages changes the features of the
+# dependencies, and cargo would compile them again.
+cargo_test_command=(timeout "$step_seconds" cargo test --locked --workspace --no-fail-fast)
+
+# record_cargo_test STATUS OUTPUT_FILE
+record_cargo_test() {
+  local counts
   # "test result: ok. 3 passed; 0 failed; 1 ignored; ..."
-  read -ra counts < <(awk '/^test result:/ { p += $4; f += $6; i += $8 } END { print p + 0, f + 0, i + 0 }' "$work/output")
-  record "$status" "${counts[@]}"
+  read -ra counts < <(awk '/^test result:/ { p += $4; f += $6; i += $8 } END { print p + 0, f + 0, i + 0 }' "$2")
+  record "$1" "${counts[@]}"
+}
+
+# cargo_test ARGUMENT...
+cargo_test() {
+  "${cargo_test_command[@]}" "$@" 2>&1 | tee "$work/output"
+  record_cargo_test $? "$work/output"
 }
 
 # run_ctest DIRECTORY ARGUMENT...
@@ -81,13 +89,16 @@ all_tests() {
   wait
 
   # The release build uses the CPU time that the following steps leave, much of it while tests wait for
-  # timers. It must end before ctest starts, which runs many processes at once.
+  # timers.
   nice -n 19 timeout "$step_seconds" bash -c '. scripts/tools.sh
     configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
       build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
   local release_build=$!
 
-  cargo_test
+  # The simulator runs later. Cargo cannot exclude one test program, so a runner skips it.
+  # shellcheck disable=SC2016
+  local runner='case ${0##*/} in simulation-*) echo deferred ;; *) exec "$0" "$@" ;; esac'
+  cargo_test --config "target.'cfg(all())'.runner = ['sh', '-c', '$runner']"
   if [ "$(id -u)" -eq 0 ]; then
     # These need root, so they are marked as ignored and were counted as skipped above.
     local before=$((passed + failed))
@@ -104,10 +115,9 @@ all_tests() {
     cargo_test --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}" \
       --test simulation -- planted mends
 
-  echo "== building the release library"
-  step wait "$release_build"
-  local release_status=$?
-  cat "$work/release"
+  # The simulator has no real timeouts, so it can use the CPU time that ctest leaves.
+  nice -n 19 "${cargo_test_command[@]}" --test simulation >"$work/simulation" 2>&1 &
+  local simulation=$!
 
   if [ "$debug_status" -eq 0 ]; then
     echo "== ctest"
@@ -115,6 +125,16 @@ all_tests() {
     echo "== demo"
     step timeout "$step_seconds" scripts/demo.sh
   fi
+
+  echo "== the simulator"
+  wait "$simulation"
+  record_cargo_test $? "$work/simulation"
+  cat "$work/simulation"
+
+  echo "== building the release library"
+  step wait "$release_build"
+  local release_status=$?
+  cat "$work/release"
   if [ "$release_status" -eq 0 ]; then
     echo "== the release library, with link-time optimisation"
     run_ctest build/library -R '^surface\..*(exported_symbols|c_program|thread_local_destructor|unreplayed)'

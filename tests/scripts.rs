@@ -126,13 +126,13 @@ fn passing_suite() -> Sandbox {
 fn a_failure_of_any_step_shows_in_the_last_line_and_the_exit_status() {
     let failing_tests = "echo 'test result: FAILED. 1 passed; 2 failed; 0 ignored'; exit 101";
     for (line, file, script, summary) in [
-        ("scripts/test.sh", "bin/make", "exit 0", "16 passed, 0 failed"),
-        ("scripts/test.sh", "bin/cargo", "exit 101", "10 passed, 2 failed"),
-        ("scripts/test.sh", "bin/cargo", failing_tests, "12 passed, 4 failed"),
-        ("scripts/test.sh", "bin/cmake", "exit 1", "6 passed, 2 failed"),
-        ("scripts/test.sh", "bin/ctest", "exit 0", "6 passed, 2 failed"),
-        ("scripts/test.sh", "scripts/plant.sh", "exit 1", "13 passed, 1 failed"),
-        ("scripts/test.sh", "scripts/demo.sh", "exit 1", "16 passed, 1 failed"),
+        ("scripts/test.sh", "bin/make", "exit 0", "19 passed, 0 failed"),
+        ("scripts/test.sh", "bin/cargo", "exit 101", "10 passed, 3 failed"),
+        ("scripts/test.sh", "bin/cargo", failing_tests, "13 passed, 6 failed"),
+        ("scripts/test.sh", "bin/cmake", "exit 1", "9 passed, 2 failed"),
+        ("scripts/test.sh", "bin/ctest", "exit 0", "9 passed, 2 failed"),
+        ("scripts/test.sh", "scripts/plant.sh", "exit 1", "16 passed, 1 failed"),
+        ("scripts/test.sh", "scripts/demo.sh", "exit 1", "19 passed, 1 failed"),
         ("scripts/test.sh --quick", "bin/cmake", "exit 1", "6 passed, 0 failed"),
         ("scripts/test.sh --quick", "bin/cargo", failing_tests, "2 passed, 4 failed"),
     ] {
@@ -153,7 +153,7 @@ fn a_test_that_needs_root_runs_for_root_and_is_reported_as_skipped_for_others() 
         sandbox.fake("bin/id", &format!("echo {user}"));
         let cargo = "case $* in
             *--ignored) echo 'test result: ok. 1 passed; 0 failed; 0 ignored' ;;
-            *planted* | *--no-run) ;;
+            *--test?simulation* | *--no-run) ;;
             *) echo 'test result: ok. 3 passed; 0 failed; 1 ignored' ;;
             esac";
         sandbox.fake("bin/cargo", cargo);
