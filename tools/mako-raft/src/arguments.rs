@@ -79,7 +79,8 @@ pub struct Shard {
     every voter counts towards the failure tolerance; 3 it accepts logs, but is degraded; 4 it \
     accepts logs, and a replica's database has diverged or a check has found a difference; 1 it \
     accepts none; 5 it is split into lineages that do not replicate to each other. With \
-    --can-stop: 0 the process can be stopped; 3 the shard needs it; 1 and 5 as before.")]
+    --can-stop: 0 the process can be stopped; 3 the shard needs it, or it has rejected its TLS \
+    files; 1 and 5 as before.")]
 pub struct Status {
     #[command(flatten)]
     pub shard: Shard,

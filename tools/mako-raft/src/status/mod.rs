@@ -120,6 +120,11 @@ fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
     if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
         return Err(Unfinished::NotYet(format!("Do not stop {name}. {problem}")));
     }
+    if with_rejected_tls_files(answers).iter().any(|it| it == name) {
+        return Err(Unfinished::NotYet(format!(
+            "Do not stop {name}: it could not start again with its TLS files. Correct them first."
+        )));
+    }
     let unknown = || "the leader was not reached. Check its status port.".to_owned();
     let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(name));
     checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {name}: {reason}")))?;
@@ -159,10 +164,21 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
             let problems: Vec<&str> = voters.problems().collect();
             format!("Not every voter counts: {}", problems.join(" "))
         }
-        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => return Ok(()),
+        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => {
+            match with_rejected_tls_files(answers).join(", ").as_str() {
+                "" => return Ok(()),
+                names => format!("The TLS files of {names} were rejected. Correct them."),
+            }
+        }
         _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
     };
     Err(Unfinished::NotYet(problem))
+}
+
+/// These replicas still trust their previous CA, and would not survive a restart.
+fn with_rejected_tls_files(answers: &Answers<'_>) -> Vec<String> {
+    let has_error = |it: &Report| it.tls.as_ref().is_some_and(|tls| tls.reload_error.is_some());
+    reached(answers).filter(|(_, answer)| has_error(answer)).map(|(name, _)| name).collect()
 }
 
 /// A difference that some replica reports, unless another already knows that it is resolved.

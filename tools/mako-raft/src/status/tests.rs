@@ -222,3 +222,16 @@ fn under_a_leader_of_an_earlier_release_a_lag_only_prevents_a_stop() {
     answers[2].1 = Err("connection refused".to_owned());
     assert_p2_does_not_count(&answers, "p2 does not answer");
 }
+
+#[test]
+fn a_replica_with_rejected_tls_files_is_not_healthy_and_must_not_be_stopped() {
+    let mut answers = shard();
+    answer(&mut answers, 2)["tls"] = json!({ "mode": "required" });
+    health(&answers).unwrap();
+    answer(&mut answers, 2)["tls"]["reload_error"] = "p2.key: is empty".into();
+    for result in [health(&answers), can_stop(&answers, "p2").map(drop)] {
+        let Err(Unfinished::NotYet(why)) = result else { panic!("{result:?}") };
+        assert!(why.contains("p2") && why.contains("TLS files"), "{why}");
+    }
+    can_stop(&answers, "p1").unwrap();
+}

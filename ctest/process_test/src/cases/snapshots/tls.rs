@@ -50,7 +50,7 @@ pub fn rotating_certificates_and_their_ca_causes_no_election(plan: Plan) {
     fs::write(shard.path("tls/p1.key"), "").unwrap();
     shard.await_log(1, "keeping the previous TLS files");
     assert!(shard[1].page("/metrics").unwrap().contains("mako_raft_tls_reload_failed 1"));
-    assert!(shard.tool(0, "status -f shard.yml", 0).contains("p1.key: is empty"));
+    assert!(shard.tool(0, "status -f shard.yml", 3).contains("p1.key: is empty"));
 
     let expiry = || shard[1].part(|it| it.tls).certificate_expires_at;
     let before = expiry();
