@@ -231,6 +231,28 @@ fn the_only_stored_snapshot_is_on_a_hung_disk() {
 }
 
 #[test]
+fn the_only_clean_replica_is_heard_but_receives_nothing() {
+    reaches(Profile::Sick, 12_280_265, |world, life, status| {
+        world.plan.durable
+            && status.snapshot.database == DatabaseState::Speculative
+            && status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
+            && others(world, life).any(|it| {
+                it.snapshot.database == DatabaseState::Clean && it.last.0 + 200 < status.commit.0
+            })
+    });
+}
+
+#[test]
+fn a_successor_is_sought_while_an_outrun_replica_offers_its_snapshot() {
+    reaches(Profile::Sick, 12_280_689, |world, life, status| {
+        let is_outrun = |it: Status| {
+            !it.is_witness && it.snapshot.stored.is_some() && it.last.0 + 20 < status.commit.0
+        };
+        world.preference_changed && life.account.announced && others(world, life).any(is_outrun)
+    });
+}
+
+#[test]
 fn an_adoption_commits_after_its_adopter_has_withdrawn_it() {
     reaches(Profile::Adoption, 40_768, |_, _, status| {
         matches!(status.snapshot.request, RequestState::Failed(_))

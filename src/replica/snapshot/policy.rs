@@ -349,7 +349,10 @@ impl Policy<'_> {
     /// After a leadership transfer to `to`, nothing could rebuild a database.
     pub fn is_last_source(&self, to: ProcessId, view: &View) -> bool {
         let database = self.database;
-        let stays_able = |p, its| p != to && can_save(its) && !self.sources.is_outrun(p);
+        // An outrun peer is about to lose both its database and the entries after its snapshot.
+        let stays_source = |p, its| {
+            !self.sources.is_outrun(p) && (serves_snapshot(its) || p != to && can_save(its))
+        };
         // The replicas of a shard run the same host, so the successor could pause as well.
         let source_remains = !database.is_leading()
             || database.can_pause()
@@ -358,7 +361,7 @@ impl Policy<'_> {
             || self.catalog.is_usable(view)
             // If the entries after it did not fit, they would not fit after another save either.
             || self.sources.snapshots().any(|id| self.recovery.is_reserved(id.index))
-            || self.sources.all().any(|(p, its)| serves_snapshot(its) || stays_able(p, its));
+            || self.sources.all().any(|(p, its)| stays_source(p, its));
         !source_remains && self.sources.get(to).is_some_and(can_save)
     }
 

@@ -71,6 +71,19 @@ fn the_leader_is_paused_only_if_no_follower_will_be_able_to_save() {
 }
 
 #[test]
+fn a_follower_that_ignores_every_request_does_not_prevent_the_fallback() {
+    let shard = |leader, follower| [able(leader), able(follower), able(Unable)];
+    let every_second = |adverts: &dyn Fn(usize) -> [Advert; 3]| {
+        choices::<40>(std::array::from_fn(|i| (1_000 * i as u64, adverts(i))))
+    };
+    let ignored = every_second(&|_| shard(WithPause, Now));
+    assert_eq!((ignored[20], ignored[39]), (Some(FIRST), Some(LEADER)));
+    assert_eq!(every_second(&|_| shard(Unable, Now)), [Some(FIRST); 40]);
+    let answered = every_second(&|i| shard(WithPause, if i == 20 { Later } else { Now }));
+    assert!(!answered.contains(&Some(LEADER)));
+}
+
+#[test]
 fn a_late_pause_is_resumed_once_and_does_not_count() {
     let (mut pause, mut out) = (Pause::new(100), Actions::default());
     for ms in [0, 99, 100, 60_000] {
