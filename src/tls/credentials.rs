@@ -1,5 +1,6 @@
 //! From a process's three files to checked rustls configurations.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
@@ -129,6 +130,15 @@ impl CheckedFiles {
     pub fn trusts(&self, other: &Self) -> bool {
         self.authorities.contains(&other.issuer)
     }
+}
+
+/// Checks, without the private key, that `cert` is valid now and was issued by a CA in `ca`.
+pub fn check_certificate(cert: &Path, ca: &Path) -> Result<(), TlsError> {
+    let authorities = read_authorities(&PemFile::read("ca", ca)?)?;
+    let cert = PemFile::read("cert", cert)?;
+    let (chain, now) = (cert.certificates()?, UnixTime::now());
+    let verified = authorities.verify(&chain[0], &chain[1..], KeyUsage::client_auth(), (now, now));
+    verified.map(drop).map_err(|error| cert.error(format!("the certificate {error}")))
 }
 
 /// Files that have been replaced, and whose certificate and CA stay in use for a time.

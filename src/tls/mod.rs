@@ -64,7 +64,10 @@ use std::path::{Path, PathBuf};
 #[cfg(not(feature = "tls"))]
 pub use disabled::{PeerCertificate, Session, StatusClient, Tls};
 #[cfg(feature = "tls")]
-pub use {client::StatusClient, identity::PeerCertificate, session::Session, store::Tls};
+pub use {
+    client::StatusClient, credentials::check_certificate, identity::PeerCertificate,
+    session::Session, store::Tls,
+};
 
 /// Whether this build has TLS.
 pub const IS_BUILT_IN: bool = cfg!(feature = "tls");

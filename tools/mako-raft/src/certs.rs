@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use mako_raft::config::topology::Process;
+use mako_raft::tls::check_certificate;
 use mako_raft::types::tls::{Subject, PROCESS_PLACEHOLDER};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
@@ -66,7 +67,7 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
     wanted.push((Pair::new(&directory, CLIENT_CERTIFICATE), client(arguments.days)));
 
     let (mut text, mut missing) = (String::new(), Vec::new());
-    for (pair, parameters) in wanted {
+    for (pair, parameters) in &wanted {
         if pair.exists()? {
             let _ = writeln!(text, "kept {}", pair.cert.display());
         } else {
@@ -93,6 +94,10 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
                 &pair.write(&parameters.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)?;
         }
     }
+    if let Err(problems) = check_all(wanted.iter().map(|(pair, _)| pair), &ca) {
+        crate::print(&text);
+        return Err(problems.into());
+    }
     // During a rotation the settings must keep naming the files that the replicas watch.
     if replicas.configuration.settings.tls.ca.is_none() {
         text += &settings_to_add(arguments)?;
@@ -101,6 +106,21 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
         "{text}\nGive each machine ca.pem and the two files of its own process. Keep {} off those \
          machines: it is needed only to issue more certificates.\n",
         ca.key.display()
+    ))
+}
+
+/// The directory may have held expired certificates, an expired CA, or certificates of another CA.
+fn check_all<'a>(pairs: impl Iterator<Item = &'a Pair>, ca: &Pair) -> Result<(), String> {
+    let errors = pairs.filter_map(|pair| check_certificate(&pair.cert, &ca.cert).err());
+    let mut errors: Vec<String> = errors.map(|error| error.to_string()).collect();
+    errors.dedup();
+    if errors.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "{}\nTo renew a certificate, remove it and its key, and repeat the command. To replace \
+         the CA, see docs/security.md.",
+        errors.join("\n")
     ))
 }
 

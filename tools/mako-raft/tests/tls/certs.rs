@@ -55,6 +55,19 @@ fn a_second_run_changes_nothing_and_issues_only_what_is_missing() {
 }
 
 #[test]
+fn an_existing_certificate_that_a_replica_would_refuse_is_an_error() {
+    let shard = shard("");
+    shard.once(0, &["certs"], &[]);
+    shard.once(0, &["certs", "--out", path(&shard, "other").to_str().unwrap()], &[]);
+    run(&shard, "cp other/p1.pem .; : > client.pem; rm p1.key p2.*; sha256sum *.pem > sums");
+    let problems = ["p1.pem: the certificate was not issued by", "client.pem: ", "created"];
+    shard.once(1, &["certs"], &problems);
+    run(&shard, "sha256sum -c sums; rm p1.pem client.*");
+    shard.once(0, &["certs"], &[]);
+    check(&shard, &[]).unwrap();
+}
+
+#[test]
 fn a_process_name_cannot_place_a_file_outside_the_directory() {
     let shard = shard("");
     let settings = fs::read_to_string(shard.file()).unwrap();
