@@ -177,6 +177,19 @@ fn a_voter_that_the_leader_does_not_count_is_named_although_it_answers_well() {
 }
 
 #[test]
+fn the_leaders_advice_is_not_given_for_a_process_that_knows_why_it_is_excluded() {
+    for role in ["halted", "replaced", "removed", "superseded"] {
+        let mut answers = shard();
+        let voter = &mut answer(&mut answers, 0)["assessment"]["voters"][2];
+        (voter["counts"], voter["explanation"]) = (false.into(), "Start p2.".into());
+        answer(&mut answers, 2)["live"] = false.into();
+        answer(&mut answers, 2)["replica"]["role"] = role.into();
+        assert_p2_does_not_count(&answers, &format!("p2 has been {role}."));
+        assert!(!described(&answers).contains("Start p2."));
+    }
+}
+
+#[test]
 fn the_answer_of_a_voter_overrides_a_stale_view_of_the_leader() {
     type Change = fn(&mut Value);
     let cases: [(Change, &str); 7] = [

@@ -39,9 +39,11 @@ impl Voters {
         let votes =
             |name: &str| leader.replica.iter().flat_map(|it| &it.voters).any(|it| word(it) == name);
         voters.entries.retain(|entry| answer_of(&entry.name).is_some() || votes(&entry.name));
-        for entry in voters.entries.iter_mut().filter(|entry| entry.problem.is_none()) {
-            let answer = answer_of(&entry.name);
-            entry.problem = answer.and_then(|(_, answer)| objection(&entry.name, answer, leader));
+        for entry in &mut voters.entries {
+            let Some((_, answer)) = answer_of(&entry.name) else { continue };
+            entry.problem = exclusion(&entry.name, answer)
+                .or(entry.problem.take())
+                .or_else(|| objection(&entry.name, answer, leader));
         }
         voters
     }
@@ -114,6 +116,14 @@ impl Voters {
     }
 }
 
+/// Why a running process no longer takes part. The leader sees only that it is absent, and would
+/// advise starting it or waiting for it.
+fn exclusion(name: &str, answer: &Result<Reported, String>) -> Option<String> {
+    let role = answer.as_ref().ok()?.role()?;
+    matches!(role, Role::Halted | Role::Replaced | Role::Removed | Role::Superseded)
+        .then(|| format!("{name} has been {role}."))
+}
+
 /// What speaks against counting on a voter, judging by its own answer.
 fn objection(name: &str, answer: &Result<Reported, String>, leader: &Report) -> Option<String> {
     let live = answer.as_ref().ok().filter(|answer| answer.live);
@@ -126,9 +136,6 @@ fn objection(name: &str, answer: &Result<Reported, String>, leader: &Report) -> 
         && answer.leader() == Some(&leader.process);
     let shortfall = match (answer.role(), answer.database_state.known()) {
         (Some(Role::Unformed | Role::Learner), _) => Shortfall::NotVoting,
-        (Some(role @ (Role::Halted | Role::Replaced | Role::Removed)), _) => {
-            return Some(format!("{name} has been {role}."));
-        }
         _ if !follows => {
             return Some(format!(
                 "{name} does not follow the leader. Wait; if this persists, check the network."
