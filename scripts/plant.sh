@@ -30,7 +30,7 @@ plant() {
   local patch
   for patch in tests/planted/*.patch; do
     (cd "$stage" && GIT_CEILING_DIRECTORIES=$(dirname "$stage") git apply -C0 "$root_dir/$patch") || {
-      echo "$patch does not fit the source any more: mend it by hand, see tests/planted/README.md" >&2
+      echo "$patch no longer applies; see tests/planted/README.md" >&2
       exit 1
     }
   done

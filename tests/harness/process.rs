@@ -1,5 +1,5 @@
 //! Child processes of the Rust tests, which may be the running test again. The tests of the command
-//! and the driver of the snapshot tests use this file too.
+//! and the driver `process-test` use this file too.
 
 #![allow(dead_code, reason = "no test program uses all of it")]
 
