@@ -123,6 +123,11 @@ fn a_careless_operator_cannot_split_a_shard_that_can_be_reached() {
 }
 
 #[test]
+fn the_founders_record_a_bootstrap_that_a_restarted_proposer_completes() {
+    all_hold(Profile::Careless, 12_310_129..12_310_130);
+}
+
+#[test]
 fn the_seeds_that_failed_in_version_0_2_0_pass() {
     all_hold(Profile::Default, 7_000_057..7_000_058);
     all_hold(Profile::Rescue, 7_000_039..7_000_041);

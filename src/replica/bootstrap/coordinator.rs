@@ -181,6 +181,15 @@ impl Bootstrap {
         }
     }
 
+    /// The mandate of a lineage that another process has just decided.
+    pub fn present_mandate(&self, view: &View) -> Mandate {
+        if self.is_commanded(view.now) || view.config.start.bootstrap == BootstrapMode::Manual {
+            Mandate::Commanded
+        } else {
+            Mandate::Automatic
+        }
+    }
+
     fn is_commanded(&self, now: Time) -> bool {
         self.has_init(now) || self.peers_init_end.is_some_and(|end| now < end)
     }

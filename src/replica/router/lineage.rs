@@ -188,10 +188,13 @@ impl Replica {
         let text = format!("{from} admits this process as {id} of lineage {:016x}", lineage.id);
         self.log(Severity::Info, text);
         if self.lineage_id() != Some(lineage.id) {
+            let mandate = self.unrecorded_mandate(from, &lineage);
             self.leave_lineage();
             // The founders have agreed on their table before the bootstrap.
             if lineage.member_of(self.config.me, self.config.run).is_none() {
                 self.follow_table_of(from, lineage.id);
+            } else if let Some(mandate) = mandate {
+                self.record_creation(mandate);
             }
             if !self.is_fenced() {
                 self.join(lineage, id);
@@ -203,6 +206,15 @@ impl Replica {
         let Some(node) = self.phase.take_node() else { return };
         let node = node.reseated(id, applied, &config.timing, &config.limits);
         self.store_and_become_member(node);
+    }
+
+    /// The proposer records the creation of a lineage, unless it has only completed an earlier
+    /// proposal that does not include it. The founders must then do so, with this mandate.
+    fn unrecorded_mandate(&self, proposer: ProcessId, lineage: &Lineage) -> Option<Mandate> {
+        let (bootstrap, peer) = (self.phase.bootstrap()?, self.peers.get(proposer)?);
+        let is_outsider = peer.standing.as_ref()?.member.is_none()
+            && lineage.member_of(proposer, peer.run?).is_none();
+        is_outsider.then(|| bootstrap.present_mandate(&self.view()))
     }
 
     fn accepts_seat(&self, from: ProcessId, lineage: &Lineage, id: MemberId) -> bool {
