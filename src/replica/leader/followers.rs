@@ -200,6 +200,9 @@ impl Followers<'_> {
             Some(advert) => advert.database,
             None => DatabaseState::Clean,
         };
+        // A load causes a backlog too, and its advert can arrive before the report that shows it.
+        let is_delayed_by_save =
+            advert.is_some_and(|its| its.holds_backlog() && its.database != DatabaseState::Loading);
         VoterFacts {
             is_connected: peer.heard.is_some_and(|at| view.ms_since(at) < view.election_ms),
             is_shutting_down: peer.is_leaving(),
@@ -215,7 +218,7 @@ impl Followers<'_> {
                 }
                 _ => Replication::Behind,
             },
-            is_replaying: !has_replayed && !advert.is_some_and(|its| its.holds_backlog()),
+            is_replaying: !has_replayed && !is_delayed_by_save,
             health: report.health.unwrap_or(Health { database, ..Health::default() }),
             ..own
         }
