@@ -32,6 +32,8 @@ pub struct Host {
     last_term: Option<Term>,
     /// The transfers whose clients wait for the watermark.
     unacknowledged: Vec<(u64, TransactionId)>,
+    /// The transfers up to this timestamp precede its last takeover, so their outcome is unknown.
+    took_over_after: u64,
     bug: Option<ReplayBug>,
 }
 
@@ -43,6 +45,7 @@ impl Host {
             executing: None,
             last_term: None,
             unacknowledged: Vec::new(),
+            took_over_after: 0,
             bug,
         }
     }
@@ -64,6 +67,9 @@ impl Host {
     }
 
     pub fn start(&mut self, term: Term, after: u64) {
+        if self.last_term != Some(term) {
+            self.took_over_after = after;
+        }
         (self.executing, self.last_term) = (Some(term), Some(term));
         for worker in &mut self.workers {
             worker.clock = worker.clock.max(after);
@@ -132,7 +138,7 @@ impl Host {
     }
 
     pub fn has_waiting_clients(&self) -> bool {
-        !self.unacknowledged.is_empty()
+        self.unacknowledged.iter().any(|&(timestamp, _)| timestamp > self.took_over_after)
     }
 
     pub fn replay(&mut self, transactions: &[Transaction], cut: Option<u64>) {

@@ -101,10 +101,16 @@ impl World {
         if self.is_settled().is_err() {
             self.wait_for("databases recover", SETTLE_TICKS_MAX, World::is_settled)?;
         }
-        let is_needed = self.current_lives().any(|life| self.should_load(life))
-            && self.current_lives().all(|life| life.replica.status().snapshot.sources == 0)
-            && self.all_know(Level::EPOCHS);
-        let Some(leader) = self.leader().filter(|_| is_needed) else { return Ok(()) };
+        let is_needed = |world: &World| {
+            world.current_lives().any(|life| world.should_load(life))
+                && world.current_lives().all(|life| life.replica.status().snapshot.sources == 0)
+                && world.all_know(Level::EPOCHS)
+        };
+        // The leader refuses the command while an outdated advert still offers the last entries.
+        if is_needed(self) {
+            self.run_until(self.now() + 100_000)?;
+        }
+        let Some(leader) = self.leader().filter(|_| is_needed(self)) else { return Ok(()) };
         self.ask(leader, Ask::Adopt);
         self.wait_for("an adoption repairs the databases", SETTLE_TICKS_MAX, |world| {
             match world.current_lives().find(|life| world.should_load(life)) {

@@ -175,7 +175,9 @@ impl World {
         let Some(leader) = self.leader() else {
             return Violation::new("a healthy shard has a leader", "nobody leads".into());
         };
-        let before = self.checks.delivered();
+        // A former leader that is elected meanwhile also submits the batches that it still holds.
+        let accepted_in_all = |world: &World| world.lives.iter().map(|life| life.account.totals()[0]).sum::<u64>();
+        let (before, accepted_before) = (self.checks.delivered(), accepted_in_all(self));
         let partitions = self.plan.partitions as usize;
         for partition in 0..partitions {
             let lengths = [40, self.plan.load.fragment_bytes * 3, 0];
@@ -187,8 +189,9 @@ impl World {
         self.plan_turn(leader);
         self.wait_for("a healthy shard commits new logs", PROBE_TICKS_MAX, World::is_equal)?;
         let delivered = self.checks.delivered() - before;
-        if delivered != 3 * partitions as u64 {
-            return Violation::new("a healthy shard loses nothing", format!("{delivered} of {} logs", 3 * partitions));
+        let accepted = accepted_in_all(self) - accepted_before;
+        if delivered != accepted || delivered < 3 * partitions as u64 {
+            return Violation::new("a healthy shard loses nothing", format!("{delivered} of {accepted} logs"));
         }
         Ok(())
     }

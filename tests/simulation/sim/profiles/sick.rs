@@ -1,6 +1,8 @@
 //! A minority stays faulty for ever. The rest must keep committing, also through changes of
 //! leadership, with bounded memory, disk space and traffic.
 
+use mako_raft::types::snapshot::{Activity, DatabaseState};
+
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::life::{Ask, Life};
 use crate::sim::schedule::Event;
@@ -14,6 +16,10 @@ const OUTAGE_US_MAX: u64 = 10_000_000;
 /// The length of the steady part of a round, and the longest wait for compaction.
 const STEADY_STEPS: u64 = 16;
 const COMPACTION_STEPS_MAX: u64 = 160;
+
+/// A hung save cannot be told from a slow one, so the leader waits 250 seconds for it
+/// before it falls back to a replica that is not clean (docs/snapshots.md).
+const HUNG_SAVE_STEPS: u64 = 1_000;
 
 /// The transport replaces a link whose bulk connections have stalled for this long.
 const REOPEN_STEPS: u64 = 12;
@@ -201,10 +207,22 @@ impl World {
         }
     }
 
+    /// A save hangs, and no healthy replica has a clean database.
+    fn awaits_hung_save(&self, ward: &Ward) -> bool {
+        let snapshot = |life: &Life| life.replica.status().snapshot;
+        let hangs = |life: &Life| {
+            (life.workers[0].blocked || self.processes[usize::from(life.process)].is_disk_hung)
+                && snapshot(life).progress.iter().any(|it| it.activity == Activity::Saving)
+        };
+        self.current_lives().any(hangs)
+            && self.healthy_lives(ward).all(|it| snapshot(it).database != DatabaseState::Clean)
+    }
+
     /// Every healthy log on disk is compacted past its present end.
     fn check_compacts(&mut self, ward: &mut Ward) -> Checked {
         let end = self.checks.committed().map_or(0, |(_, index)| index);
-        for _ in 0..COMPACTION_STEPS_MAX {
+        let extra_steps = if self.awaits_hung_save(ward) { HUNG_SAVE_STEPS } else { 0 };
+        for _ in 0..COMPACTION_STEPS_MAX + extra_steps {
             // Without a replica that may save, no log can be compacted, whoever is sick.
             let has_source = self.healthy_lives(ward).any(|life| self.can_save(life));
             if !self.plan.durable
