@@ -5,7 +5,7 @@
 
 use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::output::Status;
-use mako_raft::types::assessment::Shortfall;
+use mako_raft::types::assessment::{Shortfall, Voter};
 use mako_raft::types::snapshot::{Activity, DatabaseState, OnStepDown, RequestState};
 
 use crate::sim::life::Life;
@@ -160,7 +160,7 @@ fn a_restarted_replica_needs_the_entries_between_its_snapshot_and_its_log() {
 
 #[test]
 fn a_successor_is_sought_while_a_link_that_drops_large_packets_is_a_few_entries_behind() {
-    reaches(Profile::Sick, 2_037, |world, life, status| {
+    reaches(Profile::Sick, 2_039, |world, life, status| {
         let is_close = |it: &Life| {
             let theirs = it.replica.status();
 
@@ -182,7 +182,7 @@ fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
 
 #[test]
 fn a_recovery_keeps_failing_while_only_former_leaders_can_save() {
-    reaches(Profile::Sick, 32_201, |world, life, status| {
+    reaches(Profile::Sick, 32_443, |world, life, status| {
         let is_clean = |it: &Life| {
             !it.workers[0].blocked && it.replica.status().snapshot.database == DatabaseState::Clean
         };
@@ -230,15 +230,85 @@ fn the_only_stored_snapshot_is_on_a_hung_disk() {
     });
 }
 
+/// The number of clean replicas, far behind, in whose place this speculative one is saving.
+fn stalled_savers(world: &World, life: &Life, status: &Status) -> usize {
+    let is_fallback = world.plan.durable
+        && status.snapshot.database == DatabaseState::Speculative
+        && status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
+    let is_stalled = |it: &Status| {
+        it.snapshot.database == DatabaseState::Clean && it.last.0 + 20 < status.commit.0
+    };
+    if is_fallback {
+        others(world, life).filter(is_stalled).count()
+    } else {
+        0
+    }
+}
+
 #[test]
 fn the_only_clean_replica_is_heard_but_receives_nothing() {
-    reaches(Profile::Sick, 12_280_265, |world, life, status| {
-        world.plan.durable
-            && status.snapshot.database == DatabaseState::Speculative
-            && status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
-            && others(world, life).any(|it| {
-                it.snapshot.database == DatabaseState::Clean && it.last.0 + 200 < status.commit.0
+    reaches(Profile::Sick, 12_282_230, |world, life, status| {
+        let is_deaf = |it: Voter| {
+            world.network.is_blocked(life.process, it.process.0)
+                && matches!(it.shortfall, Some(Shortfall::Behind | Shortfall::NoProgress))
+        };
+        let assessments = world.current_lives().filter_map(|it| it.replica.status().assessment);
+        stalled_savers(world, life, status) > 0 && assessments.flat_map(|it| it.voters).any(is_deaf)
+    });
+}
+
+#[test]
+fn a_former_leader_reloads_while_a_stalled_log_starts_before_its_stored_snapshot() {
+    reaches(Profile::Sick, 12_290_625, |world, life, status| {
+        let Some(stored) = status.snapshot.stored else { return false };
+        life.account.announcements > 0
+            && status.snapshot.progress.iter().any(|it| it.activity == Activity::Fetching)
+            && others(world, life).any(|it| !it.is_witness && it.last < stored.index)
+    });
+}
+
+#[test]
+fn the_only_snapshot_is_on_a_hung_disk_and_no_other_replica_is_clean() {
+    reaches(Profile::Sick, 12_291_323, |world, life, status| {
+        let withholds = |it: &Life| {
+            world.processes[usize::from(it.process)].is_disk_hung
+                && it.replica.status().snapshot.stored.is_some()
+        };
+        status.snapshot.stored.is_none()
+            && stalled_savers(world, life, status) > 0
+            && world.current_lives().any(withholds)
+    });
+}
+
+#[test]
+fn the_save_of_the_only_clean_replica_hangs() {
+    reaches(Profile::Sick, 12_292_466, |world, life, status| {
+        let saves =
+            |it: &Status| it.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
+        status.snapshot.database == DatabaseState::Speculative
+            && saves(status)
+            && others(world, life).any(|it| saves(&it))
+    });
+}
+
+#[test]
+fn a_voter_loads_an_old_snapshot_before_the_leader_has_its_next_report() {
+    reaches(Profile::Sick, 12_301_597, |world, _, status| {
+        let is_loading = |voter: &Voter| {
+            world.current_lives().filter(|it| it.process == voter.process.0).any(|it| {
+                let snapshot = it.replica.status().snapshot;
+                snapshot.database == DatabaseState::Loading && snapshot.backlog_entries > 100
             })
+        };
+        let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
+        voters.any(|it| it.shortfall == Some(Shortfall::Replaying) && is_loading(it))
+    });
+}
+
+#[test]
+fn both_clean_replicas_have_hung_disks() {
+    reaches(Profile::Sick, 12_283_426, |world, life, status| {
+        stalled_savers(world, life, status) > 1
     });
 }
 

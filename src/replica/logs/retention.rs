@@ -96,6 +96,11 @@ impl Retention {
         self.holding
     }
 
+    /// Whether the log was recently compacted past what this member needed.
+    pub fn has_abandoned(&self, member: MemberId) -> bool {
+        self.abandoned.contains_key(&member)
+    }
+
     /// The leader said so.
     pub fn heard_from_leader(&mut self, droppable: LogIndex) {
         self.droppable = self.droppable.max(droppable);
@@ -121,7 +126,9 @@ impl Retention {
         // Who is behind the cut needs a log start, whatever stays.
         // That is not so for one whose callbacks are merely behind the log start of a leader that was rebuilt.
         let droppable = self.droppable;
-        let is_served = |other: &Standpoint| other.has >= gone || other.has >= droppable && other.matched >= gone;
+        // A member that has not answered this leader yet may be such a one.
+        let may_have_log = |other: &Standpoint| other.matched >= gone || other.matched == LogIndex(0);
+        let is_served = |other: &Standpoint| other.has >= gone || other.has >= droppable && may_have_log(other);
         let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
@@ -281,6 +288,15 @@ mod tests {
         r.decide(LogIndex(50), &[at(2, 10), dead], LogIndex(5), false, RULE, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
         r.decide(LogIndex(90), &[at(2, 40), dead], LogIndex(40), true, RULE, ms(90_000));
+        assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
+    }
+
+    #[test]
+    fn a_rebuilt_leader_waits_for_a_member_that_has_not_answered_yet() {
+        let mut r = Retention::default();
+        r.heard_from_leader(LogIndex(40));
+        let unknown = Standpoint { matched: LogIndex(0), could_lead: false, ..at(2, 40) };
+        r.decide(LogIndex(90), &[unknown], LogIndex(60), false, RULE, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
     }
 

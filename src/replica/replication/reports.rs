@@ -24,7 +24,7 @@ pub struct Own {
 /// What the peers were last told, and when.
 pub struct Reporter {
     standing_at: Time,
-    report_at: Time,
+    report_at: Option<Time>,
     delivered: LogIndex,
     credit: Option<u64>,
     /// The parts of its health that change whether the leader counts on this member.
@@ -35,7 +35,7 @@ impl Reporter {
     pub fn new(now: Time) -> Self {
         Self {
             standing_at: now,
-            report_at: now,
+            report_at: Some(now),
             delivered: LogIndex(0),
             credit: None,
             counted_by: (false, 0),
@@ -48,6 +48,11 @@ impl Reporter {
 
     pub fn standing_sent(&mut self, now: Time) {
         self.standing_at = now;
+    }
+
+    /// Makes the next report due at once.
+    pub fn expedite(&mut self) {
+        self.report_at = None;
     }
 
     pub fn has_granted_credit(&self) -> bool {
@@ -73,10 +78,11 @@ impl Reporter {
         let is_urgent = frees_memory
             || grants_no_credit != (self.credit == Some(0))
             || counted_by != self.counted_by;
-        if !is_urgent && view.ms_since(self.report_at) < view.config.timing.heartbeat_ms {
+        let is_recent = |at: Time| view.ms_since(at) < view.config.timing.heartbeat_ms;
+        if !is_urgent && self.report_at.is_some_and(is_recent) {
             return Vec::new();
         }
-        (self.report_at, self.delivered) = (view.now, delivered);
+        (self.report_at, self.delivered) = (Some(view.now), delivered);
         (self.credit, self.counted_by) = (credit.map(|it| it.bytes), counted_by);
         let health = (level_with_leader(node, view) >= Some(Level::HEALTH)).then_some(own.health);
         // An earlier release knows only one reason not to transfer leadership to a member.

@@ -331,6 +331,7 @@ impl Replica {
             log_start: node.log().start(),
             commit: node.commit_index(),
             last_index: node.last_index(),
+            is_idle: self.leading.as_ref().and_then(Leading::recent_end) == Some(node.last_index()),
             is_announced: self.gate.is_announced(),
             unannounced_ms: self.unannounced_ms(),
             is_shutting_down: view.is_leaving,
@@ -344,7 +345,7 @@ impl Replica {
             has_takeovers: database.uses_watermark(),
             is_settled: self.outbox.is_settled(),
             is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
-            followers: transfer::followers(node, &view, &self.snapshots, keeps_up),
+            followers: transfer::followers(node, &view, &self.snapshots, &self.retention, keeps_up),
         })
     }
 

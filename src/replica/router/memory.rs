@@ -51,6 +51,9 @@ impl Replica {
                 rule.patience_ms
             );
             self.log(Severity::Warning, text);
+            // The followers must make room before the logs that have been waiting reach them.
+            self.reporter.expedite();
+            self.send_reports();
         }
     }
 

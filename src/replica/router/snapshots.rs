@@ -336,6 +336,11 @@ impl Replica {
             && self.all_support(Level::EPOCHS);
         self.snapshots.set_may_raise_level(may_raise);
         self.raise_level_for_scans();
+        let stalled = self.followers().map(|followers| {
+            let laggards = followers.lacking(self.dispatcher.head().applied());
+            laggards.iter().filter(|it| it.has_stopped).map(|it| it.process).collect()
+        });
+        self.snapshots.set_stalled_peers(stalled);
         self.with_snapshots(|snapshots, view| snapshots.set_peers(&current, level2, view));
         self.compact_log();
     }

@@ -291,6 +291,17 @@ impl Snapshots {
         self.sources.set_outrun(peers);
     }
 
+    /// See [`Sources::set_stalled`]. `None` if this replica does not lead. A former leader keeps
+    /// what it knew until it has chosen the snapshot for its reload.
+    pub fn set_stalled_peers(&mut self, peers: Option<Vec<ProcessId>>) {
+        if let Some(peers) = peers {
+            self.sources.set_stalled(peers);
+        } else if !self.database.is_leading() && !self.database.needs_reload() {
+            self.sources.set_stalled(Vec::new());
+            self.sources.set_outrun(Vec::new());
+        }
+    }
+
     pub fn peer_disconnected(&mut self, peer: ProcessId, view: &View) {
         self.sources.forget(peer);
         self.level2.forget(peer);
@@ -684,7 +695,7 @@ impl Snapshots {
         if self.recovery.base().is_some_and(|base| self.catalog.epoch().adopted == Some(base)) {
             self.database.base_adopted();
         }
-        let savers = self.sources.all().filter(|(_, advert)| can_save(advert)).count();
+        let savers = self.sources.reliable().filter(|(_, advert)| can_save(advert)).count();
         if savers > 1 || !(self.database.is_leading() || self.database.needs_reload()) {
             self.recovery.cancel_reservation();
         }

@@ -265,8 +265,7 @@ impl Policy<'_> {
         view: &View,
     ) -> (Vec<(ProcessId, Advert)>, Vec<Need>) {
         let own = self.advert(view);
-        let peers = self.sources.all().map(|(process, advert)| (process, *advert));
-        let adverts: Vec<_> = peers.chain([(view.me, own)]).collect();
+        let adverts: Vec<_> = self.sources.for_scheduling(view).chain([(view.me, own)]).collect();
         let needs = match view.leader {
             Some(leader) if leader == view.me => {
                 let is_last = successor.is_some_and(|to| self.is_last_source(to, view));
@@ -349,10 +348,7 @@ impl Policy<'_> {
     /// After a leadership transfer to `to`, nothing could rebuild a database.
     pub fn is_last_source(&self, to: ProcessId, view: &View) -> bool {
         let database = self.database;
-        // An outrun peer is about to lose both its database and the entries after its snapshot.
-        let stays_source = |p, its| {
-            !self.sources.is_outrun(p) && (serves_snapshot(its) || p != to && can_save(its))
-        };
+        let stays_source = |p, its| serves_snapshot(its) || p != to && can_save(its);
         // The replicas of a shard run the same host, so the successor could pause as well.
         let source_remains = !database.is_leading()
             || database.can_pause()
@@ -361,7 +357,7 @@ impl Policy<'_> {
             || self.catalog.is_usable(view)
             // If the entries after it did not fit, they would not fit after another save either.
             || self.sources.snapshots().any(|id| self.recovery.is_reserved(id.index))
-            || self.sources.all().any(|(p, its)| stays_source(p, its));
+            || self.sources.reliable().any(|(p, its)| stays_source(p, its));
         !source_remains && self.sources.get(to).is_some_and(can_save)
     }
 
@@ -391,7 +387,7 @@ impl Policy<'_> {
         let withheld = self.receiver.withheld().filter(|&index| {
             let own = self.database.save_ability(view.has_undecided_logs);
             let has_saver =
-                self.sources.any(can_save) || !view.has_gap && own >= SaveAbility::WithPause;
+                self.sources.any(can_save) || !view.has_gap && own != SaveAbility::Unable;
             index < view.applied && has_saver || self.sources.snapshots().any(|id| id.index > index)
         });
         withheld.map_or(LogIndex(0), |index| LogIndex(index.0 + 1))

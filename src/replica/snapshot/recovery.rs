@@ -106,11 +106,17 @@ impl Recovery {
     /// save would be quicker than fetching those entries, the snapshot does not count.
     pub fn oldest_usable(&self, allowed: LogIndex, sources: &Sources, view: &View) -> LogIndex {
         let mut available = allowed.max(sources.entries_after(view));
-        let has_newer = |its: &Advert| {
-            can_save(its) || its.snapshot.is_some_and(|id| id.index >= self.unobtainable_through)
+        let provides = |its: &Advert, index: LogIndex| {
+            can_save(its) || its.snapshot.is_some_and(|id| id.index >= index)
         };
-        if sources.any(has_newer) {
+        if sources.any(|its| provides(its, self.unobtainable_through)) {
             available = available.max(self.unobtainable_through);
+        }
+        // The entries of an unreliable peer count only if there is no alternative.
+        let reliable = || sources.reliable().map(|(_, its)| its);
+        let assured = reliable().map(|its| its.entries_after).fold(view.entries_after, Ord::min);
+        if reliable().any(|its| provides(its, assured)) {
+            available = available.max(assured);
         }
         let savers =
             sources.all().filter(|(_, its)| its.database == DatabaseState::Clean && can_save(its));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::config::Timing;
-use crate::types::snapshot::{Advert, Need, SaveAbility, SaveProgress, SnapshotId};
+use crate::types::snapshot::{Advert, Need, SaveAbility, SaveProgress};
 
 use super::context::View;
 
@@ -18,9 +18,6 @@ pub const STALLED_SAVE_MS: u64 = 25_000;
 pub const STALLS_BEFORE_FALLBACK: u64 = 10;
 /// The time for a request to show in the chosen replica's advert, besides two round trips.
 const ANSWER_MS: u64 = 200;
-/// A replica that has ignored this many requests in a row is still asked, but not waited for. Its
-/// link may work in one direction only.
-const IGNORED_REQUESTS_MAX: u32 = 25;
 /// The time for the adverts of all connected replicas to arrive.
 pub const SETTLE_MS: u64 = 1_000;
 /// The longest rest between two saves for compaction, in which a leadership transfer can start.
@@ -49,8 +46,6 @@ pub struct Scheduler {
     relaxed_wait_ms: u64,
     is_alone: bool,
     requested: BTreeMap<ProcessId, Time>,
-    /// The snapshot that each idle replica has, and the requests that it has not acted on since.
-    ignored: BTreeMap<ProcessId, (Option<SnapshotId>, u32)>,
     /// The last progress of each busy replica, and when it was first seen.
     busy: BTreeMap<ProcessId, (Work, Time)>,
     /// The last time that a replica was saving or replaying.
@@ -67,7 +62,6 @@ impl Scheduler {
             relaxed_wait_ms: timing.absent_ms.max(SETTLE_MS),
             is_alone,
             requested: BTreeMap::new(),
-            ignored: BTreeMap::new(),
             busy: BTreeMap::new(),
             last_work: Time(0),
             starved_since: None,
@@ -86,7 +80,6 @@ impl Scheduler {
         view: &View,
     ) -> Option<(ProcessId, SaveAbility)> {
         self.watch_busy_replicas(shard, view);
-        self.note_answers(shard);
         let adverts = || shard.adverts.iter().map(|(_, advert)| advert);
         let newest = adverts().filter_map(|advert| advert.snapshot).map(|id| id.index).max();
         let unmet = needs.filter(|need| Some(need.index) > newest && need.index <= view.applied);
@@ -106,21 +99,18 @@ impl Scheduler {
             self.last_work = view.now;
             return None;
         }
-        let is_ignored = self.is_ignored_by_all(shard);
-        if is_ignored {
-            self.starved_since = Some(starved_since);
-        }
         if !is_urgent && is_recent(self.last_work, longest_save_ms.min(REST_MS_MAX))
             || self.requested.values().any(|&at| is_recent(at, answer_ms))
             || view.is_transferring
         {
             return None;
         }
+        if let Some(choice) = self.choose(SaveAbility::Now, shard, view) {
+            return Some(choice);
+        }
         let fallback_ms = patience_ms.saturating_mul(STALLS_BEFORE_FALLBACK);
-        if !is_ignored && adverts().any(|advert| advert.ability == SaveAbility::Now)
-            || self.busy.values().any(|&(_, since)| is_recent(since, fallback_ms))
-        {
-            return self.choose(SaveAbility::Now, shard, view);
+        if self.busy.values().any(|&(_, since)| is_recent(since, fallback_ms)) {
+            return None;
         }
 
         self.starved_since = Some(starved_since);
@@ -136,24 +126,6 @@ impl Scheduler {
             .into_iter()
             .filter(|&(_, after_ms)| !is_recent(starved_since, after_ms))
             .find_map(|(ability, _)| self.choose(ability, shard, view))
-            .or_else(|| self.choose(SaveAbility::Now, shard, view))
-    }
-
-    /// A short save may show only in the snapshot that it has produced.
-    fn note_answers(&mut self, shard: &Shard<'_>) {
-        for (process, advert) in shard.adverts {
-            let (snapshot, count) = self.ignored.entry(*process).or_default();
-            if advert.ability != SaveAbility::Now || advert.snapshot != *snapshot {
-                (*snapshot, *count) = (advert.snapshot, 0);
-            }
-        }
-    }
-
-    /// Some replicas advertise that they can save now, and none of them acts on a request.
-    fn is_ignored_by_all(&self, shard: &Shard<'_>) -> bool {
-        let able = shard.adverts.iter().filter(|(_, advert)| advert.ability == SaveAbility::Now);
-        let counts = able.map(|(process, _)| self.ignored.get(process).map_or(0, |it| it.1));
-        counts.min() >= Some(IGNORED_REQUESTS_MAX)
     }
 
     fn watch_busy_replicas(&mut self, shard: &Shard<'_>, view: &View) {
@@ -179,8 +151,6 @@ impl Scheduler {
             .map(|&(process, _)| process)
             .min_by_key(|process| (Some(*process) == view.leader, self.requested.get(process)))?;
         self.requested.insert(process, view.now);
-        let (_, count) = self.ignored.entry(process).or_default();
-        *count = count.saturating_add(1);
         Some((process, ability))
     }
 }

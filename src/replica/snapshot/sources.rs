@@ -42,6 +42,7 @@ pub struct Sources {
     pins: BTreeMap<ProcessId, Pin>,
     sent: BTreeMap<ProcessId, Option<(Advert, Time)>>,
     outrun: Vec<ProcessId>,
+    stalled: Vec<ProcessId>,
     epoch: Epoch,
 }
 
@@ -88,8 +89,30 @@ impl Sources {
         self.outrun = peers;
     }
 
-    pub fn is_outrun(&self, process: ProcessId) -> bool {
-        self.outrun.contains(&process)
+    /// Sets the followers that lack applied entries and have stopped acknowledging, for example
+    /// because of a hung disk or a one-way link. Only the leader can tell.
+    pub fn set_stalled(&mut self, peers: Vec<ProcessId>) {
+        self.stalled = peers;
+    }
+
+    /// The peers that are not known to be outrun or stalled. The others are about to lose their
+    /// databases, and their adverts do not show that their logs end early.
+    pub fn reliable(&self) -> impl Iterator<Item = (ProcessId, &Advert)> {
+        self.all().filter(|(it, _)| !self.outrun.contains(it) && !self.stalled.contains(it))
+    }
+
+    /// The adverts by which saves are scheduled. A stalled follower offers to save, but would never
+    /// reach the requested entry. A save that has already started may still finish.
+    pub fn for_scheduling(&self, view: &View) -> impl Iterator<Item = (ProcessId, Advert)> + '_ {
+        let stalled = if view.is_leader() { &self.stalled[..] } else { &[] };
+        self.all().map(move |(process, &advert)| {
+            let is_saving = advert.saving.is_some_and(|save| save.index.is_some());
+            if stalled.contains(&process) && !is_saving {
+                (process, Advert { ability: SaveAbility::Unable, saving: None, ..advert })
+            } else {
+                (process, advert)
+            }
+        })
     }
 
     pub fn forget(&mut self, process: ProcessId) {

@@ -16,6 +16,8 @@ pub struct View {
     pub log_start: LogIndex,
     pub commit: LogIndex,
     pub last_index: LogIndex,
+    /// No entry has been appended recently.
+    pub is_idle: bool,
     /// The host has been told that it leads.
     pub is_announced: bool,
     /// How long this replica has been the Raft leader without its host being told.
@@ -80,6 +82,8 @@ pub struct Follower {
     pub matched: Option<LogIndex>,
     /// It needs entries from before the start of the leader's log.
     pub is_outrun: bool,
+    /// This leader has recently stopped waiting for it, although it was connected.
+    pub was_abandoned: bool,
     /// Its last report to this leader.
     pub report: Option<Report>,
     /// It has delivered what was committed a moment ago.

@@ -1,6 +1,7 @@
 //! Describes the connected members as candidates for a transfer.
 
 use crate::ids::{LogIndex, ProcessId};
+use crate::replica::logs::retention::Retention;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::membership::View;
 use crate::replica::node::Node;
@@ -13,6 +14,7 @@ pub fn followers(
     node: &Node,
     view: &View,
     snapshots: &Snapshots,
+    retention: &Retention,
     keeps_up: impl Fn(LogIndex) -> bool,
 ) -> Vec<Follower> {
     let follower = |(process, peer): (ProcessId, &Peer)| {
@@ -27,6 +29,7 @@ pub fn followers(
             is_being_removed: view.registry.is_leaving(process),
             matched: node.progress(member).map(|progress| LogIndex(progress.matched)),
             is_outrun: node.has_outrun(member),
+            was_abandoned: retention.has_abandoned(member),
             report: peer.report,
             keeps_delivering: peer.report.is_some_and(|report| keeps_up(report.delivered)),
             keeps_appending: node.matched(member) >= node.commit_index()

@@ -31,9 +31,12 @@ impl Successor<'_> {
     /// A log start brings a follower close to the end of the log even if no entry can reach it.
     fn receives_entries(&self, view: &View) -> bool {
         let start = self.report.start.0;
+        // A follower that has failed before must show that entries arrive, unless there are none.
+        let needs_proof = self.follower.was_abandoned && !view.is_idle;
         self.follower.is_paused_for
             || start == 0
-            || self.matched().0 >= view.commit.0.min(start.saturating_add(CAUGHT_UP_ENTRIES))
+            || self.matched().0 >= start.saturating_add(CAUGHT_UP_ENTRIES)
+            || self.matched() >= view.commit && !needs_proof
     }
 
     /// A former leader learns only from the takeover whether its transactions were dropped.

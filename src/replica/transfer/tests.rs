@@ -20,6 +20,7 @@ fn view() -> View {
         is_being_removed: false,
         matched: Some(LAST),
         is_outrun: false,
+        was_abandoned: false,
         report: Some(Report { delivered: LAST, ..Report::default() }),
         keeps_delivering: false,
         keeps_appending: true,
@@ -35,6 +36,7 @@ fn view() -> View {
         log_start: LogIndex(50),
         commit: LAST,
         last_index: LAST,
+        is_idle: false,
         is_announced: true,
         unannounced_ms: None,
         is_shutting_down: false,
@@ -100,6 +102,20 @@ fn a_preferred_leader_that_is_not_ready_is_not_chosen() {
     let mut view = view();
     report(&mut view.followers[1]).lost_accepted = true;
     assert!(matches!(first_plan(&view)[..], [Action::Warn(..), Action::Prepare(None)]));
+}
+
+#[test]
+fn an_abandoned_follower_leads_a_busy_shard_only_after_entries_have_reached_it() {
+    let is_chosen = |was_abandoned, is_idle, start| {
+        let mut view = View { is_idle, ..view() };
+        view.followers[1].was_abandoned = was_abandoned;
+        report(&mut view.followers[1]).start = start;
+        first_plan(&view) == [Action::Prepare(Some(target(2)))]
+    };
+    assert!(!is_chosen(true, false, LAST));
+    assert!(is_chosen(true, false, LogIndex(80)));
+    assert!(is_chosen(true, true, LAST));
+    assert!(is_chosen(false, false, LAST));
 }
 
 #[test]

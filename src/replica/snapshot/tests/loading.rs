@@ -6,7 +6,7 @@ use crate::replica::snapshot::sources::Sources;
 use crate::types::snapshot::{Advert, SaveAbility};
 
 use super::transfer::snapshot;
-use super::{at, drain, Action, Actions, View, FIRST};
+use super::{at, drain, Action, Actions, View, FIRST, SECOND};
 
 #[test]
 fn a_reload_gives_up_the_database_only_after_the_log_callbacks_have_returned() {
@@ -32,4 +32,24 @@ fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
         Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
     });
     assert_eq!(oldest, [7, 9_680]);
+}
+
+#[test]
+fn the_entries_of_a_stalled_peer_are_relied_on_only_if_there_is_no_alternative() {
+    let view = View { entries_after: LogIndex(250), ..at(0) };
+    let oldest = |ability, stalled| {
+        let mut sources = Sources::default();
+        let advert = |ability, after| Advert {
+            ability,
+            entries_after: LogIndex(after),
+            ..Advert::default()
+        };
+        sources.record(FIRST, advert(SaveAbility::Now, 7), &view);
+        sources.record(SECOND, advert(ability, 240), &view);
+        sources.set_stalled(stalled);
+        Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
+    };
+    assert_eq!(oldest(SaveAbility::Now, vec![]), 7);
+    assert_eq!(oldest(SaveAbility::Now, vec![FIRST]), 240);
+    assert_eq!(oldest(SaveAbility::Unable, vec![FIRST]), 7);
 }

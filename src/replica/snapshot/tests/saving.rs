@@ -3,6 +3,7 @@ use crate::replica::config::Timing;
 use crate::replica::snapshot::pause::Pause;
 use crate::replica::snapshot::saver::{Basis, Saver};
 use crate::replica::snapshot::scheduler::{Scheduler, Shard};
+use crate::replica::snapshot::sources::Sources;
 use crate::types::snapshot::SaveAbility::{self, *};
 use crate::types::snapshot::{
     Advert, Draft, Job, Need, SaveMode, SaveProgress, SnapshotTask, StoreTask,
@@ -71,16 +72,22 @@ fn the_leader_is_paused_only_if_no_follower_will_be_able_to_save() {
 }
 
 #[test]
-fn a_follower_that_ignores_every_request_does_not_prevent_the_fallback() {
-    let shard = |leader, follower| [able(leader), able(follower), able(Unable)];
-    let every_second = |adverts: &dyn Fn(usize) -> [Advert; 3]| {
-        choices::<40>(std::array::from_fn(|i| (1_000 * i as u64, adverts(i))))
+fn a_stalled_follower_delays_the_fallback_only_if_its_save_has_started() {
+    let chosen = |follower: Advert, stalled: ProcessId| {
+        let mut sources = Sources::default();
+        sources.record(FIRST, follower, &at(0));
+        sources.set_stalled(vec![stalled]);
+        let shard =
+            [able(WithPause), sources.for_scheduling(&at(0)).next().unwrap().1, able(Unable)];
+        choices([(0, shard), (2_000, shard)])[1]
     };
-    let ignored = every_second(&|_| shard(WithPause, Now));
-    assert_eq!((ignored[20], ignored[39]), (Some(FIRST), Some(LEADER)));
-    assert_eq!(every_second(&|_| shard(Unable, Now)), [Some(FIRST); 40]);
-    let answered = every_second(&|i| shard(WithPause, if i == 20 { Later } else { Now }));
-    assert!(!answered.contains(&Some(LEADER)));
+    let pending = Advert { saving: Some(SaveProgress { index: None, bytes: 0 }), ..able(Later) };
+    let followers = [able(Now), pending, saving(0), able(Later)];
+    assert_eq!(
+        followers.map(|it| chosen(it, FIRST)),
+        [Some(LEADER), Some(LEADER), None, Some(LEADER)]
+    );
+    assert_eq!(followers.map(|it| chosen(it, SECOND)), [Some(FIRST), None, None, None]);
 }
 
 #[test]

@@ -73,7 +73,7 @@ fn short_outages_do_not_cost_a_snapshot_that_was_arriving() {
         receiver.interrupt("the connection was lost", &at(attempt * 3_000 + 3_000), &mut out);
         receiver.withheld().is_some()
     });
-    assert_eq!(given_up, Some(8));
+    assert_eq!(given_up, Some(6), "the first outage that ends 20 s after the last progress");
 }
 
 #[test]

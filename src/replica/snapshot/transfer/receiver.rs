@@ -319,7 +319,8 @@ impl Receiver {
             let timeout_ms = u64::from(SILENCES_MAX) * SILENCE_MS;
             let is_overdue = self.written_at.is_none_or(|at| view.ms_since(at) >= timeout_ms);
             // The fault may be this replica's own, so it asks for a new save less and less often.
-            if is_overdue && self.silences >= SILENCES_MAX && self.silences.is_power_of_two() {
+            let is_due = self.withheld.is_none() || self.silences.is_power_of_two();
+            if is_overdue && is_due && self.silences >= SILENCES_MAX {
                 self.withheld = self.index();
             }
         }
