@@ -128,9 +128,12 @@ pub(super) fn may_still_begin(node: &Node, view: &View) -> bool {
     let ours = others.filter(|&voter| {
         view.peers.get(voter).is_some_and(|peer| is_of(peer, voter, node.lineage()))
     });
-    // Only a process that still has the former files can begin with the smaller quorum.
+    // Only a member that still has the former files can begin with the smaller quorum.
     let have_same_files = view.config.founders().into_iter().all(|voter| {
-        view.peers.get(voter).is_none_or(|peer| peer.run.is_some() && peer.files == Files::Same)
+        view.peers.get(voter).is_none_or(|peer| {
+            let is_outsider = peer.standing.is_some() && !is_of(peer, voter, node.lineage());
+            peer.run.is_some() && (peer.files == Files::Same || is_outsider)
+        })
     });
     let quorum =
         if have_same_files { view.config.founding_quorum() } else { view.config.least_quorum() };
@@ -210,6 +213,8 @@ mod tests {
         world.connect(1, standing(Some((lineage(7, 2), member(1)))));
         world.connect(2, standing(None));
         assert!(!may_still_begin(&node, &world.view()));
+        world.peers.connected_mut(ProcessId(2)).unwrap().files = Files::Former;
+        assert!(!may_still_begin(&node, &world.view()), "process 2 has no seat");
         world.peers.connected_mut(ProcessId(1)).unwrap().files = Files::Former;
         assert!(may_still_begin(&node, &world.view()));
     }
