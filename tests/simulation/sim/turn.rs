@@ -281,7 +281,7 @@ impl World {
         life.holdings.says(message);
         life.accepted_a_lineage |= matches!(message, PeerMessage::Accepted(_));
         self.checks.sent(message)?;
-        self.check_is_understood(to, message)?;
+        self.check_is_understood(id, to, message)?;
         if matches!(message, PeerMessage::Raft(_, message) if message.get_msg_type() == MessageType::MsgSnapshot) {
             self.check_start_is_for(id, to)?;
         }
@@ -299,8 +299,10 @@ impl World {
     }
 
     /// An earlier version parts from who sends what it does not know.
-    fn check_is_understood(&self, to: u16, message: &PeerMessage) -> Checked {
+    fn check_is_understood(&self, from: LifeId, to: u16, message: &PeerMessage) -> Checked {
         let receiver = self.processes[to as usize].current.map(|life| &self.lives[life]);
+        // The transport has disconnected a process that lacks the shard's level, but the sender may learn of that late.
+        let receiver = receiver.filter(|it| self.network.connected(from, to) || self.lives[from].understands(it));
         let is_new = match message {
             PeerMessage::AskFitness(_) | PeerMessage::Fitness(_) | PeerMessage::State(..) => true,
             PeerMessage::Standing(standing) => standing.is_witness,
