@@ -56,6 +56,7 @@ impl Replica {
     /// After `Gate::Hold`: everything that the intake queues had accepted has been submitted.
     pub fn intakes_drained(&mut self) {
         self.transfer.intakes_drained();
+        self.snapshots.intakes_drained();
     }
 
     // Changes of role.

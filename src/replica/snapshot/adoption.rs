@@ -52,6 +52,8 @@ pub struct Adoption {
     stage: Stage,
     since: Time,
     last_submission: Option<Time>,
+    /// Submitters are held, and no accepted log is left in an intake queue.
+    are_intakes_drained: bool,
     /// Other databases exist in this lineage, and must learn that they are superseded.
     is_logged: bool,
     resolves_difference: bool,
@@ -63,6 +65,7 @@ impl Adoption {
             stage: Stage::Draining,
             since: view.now,
             last_submission: None,
+            are_intakes_drained: false,
             is_logged: true,
             resolves_difference: false,
         }
@@ -82,6 +85,10 @@ impl Adoption {
 
     pub fn holds_submitters(&self) -> bool {
         self.stage == Stage::Draining
+    }
+
+    pub fn intakes_drained(&mut self) {
+        self.are_intakes_drained = self.holds_submitters();
     }
 
     /// The host must not lead, even if Raft does.
@@ -134,6 +141,8 @@ impl Adoption {
     ) -> Step {
         let is_quiet = self.last_submission.is_none_or(|at| view.ms_since(at) >= QUIET_MS);
         let is_at_rest = database.is_at_rest(view.has_undecided_logs) && view.workers_are_idle;
+        let is_drained =
+            !view.has_undecided_logs && (self.are_intakes_drained || !database.is_leading());
         match self.stage {
             Stage::Verifying if catalog.is_verifying() => {}
             Stage::Verifying if catalog.is_usable(view) => return Step::Unnecessary,
@@ -146,7 +155,7 @@ impl Adoption {
             Stage::Pausing if pause.is_backing_off(view) => {
                 return Step::Fail("the host did not pause within raft.pause_timeout_ms");
             }
-            Stage::Draining if !view.has_undecided_logs && view.leader.is_some() => {
+            Stage::Draining if is_drained && view.leader.is_some() => {
                 self.stage = Stage::SteppingDown;
                 self.last_submission = database.is_leading().then_some(view.now);
             }

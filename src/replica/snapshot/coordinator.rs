@@ -172,6 +172,11 @@ impl Snapshots {
         self.out.push(Action::Log(Severity::Warning, text.to_owned()));
     }
 
+    /// Submitters are held, and the intake queues are empty.
+    pub fn intakes_drained(&mut self) {
+        self.adoption.iter_mut().for_each(Adoption::intakes_drained);
+    }
+
     /// The host has executed a transaction, which spoils whatever relies on it standing idle.
     pub fn invalidate(&mut self, view: &View) {
         let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");

@@ -1,5 +1,6 @@
 //! Tests of the components without a `Replica`. The simulator tests them together.
 
+mod adoption;
 mod compaction;
 mod database;
 mod loading;
