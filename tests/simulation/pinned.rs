@@ -173,6 +173,17 @@ fn a_successor_is_sought_while_a_link_that_drops_large_packets_is_a_few_entries_
 }
 
 #[test]
+fn a_member_joins_while_a_survivor_with_a_gap_file_adopts_its_database() {
+    reaches(Profile::Rescue, 12_330_195, |world, life, status| {
+        status.role == "leader"
+            && !life.account.announced
+            && status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start)
+            && status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
+            && others(world, life).any(|it| it.is_witness && it.lineage == status.lineage)
+    });
+}
+
+#[test]
 fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
     reaches(Profile::Rescue, 20_036, |world, life, status| {
         let has_gap = status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start);

@@ -92,12 +92,14 @@ impl Policy<'_> {
         let offers_gap = matches!(database, DatabaseState::Speculative | DatabaseState::Diverged)
             && self.has_restart_point(view);
         let gap_after = self.catalog.index().filter(|_| offers_gap);
+        // No entry records this adoption, so a peer that loaded the older snapshot would keep it.
+        let may_be_superseded = self.adoption.is_some_and(|it| !it.is_logged());
         Advert {
             database,
             ability: self.ability(view),
             saving: self.saver.advert(),
             last_save_ms: self.saver.last_duration_ms(),
-            snapshot: self.catalog.trusted().map(|stored| stored.id),
+            snapshot: self.catalog.trusted().filter(|_| !may_be_superseded).map(|stored| stored.id),
             entries_after: gap_after.into_iter().fold(view.entries_after, Ord::min),
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
