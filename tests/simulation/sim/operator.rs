@@ -85,7 +85,9 @@ impl World {
         let is_voter = process < self.plan.voters && self.has_seat(survivor);
         // The survivor may be restarted, and no design brings back what was damaged on the only disk.
         let has_database = !self.status(survivor).is_witness && !self.processes[process as usize].disk.is_damaged();
-        if self.rescue.is_some() || !is_latest || !nobody_leaves || !all_run || !is_voter || !has_database {
+        // Until its seat is on disk, a restart leaves nothing of the shard on any machine.
+        let is_seated = !self.plan.durable || self.processes[process as usize].disk.member().is_some();
+        if self.rescue.is_some() || !is_latest || !nobody_leaves || !all_run || !is_voter || !has_database || !is_seated {
             return false;
         }
         self.calm_the_network();
@@ -230,6 +232,12 @@ impl World {
         let Some(leader) = self.leader().map(|leader| &self.lives[leader]) else { return false };
         // A leader learns within two election timeouts that its majority is gone.
         if status.lineage.is_some_and(|(_, id)| id == rescue.parent) && self.now() - since_us < 4 * LOOK_US {
+            return false;
+        }
+        // A survivor that was elected alone may since have committed the promotion of a lost member.
+        let runs = |member| self.current_lives().any(|it| it.lineage == leader.lineage && it.member == Some(member));
+        let voters = leader.replica.status().voter_members;
+        if leader.lineage == Some(rescue.parent) && voters.iter().filter(|&&it| runs(it)).count() <= voters.len() / 2 {
             return false;
         }
         let is_known = status.leader == Some(ProcessId(leader.process)) && Some(leader.process) != rescue.comes_back;
