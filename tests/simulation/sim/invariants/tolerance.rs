@@ -133,6 +133,12 @@ impl World {
         let is_voter = |other: &Disk| other.member().is_some_and(|member| status.voter_members.contains(&member));
         let keeping = others.filter(|other| is_voter(other) && other.has_all_of(disk)).count();
         let is_kept = keeping > status.voter_members.len() / 2;
+        // Compacted entries survive only in a database or a snapshot.
+        let has_database = |other: u16| {
+            let last_life = self.lives.iter().rev().find(|life| life.process == other);
+            last_life.map(|life| life.replica.status()).is_some_and(|it| !it.is_witness || it.is_recoverable == Some(true))
+        };
+        let is_kept = is_kept && (0..self.plan.voters).any(|other| other != process && has_database(other));
         is_latest && is_past && is_kept && !status.changing_members && self.blank_voters() < self.plan.voters as usize / 2
     }
 
