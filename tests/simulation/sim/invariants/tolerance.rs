@@ -151,7 +151,9 @@ impl World {
     /// The members of `lineage` whose memory is there when that of `lost` is gone.
     fn remembered(&self, lost: LifeId, lineage: Option<u64>) -> Vec<MemberId> {
         let is_there = |life: &&Life| life.pulse != Pulse::Ended && life.id != lost && life.lineage == lineage;
-        let alive = self.lives.iter().filter(is_there);
+        // A process with a disk may crash at any time, which loses a seat that it has not written yet.
+        let is_unwritten = |life: &Life| self.plan.has_disk(life.process) && self.processes[life.process as usize].disk.member().is_none();
+        let alive = self.lives.iter().filter(is_there).filter(|life| !is_unwritten(life));
         let in_memory = alive.filter(|life| self.plan.durable || !life.leaves()).filter_map(|life| life.member);
         let down = self.processes.iter().filter(|process| self.plan.durable && process.current.is_none());
         let on_disk = down.filter(|process| process.disk.lineage() == lineage);
