@@ -128,7 +128,10 @@ impl Retention {
         let droppable = self.droppable;
         // A member that has not answered this leader yet may be such a one.
         let may_have_log = |other: &Standpoint| other.matched >= gone || other.matched == LogIndex(0);
-        let is_served = |other: &Standpoint| other.has >= gone || other.has >= droppable && may_have_log(other);
+        // The last other database is awaited as long as it can follow the log, even if its callbacks lag behind the log's start.
+        let successors = others.iter().filter(|other| other.could_lead).count();
+        let is_last = |other: &Standpoint| other.could_lead && successors == 1;
+        let is_served = |other: &Standpoint| other.has >= gone || (other.has >= droppable || is_last(other)) && may_have_log(other);
         let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
@@ -298,6 +301,17 @@ mod tests {
         let unknown = Standpoint { matched: LogIndex(0), could_lead: false, ..at(2, 40) };
         r.decide(LogIndex(90), &[unknown], LogIndex(60), false, RULE, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(40), Some((2, true))));
+    }
+
+    #[test]
+    fn the_last_database_is_awaited_again_once_it_has_the_log() {
+        let mut r = Retention::default();
+        r.heard_from_leader(LogIndex(60));
+        let returned = Standpoint { matched: LogIndex(80), ..at(2, 50) };
+        r.decide(LogIndex(90), &[returned], LogIndex(60), true, RULE, ms(0));
+        assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), Some((2, true))));
+        r.decide(LogIndex(90), &[returned, at(3, 90)], LogIndex(60), true, RULE, ms(0));
+        assert_eq!((r.droppable(), holds(&r)), (LogIndex(90), None));
     }
 
     #[test]
