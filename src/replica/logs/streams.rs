@@ -333,8 +333,10 @@ impl Streams {
     /// The callbacks of `partition` returned for everything through `slot`.
     pub fn delivered(&mut self, partition: PartitionId, slot: Slot) {
         let Some(stream) = self.streams.get_mut(&partition) else { return };
-        debug_assert!(slot <= stream.last_slot, "delivered {slot} of {}", stream.last_slot);
-        stream.delivered = stream.delivered.max(slot.min(stream.last_slot));
+        // An abandoned replay may have handed over more slots than the log has.
+        let last = stream.held.back().map_or(stream.last_slot, |held| held.last_slot.max(stream.last_slot));
+        debug_assert!(slot <= last, "delivered {slot} of {last}");
+        stream.delivered = stream.delivered.max(slot.min(last));
         while let Some(held) = stream.held.front().filter(|held| held.last_slot <= stream.delivered) {
             stream.held_bytes -= held.bytes;
             self.held_bytes -= held.bytes;

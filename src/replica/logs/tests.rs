@@ -78,6 +78,25 @@ fn a_backlog_is_replayed_in_order_with_the_outcomes_of_its_logs() {
 }
 
 #[test]
+fn the_workers_become_idle_after_a_replay_that_had_more_slots_than_the_log() {
+    let ((mut dispatcher, _, entries), mut out) = (three_logs(), Outputs::default());
+    dispatcher.begin_backlog();
+    let without_log = |entry: &Entry| Entry { data: Default::default(), ..entry.clone() };
+    entries.iter().for_each(|entry| _ = apply(&mut dispatcher, &without_log(entry)));
+    for entry in &entries {
+        dispatcher.replay(entry, Release::Everything, &mut out).unwrap();
+    }
+    assert!(dispatcher.end_replay_if_complete().is_err());
+    assert!(!dispatcher.stop_delivering(&mut out));
+
+    for slot in 1..=3 {
+        assert!(!dispatcher.streams().is_idle());
+        dispatcher.delivered(PARTITION, Slot(slot));
+    }
+    assert!(dispatcher.streams().is_idle(), "the next load waits for this");
+}
+
+#[test]
 fn committed_logs_count_as_lost_if_the_database_is_dropped() {
     let ((mut dispatcher, _, entries), mut out) = (three_logs(), Outputs::default());
     dispatcher.begin_backlog();
