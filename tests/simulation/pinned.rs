@@ -38,6 +38,10 @@ fn has_the_only_database(world: &World, life: &Life, status: &Status) -> bool {
         && others(world, life).filter(|it| it.is_witness).count() + 1 >= world.plan.voters.into()
 }
 
+fn is_saving(status: &Status) -> bool {
+    status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
+}
+
 fn is_diverged(status: &Status) -> bool {
     status.snapshot.database == DatabaseState::Diverged
 }
@@ -178,7 +182,7 @@ fn a_member_joins_while_a_survivor_with_a_gap_file_adopts_its_database() {
         status.role == "leader"
             && !life.account.announced
             && status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start)
-            && status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
+            && is_saving(status)
             && others(world, life).any(|it| it.is_witness && it.lineage == status.lineage)
     });
 }
@@ -245,7 +249,7 @@ fn the_only_stored_snapshot_is_on_a_hung_disk() {
 fn stalled_savers(world: &World, life: &Life, status: &Status) -> usize {
     let is_fallback = world.plan.durable
         && status.snapshot.database == DatabaseState::Speculative
-        && status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
+        && is_saving(status);
     let is_stalled = |it: &Status| {
         it.snapshot.database == DatabaseState::Clean && it.last.0 + 20 < status.commit.0
     };
@@ -294,11 +298,9 @@ fn the_only_snapshot_is_on_a_hung_disk_and_no_other_replica_is_clean() {
 #[test]
 fn the_save_of_the_only_clean_replica_hangs() {
     reaches(Profile::Sick, 12_292_466, |world, life, status| {
-        let saves =
-            |it: &Status| it.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
         status.snapshot.database == DatabaseState::Speculative
-            && saves(status)
-            && others(world, life).any(|it| saves(&it))
+            && is_saving(status)
+            && others(world, life).any(|it| is_saving(&it))
     });
 }
 

@@ -17,7 +17,7 @@ use super::pause::Pause;
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
-use super::sources::{can_save, serves_snapshot, Sources, EXPIRY_MS};
+use super::sources::{can_provide, can_save, serves_snapshot, Sources, EXPIRY_MS};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::{Receiver, Wanted};
 use super::transfer::sender::Sender;
@@ -398,8 +398,7 @@ impl Policy<'_> {
     fn oldest_allowed(&self) -> LogIndex {
         let allowed = self.recovery.oldest_allowed(self.database, self.catalog.epoch());
         let trusted = self.catalog.trusted_from();
-        let has_better =
-            |its: &Advert| can_save(its) || its.snapshot.is_some_and(|id| id.index >= trusted);
+        let has_better = |its: &Advert| can_provide(its, trusted);
         // A suspect snapshot is better than none, but it cannot repair an outvoted database.
         if trusted > allowed && (self.database.needs_repair() || self.sources.any(has_better)) {
             trusted

@@ -5,7 +5,7 @@ use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SnapshotI
 
 use super::context::View;
 use super::database::Database;
-use super::sources::{can_save, Sources};
+use super::sources::{can_provide, can_save, Sources};
 
 /// The rate at which entries arrive from a peer in another region.
 const FETCHED_BYTES_PER_MS: u64 = 64_000;
@@ -106,16 +106,13 @@ impl Recovery {
     /// save would be quicker than fetching those entries, the snapshot does not count.
     pub fn oldest_usable(&self, allowed: LogIndex, sources: &Sources, view: &View) -> LogIndex {
         let mut available = allowed.max(sources.entries_after(view));
-        let provides = |its: &Advert, index: LogIndex| {
-            can_save(its) || its.snapshot.is_some_and(|id| id.index >= index)
-        };
-        if sources.any(|its| provides(its, self.unobtainable_through)) {
+        if sources.any(|its| can_provide(its, self.unobtainable_through)) {
             available = available.max(self.unobtainable_through);
         }
         // The entries of an unreliable peer count only if there is no alternative.
         let reliable = || sources.reliable().map(|(_, its)| its);
         let assured = reliable().map(|its| its.entries_after).fold(view.entries_after, Ord::min);
-        if reliable().any(|its| provides(its, assured)) {
+        if reliable().any(|its| can_provide(its, assured)) {
             available = available.max(assured);
         }
         let savers =

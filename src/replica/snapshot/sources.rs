@@ -57,6 +57,11 @@ pub fn can_save(advert: &Advert) -> bool {
         || advert.database == DatabaseState::Clean && advert.ability != SaveAbility::Unable
 }
 
+/// Whether the replica has a snapshot at `index` or later, or can save a new one.
+pub fn can_provide(advert: &Advert, index: LogIndex) -> bool {
+    can_save(advert) || advert.snapshot.is_some_and(|id| id.index >= index)
+}
+
 fn without_progress(advert: &Advert) -> Advert {
     Advert {
         saving: advert.saving.map(|saving| SaveProgress { bytes: 0, ..saving }),
