@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
@@ -12,7 +12,7 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 use webpki::KeyUsage;
 
-use super::authorities::{Authorities, Authority, ChainError};
+use super::authorities::{self, Authorities, Authority, ChainError};
 use super::certificate::{date, Certificate, Validity};
 use super::key::certified_key;
 use super::overlap::{self, OwnCertificates};
@@ -93,25 +93,7 @@ impl CheckedFiles {
         let Contents { ca, cert, key } = contents;
         let authorities = read_authorities(ca)?;
         let own = Arc::new(certified_key(cert, key)?);
-        let (leaf, intermediates) = (&own.cert[0], &own.cert[1..]);
-        let parsed = Certificate::parse(leaf).map_err(|cause| cert.error(cause))?;
-        let verify = |usage| {
-            authorities.verify(leaf, intermediates, usage, (now, now)).map_err(|error| {
-                let is_ca =
-                    matches!(error, ChainError::CaExpired(_) | ChainError::CaNotValidYet(_));
-                let file = if is_ca { ca } else { cert };
-                file.error(format!("the certificate {error}"))
-            })
-        };
-        // A host name never matches a certificate that webpki refuses, so that refusal comes first.
-        let verified = verify(KeyUsage::client_auth()).and(verify(KeyUsage::server_auth()));
-        if verified.is_ok() || parsed.describe_names().is_none() {
-            identity::check_name(leaf, subject).map_err(|cause| cert.error(cause))?;
-        }
-        let path = verified?;
-        if !parsed.may_sign {
-            return Err(cert.error("the certificate's key usage lacks digitalSignature"));
-        }
+        let (parsed, path) = check_chain(&own.cert, &authorities, (cert, ca), Some(subject), now)?;
         let needed = path.intermediates.iter().filter_map(|it| Certificate::parse_issuer(it).ok());
         let first_to_expire = needed.fold(parsed.validity, |first, it| {
             std::cmp::min_by_key(first, it.validity, |validity| validity.not_after)
@@ -119,7 +101,7 @@ impl CheckedFiles {
         Ok(Self {
             expiry: Expiry::of(first_to_expire, cert),
             ca_expiry: Expiry::of(path.authority.validity(), ca),
-            name_warning: identity::localhost_warning(leaf, subject),
+            name_warning: identity::localhost_warning(&own.cert[0], subject),
             issuer: path.authority.clone(),
             authorities,
             own,
@@ -132,13 +114,50 @@ impl CheckedFiles {
     }
 }
 
-/// Checks, without the private key, that `cert` is valid now and was issued by a CA in `ca`.
-pub fn check_certificate(cert: &Path, ca: &Path) -> Result<(), TlsError> {
-    let authorities = read_authorities(&PemFile::read("ca", ca)?)?;
+/// Checks `cert` as a peer would, without its private key. A status client has no `subject`.
+pub fn check_certificate(
+    cert: &Path,
+    ca: &Path,
+    subject: Option<&Subject>,
+) -> Result<(), TlsError> {
+    let ca = PemFile::read("ca", ca)?;
+    let authorities = read_authorities(&ca)?;
     let cert = PemFile::read("cert", cert)?;
-    let (chain, now) = (cert.certificates()?, UnixTime::now());
-    let verified = authorities.verify(&chain[0], &chain[1..], KeyUsage::client_auth(), (now, now));
-    verified.map(drop).map_err(|error| cert.error(format!("the certificate {error}")))
+    check_chain(&cert.certificates()?, &authorities, (&cert, &ca), subject, UnixTime::now())
+        .map(drop)
+}
+
+/// Returns the leaf of a chain that is not empty, and its path to a CA. An error names the file at
+/// fault.
+fn check_chain<'a>(
+    chain: &[CertificateDer<'_>],
+    authorities: &'a Authorities,
+    (cert, ca): (&PemFile, &PemFile),
+    subject: Option<&Subject>,
+    now: UnixTime,
+) -> Result<(Certificate, authorities::Path<'a>), TlsError> {
+    let (leaf, intermediates) = (&chain[0], &chain[1..]);
+    let parsed = Certificate::parse(leaf).map_err(|cause| cert.error(cause))?;
+    let verify = |usage| {
+        authorities.verify(leaf, intermediates, usage, (now, now)).map_err(|error| {
+            let is_ca = matches!(error, ChainError::CaExpired(_) | ChainError::CaNotValidYet(_));
+            let file = if is_ca { ca } else { cert };
+            file.error(format!("the certificate {error}"))
+        })
+    };
+    let mut verified = verify(KeyUsage::client_auth());
+    if let Some(subject) = subject {
+        verified = verified.and(verify(KeyUsage::server_auth()));
+        // A host name never matches a certificate that webpki refuses, so that refusal comes first.
+        if verified.is_ok() || parsed.describe_names().is_none() {
+            identity::check_name(leaf, subject).map_err(|cause| cert.error(cause))?;
+        }
+    }
+    let path = verified?;
+    if !parsed.may_sign {
+        return Err(cert.error("the certificate's key usage lacks digitalSignature"));
+    }
+    Ok((parsed, path))
 }
 
 /// Files that have been replaced, and whose certificate and CA stay in use for a time.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use mako_raft::config::topology::Process;
+use mako_raft::shard::certificates;
 use mako_raft::tls::check_certificate;
 use mako_raft::types::tls::{Subject, PROCESS_PLACEHOLDER};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
@@ -56,18 +57,31 @@ impl Pair {
     }
 }
 
+/// A certificate that the shard needs.
+struct Wanted {
+    pair: Pair,
+    parameters: CertificateParams,
+    /// `None` for the status client.
+    subject: Option<Subject>,
+}
+
 pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
     let replicas = Replicas::of(&arguments.shard)?;
     let beside_file = || Path::new(&arguments.shard.files[0]).with_file_name("certs");
     let directory = arguments.out.clone().unwrap_or_else(beside_file);
     let mut wanted = Vec::new();
     for process in replicas.processes() {
-        wanted.push((Pair::new(&directory, &process.name), replica(process, arguments.days)?));
+        wanted.push(Wanted {
+            pair: Pair::new(&directory, &process.name),
+            parameters: replica(process, arguments.days)?,
+            subject: Some(certificates::subject(&replicas.configuration, process)),
+        });
     }
-    wanted.push((Pair::new(&directory, CLIENT_CERTIFICATE), client(arguments.days)));
+    let pair = Pair::new(&directory, CLIENT_CERTIFICATE);
+    wanted.push(Wanted { pair, parameters: client(arguments.days), subject: None });
 
     let (mut text, mut missing) = (String::new(), Vec::new());
-    for (pair, parameters) in &wanted {
+    for Wanted { pair, parameters, .. } in &wanted {
         if pair.exists()? {
             let _ = writeln!(text, "kept {}", pair.cert.display());
         } else {
@@ -94,7 +108,7 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
                 &pair.write(&parameters.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)?;
         }
     }
-    if let Err(problems) = check_all(wanted.iter().map(|(pair, _)| pair), &ca) {
+    if let Err(problems) = check_all(&wanted, &ca) {
         crate::print(&text);
         return Err(problems.into());
     }
@@ -109,9 +123,10 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
     ))
 }
 
-/// The directory may have held expired certificates, an expired CA, or certificates of another CA.
-fn check_all<'a>(pairs: impl Iterator<Item = &'a Pair>, ca: &Pair) -> Result<(), String> {
-    let errors = pairs.filter_map(|pair| check_certificate(&pair.cert, &ca.cert).err());
+/// The directory may have held expired certificates, or those of another CA or another process.
+fn check_all(wanted: &[Wanted], ca: &Pair) -> Result<(), String> {
+    let check = |it: &Wanted| check_certificate(&it.pair.cert, &ca.cert, it.subject.as_ref());
+    let errors = wanted.iter().filter_map(|it| check(it).err());
     let mut errors: Vec<String> = errors.map(|error| error.to_string()).collect();
     errors.dedup();
     if errors.is_empty() {

@@ -68,6 +68,15 @@ fn an_existing_certificate_that_a_replica_would_refuse_is_an_error() {
 }
 
 #[test]
+fn an_existing_certificate_for_another_process_or_the_client_is_an_error() {
+    let shard = shard("");
+    shard.once(0, &["certs"], &[]);
+    run(&shard, "cp p2.pem p1.pem; cp client.pem p2.pem");
+    let other = "p1.pem: the certificate is for a process other than p1";
+    shard.once(1, &["certs"], &[other, "p2.pem: the certificate has no subject alternative name"]);
+}
+
+#[test]
 fn a_process_name_cannot_place_a_file_outside_the_directory() {
     let shard = shard("");
     let settings = fs::read_to_string(shard.file()).unwrap();
