@@ -55,8 +55,10 @@ impl World {
         if self.plan.hosts_persist && self.random.chance(50) {
             let slots = life.workers.iter().map(|worker| worker.done);
             let slots = (FIRST_PARTITION..).map(PartitionId).zip(slots);
-            disk.host_files = slots.filter(|(_, slot)| slot.0 > 0).collect();
-            for &(partition, slot) in &disk.host_files {
+            // A partition that has had no log since the restart keeps its file.
+            for (partition, slot) in slots.filter(|(_, slot)| slot.0 > 0) {
+                disk.host_files.retain(|&(other, _)| other != partition);
+                disk.host_files.push((partition, slot));
                 life.replica.set_persisted(partition, slot);
             }
         }
