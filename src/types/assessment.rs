@@ -53,6 +53,8 @@ pub struct VoterFacts {
     pub replication: Replication,
     /// Its host has yet to reach the logs that were committed when it joined this leader.
     pub is_replaying: bool,
+    /// It has led, and can neither save nor serve until its host has reloaded the database.
+    pub awaits_reload: bool,
     /// Its last report.
     pub health: Health,
 }
@@ -78,6 +80,8 @@ pub enum Shortfall {
     Replaying,
     /// See [`Health::is_unrecoverable`].
     NotRecoverable,
+    /// See [`VoterFacts::awaits_reload`].
+    AwaitsReload,
 }
 
 impl fmt::Display for Shortfall {
@@ -94,6 +98,7 @@ impl fmt::Display for Shortfall {
             Self::Database(_) => "has no complete database",
             Self::Replaying => "is replaying the log",
             Self::NotRecoverable => "cannot rebuild its database from its data directory",
+            Self::AwaitsReload => "has led, and must reload its database",
         })
     }
 }
@@ -113,6 +118,7 @@ impl VoterFacts {
             _ if !is_usable => Shortfall::Database(database),
             _ if self.is_replaying => Shortfall::Replaying,
             _ if is_unrecoverable => Shortfall::NotRecoverable,
+            _ if self.awaits_reload => Shortfall::AwaitsReload,
             Replication::Current => return None,
         })
     }
@@ -132,8 +138,11 @@ pub struct Voter {
 impl Voter {
     /// It helps to commit, even if its database does not count.
     fn holds_log(&self) -> bool {
-        use Shortfall::{Database, NotRecoverable, Replaying};
-        matches!(self.shortfall, None | Some(Database(_) | Replaying | NotRecoverable))
+        use Shortfall::{AwaitsReload, Database, NotRecoverable, Replaying};
+        matches!(
+            self.shortfall,
+            None | Some(Database(_) | Replaying | NotRecoverable | AwaitsReload)
+        )
     }
 }
 
@@ -228,6 +237,7 @@ mod tests {
             votes: true,
             replication: Replication::Current,
             is_replaying: false,
+            awaits_reload: false,
             health: Health { database: DatabaseState::Speculative, ..Health::default() },
         }
     }
@@ -246,7 +256,7 @@ mod tests {
 
         type Case = (fn(&mut VoterFacts), Shortfall, usize);
         let diverged = Shortfall::Database(DatabaseState::Diverged);
-        let cases: [Case; 9] = [
+        let cases: [Case; 10] = [
             (|it| it.is_connected = false, Shortfall::NotConnected, 0),
             (|it| it.is_shutting_down = true, Shortfall::ShuttingDown, 0),
             (|it| it.health.has_stuck_callbacks = true, Shortfall::StuckCallbacks, 0),
@@ -256,6 +266,7 @@ mod tests {
             (|it| it.health.database = DatabaseState::Diverged, diverged, 1),
             (|it| it.is_replaying = true, Shortfall::Replaying, 1),
             (|it| it.health.is_unrecoverable = true, Shortfall::NotRecoverable, 1),
+            (|it| it.awaits_reload = true, Shortfall::AwaitsReload, 1),
         ];
         for (change, shortfall, log) in cases {
             let shard = with_third(change);

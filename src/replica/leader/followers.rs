@@ -12,7 +12,7 @@ use crate::replica::snapshot::{Laggard, Sources};
 use crate::replica::timing::disk_monitor::Voter;
 use crate::replica::timing::link_monitor;
 use crate::types::assessment::{Assessment, Health, Replication, VoterFacts};
-use crate::types::snapshot::DatabaseState;
+use crate::types::snapshot::{Advert, DatabaseState, SaveAbility};
 
 use super::role::Leading;
 
@@ -28,6 +28,15 @@ pub struct Followers<'a> {
     /// The leader's own.
     pub health: Health,
     pub has_stalled_disk: bool,
+    /// The leader's host reloads after it steps down. The replicas of a shard run the same host.
+    pub hosts_reload: bool,
+}
+
+/// Whether a follower whose report says "speculative" keeps its database, as it does after a pause
+/// or if the database descends from a speculative snapshot. Adverts are more recent than reports.
+fn keeps_database(advert: &Advert) -> bool {
+    advert.database == DatabaseState::Clean
+        || advert.database == DatabaseState::Speculative && advert.ability != SaveAbility::Unable
 }
 
 impl Followers<'_> {
@@ -181,6 +190,7 @@ impl Followers<'_> {
                 Replication::Current
             },
             is_replaying: false,
+            awaits_reload: false,
             health: self.health,
         };
         if process == view.config.me {
@@ -203,6 +213,7 @@ impl Followers<'_> {
         // A load causes a backlog too, and its advert can arrive before the report that shows it.
         let is_delayed_by_save =
             advert.is_some_and(|its| its.holds_backlog() && its.database != DatabaseState::Loading);
+        let health = report.health.unwrap_or(Health { database, ..Health::default() });
         VoterFacts {
             is_connected: peer.heard.is_some_and(|at| view.ms_since(at) < view.election_ms),
             is_shutting_down: peer.is_leaving(),
@@ -219,7 +230,10 @@ impl Followers<'_> {
                 _ => Replication::Behind,
             },
             is_replaying: !has_replayed && !is_delayed_by_save,
-            health: report.health.unwrap_or(Health { database, ..Health::default() }),
+            awaits_reload: self.hosts_reload
+                && health.database == DatabaseState::Speculative
+                && !advert.is_some_and(keeps_database),
+            health,
             ..own
         }
     }

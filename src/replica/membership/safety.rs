@@ -43,8 +43,10 @@ enum Service {
 impl MemberHealth {
     /// The same member after it has caught up or finished loading, which needs no operator.
     pub fn after_catching_up(self) -> Self {
-        use Shortfall::{Behind, Database, Replaying};
-        let lasts = |it: &_| !matches!(it, Behind | Replaying | Database(DatabaseState::Loading));
+        use Shortfall::{AwaitsReload, Behind, Database, Replaying};
+        let lasts = |it: &_| {
+            !matches!(it, Behind | Replaying | AwaitsReload | Database(DatabaseState::Loading))
+        };
         Self { shortfall: self.shortfall.filter(lasts), ..self }
     }
 

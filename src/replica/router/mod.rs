@@ -279,6 +279,7 @@ impl Replica {
             droppable,
             health,
             has_stalled_disk,
+            hosts_reload: self.snapshots.database().reloads_after_step_down(),
         })
     }
 

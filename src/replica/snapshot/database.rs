@@ -268,8 +268,12 @@ impl Database {
         self.taint == Taint::Lost
     }
 
+    pub fn reloads_after_step_down(&self) -> bool {
+        self.has_snapshots() && self.policy() == OnStepDown::Reload
+    }
+
     pub fn needs_reload(&self) -> bool {
-        self.has_snapshots() && self.policy() == OnStepDown::Reload && self.taint != Taint::None
+        self.reloads_after_step_down() && self.taint != Taint::None
             || self.needs_repair() && self.may_load()
     }
 

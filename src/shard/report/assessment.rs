@@ -52,7 +52,7 @@ pub enum VoterProblem {
     Behind,
     /// Its database has diverged from the log.
     DatabaseDiverged,
-    /// It is loading a snapshot, or replaying the entries after it.
+    /// It is waiting to reload, loading a snapshot, or replaying the entries after it.
     DatabaseLoading,
     /// It has no complete database.
     DatabaseMissing,

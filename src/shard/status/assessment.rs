@@ -21,7 +21,9 @@ fn problem(shortfall: Shortfall) -> VoterProblem {
         Shortfall::NotVoting => VoterProblem::NotVoting,
         Shortfall::Behind => VoterProblem::Behind,
         Shortfall::Database(DatabaseState::Diverged) => VoterProblem::DatabaseDiverged,
-        Shortfall::Database(DatabaseState::Loading) => VoterProblem::DatabaseLoading,
+        Shortfall::Database(DatabaseState::Loading) | Shortfall::AwaitsReload => {
+            VoterProblem::DatabaseLoading
+        }
         Shortfall::Database(_) => VoterProblem::DatabaseMissing,
         Shortfall::Replaying => VoterProblem::Replaying,
         Shortfall::NotRecoverable => VoterProblem::NotRecoverable,
@@ -40,6 +42,7 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::Database(DatabaseState::Loading) | Shortfall::Replaying => {
             "Wait until it has finished"
         }
+        Shortfall::AwaitsReload => "Wait until it has loaded a snapshot",
         Shortfall::Database(_) => "Wait until it has loaded a snapshot, if the host supports them",
         Shortfall::NotRecoverable => {
             "Wait until it has stored what it lacks, and keep the other data directories until then"

@@ -95,7 +95,7 @@ impl World {
             let is_recoverable = place.current.is_some_and(|life| self.status(life).is_recoverable != Some(false));
             let has_all_logs = |voter: &Voter| match voter.shortfall {
                 Some(Shortfall::Database(DatabaseState::Diverged)) => is_recoverable,
-                shortfall => shortfall.is_none(),
+                shortfall => matches!(shortfall, None | Some(Shortfall::AwaitsReload)),
             };
             let mut voters = leader.assessment.iter().flat_map(|it| &it.voters);
             is_intact && voters.any(|voter| voter.process == ProcessId(process) && has_all_logs(voter))

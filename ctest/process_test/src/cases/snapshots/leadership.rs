@@ -7,6 +7,7 @@ use crate::shard::{Plan, Shard, Storage, MIB};
 cases! {
     a_diverged_stand_in_does_not_spread_its_database,
     a_stand_in_that_dropped_its_batches_reloads,
+    a_former_leader_does_not_count_until_it_has_reloaded,
     a_frozen_leader_reloads_after_compaction,
     a_transfer_to_the_last_clean_replica_keeps_a_source,
     a_transfer_with_pause_refuses_and_reloads_nothing,
@@ -47,6 +48,28 @@ fn a_stand_in_that_dropped_its_batches_reloads(plan: Plan) {
     shard.converge();
     shard.await_state(stand_in, DatabaseState::Clean);
     assert_eq!(shard[stand_in].get("loads"), 1);
+}
+
+/// The loss of the third replica would leave no snapshot source.
+fn a_former_leader_does_not_count_until_it_has_reloaded(plan: Plan) {
+    let mut shard = plan.storage(Storage::Memory).set("election_ms", "1000").start();
+    shard.await_commits(1);
+    // Without load no log is refused, so the database becomes speculative and not diverged.
+    shard.converge();
+    shard.await_status();
+    let [former, successor, source] = shard.roles();
+    shard[source].tell("hold_save=1");
+    shard.transfer(successor);
+
+    let reason = format!("{} has led, and must reload", shard[former].name());
+    shard.wait("the reason in the status", || {
+        let status = shard.status();
+        assert!(!status.is_ok() && status.failure_tolerance() == 0, "{}", status.verdict());
+        status.verdict().contains(&reason)
+    });
+    shard[source].tell("hold_save=0");
+    assert_eq!(shard.await_status().failure_tolerance(), 1);
+    assert!(shard[former].get("loads") > 0);
 }
 
 fn a_frozen_leader_reloads_after_compaction(plan: Plan) {
