@@ -53,7 +53,7 @@ pub struct VoterFacts {
     pub replication: Replication,
     /// Its host has yet to reach the logs that were committed when it joined this leader.
     pub is_replaying: bool,
-    /// It has led, and can neither save nor serve until its host has reloaded the database.
+    /// It has stepped down, or is about to, and its host must then reload the database.
     pub awaits_reload: bool,
     /// Its last report.
     pub health: Health,
@@ -98,14 +98,14 @@ impl fmt::Display for Shortfall {
             Self::Database(_) => "has no complete database",
             Self::Replaying => "is replaying the log",
             Self::NotRecoverable => "cannot rebuild its database from its data directory",
-            Self::AwaitsReload => "has led, and must reload its database",
+            Self::AwaitsReload => "must reload its database after a change of leader",
         })
     }
 }
 
 impl VoterFacts {
     /// The most fundamental reason why it does not count, if there is one.
-    fn shortfall(&self) -> Option<Shortfall> {
+    pub(crate) fn shortfall(&self) -> Option<Shortfall> {
         let Health { database, is_unrecoverable, has_stuck_callbacks, .. } = self.health;
         let is_usable = matches!(database, DatabaseState::Clean | DatabaseState::Speculative);
         Some(match self.replication {

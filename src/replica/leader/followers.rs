@@ -8,7 +8,7 @@ use crate::replica::logs::retention::Standpoint;
 use crate::replica::membership::View;
 use crate::replica::node::Node;
 
-use crate::replica::snapshot::{Laggard, Sources};
+use crate::replica::snapshot::{Database, Laggard, Sources};
 use crate::replica::timing::disk_monitor::Voter;
 use crate::replica::timing::link_monitor;
 use crate::types::assessment::{Assessment, Health, Replication, VoterFacts};
@@ -28,8 +28,9 @@ pub struct Followers<'a> {
     /// The leader's own.
     pub health: Health,
     pub has_stalled_disk: bool,
-    /// The leader's host reloads after it steps down. The replicas of a shard run the same host.
-    pub hosts_reload: bool,
+    /// The leader's own. The replicas of a shard run the same host.
+    pub database: &'a Database,
+    pub preferred_leader: Option<ProcessId>,
 }
 
 /// Whether a follower whose report says "speculative" keeps its database, as it does after a pause
@@ -166,6 +167,15 @@ impl Followers<'_> {
         Assessment::new(processes.into_iter().map(|process| self.facts(process)), quorum)
     }
 
+    /// A transfer starts by itself once the preferred leader counts, which is just when an operator
+    /// who waits for the status stops the next replica.
+    fn loses_database_to_transfer(&self) -> bool {
+        let other = self.preferred_leader.filter(|&process| process != self.view.config.me);
+        self.database.reloads_after_step_down()
+            && !self.database.stays_clean_after_transfer()
+            && other.is_some_and(|process| self.facts(process).shortfall().is_none())
+    }
+
     fn facts(&self, process: ProcessId) -> VoterFacts {
         let (node, view) = (self.node, &self.view);
         // A joint configuration needs both majorities.
@@ -194,7 +204,7 @@ impl Followers<'_> {
             health: self.health,
         };
         if process == view.config.me {
-            return own;
+            return VoterFacts { awaits_reload: self.loses_database_to_transfer(), ..own };
         }
         let Some(peer) = view.peers.get(process).filter(|peer| peer.run.is_some()) else {
             return VoterFacts { is_connected: false, ..own };
@@ -230,7 +240,7 @@ impl Followers<'_> {
                 _ => Replication::Behind,
             },
             is_replaying: !has_replayed && !is_delayed_by_save,
-            awaits_reload: self.hosts_reload
+            awaits_reload: self.database.reloads_after_step_down()
                 && health.database == DatabaseState::Speculative
                 && !advert.is_some_and(keeps_database),
             health,

@@ -197,7 +197,7 @@ impl Replica {
 
     // Elections.
 
-    fn preferred(&self) -> Option<ProcessId> {
+    pub(super) fn preferred(&self) -> Option<ProcessId> {
         let stays =
             |&it: &ProcessId| !self.registry.is_leaving(it) && !self.registry.is_removed(it);
         self.transfer_requests.preferred().filter(stays)

@@ -279,7 +279,8 @@ impl Replica {
             droppable,
             health,
             has_stalled_disk,
-            hosts_reload: self.snapshots.database().reloads_after_step_down(),
+            database: self.snapshots.database(),
+            preferred_leader: self.preferred(),
         })
     }
 

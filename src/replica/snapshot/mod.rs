@@ -65,6 +65,7 @@ mod transfer;
 pub(super) use compactor::{Compactor, Laggard};
 pub(super) use context::{Action, CheckView, View};
 pub(super) use coordinator::Snapshots;
+pub(super) use database::Database;
 pub(super) use policy::{Policy, Retained};
 pub(super) use sources::{partners, Sources};
 pub(super) use status::{gap_notice, loss_notice, report};

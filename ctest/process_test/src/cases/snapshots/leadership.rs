@@ -8,6 +8,7 @@ cases! {
     a_diverged_stand_in_does_not_spread_its_database,
     a_stand_in_that_dropped_its_batches_reloads,
     a_former_leader_does_not_count_until_it_has_reloaded,
+    a_leader_that_will_reload_does_not_count_once_a_transfer_is_due,
     a_frozen_leader_reloads_after_compaction,
     a_transfer_to_the_last_clean_replica_keeps_a_source,
     a_transfer_with_pause_refuses_and_reloads_nothing,
@@ -60,14 +61,34 @@ fn a_former_leader_does_not_count_until_it_has_reloaded(plan: Plan) {
     let [former, successor, source] = shard.roles();
     shard[source].tell("hold_save=1");
     shard.transfer(successor);
+    counts_only_after_reloading(&shard, former);
+}
 
-    let reason = format!("{} has led, and must reload", shard[former].name());
+fn a_leader_that_will_reload_does_not_count_once_a_transfer_is_due(plan: Plan) {
+    let mut shard = plan.storage(Storage::Memory).set("election_ms", "1000").start();
+    shard.await_commits(1);
+    shard.converge();
+    shard.await_status();
+    let leader = shard.leader();
+    shard.tell_all("hold_save=1");
+    let snapshot = format!("snapshot -f shard.yml -P {} --timeout 1", shard[leader].name());
+    shard.tool(leader, &snapshot, 3);
+    // The transfer waits for the end of this save.
+    let saver = shard.await_any("saving");
+    let transfer = format!("transfer -f shard.yml --to {} --timeout 1", shard[saver].name());
+    shard.tool(leader, &transfer, 3);
+    counts_only_after_reloading(&shard, leader);
+}
+
+/// The reload of `former` must be held up by a save, which this releases.
+fn counts_only_after_reloading(shard: &Shard, former: usize) {
+    let reason = format!("{} must reload", shard[former].name());
     shard.wait("the reason in the status", || {
         let status = shard.status();
         assert!(!status.is_ok() && status.failure_tolerance() == 0, "{}", status.verdict());
         status.verdict().contains(&reason)
     });
-    shard[source].tell("hold_save=0");
+    shard.tell_all("hold_save=0");
     assert_eq!(shard.await_status().failure_tolerance(), 1);
     assert!(shard[former].get("loads") > 0);
 }
