@@ -119,7 +119,7 @@ impl Checks {
     }
 
     pub fn backlog_overflowed(&mut self, limit: &str) {
-        if self.participant.is_in_callbacks() {
+        if self.participant.is_hashing() {
             self.participant.give_up(&format!("its backlog of entries does not fit: {limit}"));
         }
     }

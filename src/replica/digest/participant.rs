@@ -62,6 +62,11 @@ impl Participant {
         self.callbacks.is_some()
     }
 
+    /// The callbacks are running for the current round, and not for a cancelled one.
+    pub fn is_hashing(&self) -> bool {
+        self.part.as_ref().is_some_and(|part| part.stage == Stage::Hashing)
+    }
+
     /// The database must be neither saved nor replaced.
     pub fn occupies_host(&self) -> bool {
         self.is_in_callbacks() || matches!(self.part, Some(Part { stage: Stage::Marked(..), .. }))
@@ -178,7 +183,7 @@ impl Participant {
                 || view.ms_since(part.invited_at) >= LAPSE_MS
         });
         self.check_database(view);
-        let is_wanted = self.part.as_ref().is_some_and(|part| part.stage == Stage::Hashing);
+        let is_wanted = self.is_hashing();
         if let Some(callbacks) = &mut self.callbacks {
             if !is_wanted && callbacks.cancelled_at.is_none() {
                 callbacks.cancelled_at = Some(view.now);

@@ -23,6 +23,8 @@ struct Shard {
     replicas: [Replica; 3],
     /// The rounds whose entries are proposed and not committed.
     proposed: Vec<u32>,
+    /// The id of the operator's request.
+    request: u64,
 }
 
 impl Shard {
@@ -43,7 +45,7 @@ impl Shard {
             tasks: Vec::new(),
             is_frozen: false,
         };
-        Self { replicas: processes.map(replica), proposed: Vec::new() }
+        Self { replicas: processes.map(replica), proposed: Vec::new(), request: 7 }
     }
 
     /// All three are in their callbacks.
@@ -94,7 +96,7 @@ impl Shard {
     /// The operator repeats the request on a follower.
     fn ask(&mut self) -> CheckProgress {
         let Replica { checks, view, .. } = &mut self.replicas[1];
-        let progress = checks.request(7, view);
+        let progress = checks.request(self.request, view);
         self.pass_time();
         progress
     }
@@ -187,6 +189,23 @@ fn each_replica_cancels_by_itself_in_a_new_term_even_under_the_same_leader() {
         (replica.view.term, replica.is_frozen) = (Term(1), true);
     }
     assert!(matches!(shard.ask(), CheckProgress::Failed(_)) && shard.are_all_cancelled());
+}
+
+#[test]
+fn the_backlog_of_a_cancelled_callback_does_not_fail_the_next_check() {
+    let mut shard = Shard::hashing();
+    shard.replicas[2].checks.backlog_overflowed("no space");
+    shard.finish(&[0, 1]);
+    assert_eq!(shard.verdict(), CheckVerdict::Incomplete);
+
+    shard.request += 1;
+    shard.ask();
+    shard.replicas[2].checks.backlog_overflowed("no space");
+    shard.finish(&[2]);
+    shard.ask();
+    shard.commit();
+    shard.finish(&[0, 1, 2]);
+    assert_eq!(shard.verdict(), CheckVerdict::Equal);
 }
 
 #[test]
