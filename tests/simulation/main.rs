@@ -128,6 +128,11 @@ fn the_founders_record_a_bootstrap_that_a_restarted_proposer_completes() {
 }
 
 #[test]
+fn a_rescue_that_begins_just_before_the_faults_stop_is_completed() {
+    all_hold(Profile::Rescue, 12_350_604..12_350_605);
+}
+
+#[test]
 fn the_seeds_that_failed_in_version_0_2_0_pass() {
     all_hold(Profile::Default, 7_000_057..7_000_058);
     all_hold(Profile::Rescue, 7_000_039..7_000_041);

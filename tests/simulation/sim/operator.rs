@@ -337,10 +337,11 @@ impl World {
         }
         self.away = None;
         let until_us = self.now() + RESTART_US_MAX;
-        while self.restart.is_some() && self.now() < until_us {
+        // Faults are still injected, so another rescue may begin during this wait.
+        while self.rescue.is_some() || (self.restart.is_some() && self.now() < until_us) {
             self.run_until(self.now() + 100_000)?;
         }
-        self.restart = None;
+        (self.restart, self.away) = (None, None);
         Ok(())
     }
 }
