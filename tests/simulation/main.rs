@@ -133,6 +133,11 @@ fn a_rescue_that_begins_just_before_the_faults_stop_is_completed() {
 }
 
 #[test]
+fn a_replica_whose_backlog_kept_overflowing_recovers_when_the_load_stops() {
+    all_hold(Profile::Default, 12_350_318..12_350_319);
+}
+
+#[test]
 fn the_seeds_that_failed_in_version_0_2_0_pass() {
     all_hold(Profile::Default, 7_000_057..7_000_058);
     all_hold(Profile::Rescue, 7_000_039..7_000_041);

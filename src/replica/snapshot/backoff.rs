@@ -1,15 +1,29 @@
 //! Exponential backoff between attempts.
 
-use crate::ids::Time;
+use crate::ids::{LogIndex, Time};
+
+use super::context::View;
 
 const FIRST_MS: u64 = 100;
 const LONGEST_MS: u64 = 10_000;
+
+/// For how many milliseconds a failed attempt may have stalled the shard.
+#[derive(Clone, Copy, Debug)]
+pub enum Cost {
+    None,
+    /// The leader's host was paused. That also stalls transactions that submit no logs.
+    Pause(u64),
+    /// The backlog overflowed. That can happen again only while entries arrive.
+    Overflow(u64),
+}
 
 /// Counts consecutive failures.
 #[derive(Debug, Default)]
 pub struct Backoff {
     failures: u32,
     not_before: Time,
+    /// After an overflow: the last applied entry, and since when it has been the last.
+    idle: Option<(LogIndex, Time)>,
 }
 
 impl Backoff {
@@ -21,14 +35,30 @@ impl Backoff {
         self.failures
     }
 
-    /// Records a failure and returns the delay in milliseconds. An attempt that cost the shard
-    /// `cost_ms` is not repeated sooner than that, and then up to 32 times later.
-    pub fn fail(&mut self, now: Time, cost_ms: u64) -> u64 {
+    /// Records a failure and returns the delay in milliseconds. The delay is at least the cost of
+    /// the attempt, and grows to 32 times that.
+    pub fn fail(&mut self, view: &View, cost: Cost) -> u64 {
+        let (cost_ms, idle) = match cost {
+            Cost::None => (0, None),
+            Cost::Pause(ms) => (ms, None),
+            Cost::Overflow(ms) => (ms, Some((view.applied, view.now))),
+        };
         let usual_ms = (FIRST_MS << self.failures.min(10)).min(LONGEST_MS);
         let delay_ms = usual_ms.max(cost_ms.saturating_mul(1 << self.failures.min(5)));
         self.failures = self.failures.saturating_add(1);
-        self.not_before = now.plus_millis(delay_ms);
+        self.not_before = view.now.plus_millis(delay_ms);
+        self.idle = idle;
         delay_ms
+    }
+
+    /// Ends the delay after an overflow once the shard has become idle.
+    pub fn poll(&mut self, view: &View) {
+        let Some((applied, since)) = self.idle else { return };
+        if applied != view.applied {
+            self.idle = Some((view.applied, view.now));
+        } else if view.ms_since(since) >= LONGEST_MS {
+            (self.not_before, self.idle) = (view.now, None);
+        }
     }
 
     pub fn reset(&mut self) {

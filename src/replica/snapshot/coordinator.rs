@@ -15,6 +15,7 @@ use crate::types::snapshot::{
 
 use super::adoption::{Adoption, Step};
 use super::backfill::{Backfill, Demand};
+use super::backoff::Cost;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
 use super::database::{Database, Trust};
@@ -186,7 +187,7 @@ impl Snapshots {
             self.saver.fail(reason, view, out);
         }
         if self.loader.installing().is_some() {
-            self.loader.fail(reason, 0, view, out);
+            self.loader.fail(reason, Cost::None, view, out);
         }
     }
 
@@ -268,7 +269,7 @@ impl Snapshots {
             self.receiver.fail(reason, view, out);
             self.request.fail(reason);
         } else if self.loader.owns(job) {
-            self.loader.fail(reason, 0, view, out);
+            self.loader.fail(reason, Cost::None, view, out);
         } else if self.backfill.owns(job) {
             self.backfill.failed(job, reason, view, out);
         } else if let Some(to) = self.sender.receiver_of(job) {
@@ -414,7 +415,7 @@ impl Snapshots {
         self.entry_fetcher = None;
         self.saver.cancel(reason, &mut self.out);
         if self.loader.is_replaying() {
-            self.loader.fail(reason, 0, view, &mut self.out);
+            self.loader.fail(reason, Cost::None, view, &mut self.out);
         }
     }
 
@@ -422,13 +423,13 @@ impl Snapshots {
     pub fn backlog_overflowed(&mut self, limit: &str, view: &View) {
         let reason = format!("the backlog of entries does not fit: {limit}");
         // Another attempt may stall the shard for this long, so attempts become rare.
-        let cost_ms = self.timing.slow_member_ms;
+        let cost = Cost::Overflow(self.timing.slow_member_ms);
         let is_replay_stuck = view.cursor.is_some_and(|at| at < view.entries_after);
         if self.policy().recovery_target(view).is_some() || is_replay_stuck {
             self.receiver.cancel(&reason, &mut self.out);
-            self.loader.fail(&reason, cost_ms, view, &mut self.out);
+            self.loader.fail(&reason, cost, view, &mut self.out);
         } else if self.saver.is_in_callbacks() {
-            self.saver.fail_with_cost(&reason, cost_ms, view, &mut self.out);
+            self.saver.fail_with_cost(&reason, cost, view, &mut self.out);
         } else {
             self.out.warn("backlog", reason);
         }
@@ -708,7 +709,7 @@ impl Snapshots {
 
         if !self.poll_entries(view) && self.loader.is_active() {
             let reason = "no replica provides the entries after the snapshot";
-            self.loader.fail(reason, 0, view, &mut self.out);
+            self.loader.fail(reason, Cost::None, view, &mut self.out);
             self.backfill.stop_fetching();
             self.recovery.entries_failed(view);
         }

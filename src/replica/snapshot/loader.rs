@@ -6,7 +6,7 @@ use crate::types::snapshot::{
     Activity, Job, Progress, Provenance, SnapshotCounters, SnapshotId, SnapshotTask,
 };
 
-use super::backoff::Backoff;
+use super::backoff::{Backoff, Cost};
 use super::catalog::Stored;
 use super::context::{Action, Actions, View};
 
@@ -91,7 +91,7 @@ impl Loader {
         let mut parts = snapshot.manifest.parts.iter().map(|part| part.partition);
         if let Some(unknown) = parts.find(|part| partitions.binary_search(part).is_err()) {
             let reason = format!("the host has no snapshot callbacks for partition {unknown}");
-            return self.fail(&reason, 0, view, out);
+            return self.fail(&reason, Cost::None, view, out);
         }
         if !view.has_gap && view.cursor.is_none() {
             out.push(Action::BeginBacklog);
@@ -102,6 +102,7 @@ impl Loader {
 
     /// Returns the snapshot at the moment when it becomes the database.
     pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<(SnapshotId, Provenance)> {
+        self.backoff.poll(view);
         let load = self.load.as_mut()?;
         let start = &load.snapshot.manifest.start;
         // Until then, a scanned database may hold only some of the effects of an entry.
@@ -119,7 +120,7 @@ impl Loader {
                 (load.stage, self.callbacks) = (Stage::InCallbacks(job), Some(job));
             }
             Stage::Draining if !view.has_gap && view.ms_since(load.since) >= DRAIN_MS => {
-                self.fail("the log callbacks did not return in time", 0, view, out);
+                self.fail("the log callbacks did not return in time", Cost::None, view, out);
             }
             Stage::AwaitingLog if view.applied >= start.index => {
                 let slots = start.streams.iter().map(|stream| (stream.partition, stream.last_slot));
@@ -163,11 +164,11 @@ impl Loader {
         }
     }
 
-    /// Abandons this attempt to recover. See [`Backoff::fail`] for `cost_ms`.
-    pub fn fail(&mut self, reason: &str, cost_ms: u64, view: &View, out: &mut Actions) {
+    /// Abandons this attempt to recover.
+    pub fn fail(&mut self, reason: &str, cost: Cost, view: &View, out: &mut Actions) {
         self.cancel(reason, out);
         self.failed += 1;
-        let delay_ms = self.backoff.fail(view.now, cost_ms);
+        let delay_ms = self.backoff.fail(view, cost);
         out.warn("load", format!("snapshot load failed: {reason}; retrying in {delay_ms} ms"));
     }
 

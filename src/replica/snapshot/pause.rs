@@ -3,7 +3,7 @@
 use crate::ids::Time;
 use crate::types::snapshot::{Job, SnapshotTask};
 
-use super::backoff::Backoff;
+use super::backoff::{Backoff, Cost};
 use super::context::{Actions, View};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Pause {
                 out.task(SnapshotTask::Pause(job));
             }
             Stage::Requested(_, since) if view.ms_since(since) >= self.timeout_ms => {
-                let delay_ms = self.backoff.fail(view.now, self.timeout_ms);
+                let delay_ms = self.backoff.fail(view, Cost::Pause(self.timeout_ms));
                 let text = format!(
                     "the pause callback did not return within {} ms (raft.pause_timeout_ms); \
                      cancelled the leadership transfer or save, retrying in {delay_ms} ms",
@@ -107,7 +107,7 @@ impl Pause {
         if matches!(self.stage, Stage::Requested(own, _) | Stage::Cancelled(own) if own == job) {
             self.resume(out);
             self.stage = Stage::Running;
-            self.backoff.fail(view.now, 0);
+            self.backoff.fail(view, Cost::None);
         }
     }
 

@@ -11,7 +11,7 @@ use crate::types::snapshot::{
     StoreTask,
 };
 
-use super::backoff::Backoff;
+use super::backoff::{Backoff, Cost};
 use super::context::{Action, Actions, View};
 use super::scheduler::{STALLED_SAVE_MS, STALLS_BEFORE_FALLBACK};
 
@@ -167,6 +167,7 @@ impl Saver {
 
     /// `newest_elsewhere` is the index of the newest snapshot that a peer has.
     pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
+        self.backoff.poll(view);
         self.poll_commit(view, out);
         let idle_ms = view.ms_since(self.last_progress);
         let is_overtaken = |draft: &Draft| Some(draft.start.index) <= newest_elsewhere;
@@ -296,18 +297,17 @@ impl Saver {
     pub fn fail(&mut self, reason: &str, view: &View, out: &mut Actions) {
         // The shard was stalled for as long as its leader was paused.
         let paused = self.save.as_ref().filter(|save| save.basis == Basis::Paused);
-        let cost_ms = paused.map_or(0, |save| view.ms_since(save.since));
-        self.fail_with_cost(reason, cost_ms, view, out);
+        let cost = paused.map_or(Cost::None, |save| Cost::Pause(view.ms_since(save.since)));
+        self.fail_with_cost(reason, cost, view, out);
     }
 
-    /// See [`Backoff::fail`] for `cost_ms`.
-    pub fn fail_with_cost(&mut self, reason: &str, cost_ms: u64, view: &View, out: &mut Actions) {
+    pub fn fail_with_cost(&mut self, reason: &str, cost: Cost, view: &View, out: &mut Actions) {
         if self.save.is_none() {
             return;
         }
         self.cancel(reason, out);
         self.failed += 1;
-        let delay_ms = self.backoff.fail(view.now, cost_ms);
+        let delay_ms = self.backoff.fail(view, cost);
         out.warn("save", format!("snapshot save failed: {reason}; retrying in {delay_ms} ms"));
     }
 

@@ -1,5 +1,6 @@
 use crate::ids::{LogIndex, PartitionId, ProcessId};
 use crate::replica::config::Timing;
+use crate::replica::snapshot::backoff::Cost;
 use crate::replica::snapshot::pause::Pause;
 use crate::replica::snapshot::saver::{Basis, Saver};
 use crate::replica::snapshot::scheduler::{Scheduler, Shard};
@@ -150,4 +151,16 @@ fn a_save_for_compaction_waits_as_long_as_a_replay_makes_progress() {
         scheduler.poll([need].into_iter(), &shard, &at(ms))
     });
     assert_eq!(chosen, [None, None, Some((SECOND, Now))]);
+}
+
+#[test]
+fn an_idle_shard_retries_a_save_early_after_an_overflow_but_not_after_a_long_pause() {
+    let is_ready = [Cost::Overflow(60_000), Cost::Pause(60_000)].map(|cost| {
+        let (mut out, later) = (Actions::default(), at(10_000));
+        let mut saver = running_save(Basis::Paused, &mut out);
+        saver.fail_with_cost("no space", cost, &at(0), &mut out);
+        saver.poll(None, &later, &mut out);
+        saver.backoff().is_ready(later.now)
+    });
+    assert_eq!(is_ready, [true, false]);
 }
