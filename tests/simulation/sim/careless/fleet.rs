@@ -292,6 +292,10 @@ impl Fleet {
             if let PeerMessage::Standing(standing) = &mut message {
                 standing.details.take_if(|_| self.scene().process(machine).is_earlier_release());
             }
+            self.process_mut(machine).has_backed_bootstrap |= matches!(
+                message,
+                PeerMessage::Prepare(_) | PeerMessage::Promise(..) | PeerMessage::Accepted(_)
+            );
             let from = self.process_mut(machine).id.0;
             let line = || format!("m{machine} to p{}: {}", to.0, describe(&message));
             self.trace.minor(self.now * 1_000, from, line);

@@ -73,10 +73,15 @@ pub fn check_bootstrap(
     }
     // The command overrides the silence of a frozen voter.
     let counts = |voter: &MachineId| !(has_command && scene.process(*voter).is_frozen);
+    // A majority of an earlier release needs no help, and names every empty process as a founder.
+    let is_responsible = |founder: &Process| {
+        !founder.is_earlier_release()
+            && (founder.has_backed_bootstrap || !scene.process(creator).is_earlier_release())
+    };
     let founders = scene.process(creator).founders();
     for (machine, founder) in scene.processes().filter(|(_, it)| founders.contains(&it.run)) {
         let voter =
-            scene.reachable_voters(machine).find(counts).filter(|_| !founder.is_earlier_release());
+            scene.reachable_voters(machine).find(counts).filter(|_| is_responsible(founder));
         if let Some(voter) = voter {
             let other = scene.process(voter);
             let origin = scene.history.of(other).map(|lineage| lineage.origin);

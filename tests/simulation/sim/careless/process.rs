@@ -23,6 +23,8 @@ pub struct Process {
     /// The offset of the machine's wall clock at the start.
     pub clock_offset_ms: u64,
     pub is_frozen: bool,
+    /// It has proposed a bootstrap, or supported the proposal of another process.
+    pub has_backed_bootstrap: bool,
     pub first_table: Arc<MemberTable>,
     /// The table in effect.
     pub table: Arc<MemberTable>,
@@ -55,6 +57,7 @@ impl Process {
             started: config.now.0 / 1_000,
             clock_offset_ms,
             is_frozen: false,
+            has_backed_bootstrap: false,
             first_table: table.clone(),
             table,
             table_since: 0,
