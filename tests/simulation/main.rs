@@ -128,6 +128,11 @@ fn the_founders_record_a_bootstrap_that_a_restarted_proposer_completes() {
 }
 
 #[test]
+fn a_shard_is_not_reduced_to_a_voter_that_is_listed_at_another_machine() {
+    all_hold(Profile::Careless, 12_350_945..12_350_946);
+}
+
+#[test]
 fn a_rescue_that_begins_just_before_the_faults_stop_is_completed() {
     all_hold(Profile::Rescue, 12_350_604..12_350_605);
 }

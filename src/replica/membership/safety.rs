@@ -56,6 +56,11 @@ impl MemberHealth {
         self.is_reachable && self.seat.is_some() && is_there
     }
 
+    /// It still runs at its former address, where the operator is about to stop it.
+    fn awaits_move(&self, table: &MemberTable) -> bool {
+        self.is_reachable && table.unfinished_move(self.process) && !self.has_arrived(table)
+    }
+
     fn service(&self) -> Service {
         match self.shortfall {
             _ if !self.is_reachable => Service::Nothing,
@@ -87,8 +92,12 @@ pub fn check(
     let lost = health.iter().find(|it| it.process == target.id).map(MemberHealth::service);
     let is_healthy =
         |it: &MemberHealth| it.service() >= Service::Answers && Some(it.service()) >= lost;
+    // Cancelling the move of a running process takes nothing away.
+    let is_there =
+        |it: &MemberHealth| it.process == target.id && it.address.is_some() && it.has_arrived(next);
     match change {
         MemberChange::Add(..) => Ok(()),
+        MemberChange::Update(..) if health.iter().any(is_there) => Ok(()),
         MemberChange::Update(..) => check_absence(next, target, health, true, is_healthy),
         MemberChange::Remove(_) => check_absence(next, target, health, false, is_healthy),
     }
@@ -177,17 +186,23 @@ fn check_absence(
     let others: Vec<&MemberHealth> =
         health.iter().filter(|it| it.votes && it.process != target.id).collect();
     let (healthy, unhealthy): (Vec<&MemberHealth>, Vec<_>) =
-        others.iter().partition(|it| is_healthy(it));
+        others.iter().partition(|it| is_healthy(it) && !it.awaits_move(table));
     let (name, voters) = (&target.name, others.len() + usize::from(still_counts));
     if healthy.len() <= voters / 2 {
+        let is_moving =
+            |it: &MemberHealth| it.votes && it.process != target.id && it.awaits_move(table);
         let describe = |it: &&MemberHealth| {
             let name = &table.get(it.process)?.name;
             Some(it.shortfall.map_or(name.clone(), |why| format!("{name}, which {why}")))
         };
-        let remedy = match unhealthy.iter().filter_map(describe).collect::<Vec<_>>().join(", and ")
-        {
-            names if names.is_empty() => "add a voter first".to_owned(),
-            names => format!("first repair, replace or remove {names}"),
+        let names = unhealthy.iter().filter_map(describe).collect::<Vec<_>>().join(", and ");
+        let remedy = match find(table, health, is_moving) {
+            Some(MemberRecord { name, .. }) => format!(
+                "first cancel the move of {name} with mako-raft member update {name} and its \
+                 former address, or complete that move if all other voters are healthy"
+            ),
+            None if names.is_empty() => "add a voter first".to_owned(),
+            None => format!("first repair, replace or remove {names}"),
         };
         return Err(format!(
             "without {name}, {} of {voters} voters would be available, which is no quorum; {remedy}",
@@ -197,6 +212,7 @@ fn check_absence(
     // Even a diverged database can be adopted, which is better than having none.
     let has_database = |it: &MemberHealth| {
         it.service() == Service::Counts
+            && !it.awaits_move(table)
             && table.get(it.process).is_some_and(|member| !member.is_leaving)
     };
     let is_last =

@@ -289,6 +289,37 @@ fn the_move_of_a_dead_voter_can_be_cancelled() {
 }
 
 #[test]
+fn a_removal_does_not_rely_on_a_voter_that_is_about_to_move() {
+    let (mut registry, mut view) = shard(3);
+    commit(&mut registry, &update("p1"), &view);
+    assert_refused(&registry, &remove("p2"), &view, "cancel the move of p1");
+    assert!(matches!(registry.decide(&remove("p1"), &view), Decision::Propose(_)));
+    view.members[1].address = Some(at(9).digest());
+    commit(&mut registry, &remove("p2"), &view);
+}
+
+#[test]
+fn a_removal_in_progress_waits_for_a_move_that_began_later() {
+    let (mut registry, mut view) = shard(3);
+    commit(&mut registry, &remove("p2"), &view);
+    commit(&mut registry, &update("p1"), &view);
+    assert_eq!(registry.due_removal(&view), None);
+    view.members[1].address = Some(at(9).digest());
+    assert_eq!(registry.due_removal(&view), Some(ProcessId(2)));
+}
+
+#[test]
+fn the_move_of_a_running_voter_can_be_cancelled_while_another_is_down() {
+    let (mut registry, mut view) = shard(3);
+    commit(&mut registry, &update("p1"), &view);
+    view.members[2].is_reachable = false;
+    assert_refused(&registry, &MemberChange::Update("p1".into(), at(8)), &view, "no quorum");
+    let back = MemberChange::Update("p1".into(), seed(3).members[1].address.clone());
+    commit(&mut registry, &back, &view);
+    commit(&mut registry, &remove("p2"), &view);
+}
+
+#[test]
 fn all_voters_that_a_forced_lineage_lacks_can_be_moved_at_once() {
     let (mut registry, mut view) = shard(3);
     view.is_successor = true;

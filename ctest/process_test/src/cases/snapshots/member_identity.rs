@@ -24,6 +24,7 @@ fn an_unfinished_move_or_addition_blocks_the_next_until_it_is_cancelled(plan: Pl
     assert!(member(&shard, 0, "list", 0).contains("moving"));
     assert!(member(&shard, 0, &format!("update p2 {second}"), 1).contains("p1"));
     assert!(member(&shard, 0, &format!("add p3 {second}"), 1).contains("p1"));
+    assert!(member(&shard, 0, "remove p2", 1).contains("cancel the move of p1"));
     assert!(
         member(&shard, 0, &format!("update p1 {}", shard[1].address()), 0).contains("Cancelled")
     );
