@@ -4,3 +4,10 @@ set_target_properties(mako_stand_in PROPERTIES CXX_STANDARD 17)
 add_test(NAME surface.dbtest_header_parts_on_a_stand_in COMMAND mako_stand_in)
 mako_raft_driver_programs(mako_stand_in)
 mako_raft_driver_test(surface.dbtest_header_failover_on_a_stand_in TIMEOUT 120)
+
+mako_raft_surface_program(mako_release_ee264b32 release_ee264b32.cc compiled_helper)
+target_include_directories(mako_release_ee264b32 PRIVATE .)
+set_target_properties(mako_release_ee264b32 PROPERTIES CXX_STANDARD 17)
+add_test(NAME surface.dbtest_header_loads_a_snapshot_of_ee264b32
+  COMMAND mako_release_ee264b32 "${CMAKE_CURRENT_SOURCE_DIR}/snapshot_ee264b32.bin")
+set_tests_properties(surface.dbtest_header_loads_a_snapshot_of_ee264b32 PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 60)
