@@ -12,4 +12,5 @@ mod address;
 mod host_6391976;
 mod host_d6cc33e;
 mod host_d8e1c2c;
+mod host_ee264b32;
 mod support;

@@ -8,6 +8,8 @@ use crate::fixture::{shut_down_all, Layout};
 
 /// `/status` of a leader of that release.
 const RELEASED: &str = include_str!("../releases/status_d6cc33e.json");
+/// The same of release ee264b32, whose host has a watermark and a digest.
+const WITH_WATERMARK: &str = include_str!("../releases/status_ee264b32.json");
 
 fn assert_includes(ours: &Value, theirs: &Value, path: &str) {
     match theirs {
@@ -33,6 +35,15 @@ fn every_field_of_an_earlier_release_is_read() {
     assert_eq!((report.assessment, report.bootstrap), (None, Word::Absent));
     assert_eq!(report.database_state, DatabaseState::Clean);
     assert_eq!(report.snapshot.unwrap().request.state, RequestPhase::Done);
+}
+
+#[test]
+fn every_field_of_a_release_with_a_watermark_is_read() {
+    let report: Report = serde_json::from_str(WITH_WATERMARK).unwrap();
+    assert_includes(&json!(report), &serde_json::from_str(WITH_WATERMARK).unwrap(), "");
+    assert_eq!((report.role(), report.leader()), (Some(Role::Leader), Some("a")));
+    assert_eq!(report.assessment.unwrap().failure_tolerance, 1);
+    assert_eq!(report.watermark.unwrap().held_logs, 1);
 }
 
 #[test]
