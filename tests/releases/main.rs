@@ -3,12 +3,15 @@
 //! A host uses only the API of its release. Each was verified once with `cargo check` in an export
 //! of that release, as a test program that has this file without the other hosts. If a host stops
 //! compiling or passing, restore the API (see `src/compat/`) instead of editing the host.
+//!
+//! `data_ee264b32/` has files that its release wrote, which the current library must still read.
 
 #![allow(deprecated, reason = "the hosts use the names of their releases")]
 
 #[path = "../harness/address.rs"]
 mod address;
 
+mod data_ee264b32;
 mod host_6391976;
 mod host_d6cc33e;
 mod host_d8e1c2c;

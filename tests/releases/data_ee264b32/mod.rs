@@ -1,0 +1,44 @@
+//! A data directory of format 4 that release ee264b32 (0.3.0) has written. `history.rs` describes
+//! its contents. `tools/mako-raft/tests/released_backup.rs` restores the backup beside it.
+
+mod history;
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use mako_raft::ids::ProcessId;
+
+use crate::address::own_address;
+
+/// The segments have 1 MiB each, mostly of padding, so they are checked in compressed.
+fn unpack(from: &Path, to: &Path) {
+    for entry in fs::read_dir(from).unwrap() {
+        let source = entry.unwrap().path();
+        let target = to.join(source.file_name().unwrap());
+        if source.is_dir() {
+            fs::create_dir(&target).unwrap();
+            unpack(&source, &target);
+        } else if source.extension().is_some_and(|extension| extension == "zst") {
+            let bytes = zstd::decode_all(File::open(source).unwrap()).unwrap();
+            fs::write(target.with_extension(""), bytes).unwrap();
+        } else {
+            fs::write(target, fs::read(source).unwrap()).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_data_directory_of_format_4_opens_with_its_whole_history_and_takes_more() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let data = tempfile::tempdir().unwrap();
+    unpack(&root.join("tests/releases/data_ee264b32/directory"), data.path());
+    // The directory records the shard's address, so only the listening address can be chosen.
+    let builder = history::builder("127.0.0.1:7001", data.path()).set("listen", &own_address());
+    history::check_and_continue(&builder, None, |shard| {
+        let table = shard.members();
+        let members: Vec<_> = table.members.iter().map(|it| (it.id, it.name.as_str())).collect();
+        assert_eq!(members, [(ProcessId(0), "a")]);
+        assert_eq!((table.version.number, table.next_process), (3, 2));
+        assert_eq!(shard.report().lineage().unwrap().id, "bc36749cb4f03045");
+    });
+}
