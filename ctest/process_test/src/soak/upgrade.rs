@@ -17,7 +17,7 @@ pub struct Release<'a> {
 impl<'a> Release<'a> {
     /// `None` if no release has that level.
     pub fn new(host: &'a Path, level: &str) -> Option<Self> {
-        Some(Self { host, level: ["2", "5"].into_iter().find(|&known| known == level)? })
+        Some(Self { host, level: ["2", "5", "7"].into_iter().find(|&known| known == level)? })
     }
 }
 
