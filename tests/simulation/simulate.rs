@@ -19,6 +19,8 @@ struct Wish {
     profile: Profile,
     allowed: FaultSet,
     transcript: Option<String>,
+    /// A file for one hash of each seed's trace, to compare two versions.
+    hashes: Option<String>,
     /// A scenario's file.
     play: Option<String>,
 }
@@ -36,7 +38,7 @@ fn main() -> ExitCode {
     match (&wish.play, wish.seed) {
         (Some(path), _) => play(path),
         (None, Some(seed)) => one(&wish, seed),
-        (None, None) => many(&wish),
+        (None, None) => wish.hashes.as_ref().map_or_else(|| many(&wish), |path| hash_traces(&wish, path)),
     }
 }
 
@@ -45,6 +47,7 @@ fn usage() -> String {
     let faults: Vec<_> = FAULTS.iter().map(|&(_, name)| name).collect();
     format!(
         "simulate [--seeds N] [--first S] [--minutes M] [--seed S] [--profile P] [--without F,F] [--only F,F] [--transcript FILE]\n\
+         simulate [--seeds N] [--first S] [--profile P] --hashes FILE\n\
          simulate --play SCENARIO\n\
          profiles: {}\nfaults: {}",
         profiles.join(", "),
@@ -61,6 +64,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Wish, String> {
         profile: Profile::Default,
         allowed: FaultSet::all(),
         transcript: None,
+        hashes: None,
         play: None,
     };
     let mut seeds_given = false;
@@ -80,6 +84,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Wish, String> {
                 wish.allowed = faults(&value)?.into_iter().fold(FaultSet::default(), FaultSet::with);
             }
             "--transcript" => wish.transcript = Some(value),
+            "--hashes" => wish.hashes = Some(value),
             "--play" => wish.play = Some(value),
             _ => return Err(format!("{name} is unknown")),
         }
@@ -153,6 +158,21 @@ fn many(wish: &Wish) -> ExitCode {
     let rate = total.ticks as f64 / started.elapsed().as_secs_f64();
     println!("{done} seeds, {failed} failed; {}; {rate:.0} ticks/s", describe(&total));
     if failed > 0 {
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// Writes a line for each seed. It changes if any event, delivery or fault differs, or occurs at another microsecond.
+fn hash_traces(wish: &Wish, path: &str) -> ExitCode {
+    let line = |seed| {
+        let outcome = run(Request { seed, profile: wish.profile, allowed: wish.allowed }, Detail::Story);
+        let text = format!("{}{:?}", outcome.trace, outcome.figures);
+        format!("{} {seed} {:016x}\n", wish.profile.name(), twox_hash::XxHash3_64::oneshot(text.as_bytes()))
+    };
+    let lines: String = (wish.first..wish.first + wish.seeds).map(line).collect();
+    if let Err(error) = std::fs::write(path, lines) {
+        eprintln!("{path}: {error}");
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
