@@ -17,7 +17,7 @@ use crate::runtime::{
 };
 use crate::runtime::{RuntimeHost, StateReader, StateWriter};
 use crate::types::digest::Digest;
-use crate::types::snapshot::{HostProfile, OnStepDown, SaveMode};
+use crate::types::snapshot::{HostKind, HostProfile, OnStepDown, SaveMode};
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -105,17 +105,16 @@ impl RuntimeHost for Adapter {
         HostProfile {
             partitions: if self.has_snapshots { context.partitions.clone() } else { Vec::new() },
             save_mode: self.save_mode,
-            on_step_down: match self.execution {
-                Execution::AfterCommit => OnStepDown::SavesAsLeader,
-                Execution::BeforeSubmit(declaration) => declaration,
-                Execution::BeforeSubmitWithPause | Execution::WithWatermark => OnStepDown::Reload,
+            kind: match self.execution {
+                Execution::AfterCommit => HostKind::AfterCommit,
+                Execution::BeforeSubmit(on_step_down) => {
+                    HostKind::ExecutesFirst { on_step_down, can_pause: false }
+                }
+                Execution::BeforeSubmitWithPause => HostKind::declared(OnStepDown::Reload, true),
+                Execution::WithWatermark => HostKind::WithWatermark,
             },
-            can_pause: self.execution == Execution::BeforeSubmitWithPause,
-            applies_after_commit: self.execution == Execution::AfterCommit,
             has_digest: self.has_digest,
-            has_declared: true,
             follows_at_once: true,
-            uses_watermark: self.uses_watermark(),
         }
     }
 

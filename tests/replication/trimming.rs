@@ -2,7 +2,7 @@
 
 use mako_raft::ids::{Levels, ProcessId};
 use mako_raft::replica::Limits;
-use mako_raft::types::snapshot::{HostProfile, OnStepDown};
+use mako_raft::types::snapshot::{HostKind, HostProfile, OnStepDown};
 
 use crate::harness::replicas::{Cluster, Disk, P0};
 
@@ -20,7 +20,8 @@ fn shard(hosts: [Option<OnStepDown>; 4], has_disks: bool) -> Cluster {
     for (process, host) in (0..).zip(hosts) {
         cluster.start(process);
         if let Some(on_step_down) = host {
-            let profile = HostProfile { partitions: vec![P0], on_step_down, ..Default::default() };
+            let kind = HostKind::declared(on_step_down, false);
+            let profile = HostProfile { partitions: vec![P0], kind, ..Default::default() };
             cluster.host(process).replica.set_host_profile(profile);
         }
     }

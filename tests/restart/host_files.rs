@@ -8,7 +8,7 @@ use mako_raft::replica::output::{Outputs, WorkItem};
 use mako_raft::replica::payload::encode_control;
 use mako_raft::replica::{Recovered, Replica, ReplicaConfig};
 use mako_raft::types::snapshot::{
-    Epoch, HostProfile, OnStepDown, Provenance, SaveAbility, SnapshotId, SnapshotMessage,
+    Epoch, HostKind, HostProfile, OnStepDown, Provenance, SaveAbility, SnapshotId, SnapshotMessage,
 };
 use raft::eraftpb::{ConfState, Entry, HardState};
 
@@ -38,7 +38,7 @@ fn resume(recovered: Recovered) -> Replica {
     let mut replica = Replica::new(config, Some(recovered)).unwrap();
     replica.set_host_profile(HostProfile {
         partitions: vec![P0, P1],
-        on_step_down: OnStepDown::SavesAsLeader,
+        kind: HostKind::declared(OnStepDown::SavesAsLeader, false),
         ..HostProfile::default()
     });
     work(&mut replica);

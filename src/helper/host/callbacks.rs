@@ -17,7 +17,7 @@ use crate::runtime::{
     StateWriter,
 };
 use crate::types::digest::Digest;
-use crate::types::snapshot::{HostProfile, OnStepDown};
+use crate::types::snapshot::{HostKind, HostProfile, OnStepDown};
 
 /// The slots in which a host registers its callbacks, before or while the replica runs.
 #[derive(Clone)]
@@ -104,34 +104,31 @@ impl RuntimeHost for Callbacks {
                 saves_as_leader &= database.saves_as_leader();
             }
         }
-        let mut on_step_down = if saves_as_leader && !partitions.is_empty() {
+        let on_step_down = if saves_as_leader && !partitions.is_empty() {
             OnStepDown::SavesAsLeader
         } else {
             self.step_down.declaration().unwrap_or(context.on_step_down)
         };
-        let mut can_pause = self.step_down.can_pause();
-        let has_declared = can_pause || on_step_down != OnStepDown::Unknown;
+        let declared = HostKind::declared(on_step_down, self.step_down.can_pause());
         // A host that is not told of a step-down cannot have stopped its workers for a reload.
-        let reloads = matches!(
-            (on_step_down, can_pause),
-            (OnStepDown::Reload, _) | (OnStepDown::Unknown, true)
-        );
-        let is_told = self.election_codes.lost.is_some() || self.uses_watermark();
-        if reloads && !is_told && context.has_other_voters {
-            (on_step_down, can_pause) = (OnStepDown::Unknown, false);
+        let misses_step_downs = self.election_codes.lost.is_none() && context.has_other_voters;
+        let kind = if self.uses_watermark() {
+            HostKind::WithWatermark
+        } else if self.step_down.applies_after_commit() {
+            HostKind::AfterCommit
+        } else if declared.on_step_down() == OnStepDown::Reload && misses_step_downs {
             self.step_down.warn_that_it_is_ignored();
-        }
+            HostKind::ExecutesFirst { on_step_down: OnStepDown::Unknown, can_pause: false }
+        } else {
+            declared
+        };
         HostProfile {
             partitions,
             save_mode: self.step_down.save_mode(),
-            on_step_down,
-            can_pause,
-            has_declared,
+            kind,
             has_digest: self.partitions.values().any(|it| it.has_digest()),
-            applies_after_commit: self.step_down.applies_after_commit(),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
-            uses_watermark: self.uses_watermark(),
         }
     }
 

@@ -5,7 +5,8 @@
 
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::snapshot::{
-    DatabaseState, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility, SaveMode,
+    DatabaseState, HostKind, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
+    SaveMode,
 };
 
 /// The worst thing that has happened since the database was last known to be clean.
@@ -73,7 +74,7 @@ impl Database {
 
     /// The host's snapshots may be usable only together with later entries.
     pub fn has_dependent_snapshots(&self) -> bool {
-        self.save_mode() == SaveMode::LiveScan || self.host.uses_watermark
+        self.save_mode() == SaveMode::LiveScan || self.uses_watermark()
     }
 
     pub fn has_snapshots(&self) -> bool {
@@ -91,17 +92,16 @@ impl Database {
 
     /// The database never contains a log before it is committed, so a lost log leaves no trace.
     pub fn applies_after_commit(&self) -> bool {
-        self.host.applies_after_commit
+        self.host.kind == HostKind::AfterCommit
     }
 
     /// The host has declared that it executes a transaction before it submits the log.
     pub fn executes_first(&self) -> bool {
-        !self.applies_after_commit()
-            && (self.host.has_declared || self.policy() != OnStepDown::Unknown)
+        self.host.kind.executes_first()
     }
 
     pub fn uses_watermark(&self) -> bool {
-        self.host.uses_watermark
+        self.host.kind == HostKind::WithWatermark
     }
 
     /// Further transactions could depend on one that is not in the log, and the watermark would
@@ -120,14 +120,11 @@ impl Database {
     }
 
     pub fn can_pause(&self) -> bool {
-        self.host.can_pause
+        self.host.kind.can_pause()
     }
 
     pub fn policy(&self) -> OnStepDown {
-        match self.host.on_step_down {
-            OnStepDown::Unknown if self.host.can_pause => OnStepDown::Reload,
-            declared => declared,
-        }
+        self.host.kind.on_step_down()
     }
 
     pub fn became_leader(&mut self) {
@@ -307,7 +304,7 @@ impl Database {
 
     /// The database could be saved even while this replica leads.
     pub fn can_save_as_leader(&self) -> bool {
-        (self.policy() == OnStepDown::SavesAsLeader || self.host.can_pause)
+        (self.policy() == OnStepDown::SavesAsLeader || self.can_pause())
             && self.state_at_rest() == DatabaseState::Clean
     }
 

@@ -2,7 +2,7 @@
 
 use super::interface::{ProfileContext, RuntimeHost};
 use crate::ids::PartitionId;
-use crate::types::snapshot::{HostProfile, OnStepDown, SaveMode};
+use crate::types::snapshot::{HostProfile, SaveMode};
 
 /// The profile for one group.
 pub struct ProfileSource {
@@ -48,10 +48,7 @@ impl ProfileSource {
         if self.version.replace(version) == Some(version) {
             return None;
         }
-        let mut profile = host.profile(&self.context);
-        if profile.uses_watermark {
-            (profile.on_step_down, profile.can_pause) = (OnStepDown::Reload, true);
-        }
+        let profile = host.profile(&self.context);
         self.snapshot_partitions.clone_from(&profile.partitions);
         self.save_mode = profile.save_mode;
         if let Some(problem) = self.spill_problem.take_if(|_| !profile.partitions.is_empty()) {

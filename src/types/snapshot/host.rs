@@ -31,28 +31,70 @@ pub enum SaveMode {
     LiveScan,
 }
 
-/// The host's snapshot callbacks and declarations.
+/// When a host executes its transactions, and how it can be stopped.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HostKind {
+    /// It has declared nothing, and may execute first.
+    #[default]
+    Undeclared,
+    /// It changes its database only when a committed log is delivered.
+    AfterCommit,
+    /// It executes a transaction before it submits the log.
+    ExecutesFirst {
+        /// What it does when it steps down.
+        on_step_down: OnStepDown,
+        /// It has a pause and a resume callback.
+        can_pause: bool,
+    },
+    /// It executes first, gives its logs timestamps, and has start and stop callbacks. A host of
+    /// this kind never changes to another.
+    WithWatermark,
+}
+
+impl HostKind {
+    /// The kind of a host without a watermark. A pause callback alone implies `Reload`.
+    pub fn declared(on_step_down: OnStepDown, can_pause: bool) -> Self {
+        match (on_step_down, can_pause) {
+            (OnStepDown::Unknown, false) => Self::Undeclared,
+            (OnStepDown::Unknown, true) => Self::declared(OnStepDown::Reload, true),
+            _ => Self::ExecutesFirst { on_step_down, can_pause },
+        }
+    }
+
+    /// What it does with executed transactions when it steps down.
+    pub fn on_step_down(self) -> OnStepDown {
+        match self {
+            Self::Undeclared => OnStepDown::Unknown,
+            Self::AfterCommit => OnStepDown::SavesAsLeader,
+            Self::ExecutesFirst { on_step_down, .. } => on_step_down,
+            Self::WithWatermark => OnStepDown::Reload,
+        }
+    }
+
+    /// The library can stop its workers while it leads.
+    pub fn can_pause(self) -> bool {
+        matches!(self, Self::ExecutesFirst { can_pause: true, .. } | Self::WithWatermark)
+    }
+
+    /// It is known to execute a transaction before it submits the log.
+    pub fn executes_first(self) -> bool {
+        matches!(self, Self::ExecutesFirst { .. } | Self::WithWatermark)
+    }
+}
+
+/// The host's callbacks and declarations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostProfile {
     /// The partitions with save and load callbacks, ascending. Empty for a host without snapshots.
     pub partitions: Vec<PartitionId>,
     /// How they save. It does not change while there are such partitions.
     pub save_mode: SaveMode,
-    /// The declaration. With a pause callback, `Unknown` counts as `Reload`.
-    pub on_step_down: OnStepDown,
-    /// The host has a pause/resume callback.
-    pub can_pause: bool,
+    /// When it executes.
+    pub kind: HostKind,
     /// The host has a digest callback.
     pub has_digest: bool,
-    /// The host changes its database only when a committed log is delivered.
-    pub applies_after_commit: bool,
-    /// The host has declared that it executes first, even if `on_step_down` is `Unknown`.
-    pub has_declared: bool,
     /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
     pub follows_at_once: bool,
-    /// The host gives its logs timestamps, and has start and stop callbacks. This implies
-    /// `can_pause` and `OnStepDown::Reload`, and never changes.
-    pub uses_watermark: bool,
 }
 
 /// How the host learned that a log was not accepted.

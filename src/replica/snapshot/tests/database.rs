@@ -2,14 +2,13 @@ use crate::ids::PartitionId;
 use crate::replica::snapshot::database::Database;
 use crate::types::snapshot::DatabaseState::*;
 use crate::types::snapshot::OnStepDown::{self, *};
-use crate::types::snapshot::{HostProfile, Provenance, RefusalKind, SaveAbility};
+use crate::types::snapshot::{HostKind, HostProfile, Provenance, RefusalKind, SaveAbility};
 
 fn declaring(on_step_down: OnStepDown, can_pause: bool) -> Database {
     let mut database = Database::default();
     database.set_host(HostProfile {
         partitions: vec![PartitionId(0)],
-        on_step_down,
-        can_pause,
+        kind: HostKind::declared(on_step_down, can_pause),
         ..HostProfile::default()
     });
     database

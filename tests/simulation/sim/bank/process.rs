@@ -10,7 +10,7 @@ use mako_raft::replica::{Replica, ReplicaConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::digest::DigestTask;
 use mako_raft::types::snapshot::{
-    HostProfile, Job, OnStepDown, SnapshotEvent, SnapshotTask, StoreTask,
+    HostKind, HostProfile, Job, SnapshotEvent, SnapshotTask, StoreTask,
 };
 
 use super::applier::{digest_key, Applier, Operation, Report};
@@ -108,9 +108,7 @@ impl Process {
             .or_else(|error| Violation::new("a replica starts", format!("p{id}: {error}")))?;
         replica.set_host_profile(HostProfile {
             partitions: plan.partition_ids(),
-            on_step_down: OnStepDown::Reload,
-            can_pause: true,
-            uses_watermark: true,
+            kind: HostKind::WithWatermark,
             save_mode: plan.save_mode,
             has_digest: true,
             ..HostProfile::default()

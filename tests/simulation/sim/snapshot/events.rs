@@ -3,7 +3,9 @@
 use mako_raft::ids::{PartitionId, Slot};
 use mako_raft::replica::output::Gate;
 use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
-use mako_raft::types::snapshot::{HostProfile, Job, SnapshotEvent, SnapshotTask, StoreTask};
+use mako_raft::types::snapshot::{
+    HostKind, HostProfile, Job, SnapshotEvent, SnapshotTask, StoreTask,
+};
 
 use super::database::Table;
 use super::host::{Call, Host};
@@ -37,8 +39,7 @@ impl World {
             life.host = Some(Host::new(plan.host, plan.partitions, self.host_random.fork(1)));
             life.replica.set_host_profile(HostProfile {
                 partitions: (FIRST_PARTITION..).take(life.workers.len()).map(PartitionId).collect(),
-                on_step_down: plan.host.on_step_down,
-                can_pause: plan.host.can_pause,
+                kind: HostKind::declared(plan.host.on_step_down, plan.host.can_pause),
                 ..HostProfile::default()
             });
         }
