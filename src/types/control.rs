@@ -77,6 +77,34 @@ impl Control {
         (u128::from(id.index.0) | u128::from(id.digest) << 64).to_le_bytes()
     }
 
+    /// The level that the shard must have reached before this entry.
+    pub fn level(&self) -> Level {
+        match self {
+            Control::Prefer(_) | Control::Void => Level(0),
+            Control::Level(level) => *level,
+            Control::Adopt(_) => Level::ADOPTION,
+            Control::Members(_) => Level::MEMBERS,
+            Control::AdoptSnapshot(_) => Level::EPOCHS,
+            Control::Takeover | Control::CleanStop | Control::Check(_) | Control::Finding(_) => Level::WATERMARK,
+        }
+    }
+
+    /// The body of the entry.
+    pub fn encode(&self) -> Vec<u8> {
+        match self {
+            Control::Prefer(request) => request.encode().into(),
+            Control::Void => vec![0; Preference::BYTES],
+            Control::Level(level) => Self::encode_level(*level).into(),
+            Control::Adopt(index) => Self::encode_adoption(*index).into(),
+            Control::AdoptSnapshot(id) => Self::encode_adopted_snapshot(*id).into(),
+            Control::Members(table) => table.encode().to_vec(),
+            Control::Takeover => Self::TAKEOVER.into(),
+            Control::CleanStop => Self::CLEAN_STOP.into(),
+            Control::Check(number) => Self::encode_check(*number).into(),
+            Control::Finding(finding) => finding.encode().into(),
+        }
+    }
+
     /// The database epoch after this entry, which has the index `entry`. Of two adoptions that race, the first one counts.
     pub fn epoch_after(&self, entry: LogIndex, before: Epoch) -> Epoch {
         match *self {
@@ -86,7 +114,7 @@ impl Control {
         }
     }
 
-    /// The reverse of [`Preference::encode`] and of the functions above.
+    /// The reverse of [`Control::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, PayloadError> {
         match bytes {
             Self::TAKEOVER => return Ok(Control::Takeover),
@@ -162,5 +190,16 @@ mod tests {
         }
         assert!(Preference::decode(&[0; 19]).is_err());
         assert_eq!(Control::decode(&Control::encode_level(Level(7))).unwrap(), Control::Level(Level(7)));
+    }
+
+    #[test]
+    fn control_entries_are_told_apart_by_their_encoding() {
+        let (index, id) = (LogIndex(5), SnapshotId { index: LogIndex(5), digest: 9 });
+        let finding = Control::Finding(Finding::Outvoted(index, ProcessId(2)));
+        let adoptions = [Control::Adopt(index), Control::AdoptSnapshot(id)];
+        let others = [Control::Void, Control::Takeover, Control::CleanStop, Control::Check(3), finding];
+        for control in adoptions.into_iter().chain(others) {
+            assert_eq!(Control::decode(&control.encode()).unwrap(), control);
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, MemberId, Term, Time};
+use crate::replica::control::Control;
 use crate::replica::logs::refused::RefusedMembers;
 use crate::replica::membership::admission::Admission;
 use crate::replica::membership::peers::Peers;
@@ -26,8 +27,8 @@ pub struct Leading {
     ticked: u64,
     /// The window that a majority needs, in bytes.
     window: usize,
-    /// The body of the last control entry that the snapshot components have had proposed.
-    proposed: Vec<u8>,
+    /// The last control entry that the snapshot components have had proposed.
+    proposed: Option<Control>,
     /// The takeover that precedes the next announcement.
     takeover: Option<LogIndex>,
     /// What each member had acknowledged when it last held a backlog.
@@ -50,7 +51,7 @@ impl Leading {
             elected_at,
             ticked: 0,
             window: 0,
-            proposed: Vec::new(),
+            proposed: None,
             takeover: None,
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
@@ -142,12 +143,12 @@ impl Leading {
         self.takeover = index;
     }
 
-    pub fn has_proposed(&self, body: &[u8]) -> bool {
-        self.proposed == body
+    pub fn has_proposed(&self, control: &Control) -> bool {
+        self.proposed.as_ref() == Some(control)
     }
 
-    pub fn proposed(&mut self, body: &[u8]) {
-        self.proposed = body.to_vec();
+    pub fn proposed(&mut self, control: Control) {
+        self.proposed = Some(control);
     }
 
     /// Without this, a member whose backlog has just ended would seem to be behind the start of

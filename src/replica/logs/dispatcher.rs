@@ -44,6 +44,15 @@ impl Release {
     }
 }
 
+/// Why an entry is being applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pass {
+    /// Raft has committed it.
+    Commit,
+    /// It is the next entry of the backlog.
+    Replay,
+}
+
 /// What an applied entry contains.
 pub enum Content {
     /// It is empty, continues a fragmented log, or is not delivered now.
@@ -212,8 +221,7 @@ impl Dispatcher {
     ) -> Result<Content, String> {
         let Some(payload) = parse(entry, is_in_memory)? else { return Ok(Content::Nothing) };
         if let Payload::Control(body) = &payload {
-            let control = Control::decode(body).map_err(|e| format!("entry {}: {e}", entry.index));
-            return control.map(Content::Control);
+            return decode_control(entry, body).map(Content::Control);
         }
         let origin = self.origin;
         let delivery = self.head_mut().apply(payload, origin)?;
@@ -295,13 +303,20 @@ impl Dispatcher {
 
     /// Applies a takeover. With a backlog, the held logs wait until it is replayed.
     #[must_use]
-    pub fn take_over(&mut self) -> bool {
-        let cut = self.head_mut().timestamps_mut().take_over();
-        !self.backlog.is_active() && self.held.cut(cut)
+    pub fn take_over(&mut self, pass: Pass) -> bool {
+        let cut = self.streams_for(pass).timestamps_mut().take_over();
+        (pass == Pass::Replay || !self.backlog.is_active()) && self.held.cut(cut)
     }
 
-    pub fn stop_cleanly(&mut self) {
-        self.head_mut().timestamps_mut().stop_cleanly();
+    pub fn stop_cleanly(&mut self, pass: Pass) {
+        self.streams_for(pass).timestamps_mut().stop_cleanly();
+    }
+
+    fn streams_for(&mut self, pass: Pass) -> &mut Streams {
+        match pass {
+            Pass::Commit => self.head_mut(),
+            Pass::Replay => &mut self.streams,
+        }
     }
 
     fn pass_or_hold(&mut self, logs: Delivery, shared: bool, release: Release) -> Option<Delivery> {
@@ -432,7 +447,7 @@ impl Dispatcher {
         self.backlog.replayed(entry.data.len());
         let is_normal = entry.get_entry_type() == EntryType::EntryNormal;
         match if is_normal { parse(entry, false)? } else { None } {
-            Some(Payload::Control(body)) => replayed.control = Control::decode(&body).ok(),
+            Some(Payload::Control(body)) => replayed.control = Some(decode_control(entry, &body)?),
             Some(payload) => {
                 if let Some(mut delivery) = self.streams.apply(payload, self.origin)? {
                     delivery.executed_here &= !self.backlog.was_reloaded(index);
@@ -441,12 +456,6 @@ impl Dispatcher {
                 }
             }
             None => {}
-        }
-        let timestamps = self.streams.timestamps_mut();
-        match replayed.control {
-            Some(Control::Takeover) => replayed.has_lost = self.held.cut(timestamps.take_over()),
-            Some(Control::CleanStop) => timestamps.stop_cleanly(),
-            _ => {}
         }
         while let Some(outcome) = self.backlog.take_outcome_through(index) {
             if outcome.fate != Fate::Committed {
@@ -486,6 +495,10 @@ fn report_lost(Decided { partition, logs, fate, .. }: Decided, out: &mut Outputs
         Fate::Lost => WorkItem::Lost { partition, logs },
         Fate::Committed | Fate::Unknown => WorkItem::Unknown { partition, logs },
     });
+}
+
+fn decode_control(entry: &Entry, body: &[u8]) -> Result<Control, String> {
+    Control::decode(body).map_err(|error| format!("entry {}: {error}", entry.index))
 }
 
 /// `None` for an empty entry. One that is not in memory is copied, because it may be a small part of

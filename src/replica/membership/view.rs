@@ -121,6 +121,11 @@ impl<'a> View<'a> {
         node.members().processes(&ids).iter().all(knows)
     }
 
+    /// Whether the shard is at `level`, or can be raised to it.
+    pub fn can_use(&self, node: &Node, level: Level) -> bool {
+        node.level() >= level || self.all_support(node, level)
+    }
+
     /// No member can be given a log start yet, although all of them support it.
     pub fn can_raise_the_level(&self, node: &Node) -> bool {
         node.level() < Level::LOG_STARTS && self.all_support(node, Level::LOG_STARTS)

@@ -4,11 +4,11 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::digest::{self, Action, Checks, Local, View};
+use crate::replica::logs::dispatcher::Pass;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, WorkItem};
-use crate::replica::payload::encode_control;
 use crate::replica::snapshot::CheckView;
 use crate::types::digest::{
     CheckMessage, CheckProgress, CheckStatus, DigestResult, DigestTask, Finding, RoundId,
@@ -70,7 +70,7 @@ impl Replica {
     fn check_refusal(&self, leader: Option<ProcessId>) -> Option<&'static str> {
         let level = Level::WATERMARK;
         let is_supported = match self.node().filter(|node| node.is_leader()) {
-            Some(node) => node.level() >= level || self.view().all_support(node, level),
+            Some(node) => self.view().can_use(node, level),
             None => leader.and_then(|it| self.peers.get(it)).is_none_or(|it| it.knows(level)),
         };
         Some(match () {
@@ -128,21 +128,19 @@ impl Replica {
                 }
             }
             Action::ProposeCheck(number) => {
-                self.propose_for_check(vec![Control::encode_check(number).into()]);
+                self.propose_for_check(&[Control::Check(number)]);
             }
             Action::ProposeFindings(findings) => {
-                self.propose_for_check(findings.iter().map(|it| it.encode().into()).collect());
+                self.propose_for_check(
+                    &findings.into_iter().map(Control::Finding).collect::<Vec<_>>(),
+                );
             }
             Action::Log(severity, text) => self.log(severity, text),
         }
     }
 
-    fn propose_for_check(&mut self, mut bodies: Vec<Vec<u8>>) {
-        let (origin, Some(node)) = (self.config.origin(), self.phase.node_mut()) else { return };
-        if node.level() < Level::WATERMARK {
-            bodies.insert(0, Control::encode_level(Level::WATERMARK).into());
-        }
-        if node.propose(bodies.iter().map(|body| encode_control(origin, body))).is_none() {
+    fn propose_for_check(&mut self, controls: &[Control]) {
+        if self.propose_controls(controls).is_none() {
             self.with_checks(Checks::proposal_dropped);
         }
     }
@@ -173,13 +171,11 @@ impl Replica {
         self.with_checks(|checks, view| checks.entry_reached(index, view));
     }
 
-    pub(super) fn apply_finding(&mut self, finding: Finding, entry: LogIndex) {
-        self.checks.finding_applied(finding, self.clock.moment());
-        self.apply_outvoting(finding, entry);
-    }
-
-    /// Also called in the replay after a load, since the snapshot may be of the outvoted database.
-    pub(super) fn apply_outvoting(&mut self, finding: Finding, entry: LogIndex) {
+    /// It counts in the replay after a load too, since the snapshot may be of the outvoted database.
+    pub(super) fn apply_finding(&mut self, finding: Finding, entry: LogIndex, pass: Pass) {
+        if pass == Pass::Commit {
+            self.checks.finding_applied(finding, self.clock.moment());
+        }
         let (participant, me) = (self.checks.participant(), self.config.me);
         match finding {
             Finding::Outvoted(index, process) => {

@@ -4,13 +4,12 @@ use raft::eraftpb::Message;
 
 use super::Replica;
 use crate::ids::{LogIndex, ProcessId, Term};
-use crate::replica::control::Preference;
+use crate::replica::control::{Control, Preference};
 use crate::replica::election::{self, RaftState, Verdict};
 use crate::replica::leader::Leading;
 use crate::replica::message::{Fitness, PeerMessage};
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Leadership, Severity};
-use crate::replica::payload::encode_control;
 use crate::replica::phase::Phase;
 use crate::replica::submission_gate::{Conditions, NeverLeads, RaftView};
 use crate::replica::timing::round_trips;
@@ -435,10 +434,9 @@ impl Replica {
     }
 
     pub(super) fn propose_transfer_request(&mut self, request: Preference) {
-        let entry = encode_control(self.config.origin(), &request.encode());
-        let Some(node) = self.phase.node_mut() else { return };
-        if self.transfer_requests.is_new_in(node.term(), &request)
-            && node.propose(std::iter::once(entry)).is_some()
+        let Some(term) = self.node().map(Node::term) else { return };
+        if self.transfer_requests.is_new_in(term, &request)
+            && self.propose_controls(&[Control::Prefer(request)]).is_some()
         {
             self.transfer_requests.was_proposed(&request);
         }

@@ -11,7 +11,6 @@ use crate::replica::membership::registry::{pending, Decision, LeaderView};
 use crate::replica::membership::{health, moving, relay, table_choice, Exclusion, Leader};
 use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::output::{Event, Severity};
-use crate::replica::payload::encode_control;
 use crate::replica::phase::Phase;
 use crate::types::members::{MemberMessage, MemberRequest, MemberTable, Verdict};
 
@@ -225,18 +224,14 @@ impl Replica {
     }
 
     fn propose_table(&mut self, table: &MemberTable) -> bool {
-        let origin = self.config.origin();
-        let Some(node) = self.phase.node_mut().filter(|_| !self.transfer.is_active()) else {
+        if self.transfer.is_active() {
             return false;
-        };
-        let level = (node.level() < Level::MEMBERS)
-            .then(|| encode_control(origin, &Control::encode_level(Level::MEMBERS)));
-        let entries = level.into_iter().chain([encode_control(origin, &table.encode())]);
-        let is_proposed = node.propose(entries).is_some();
-        if is_proposed {
-            self.registry.proposed(node.term(), node.last_index());
         }
-        is_proposed
+        let index = self.propose_controls(&[Control::Members(Arc::new(table.clone()))]);
+        if let Some((node, index)) = self.phase.node().zip(index) {
+            self.registry.proposed(node.term(), index);
+        }
+        index.is_some()
     }
 
     // The leader's changes to the Raft configuration.
@@ -312,12 +307,10 @@ impl Replica {
         let is_due = |(leader, admission): (Leader, &Admission)| {
             admission.is_level_due(&leader, self.will_compact())
         };
-        if self.as_leader().is_some_and(is_due) {
-            let level = Control::encode_level(Level::LOG_STARTS);
-            let entry = std::iter::once(encode_control(self.config.origin(), &level));
-            if self.phase.node_mut().is_some_and(|node| node.propose(entry).is_some()) {
-                self.leading.iter_mut().for_each(|leading| leading.admission.level_proposed());
-            }
+        if self.as_leader().is_some_and(is_due)
+            && self.propose_controls(&[Control::Level(Level::LOG_STARTS)]).is_some()
+        {
+            self.leading.iter_mut().for_each(|leading| leading.admission.level_proposed());
         }
         if let Some(process) = self.as_leader().and_then(|(leader, it)| it.held_back(&leader)) {
             let text = format!(

@@ -3,6 +3,7 @@
 //!
 //! - `inputs.rs`: time, links, messages and submissions
 //! - `turn.rs`: [`Replica::advance`], which runs raft-rs and applies the committed entries
+//! - `control.rs`: proposes and applies the control entries
 //! - `memory.rs`: which entries leave memory, and when
 //! - `leadership.rs`: elections, leadership transfer and changes of role
 //! - `health.rs`: this replica's own disk, callbacks and links
@@ -15,6 +16,7 @@
 //! - `watermark.rs`: takeovers, clean stops and held logs
 
 mod checks;
+mod control;
 mod discovery;
 mod entries;
 mod health;

@@ -11,7 +11,6 @@ use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
-use crate::replica::payload::encode_control;
 use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
@@ -274,10 +273,10 @@ impl Replica {
                 Action::ProposeUnnamedAdoption(index)
                     if index <= self.dispatcher.head().applied() =>
                 {
-                    self.propose_once(Level::ADOPTION, Some(&Control::encode_adoption(index)))
+                    self.propose_once(Control::Adopt(index))
                 }
                 Action::ProposeUnnamedAdoption(_) => {}
-                Action::RaiseLevel => self.propose_once(Level::EPOCHS, None),
+                Action::RaiseLevel => self.propose_once(Control::Level(Level::EPOCHS)),
             }
         }
     }
@@ -383,15 +382,11 @@ impl Replica {
             && database.save_mode() == SaveMode::LiveScan
             && self.node().is_some_and(|node| node.is_leader() && node.level() < Level::WATERMARK)
         {
-            self.propose_once(Level::WATERMARK, None);
+            self.propose_once(Control::Level(Level::WATERMARK));
         }
     }
 
     // Adoption.
-
-    fn all_support(&self, level: Level) -> bool {
-        self.node().is_some_and(|node| self.view().all_support(node, level))
-    }
 
     fn propose_adoption(&mut self, id: SnapshotId, holders: &[ProcessId]) {
         let Some(node) = self.node() else { return };
@@ -414,24 +409,7 @@ impl Replica {
             && has_majority(&conf.voters)
             && has_majority(&conf.voters_outgoing)
         {
-            self.propose_once(Level::EPOCHS, Some(&Control::encode_adopted_snapshot(id)));
-        }
-    }
-
-    /// Proposes `level`, and the control entry that needs it, unless this leader has just done so.
-    fn propose_once(&mut self, level: Level, body: Option<&[u8]>) {
-        let (is_supported, origin) = (self.all_support(level), self.config.origin());
-        let (Some(node), Some(leading)) = (self.phase.node_mut(), &mut self.leading) else {
-            return;
-        };
-        let level = Control::encode_level(level);
-        let bodies = std::iter::once(&level[..]).chain(body);
-        let last = body.unwrap_or(&level);
-        if is_supported
-            && !leading.has_proposed(last)
-            && node.propose(bodies.map(|body| encode_control(origin, body))).is_some()
-        {
-            leading.proposed(last);
+            self.propose_once(Control::AdoptSnapshot(id));
         }
     }
 

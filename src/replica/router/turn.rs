@@ -5,9 +5,8 @@ use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
 use crate::ids::{Level, LogIndex, MemberId, Term};
-use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
-use crate::replica::logs::dispatcher::Content;
+use crate::replica::logs::dispatcher::{Content, Pass};
 use crate::replica::logs::outbox::{Decided, Outbox};
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
@@ -242,7 +241,7 @@ impl Replica {
             match self.dispatcher.apply(entry, is_in_memory, self.release_rule())? {
                 Content::Nothing => {}
                 Content::Logs(delivery) => self.out.deliveries.push(WorkItem::Deliver(delivery)),
-                Content::Control(control) => self.apply_control(control, index),
+                Content::Control(control) => self.apply_control(control, index, Pass::Commit),
             }
         }
         self.settle(|outbox, decided| outbox.decide(index, Term(entry.term), decided));
@@ -253,20 +252,6 @@ impl Replica {
         Ok(())
     }
 
-    fn apply_control(&mut self, control: Control, index: LogIndex) {
-        match control {
-            Control::Prefer(request) => self.apply_transfer_request(request),
-            Control::Void => {}
-            Control::Check(number) => self.apply_check(number),
-            Control::Finding(finding) => self.apply_finding(finding, index),
-            Control::Takeover => self.apply_takeover(index),
-            Control::CleanStop => self.dispatcher.stop_cleanly(),
-            Control::Members(table) => self.apply_member_table(&table, index),
-            Control::Level(level) => self.apply_level(level),
-            Control::Adopt(_) | Control::AdoptSnapshot(_) => self.apply_adoption(&control, index),
-        }
-    }
-
     /// The log of a restored shard has lost its level entries, so its data implies the level.
     fn raise_level_for(&mut self, entry: &Entry) {
         if entry.get_entry_type() == EntryType::EntryNormal
@@ -274,14 +259,6 @@ impl Replica {
             && self.node().is_some_and(|node| node.level() < Level::WATERMARK)
         {
             self.apply_level(Level::WATERMARK);
-        }
-    }
-
-    /// An entry may name a lower level than the shard has, which must not let older releases in.
-    fn apply_level(&mut self, level: Level) {
-        if let Some(node) = self.phase.node_mut() {
-            node.raise_level(level);
-            self.out.events.push(Event::Level(node.level()));
         }
     }
 
@@ -344,12 +321,8 @@ impl Replica {
         let entries = self.snapshots.take_fetched_entries().unwrap_or_else(|| self.read_backlog());
         let result = entries.iter().try_for_each(|entry| {
             let replayed = self.dispatcher.replay(entry, self.release_rule(), &mut self.out)?;
-            // Raft has not applied the entries that came from a peer.
             if let Some(control) = replayed.control {
-                self.apply_adoption(&control, LogIndex(entry.index));
-                if let Control::Finding(finding) = control {
-                    self.apply_outvoting(finding, LogIndex(entry.index));
-                }
+                self.apply_control(control, LogIndex(entry.index), Pass::Replay);
             }
             self.note_loss(replayed.has_lost);
             self.release_held();

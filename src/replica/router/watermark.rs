@@ -3,10 +3,9 @@
 use super::Replica;
 use crate::ids::{Level, LogIndex};
 use crate::replica::control::Control;
-use crate::replica::logs::dispatcher::Release;
+use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
 use crate::replica::output::Severity;
-use crate::replica::payload::encode_control;
 use crate::types::snapshot::SnapshotEvent;
 use crate::types::status::WatermarkStatus;
 
@@ -78,38 +77,29 @@ impl Replica {
         if !is_needed || self.is_excluded() || keeps_all && !is_known || !self.can_use_watermark() {
             return;
         }
-        let level = Control::encode_level(Level::WATERMARK);
-        let raises = self.node().is_some_and(|node| node.level() < Level::WATERMARK);
-        let bodies =
-            [(raises, &level[..]), (keeps_all, Control::CLEAN_STOP), (true, Control::TAKEOVER)];
-        let index = self.propose_controls(bodies.iter().filter(|it| it.0).map(|it| it.1));
+        let controls = [Control::CleanStop, Control::Takeover];
+        let index = self.propose_controls(&controls[usize::from(!keeps_all)..]);
         if let Some(leading) = &mut self.leading {
             leading.set_takeover(index);
         }
     }
 
     fn can_use_watermark(&self) -> bool {
-        let level = Level::WATERMARK;
-        self.node().is_some_and(|it| it.level() >= level || self.view().all_support(it, level))
+        self.node().is_some_and(|node| self.view().can_use(node, Level::WATERMARK))
     }
 
-    /// Returns the index of the last entry.
-    fn propose_controls<'a>(&mut self, bodies: impl Iterator<Item = &'a [u8]>) -> Option<LogIndex> {
-        let (origin, node) = (self.config.origin(), self.phase.node_mut()?);
-        node.propose(bodies.map(|body| encode_control(origin, body)))?;
-        Some(node.last_index())
-    }
-
-    pub(super) fn apply_takeover(&mut self, index: LogIndex) {
-        self.execution.end_tenure();
-        let timestamps = self.dispatcher.head().timestamps();
-        let (cut, highest) = (timestamps.watermark(), timestamps.highest());
-        let text = format!(
-            "takeover at entry {index}: transactions up to timestamp {cut} are kept, and the \
-             highest timestamp so far is {highest}"
-        );
-        self.log(Severity::Info, text);
-        let has_lost = self.dispatcher.take_over();
+    pub(super) fn apply_takeover(&mut self, index: LogIndex, pass: Pass) {
+        if pass == Pass::Commit {
+            self.execution.end_tenure();
+            let timestamps = self.dispatcher.head().timestamps();
+            let (cut, highest) = (timestamps.watermark(), timestamps.highest());
+            let text = format!(
+                "takeover at entry {index}: transactions up to timestamp {cut} are kept, and the \
+                 highest timestamp so far is {highest}"
+            );
+            self.log(Severity::Info, text);
+        }
+        let has_lost = self.dispatcher.take_over(pass);
         self.note_loss(has_lost);
     }
 
@@ -127,7 +117,7 @@ impl Replica {
             }
         }
         if is_announced && self.execution.needs_clean_stop() && self.outbox.is_queue_empty() {
-            if let Some(index) = self.propose_controls([Control::CLEAN_STOP].into_iter()) {
+            if let Some(index) = self.propose_controls(&[Control::CleanStop]) {
                 self.execution.clean_stop_proposed(index);
             }
         }
