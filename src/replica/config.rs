@@ -257,6 +257,21 @@ impl Limits {
     }
 }
 
+/// A shorter wait for a callback is never a reason to act, whatever the settings are.
+const STALL_MS_MIN: u64 = 1_000;
+
+impl Timing {
+    /// A callback or a disk write that has not returned for this long is stuck.
+    pub(super) fn stuck_ms(&self) -> u64 {
+        self.slow_member_ms.max(STALL_MS_MIN)
+    }
+
+    /// The same for the callbacks of a leader that is not announced yet, and so serves nobody.
+    pub(super) fn unannounced_stuck_ms(&self, election_ms: u64) -> u64 {
+        STALL_MS_MIN.max(2 * election_ms)
+    }
+}
+
 impl Default for Timing {
     fn default() -> Self {
         Self { tick_ms: 10, heartbeat_ms: 50, election_ms: 300, adapts_election: true, fast_failover: true, form_wait_ms: 5_000, absent_ms: 30_000, slow_member_ms: 5_000, commit_wait_us: 1_000, pause_timeout_ms: 5_000, check_interval_ms: 0 }

@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `router/` | `Replica`, which passes events to the components and carries out the results |
 //! | `node/` | The raft-rs node, and validation of incoming messages |
+//! | `host/` | When the host starts, pauses and stops, the state of its database, and why a replica should not lead |
 //! | `logs/` | The outbox, delivery, slots, held logs, the backlog and retention |
 //! | `election/` | When a member campaigns |
 //! | `leader/` | The leader's role, and what it knows about its followers |
@@ -21,7 +22,7 @@
 //! | `flow/` | The window for each follower |
 //! | `replication/` | Applies those windows to raft-rs, and sends the periodic reports |
 //! | `reads/` | The read barrier |
-//! | `snapshot/` | Database states, saves, transfers, loads and compaction |
+//! | `snapshot/` | Saves, transfers, loads and compaction |
 //! | `digest/` | Checks, which compare digests of the databases |
 //! | `timing/` | The clock, round trips, the pace of logs, and detection of stalls |
 //! | `status/` | The status, and the log messages about what a replica waits for |
@@ -32,8 +33,8 @@ pub mod output;
 mod bootstrap;
 mod digest;
 mod election;
-mod execution;
 mod flow;
+mod host;
 mod leader;
 mod logs;
 mod membership;
@@ -44,7 +45,6 @@ mod replication;
 mod router;
 mod snapshot;
 mod status;
-mod submission_gate;
 mod timing;
 mod transfer;
 
@@ -52,8 +52,8 @@ pub(crate) use config::processes;
 pub use config::{
     FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, StartConfig, Timing,
 };
+pub use host::NeverLeads;
 pub use router::Replica;
-pub use submission_gate::NeverLeads;
 
 // For the simulator and the fuzz targets, which encode messages as the runtime does.
 #[doc(hidden)]

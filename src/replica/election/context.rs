@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use raft::StateRole;
 
-use super::eligibility::Database;
+use super::eligibility::Eligibility;
 use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
 use crate::replica::node::Node;
 use crate::types::message::PeerMessage;
@@ -20,11 +20,7 @@ pub struct View {
     pub round_trip_ms: u64,
     /// `None` unless the replica is a member.
     pub raft: Option<RaftState>,
-    pub database: Database,
-    /// The process is neither shutting down nor excluded from the shard.
-    pub takes_part: bool,
-    /// See [`super::eligibility::Abstention::FaultyLink`].
-    pub has_faulty_link: bool,
+    pub eligibility: Eligibility,
     /// Enough voters are connected to elect a leader.
     pub sees_majority: bool,
     /// The configuration asks this process to campaign first after a start.

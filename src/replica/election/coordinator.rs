@@ -66,7 +66,7 @@ impl Election {
     }
 
     pub fn draw_timeout(&mut self, view: &View, rng: &mut SmallRng) {
-        self.timer.draw(view.is_preferred && view.database.delay() == 0, rng);
+        self.timer.draw(view.is_preferred && view.eligibility.delay() == 0, rng);
     }
 
     pub fn tick(&mut self) {
@@ -80,7 +80,7 @@ impl Election {
 
     /// The leader's process has ended, and its lease with it.
     pub fn leader_ended(&mut self, view: &View, rng: &mut SmallRng) -> Vec<Action> {
-        let handicap_ms = view.database.delay() as u64 * FAST_FAILOVER_MS.end;
+        let handicap_ms = view.eligibility.delay() as u64 * FAST_FAILOVER_MS.end;
         let wait_ms = rng.gen_range(FAST_FAILOVER_MS).max(view.round_trip_ms) + handicap_ms;
         self.candidate().due_at = Some(view.now.plus_millis(wait_ms));
         vec![Action::ForgetLeader]
@@ -228,13 +228,12 @@ impl Election {
 
     fn abstention(&self, raft: &RaftState, view: &View) -> Option<Abstention> {
         match () {
-            _ if !view.takes_part => Some(Abstention::TakesNoPart),
+            _ if view.eligibility.abstains => Some(Abstention::Impeded),
             _ if raft.is_blank && !view.sees_majority => Some(Abstention::TooFewFounders),
             _ if !raft.is_voter => Some(Abstention::NotVoter),
             _ if !raft.knows_members => Some(Abstention::Replaying),
             _ if !raft.is_written => Some(Abstention::Writing),
-            _ if view.has_faulty_link => Some(Abstention::FaultyLink),
-            _ if self.awaits_first_campaign(view.now) && view.database.is_loading => {
+            _ if self.awaits_first_campaign(view.now) && view.eligibility.is_loading => {
                 Some(Abstention::Loading)
             }
             _ => None,
@@ -243,7 +242,7 @@ impl Election {
 
     fn fitness(&self, view: &View) -> Fitness {
         let Some(raft) = &view.raft else { return Fitness::default() };
-        let is_fit = self.abstention(raft, view).is_none() && view.database.handicap() == 0;
+        let is_fit = self.abstention(raft, view).is_none() && view.eligibility.handicap() == 0;
         Fitness { log_end: raft.log_end, is_fit, has_accepted: view.has_accepted }
     }
 
@@ -287,7 +286,7 @@ impl Election {
         if self.new_follower.take_if(goes_first).is_some() {
             return true;
         }
-        let (is_retry, handicap) = (self.is_retry(raft.term), view.database.delay());
+        let (is_retry, handicap) = (self.is_retry(raft.term), view.eligibility.delay());
         !self.awaits_first_campaign(now)
             && self.timer.has_expired(raft.elapsed_ticks, is_retry, handicap, now)
     }

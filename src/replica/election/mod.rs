@@ -22,6 +22,6 @@ mod timer;
 
 pub(super) use context::{Action, RaftState, Verdict, View};
 pub(super) use coordinator::Election;
-pub(super) use eligibility::Database;
+pub(super) use eligibility::Eligibility;
 pub(super) use survey::voters_to_survey;
 pub(super) use timeout::ElectionTimeout;

@@ -3,9 +3,10 @@ use raft::StateRole;
 use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
 
-use super::{Action, Database, Election, RaftState, Verdict, View};
+use super::{Action, Election, Eligibility, RaftState, Verdict, View};
 use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
 use crate::replica::config::Timing;
+use crate::replica::host::Candidacy;
 use crate::types::message::{Fitness, PeerMessage};
 
 const PEER: ProcessId = ProcessId(2);
@@ -41,22 +42,18 @@ impl Member {
             knows_members: true,
             is_written: true,
         };
-        let database = Database {
-            is_complete: true,
+        let eligibility = Eligibility {
+            abstains: false,
+            candidacy: Candidacy::Full,
             is_loading: false,
-            is_unfit: false,
-            has_backlog: false,
             has_snapshots: true,
-            is_stalled: false,
         };
         let view = View {
             now: Time(0),
             moment: Time(0),
             round_trip_ms: 0,
             raft: Some(raft),
-            database,
-            takes_part: true,
-            has_faulty_link: false,
+            eligibility,
             sees_majority: true,
             is_designated: false,
             is_preferred: false,
@@ -146,9 +143,9 @@ fn members_campaign_in_the_order_of_preference_and_database_condition() {
     let changes: [fn(&mut View); 5] = [
         |view| view.is_preferred = true,
         |_| {},
-        |view| view.database.has_backlog = true,
-        |view| view.database.is_unfit = true,
-        |view| view.database.is_complete = false,
+        |view| view.eligibility.candidacy = Candidacy::Behind,
+        |view| view.eligibility.candidacy = Candidacy::Unfit,
+        |view| view.eligibility.candidacy = Candidacy::Witness,
     ];
     let ticks = changes.map(|change| Member::follower(change).ticks_to_campaign());
     assert!(ticks[0] >= TIMEOUT_TICKS && ticks.is_sorted_by(|a, b| a < b), "{ticks:?}");
@@ -157,7 +154,7 @@ fn members_campaign_in_the_order_of_preference_and_database_condition() {
 #[test]
 fn a_member_that_abstains_never_campaigns_but_forgets_a_silent_leader() {
     let changes: [fn(&mut Member); 4] = [
-        |member| member.view.takes_part = false,
+        |member| member.view.eligibility.abstains = true,
         |member| member.raft().is_voter = false,
         |member| member.raft().knows_members = false,
         |member| member.raft().is_written = false,

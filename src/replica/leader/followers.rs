@@ -3,12 +3,13 @@
 use crate::ids::{LogIndex, MemberId, ProcessId};
 use crate::replica::config::majority_of;
 use crate::replica::flow::FlowController;
+use crate::replica::host::Database;
 use crate::replica::lineage::Member;
 use crate::replica::logs::retention::Standpoint;
 use crate::replica::membership::View;
 use crate::replica::node::Node;
 
-use crate::replica::snapshot::{Database, Laggard, Sources};
+use crate::replica::snapshot::{Laggard, Sources};
 use crate::replica::timing::disk_monitor::Voter;
 use crate::replica::timing::link_monitor;
 use crate::types::assessment::{Assessment, Health, Replication, VoterFacts};

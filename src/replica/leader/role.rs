@@ -29,8 +29,6 @@ pub struct Leading {
     window: usize,
     /// The last control entry that the snapshot components have had proposed.
     proposed: Option<Control>,
-    /// The takeover that precedes the next announcement.
-    takeover: Option<LogIndex>,
     /// What each member had acknowledged when it last held a backlog.
     backlogged: BTreeMap<MemberId, LogIndex>,
     marks: Marks,
@@ -52,7 +50,6 @@ impl Leading {
             ticked: 0,
             window: 0,
             proposed: None,
-            takeover: None,
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
             commits: CommitWatch::default(),
@@ -133,14 +130,6 @@ impl Leading {
 
     pub fn set_window(&mut self, bytes: usize) {
         self.window = bytes;
-    }
-
-    pub fn takeover(&self) -> Option<LogIndex> {
-        self.takeover
-    }
-
-    pub fn set_takeover(&mut self, index: Option<LogIndex>) {
-        self.takeover = index;
     }
 
     pub fn has_proposed(&self, control: &Control) -> bool {

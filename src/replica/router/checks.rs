@@ -30,13 +30,13 @@ impl Replica {
 
     /// `None` for a host without digests, unless other replicas have found a difference.
     pub(super) fn check_status(&self) -> Option<CheckStatus> {
-        let is_relevant = self.snapshots.database().has_digest() || self.checks.has_difference();
+        let is_relevant = self.host.database().has_digest() || self.checks.has_difference();
         is_relevant.then(|| self.checks.status(self.clock.moment()))
     }
 
     /// What the snapshot components must know.
     pub(super) fn check_effects(&self) -> CheckView {
-        let (participant, database) = (self.checks.participant(), self.snapshots.database());
+        let (participant, database) = (self.checks.participant(), self.host.database());
         let can_pause = database.can_pause() && database.is_leading();
         CheckView {
             occupies_host: participant.occupies_host(),
@@ -46,7 +46,7 @@ impl Replica {
     }
 
     fn check_view(&self) -> View {
-        let (policy, snapshots) = (self.snapshots.policy(), self.snapshot_view());
+        let (policy, snapshots) = (self.policy(), self.snapshot_view());
         let leader = snapshots.leader.filter(|_| !snapshots.is_retired);
         let is_adopting = policy.adoption.is_some() || policy.pending_adoption().is_some();
         View {
@@ -55,7 +55,7 @@ impl Replica {
             term: self.node().map(Node::term).unwrap_or_default(),
             leader,
             is_established: leader == Some(self.config.me)
-                && self.gate.is_announced()
+                && self.host.gate().is_announced()
                 && !self.transfer.is_active()
                 && !is_adopting,
             refusal: self.check_refusal(leader),
@@ -74,7 +74,7 @@ impl Replica {
             None => leader.and_then(|it| self.peers.get(it)).is_none_or(|it| it.knows(level)),
         };
         Some(match () {
-            _ if !self.snapshots.database().has_digest() => "the host has no digest callback",
+            _ if !self.host.database().has_digest() => "the host has no digest callback",
             _ if !self.takes_part() => "the process is shutting down or has left the shard",
             _ if !is_supported || !self.config.levels.know(level) => {
                 "a check needs level 7 on every member; start and upgrade all replicas, and remove \
@@ -180,12 +180,14 @@ impl Replica {
         match finding {
             Finding::Outvoted(index, process) => {
                 let has_hashed = participant.has_hashed(index);
-                self.with_snapshots(|it, view| it.outvoted(process, entry, has_hashed, view));
+                self.with_snapshots(|it, host, view| {
+                    it.outvoted(host, process, entry, has_hashed, view)
+                });
             }
             // A learner may have been absent.
             Finding::Equal(index, None) if self.config.voters.contains(&me) => {
                 let has_hashed = participant.has_hashed(index);
-                self.with_snapshots(|it, _| it.confirmed(has_hashed));
+                self.with_snapshots(|it, host, _| it.confirmed(host, has_hashed));
             }
             Finding::Equal(..) | Finding::Different(..) => {}
         }

@@ -39,7 +39,7 @@ impl Replica {
     fn read_batch(&mut self, to: ProcessId, after: LogIndex) -> Option<Vec<Entry>> {
         let applied = self.dispatcher.head().applied();
         // The peer has the later entries, unless the request has overtaken its advert.
-        let its_start = self.snapshots.policy().sources.get(to).map(|its| its.entries_after);
+        let its_start = self.snapshots.sources().get(to).map(|its| its.entries_after);
         let is_first = self.peers.get(to)?.flow.answered_batches() == 0;
         let is_needed = is_first || its_start.is_none_or(|start| after < start);
         if !is_needed || !self.may_answer(to) || !(self.entries_after()..applied).contains(&after) {

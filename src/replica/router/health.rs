@@ -5,9 +5,6 @@ use crate::replica::node::Node;
 use crate::replica::output::Severity;
 use crate::types::assessment::Health;
 
-/// A shorter wait for a callback is never a reason to act, whatever the settings are.
-const STALL_MS_MIN: u64 = 1_000;
-
 impl Replica {
     /// Reports the free space on the file system of the data directory, if that is known.
     pub fn set_free_disk_bytes(&mut self, bytes: Option<u64>) {
@@ -16,7 +13,7 @@ impl Replica {
 
     /// What this replica reports about itself.
     pub(super) fn health(&self) -> Health {
-        let (policy, view) = (self.snapshots.policy(), self.snapshot_view());
+        let (policy, view) = (self.policy(), self.snapshot_view());
         Health {
             database: policy.database_state(&view),
             is_unrecoverable: self.compactor.is_recoverable(policy, &view) == Some(false),
@@ -30,33 +27,18 @@ impl Replica {
     }
 
     pub(super) fn is_recoverable(&self) -> Option<bool> {
-        self.node()
-            .and(self.compactor.is_recoverable(self.snapshots.policy(), &self.snapshot_view()))
+        self.node().and(self.compactor.is_recoverable(self.policy(), &self.snapshot_view()))
     }
 
     /// This replica can neither save nor recover until its host or its disk continues.
     pub(super) fn is_stuck(&self) -> bool {
-        self.has_stuck_log_callback() || self.disk.has_stalled_for(self.stuck_after_ms())
-    }
-
-    fn stuck_after_ms(&self) -> u64 {
-        self.config.timing.slow_member_ms.max(STALL_MS_MIN)
+        self.has_stuck_log_callback() || self.disk.has_stalled_for(self.config.timing.stuck_ms())
     }
 
     // The callbacks.
 
     pub(super) fn has_stuck_log_callback(&self) -> bool {
-        self.callbacks.stalled_ms() >= self.stuck_after_ms()
-    }
-
-    /// Whether another replica should lead because of this one's log callbacks. A shard whose leader
-    /// is not announced serves nobody, so the wait is short then.
-    pub(super) fn is_held_up_by_host(&self, unannounced_ms: Option<u64>) -> bool {
-        let Some(unannounced_ms) = unannounced_ms else { return self.has_stuck_log_callback() };
-        let stalled_ms = self.callbacks.stalled_ms().min(unannounced_ms);
-        let is_behind = !self.dispatcher.streams().is_idle() || self.awaits_step_down();
-        stalled_ms >= STALL_MS_MIN.max(2 * self.election_timeout.ms())
-            || is_behind && unannounced_ms >= self.stuck_after_ms()
+        self.callbacks.stalled_ms() >= self.config.timing.stuck_ms()
     }
 
     // The links.

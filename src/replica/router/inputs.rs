@@ -7,6 +7,7 @@ use crate::ids::{
     Files, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time,
 };
 use crate::replica::bootstrap::{self, Bootstrap};
+use crate::replica::host::RaftView;
 use crate::replica::message::{PeerMessage, Report};
 use crate::replica::node::{validation, Node};
 use crate::replica::output::{Severity, WaitsFor};
@@ -14,7 +15,6 @@ use crate::replica::payload::Chunk;
 use crate::replica::phase::Phase;
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot::Snapshots;
-use crate::replica::submission_gate::RaftView;
 use crate::types::link::LinkStatus;
 
 impl Replica {
@@ -52,7 +52,7 @@ impl Replica {
                 (0..ticks).for_each(|_| node.tick(self.election_timeout.tick()));
                 self.out.writes.extend(node.commit_write());
                 self.observe_role();
-                if led && self.gate.is_suspended() {
+                if led && self.host.gate().is_suspended() {
                     self.election.quorum_lost(term, now);
                 }
                 self.tick_member(u64::from(ticks) * self.config.timing.tick_ms);
@@ -74,7 +74,7 @@ impl Replica {
     pub fn ticks_until_due(&self) -> u32 {
         let is_idle = self.clock.idle_ms() >= self.election_timeout.ms()
             && self.waits_for() == WaitsFor::Nothing
-            && !self.snapshots.policy().is_busy();
+            && !self.policy().is_busy();
         let Some(node) = self.node().filter(|_| is_idle) else { return 1 };
         let ticks = if node.is_leader() {
             node.ticks_to_heartbeat()
@@ -98,7 +98,7 @@ impl Replica {
     fn tick_member(&mut self, elapsed_ms: u64) {
         self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
-        let logs_wait = self.outbox.undecided_logs() > 0 || !self.gate.is_announced();
+        let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.gate().is_announced();
         let (view, parts) = self.with_view();
         if let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) {
             leading.count_ticks(elapsed_ms, view.election_ms);
@@ -121,7 +121,7 @@ impl Replica {
             self.report_absent_members();
             self.explain_watermark();
             self.tick_transfer();
-        } else if self.gate.is_suspended() {
+        } else if self.host.gate().is_suspended() {
             self.transfer.await_leader(self.now(), self.election_timeout.ms());
         } else {
             self.transfer.end(self.node().and_then(Node::leader), self.now());
@@ -136,7 +136,7 @@ impl Replica {
     pub(super) fn send_reports(&mut self) {
         let own = reports::Own {
             droppable: self.retention.droppable(),
-            is_unfit_to_lead: self.snapshots.database().is_unfit_to_lead(),
+            is_unfit_to_lead: self.impediments().refuses_transfer(),
             refuses_appends: self.refuses_appends(),
             health: self.health(),
         };
@@ -156,7 +156,7 @@ impl Replica {
         if last_run == Some(run) {
             self.on_link_restored();
         }
-        self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
+        self.with_snapshots(|snapshots, _, view| snapshots.peer_disconnected(peer, view));
         self.contacts.link_up(peer);
         self.peers.up(peer, run, levels, self.clock.last_tick());
         if last_run.is_some_and(|last| last != run) {
@@ -182,7 +182,7 @@ impl Replica {
         self.clock.mark_active();
         let member = self.lineage_id().and_then(|lineage| self.peers.get(peer)?.member_in(lineage));
         self.peers.down(peer);
-        self.with_snapshots(|snapshots, view| snapshots.peer_disconnected(peer, view));
+        self.with_snapshots(|snapshots, _, view| snapshots.peer_disconnected(peer, view));
         match (&mut self.phase, member) {
             (Phase::Bootstrapping(bootstrap), _) => bootstrap.link_changed(peer),
             (Phase::Member(node), Some(member)) => node.unreachable(member),
@@ -220,7 +220,7 @@ impl Replica {
     /// The transport had no space for this message, and has dropped it.
     pub fn not_sent(&mut self, to: ProcessId, message: &PeerMessage) {
         match (message, self.phase.node_mut(), self.peers.connected_mut(to)) {
-            (PeerMessage::State(..), ..) => self.with_snapshots(|snapshots, view| {
+            (PeerMessage::State(..), ..) => self.with_snapshots(|snapshots, _, view| {
                 snapshots.messages_lost(to, "the send queue is full", view);
             }),
             (PeerMessage::Raft(lineage, message), Some(node), Some(peer)) => {
@@ -285,7 +285,7 @@ impl Replica {
                 !self.on_vote_request(&message)
             }
             MessageType::MsgAppend => !message.entries.is_empty() && self.discards_appends(),
-            MessageType::MsgTimeoutNow => self.declines_transfer(),
+            MessageType::MsgTimeoutNow => self.impediments().ignores_transfer(),
             _ => false,
         };
         if self.links.is_suspected()
@@ -352,7 +352,7 @@ impl Replica {
         );
         self.remind("cut off", "", Severity::Error, text);
         // This ends a suspended leadership.
-        self.gate.observe(RaftView::Following { leader: Some(by) }, self.now());
+        self.host.observe_role(RaftView::Following { leader: Some(by) }, self.now());
     }
 
     pub(super) fn refuse_message(&mut self, from: ProcessId, why: &str) {
@@ -371,7 +371,7 @@ impl Replica {
     pub fn submit(&mut self, chunk: Chunk) {
         self.clock.logs_submitted();
         self.accept(chunk);
-        if self.gate.is_closed() {
+        if self.host.gate().is_closed() {
             self.lose_queued();
         }
     }
@@ -385,7 +385,7 @@ impl Replica {
     }
 
     fn accept(&mut self, chunk: Chunk) {
-        if let Some(text) = self.execution.accepted(&chunk) {
+        if let Some(text) = self.host.chunk_accepted(&chunk) {
             self.remind("timestamps", "", Severity::Error, text);
         }
         let is_promise = chunk.is_promise();
@@ -395,7 +395,7 @@ impl Replica {
             return;
         }
         self.outbox.push(chunk);
-        if !is_promise && self.snapshots.log_accepted() {
+        if !is_promise && self.host.log_accepted() && self.policy().expects_no_submissions() {
             self.with_snapshots(Snapshots::invalidate);
         }
     }

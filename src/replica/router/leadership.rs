@@ -1,20 +1,19 @@
-//! Routes the events that decide who leads to `election/`, `transfer/`, `timing/` and the gate.
+//! Routes the events that decide who leads to `election/`, `transfer/` and `timing/`.
 
 use raft::eraftpb::Message;
 
 use super::Replica;
-use crate::ids::{LogIndex, ProcessId, Term};
+use crate::ids::{LogIndex, ProcessId};
 use crate::replica::control::{Control, Preference};
 use crate::replica::election::{self, RaftState, Verdict};
+use crate::replica::host::{Impediment, NeverLeads, RaftView};
 use crate::replica::leader::Leading;
 use crate::replica::message::{Fitness, PeerMessage};
 use crate::replica::node::Node;
-use crate::replica::output::{Event, Leadership, Severity};
+use crate::replica::output::Severity;
 use crate::replica::phase::Phase;
-use crate::replica::submission_gate::{Conditions, NeverLeads, RaftView};
 use crate::replica::timing::round_trips;
 use crate::replica::transfer::{self, Applied, Target};
-use crate::types::snapshot::DatabaseState;
 
 impl Replica {
     // The host's requests.
@@ -30,15 +29,7 @@ impl Replica {
     /// # Errors
     /// The reason why it cannot.
     pub fn can_lead(&self) -> Result<(), NeverLeads> {
-        let view = self.view();
-        Err(match () {
-            _ if view.is_removed() || self.registry.is_leaving(self.config.me) => NeverLeads::Out,
-            _ if !view.may_vote() => NeverLeads::Learner,
-            _ if view.is_leaving => NeverLeads::Leaving,
-            _ if self.is_excluded() => NeverLeads::Out,
-            _ if !view.has_database => NeverLeads::Witness,
-            _ => return Ok(()),
-        })
+        self.impediments().refusal().map_or(Ok(()), Err)
     }
 
     /// Asks for leadership, and keeps the host's logs for it meanwhile.
@@ -47,7 +38,7 @@ impl Replica {
     /// As [`Replica::can_lead`]. Nothing is requested then.
     pub fn seek_leadership(&mut self) -> Result<(), NeverLeads> {
         self.can_lead()?;
-        self.gate.seek(self.now());
+        self.host.seek_leadership(self.now());
         self.set_preferred(Some(self.config.me));
         Ok(())
     }
@@ -72,16 +63,15 @@ impl Replica {
                     // Reports to a former leader do not show what the change of leader has lost.
                     self.peers.forget_reports();
                     self.retention.begin_leadership();
+                    self.host.elected();
                     // Nothing has been proposed yet, so the last entry is the first of the term.
                     Leading::new(node.term(), node.last_index(), now)
                 });
                 let since = leading.first_index();
-                let policy = self.snapshots.policy();
-                let is_barred = policy.suspends_leadership() || policy.database.must_not_execute();
-                if self.has_database() && !is_barred {
-                    RaftView::Leading { since }
-                } else {
+                if self.impediments().withdraws_announcement() {
                     RaftView::Following { leader: None }
+                } else {
+                    RaftView::Leading { since }
                 }
             }
             Phase::Member(node) if node.leader().is_some() => {
@@ -103,84 +93,7 @@ impl Replica {
                 self.transfer.end(leader, now);
             }
         }
-        self.gate.observe(view, now);
-    }
-
-    /// Tells the host of changes of leadership, and opens or closes the gate for its logs.
-    pub(super) fn update_gate(&mut self) {
-        self.check_host_files();
-        self.observe_role();
-        let term = match &self.phase {
-            Phase::Bootstrapping(_) => Term(0),
-            Phase::Member(node) => node.term(),
-            Phase::Stopped => return,
-        };
-        let policy = self.snapshots.policy();
-        let (database, is_stale) = (policy.database, self.dispatcher.streams().has_foreign_data());
-        let delivered = if policy.delays_announcement()
-            || self.awaits_step_down()
-            || self.awaits_substitute()
-            || self.awaits_takeover()
-        {
-            LogIndex(0)
-        } else {
-            self.dispatcher.delivered_index()
-        };
-        let conditions = Conditions {
-            delivered,
-            handing_over: self.transfer.is_active() || policy.holds_submitters(),
-            // A host with a watermark has no early queue.
-            may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
-            follows_at_once: database.follows_at_once(),
-        };
-        let is_undeclared = !database.executes_first() && !database.applies_after_commit();
-        let (now, events) = (self.clock.last_tick(), &mut self.out.events);
-        let first_event = events.len();
-        let loses = self.gate.update(now, term, self.config.me, conditions, events);
-        for event in &events[first_event..] {
-            match event {
-                Event::Leadership(Leadership::Gained { .. }) => {
-                    if is_stale && is_undeclared && !loses && self.outbox.has_queued_transactions()
-                    {
-                        self.snapshots.stale_log_kept();
-                    }
-                    self.snapshots.became_leader();
-                    if self.snapshots.database().uses_watermark() {
-                        self.execution.announced(self.dispatcher.head().timestamps());
-                    }
-                    if let Some(leading) = &mut self.leading {
-                        leading.set_takeover(None);
-                    }
-                }
-                Event::Leadership(Leadership::Lost) => {
-                    self.snapshots.lost_leadership(self.checks.participant().wants_pause());
-                }
-                _ => {}
-            }
-        }
-        self.run_snapshot_actions();
-        if loses && !self.outbox.is_queue_empty() {
-            self.lose_early_logs();
-        }
-        self.propose_takeover();
-        // A takeover raises the level itself. Any other host could be saved before the next tick.
-        if !self.uses_watermark() {
-            self.raise_level_for_scans();
-        }
-        self.throttle_partitions();
-    }
-
-    /// The queued logs are lost, unless they are all no-ops for a leadership that is still sought.
-    pub(super) fn lose_early_logs(&mut self) {
-        if !self.gate.keeps_no_ops() || self.outbox.has_queued_transactions() {
-            self.lose_queued();
-        }
-    }
-
-    /// Until its step-down callback returns, the host may submit a batch from its last leadership.
-    pub(super) fn awaits_step_down(&self) -> bool {
-        let database = self.snapshots.database();
-        database.is_stepping_down() && database.executes_first()
+        self.host.observe_role(view, now);
     }
 
     pub(super) fn report_absent_members(&mut self) {
@@ -203,22 +116,19 @@ impl Replica {
     }
 
     fn election_view(&self) -> election::View {
-        let (config, database, node) = (&self.config, self.snapshots.database(), self.node());
+        let (config, database, node) = (&self.config, self.host.database(), self.node());
+        let impediments = self.impediments();
         election::View {
             now: self.now(),
             moment: self.clock.moment(),
             round_trip_ms: self.peers.round_trip_ms(),
             raft: node.map(RaftState::of),
-            database: election::Database {
-                is_complete: self.has_database(),
+            eligibility: election::Eligibility {
+                abstains: impediments.abstains(),
+                candidacy: impediments.candidacy(),
                 is_loading: self.is_loading(),
-                is_unfit: database.is_unfit_to_lead(),
-                is_stalled: self.callbacks.stalled_ms() >= self.election_timeout.ms(),
-                has_backlog: self.dispatcher.backlog().is_active(),
                 has_snapshots: database.has_snapshots(),
             },
-            takes_part: self.takes_part() && self.hold.is_none(),
-            has_faulty_link: self.links.is_suspected(),
             sees_majority: self.sees_a_majority(),
             is_designated: config.designated == Some(config.me) && config.campaign_at_start,
             is_preferred: self.preferred() == Some(config.me),
@@ -283,7 +193,7 @@ impl Replica {
     }
 
     pub(super) fn on_link_restored(&mut self) {
-        if self.leads() || self.gate.is_suspended() {
+        if self.leads() || self.host.gate().is_suspended() {
             return;
         }
         let (voters, now) = (&self.config.voters, self.now());
@@ -320,8 +230,10 @@ impl Replica {
     // Leadership transfer.
 
     fn transfer_view(&self) -> Option<transfer::View> {
-        let (node, database, view) = (self.node()?, self.snapshots.database(), self.view());
+        let (node, database, view) = (self.node()?, self.host.database(), self.view());
         let keeps_up = |index| self.leading.as_ref().is_some_and(|it| it.keeps_up(index));
+        let paused_for = self.snapshots.successor().filter(|_| self.host.pause().is_active());
+        let (impediments, sources) = (self.impediments(), self.snapshots.sources());
         Some(transfer::View {
             now: view.now,
             election_ms: view.election_ms,
@@ -332,31 +244,26 @@ impl Replica {
             commit: node.commit_index(),
             last_index: node.last_index(),
             is_idle: self.leading.as_ref().and_then(Leading::recent_end) == Some(node.last_index()),
-            is_announced: self.gate.is_announced(),
-            unannounced_ms: self.unannounced_ms(),
+            is_announced: self.host.gate().is_announced(),
+            reason_to_resign: impediments.reason_to_resign(),
+            reason_to_yield: impediments.reason_to_yield(),
             is_shutting_down: view.is_leaving,
             is_being_removed: self.registry.is_leaving(self.config.me),
             has_database: view.has_database,
             has_snapshots: database.has_snapshots(),
-            needs_reload: database.needs_reload() || database.must_not_execute(),
-            has_backlog: self.dispatcher.backlog().is_active() || self.awaits_end_of_scan(),
-            is_held_up_by_host: self.is_held_up_by_host(self.unannounced_ms()),
+            is_held_up_by_host: impediments.has(Impediment::HeldUpByHost),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),
             has_takeovers: database.uses_watermark(),
             is_settled: self.outbox.is_settled(),
             is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
-            followers: transfer::followers(node, &view, &self.snapshots, &self.retention, keeps_up),
+            followers: transfer::followers(
+                node,
+                &view,
+                (sources, paused_for),
+                &self.retention,
+                keeps_up,
+            ),
         })
-    }
-
-    fn awaits_end_of_scan(&self) -> bool {
-        let policy = self.snapshots.policy();
-        policy.saver.is_scanning() && policy.delays_announcement()
-    }
-
-    fn unannounced_ms(&self) -> Option<u64> {
-        let leading = self.leading.as_ref().filter(|_| !self.gate.is_announced())?;
-        Some(leading.led_ms(self.now()))
     }
 
     fn run_transfer_actions(&mut self, actions: Vec<transfer::Action>) {
@@ -380,7 +287,7 @@ impl Replica {
         let resignation = self.leading.as_mut().map(|leading| &mut leading.resignation);
         let actions = self.transfer.plan(&view, resignation);
         self.run_transfer_actions(actions);
-        if self.gate.is_closed() || self.gate.keeps_no_ops() {
+        if self.host.gate().is_closed() || self.host.gate().keeps_no_ops() {
             // No transaction can be in an intake queue.
             self.transfer.intakes_drained();
         }
@@ -395,33 +302,12 @@ impl Replica {
         if let Some(node) = self.phase.node().filter(|_| to.is_some()) {
             self.snapshots.set_outrun_peers(transfer::outrun_peers(node, &self.peers));
         }
-        let is_ready = self.with_snapshots(|snapshots, view| snapshots.prepare_transfer(to, view));
+        let is_ready =
+            self.with_snapshots(|snapshots, host, view| snapshots.prepare_transfer(host, to, view));
         let Some(target) = target.filter(|_| is_ready) else { return };
         let Some(view) = self.transfer_view() else { return };
         let actions = self.transfer.prepared(target, &view);
         self.run_transfer_actions(actions);
-    }
-
-    /// Whether to ignore the leader's call to campaign. Its view of this replica may be out of
-    /// date, and raft-rs would first scan all unapplied entries, which may be a whole log on disk.
-    pub(super) fn declines_transfer(&self) -> bool {
-        self.incarnation.is_shutting_down
-            || self.snapshots.database().is_unfit_to_lead()
-            || self.has_stuck_log_callback()
-            || self.links.is_suspected()
-            || self.node().is_some_and(Node::applies_from_disk)
-            || !self.outbox.is_settled()
-    }
-
-    /// The host is not told that it leads while a replica with a clean database may take over.
-    pub(super) fn awaits_substitute(&self) -> bool {
-        let policy = self.snapshots.policy();
-        let is_clean = |voter: &ProcessId| {
-            policy.sources.get(*voter).is_some_and(|its| its.database == DatabaseState::Clean)
-        };
-        self.unannounced_ms().is_some_and(|ms| ms < self.config.timing.slow_member_ms)
-            && policy.database.needs_reload()
-            && self.config.voters.iter().any(is_clean)
     }
 
     pub(super) fn send_transfer_request(&mut self) {

@@ -34,7 +34,7 @@ impl Replica {
         snapshot.iter().for_each(|it| self.snapshots.found_on_disk(it, node.lineage()));
         host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
         if !host_has.is_empty() {
-            self.snapshots.host_resumed();
+            self.host.database_resumed();
         }
         self.compactor.set_host_claim(host_has);
         if let Some(start) = &start {
@@ -309,7 +309,9 @@ impl Replica {
         self.waits.lineage_changed();
         let inherited = node.last_index();
         self.become_member(node);
-        self.with_snapshots(|snapshots, view| snapshots.forced_new_cluster(inherited, view));
+        self.with_snapshots(|snapshots, host, view| {
+            snapshots.forced_new_cluster(host, inherited, view)
+        });
         Ok(())
     }
 }

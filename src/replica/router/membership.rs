@@ -244,7 +244,7 @@ impl Replica {
 
     fn leader_view(&self) -> Option<LeaderView> {
         let ((leader, _), leading) = (self.as_leader()?, self.leading.as_ref()?);
-        let database = self.snapshots.database();
+        let database = self.host.database();
         let own = health::Own {
             needs_follower: !self.config.durable
                 && database.has_snapshots()

@@ -16,9 +16,9 @@ impl Replica {
         let kept = parts.leading.and_then(|it| it.refused.update(node, droppable, &view));
         let Some(node) = self.phase.node_mut() else { return };
         node.keep_after(kept, || self.history.another_spill());
-        self.trimmer.observe(node, &self.peers, self.snapshots.policy().sources);
+        self.trimmer.observe(node, &self.peers, self.snapshots.sources());
         if let Some(leading) = &mut self.leading {
-            leading.note_backlogs(node, &self.peers, self.snapshots.policy().sources);
+            leading.note_backlogs(node, &self.peers, self.snapshots.sources());
         }
         self.decide_retention();
         self.evict_entries();
@@ -60,12 +60,12 @@ impl Replica {
     /// Drops the oldest entries from memory once it is nearly full.
     pub(super) fn evict_entries(&mut self) {
         let (memory, has_snapshots) =
-            (self.dispatcher.memory(self.node()), self.snapshots.database().has_snapshots());
+            (self.dispatcher.memory(self.node()), self.host.database().has_snapshots());
         let uses_backlog =
-            self.snapshots.database().uses_backlog() || self.dispatcher.backlog().is_active();
+            self.host.database().uses_backlog() || self.dispatcher.backlog().is_active();
         let may_spill = uses_backlog && !self.config.durable;
         let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
-            self.snapshots.policy().retained(&self.snapshot_view())
+            self.policy().retained(&self.snapshot_view())
         } else {
             Retained::default()
         };
@@ -79,7 +79,9 @@ impl Replica {
         }
         if let Some(limit) = eviction.overflowed {
             self.checks.backlog_overflowed(&limit);
-            self.with_snapshots(|snapshots, view| snapshots.backlog_overflowed(&limit, view));
+            self.with_snapshots(|snapshots, host, view| {
+                snapshots.backlog_overflowed(host, &limit, view)
+            });
         }
         if eviction.is_first {
             let elapsed_ms = self.now().millis_since(self.config.now);
@@ -107,8 +109,7 @@ impl Replica {
         if node.log().bytes() < self.config.limits.log_tail_bytes || self.history.has_spilled() {
             return None;
         }
-        let (policy, snapshots, view) =
-            (self.snapshots.policy(), self.snapshot_view(), self.view());
+        let (policy, snapshots, view) = (self.policy(), self.snapshot_view(), self.view());
         let kept_after = if node.log().has_older() {
             snapshots.cursor
         } else if self.trimmer.can_all_load(node, &self.peers) && policy.can_replace_log(&snapshots)

@@ -6,6 +6,7 @@
 //! - `control.rs`: proposes and applies the control entries
 //! - `memory.rs`: which entries leave memory, and when
 //! - `leadership.rs`: elections, leadership transfer and changes of role
+//! - `host.rs`: the gate for the host's logs, takeovers, clean stops and held logs
 //! - `health.rs`: this replica's own disk, callbacks and links
 //! - `lineage.rs`: how this process joins and leaves a lineage
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
@@ -13,13 +14,13 @@
 //! - `snapshots.rs`: snapshots and compaction
 //! - `entries.rs`: serves the entries that a peer needs after its snapshot
 //! - `checks.rs`: digests, and their comparison between replicas
-//! - `watermark.rs`: takeovers, clean stops and held logs
 
 mod checks;
 mod control;
 mod discovery;
 mod entries;
 mod health;
+mod host;
 mod inputs;
 mod leadership;
 mod lineage;
@@ -27,7 +28,6 @@ mod membership;
 mod memory;
 mod snapshots;
 mod turn;
-mod watermark;
 
 use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
@@ -39,6 +39,7 @@ use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::digest::Checks;
 use super::election::{Election, ElectionTimeout};
+use super::host::Host;
 use super::leader::{Followers, Leading};
 use super::logs::dispatcher::Dispatcher;
 use super::logs::history::History;
@@ -55,15 +56,13 @@ use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
 use super::phase::Phase;
 use super::reads::Barriers;
 use super::replication::{reports, Reporter};
-use super::snapshot::{Compactor, Snapshots};
+use super::snapshot::{Compactor, Policy, Snapshots};
 use super::status::{self, WaitLog};
-use super::submission_gate::Leadership;
 use super::timing::callback_monitor::CallbackMonitor;
 use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
 use super::timing::link_monitor::LinkMonitor;
 use super::transfer::{Transfer, TransferRequests};
-use crate::replica::execution::Execution;
 
 /// Facts about this start of the process.
 #[derive(Default)]
@@ -112,14 +111,12 @@ pub struct Replica {
     election_timeout: ElectionTimeout,
     /// Exists only while this member is the Raft leader.
     leading: Option<Leading>,
-    /// What the host has been told about leadership, and whether it may submit.
-    gate: Leadership,
+    host: Host,
     transfer_requests: TransferRequests,
     transfer: Transfer,
     disk: DiskMonitor,
     callbacks: CallbackMonitor,
     links: LinkMonitor,
-    execution: Execution,
     outbox: Outbox,
     dispatcher: Dispatcher,
     history: History,
@@ -161,13 +158,12 @@ impl Replica {
             election: Election::new(&config.timing, now),
             election_timeout: ElectionTimeout::new(&config.timing),
             leading: None,
-            gate: Leadership::new(config.designated == Some(config.me)),
+            host: Host::new(&config),
             transfer_requests: TransferRequests::new(config.preferred, config.voters.clone()),
             transfer: Transfer::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
             callbacks: CallbackMonitor::default(),
             links: LinkMonitor::default(),
-            execution: Execution::default(),
             outbox: Outbox::new(&config.partitions),
             dispatcher: Dispatcher::new(&config),
             history: History::new(config.spill.take()),
@@ -203,7 +199,7 @@ impl Replica {
 
     /// The role in [`Replica::status`]. This does not allocate.
     pub fn role(&self) -> Role {
-        status::role(&self.phase, self.exclusion(), &self.gate, self.has_database())
+        status::role(&self.phase, self.exclusion(), self.host.gate(), self.has_database())
     }
 
     /// What keeps this replica from serving, if anything.
@@ -267,11 +263,15 @@ impl Replica {
         )
     }
 
+    fn policy(&self) -> Policy<'_> {
+        self.snapshots.policy(&self.host)
+    }
+
     /// `None` unless this replica leads.
     fn followers(&self) -> Option<Followers<'_>> {
         let (node, leading) =
             (self.node().filter(|node| node.is_leader())?, self.leading.as_ref()?);
-        let (sources, droppable) = (self.snapshots.policy().sources, self.retention.droppable());
+        let (sources, droppable) = (self.snapshots.sources(), self.retention.droppable());
         let (health, has_stalled_disk) = (self.health(), self.has_stalled_disk());
         Some(Followers {
             view: self.view(),
@@ -281,7 +281,7 @@ impl Replica {
             droppable,
             health,
             has_stalled_disk,
-            database: self.snapshots.database(),
+            database: self.host.database(),
             preferred_leader: self.preferred(),
         })
     }
@@ -291,11 +291,11 @@ impl Replica {
             shard: self.view(),
             phase: &self.phase,
             followers: self.followers(),
-            gate: &self.gate,
+            gate: self.host.gate(),
             dispatcher: &self.dispatcher,
             history: &self.history,
             retention: &self.retention,
-            snapshots: self.snapshots.policy(),
+            snapshots: self.policy(),
             snapshot_view: self.snapshot_view(),
             is_blank: self.is_blank(),
             is_on_hold: self.hold.is_some(),
@@ -306,7 +306,7 @@ impl Replica {
             has_stalled_disk: self.has_stalled_disk(),
             is_recoverable: self.is_recoverable(),
             awaits_first_campaign: self.election.awaits_first_campaign(self.now()),
-            awaits_substitute: self.awaits_substitute(),
+            impediments: self.impediments(),
         }
     }
 

@@ -6,6 +6,7 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Slot};
 use crate::replica::config::majority_of;
 use crate::replica::control::Control;
+use crate::replica::host::Host;
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
@@ -15,29 +16,25 @@ use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{
-    DatabaseState, Epoch, HostProfile, Provenance, RefusalKind, SaveMode, SnapshotEvent,
-    SnapshotId, SnapshotMessage,
+    DatabaseState, Epoch, Provenance, RefusalKind, SaveMode, SnapshotEvent, SnapshotId,
+    SnapshotMessage,
 };
 
 impl Replica {
     // The inputs from the runtime.
 
-    /// Sets the host's snapshot callbacks and declarations.
-    pub fn set_host_profile(&mut self, host: HostProfile) {
-        self.snapshots.set_host(host);
-    }
-
     /// Reports the result of an [`Event::Snapshot`].
     pub fn snapshot_event(&mut self, event: SnapshotEvent) {
         match event {
-            SnapshotEvent::Paused(job) if self.uses_watermark() => self.execution.paused(job),
-            event => self.with_snapshots(|snapshots, view| snapshots.handle_event(event, view)),
+            SnapshotEvent::Paused(job) if !self.host.pause_returned(job) => {}
+            event => self
+                .with_snapshots(|snapshots, host, view| snapshots.handle_event(host, event, view)),
         }
     }
 
     /// Reports that one or more logs were not accepted.
     pub fn log_refused(&mut self, kind: RefusalKind) {
-        self.with_snapshots(|snapshots, view| snapshots.log_refused(kind, view));
+        self.with_snapshots(|snapshots, host, view| snapshots.log_refused(host, kind, view));
     }
 
     /// Starts the operator's snapshot command. The status shows its result.
@@ -45,7 +42,7 @@ impl Replica {
     /// # Errors
     /// The reason why it cannot start.
     pub fn request_snapshot(&mut self, adopt: bool) -> Result<(), String> {
-        self.snapshots.policy().check_request(adopt, &self.snapshot_view())?;
+        self.policy().check_request(adopt, &self.snapshot_view())?;
         if adopt && !self.all_support(Level::EPOCHS) {
             return Err(format!(
                 "adoption needs {} on every member; start and upgrade all replicas, and remove \
@@ -53,7 +50,7 @@ impl Replica {
                 Level::EPOCHS
             ));
         }
-        self.with_snapshots(|snapshots, view| snapshots.request_snapshot(adopt, view));
+        self.with_snapshots(|snapshots, _, view| snapshots.request_snapshot(adopt, view));
         Ok(())
     }
 
@@ -83,7 +80,7 @@ impl Replica {
             entries_after: self.entries_after(),
             // Raft's commit index may be ahead of the entries that have reached the log.
             commit: self.dispatcher.head().applied(),
-            snapshot: self.snapshots.policy().catalog.trusted().map(|it| it.manifest.clone()),
+            snapshot: self.policy().catalog.trusted().map(|it| it.manifest.clone()),
         })
     }
 
@@ -112,7 +109,7 @@ impl Replica {
 
     /// The host's database has all logs, apart from those on their way to it.
     pub(super) fn has_database(&self) -> bool {
-        self.dispatcher.streams().is_complete() && !self.snapshots.policy().loader.is_active()
+        self.dispatcher.streams().is_complete() && !self.policy().loader.is_active()
     }
 
     /// A snapshot is being installed, or the entries after it are being replayed.
@@ -122,19 +119,14 @@ impl Replica {
 
     /// The state of the host's database.
     pub fn database_state(&self) -> DatabaseState {
-        self.snapshots.policy().database_state(&self.snapshot_view())
+        self.policy().database_state(&self.snapshot_view())
     }
 
     /// If accepted logs have been lost, the database has diverged.
     pub(super) fn note_loss(&mut self, has_lost: bool) {
-        if !has_lost || self.snapshots.database().applies_after_commit() {
-            return;
-        }
-        let is_first = !self.snapshots.database().has_lost_logs();
-        self.snapshots.log_lost();
-        if is_first && !self.incarnation.is_shutting_down {
+        if has_lost && self.host.logs_lost() && !self.incarnation.is_shutting_down {
             self.draw_timeout();
-            self.log(Severity::Warning, snapshot::loss_notice(self.snapshots.policy()));
+            self.log(Severity::Warning, snapshot::loss_notice(self.policy()));
         }
     }
 
@@ -149,9 +141,8 @@ impl Replica {
     }
 
     pub(super) fn database_dropped(&mut self, seen_through: LogIndex, reason: &str) {
-        self.gate.never_comes();
-        self.execution.end_tenure();
-        self.with_snapshots(|snapshots, view| {
+        self.host.database_dropped();
+        self.with_snapshots(|snapshots, _, view| {
             snapshots.database_dropped(seen_through, reason, view)
         });
     }
@@ -176,7 +167,7 @@ impl Replica {
 
     pub(super) fn snapshot_view(&self) -> View {
         let (node, entries_after) = (self.node(), self.entries_after());
-        let (policy, streams) = (self.snapshots.policy(), self.dispatcher.streams());
+        let (policy, streams) = (self.policy(), self.dispatcher.streams());
         let leader = if self.leads() { Some(self.config.me) } else { self.leader_process() };
         View {
             now: self.clock.moment(),
@@ -218,14 +209,15 @@ impl Replica {
     /// Gives the snapshot components an input and carries out the actions that follow from it.
     pub(super) fn with_snapshots<T>(
         &mut self,
-        input: impl FnOnce(&mut Snapshots, &View) -> T,
+        input: impl FnOnce(&mut Snapshots, &mut Host, &View) -> T,
     ) -> T {
         let (view, had_database) = (self.snapshot_view(), self.has_database());
-        let result = input(&mut self.snapshots, &view);
+        let result = input(&mut self.snapshots, &mut self.host, &view);
         self.run_snapshot_actions();
-        self.snapshots.poll(&self.snapshot_view());
+        let view = self.snapshot_view();
+        self.snapshots.poll(&mut self.host, &view);
         self.run_snapshot_actions();
-        self.snapshots.advertise(&self.snapshot_view());
+        self.snapshots.advertise(&self.host, &self.snapshot_view());
         self.run_snapshot_actions();
         if self.has_database() != had_database {
             self.announce_standing();
@@ -236,7 +228,7 @@ impl Replica {
 
     /// Lets the snapshot components react to a change in their view.
     pub(super) fn poll_snapshots(&mut self) {
-        self.with_snapshots(|_, _| ());
+        self.with_snapshots(|_, _, _| ());
     }
 
     pub(super) fn run_snapshot_actions(&mut self) {
@@ -287,10 +279,12 @@ impl Replica {
             return;
         }
         self.count_snapshot_step(from, &message, windows::Direction::Received);
-        self.with_snapshots(|snapshots, view| match message {
-            PeerMessage::State(number, step) => snapshots.handle_step(from, number, step, view),
+        self.with_snapshots(|snapshots, host, view| match message {
+            PeerMessage::State(number, step) => {
+                snapshots.handle_step(host, from, number, step, view)
+            }
             PeerMessage::Snapshot(lineage, message) if lineage == own => {
-                snapshots.handle_message(from, *message, view);
+                snapshots.handle_message(host, from, *message, view);
             }
             PeerMessage::Entries(lineage, entries) if lineage == own => {
                 snapshots.handle_entries(from, entries, view);
@@ -323,14 +317,14 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_snapshots(&mut self) {
         let Some(lineage) = self.lineage_id() else { return };
-        let (current, level2) = if self.snapshots.database().uses_backlog() {
+        let (current, level2) = if self.host.database().uses_backlog() {
             snapshot::partners(&self.peers, lineage, self.config.levels)
         } else {
             Default::default()
         };
         self.dispatcher.allow_retry();
         let is_below = |node: &Node| node.is_leader() && node.level() < Level::EPOCHS;
-        let may_raise = self.snapshots.database().has_snapshots()
+        let may_raise = self.host.database().has_snapshots()
             && self.node().is_some_and(is_below)
             && self.all_support(Level::EPOCHS);
         self.snapshots.set_may_raise_level(may_raise);
@@ -339,14 +333,14 @@ impl Replica {
             let laggards = followers.lacking(self.dispatcher.head().applied());
             laggards.iter().filter(|it| it.has_stopped).map(|it| it.process).collect()
         });
-        self.snapshots.set_stalled_peers(stalled);
-        self.with_snapshots(|snapshots, view| snapshots.set_peers(&current, level2, view));
+        self.snapshots.set_stalled_peers(&self.host, stalled);
+        self.with_snapshots(|snapshots, _, view| snapshots.set_peers(&current, level2, view));
         self.compact_log();
     }
 
     /// Called after each applied entry, because a save starts where no fragmented log is open.
     pub(super) fn save_if_due(&mut self) {
-        let policy = self.snapshots.policy();
+        let policy = self.policy();
         let is_due = policy.saver.pending().is_some()
             && !self.dispatcher.held().has_save()
             && self.dispatcher.streams().is_between_logs()
@@ -362,7 +356,7 @@ impl Replica {
     /// The host has been given exactly the logs up to `start`. If later entries have released some
     /// of them, the snapshot depends on those entries.
     pub(super) fn start_held_save(&mut self, lineage: u64, mut start: LogStart) {
-        let (policy, view) = (self.snapshots.policy(), self.snapshot_view());
+        let (policy, view) = (self.policy(), self.snapshot_view());
         let is_current = start.index == view.applied
             || lineage == view.lineage && start.index >= policy.catalog.epoch().entry;
         let is_wanted = policy.saver.pending().is_some_and(|index| index <= start.index);
@@ -371,13 +365,13 @@ impl Replica {
                 start.complete_at = view.applied;
             }
             self.dispatcher.begin_backlog();
-            self.with_snapshots(|snapshots, view| snapshots.start_save(start, view));
+            self.with_snapshots(|snapshots, host, view| snapshots.start_save(host, start, view));
         }
     }
 
     /// Below that level a snapshot cannot record `complete_at`, so a scan has to hold delivery.
     pub(super) fn raise_level_for_scans(&mut self) {
-        let database = self.snapshots.database();
+        let database = self.host.database();
         if database.has_snapshots()
             && database.save_mode() == SaveMode::LiveScan
             && self.node().is_some_and(|node| node.is_leader() && node.level() < Level::WATERMARK)
@@ -414,11 +408,11 @@ impl Replica {
     }
 
     pub(super) fn apply_adoption(&mut self, control: &Control, entry: LogIndex) {
-        self.enter_epoch(control.epoch_after(entry, self.snapshots.policy().catalog.epoch()));
+        self.enter_epoch(control.epoch_after(entry, self.policy().catalog.epoch()));
     }
 
     pub(super) fn enter_epoch(&mut self, epoch: Epoch) {
-        if epoch > self.snapshots.policy().catalog.epoch() {
+        if epoch > self.policy().catalog.epoch() {
             self.checks.adoption_applied(epoch.entry);
             // Delivery stops at an adoption, so a partition with later logs has been loaded since.
             let streams = self.dispatcher.streams();
@@ -426,7 +420,7 @@ impl Replica {
             if has_files && streams.host_is_ahead().all(|is_ahead| is_ahead) {
                 self.snapshots.trust_host_files(epoch.entry);
             }
-            self.with_snapshots(|snapshots, view| snapshots.enter_epoch(epoch, view));
+            self.with_snapshots(|snapshots, host, view| snapshots.enter_epoch(host, epoch, view));
         }
     }
 
@@ -436,7 +430,7 @@ impl Replica {
     pub(super) fn log_start(&self) -> Option<LogStart> {
         let (node, head) = (self.node()?, self.dispatcher.head());
         let (index, term) = head.last_applied();
-        let epoch = self.snapshots.policy().catalog.epoch();
+        let epoch = self.policy().catalog.epoch();
         (index > LogIndex(0)).then(|| LogStart {
             index,
             term,
@@ -457,11 +451,11 @@ impl Replica {
 
     /// The first checkpoint is near, so the level that it needs should be raised.
     pub(super) fn will_compact(&self) -> bool {
-        self.compactor.is_checkpoint_near(self.snapshots.policy()) && self.takes_part()
+        self.compactor.is_checkpoint_near(self.policy()) && self.takes_part()
     }
 
     pub(super) fn checkpoint_if_due(&mut self) {
-        let (policy, head) = (self.snapshots.policy(), self.dispatcher.head());
+        let (policy, head) = (self.policy(), self.dispatcher.head());
         let due = self.compactor.due_checkpoint(policy, head.applied(), || head.is_between_logs());
         let Some(allowance) = due.filter(|_| self.takes_part()) else { return };
         if let (Some(start), Some(node)) = (self.log_start(), self.phase.node_mut()) {
@@ -470,7 +464,7 @@ impl Replica {
     }
 
     fn compact_log(&mut self) {
-        let policy = self.snapshots.policy();
+        let policy = self.policy();
         if !self.takes_part() || !self.compactor.is_enabled(policy) {
             return;
         }

@@ -106,12 +106,14 @@ impl Replica {
         let window = leading.window();
         // A transfer must commit the accepted logs, even if a stuck callback has filled the memory.
         let memory = self.dispatcher.memory(Some(node));
-        let is_draining = || self.transfer.is_active() || self.is_stopping_host();
+        let is_draining = || {
+            self.transfer.is_active() || self.host.is_stopping(self.incarnation.is_shutting_down)
+        };
         let has_space = !memory.is_full() || is_draining() && memory.has_reserve();
         node.is_leader()
             && has_space
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
-            && self.gate.is_announced()
+            && self.host.gate().is_announced()
             && !self.transfer.has_called()
             && !self.dispatcher.backlog().is_outpaced()
             && self.outbox.in_flight_bytes() < window.max(self.config.limits.window_min_bytes)
@@ -245,7 +247,7 @@ impl Replica {
             }
         }
         self.settle(|outbox, decided| outbox.decide(index, Term(entry.term), decided));
-        self.execution.committed(self.dispatcher.head().timestamps().watermark());
+        self.host.watermark_committed(self.dispatcher.head().timestamps().watermark());
         self.release_held();
         self.check_host_files();
         self.save_if_due();
@@ -271,7 +273,7 @@ impl Replica {
             if self.compactor.has_host_files() { start.index } else { streams.applied() };
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
-        self.execution.end_tenure();
+        self.host.end_tenure();
         self.history.keep_after(None);
         self.checks.log_restarted();
         self.compactor.restart(start, self.node().map_or(0, Node::last_write));
@@ -285,7 +287,7 @@ impl Replica {
         });
         self.out.events.push(Event::Level(start.level));
         if was_complete && !self.dispatcher.streams().is_complete() {
-            let (severity, text) = snapshot::gap_notice(self.snapshots.policy(), start.index);
+            let (severity, text) = snapshot::gap_notice(self.policy(), start.index);
             self.log(severity, text);
             let reason = "the leader has compacted entries that this replica needs";
             self.database_dropped(seen_through, reason);
@@ -382,7 +384,7 @@ impl Replica {
     }
 
     fn read_obstacle(&self) -> Option<Obstacle> {
-        let (policy, view) = (self.snapshots.policy(), self.snapshot_view());
+        let (policy, view) = (self.policy(), self.snapshot_view());
         let (database, expects_load) = (policy.database_state(&view), policy.expects_load(&view));
         reads::obstacle(self.node(), database, expects_load, &self.view())
     }

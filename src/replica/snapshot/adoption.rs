@@ -9,12 +9,11 @@
 //! snapshots that they need for a restart, so the one that replaces those is valid by itself.
 
 use crate::ids::Time;
+use crate::replica::host::{AdoptionClaim, Database, Pause};
 use crate::types::snapshot::SnapshotId;
 
 use super::catalog::Catalog;
 use super::context::View;
-use super::database::Database;
-use super::pause::Pause;
 
 /// Submissions that raced with the step-down callback have ended after this much silence.
 const QUIET_MS: u64 = 200;
@@ -83,19 +82,17 @@ impl Adoption {
         self.resolves_difference
     }
 
-    pub fn holds_submitters(&self) -> bool {
-        self.stage == Stage::Draining
-    }
-
     pub fn intakes_drained(&mut self) {
-        self.are_intakes_drained = self.holds_submitters();
+        self.are_intakes_drained = self.stage == Stage::Draining;
     }
 
-    /// The host must not lead, even if Raft does.
-    pub fn suspends_leadership(&self, is_leading: bool) -> bool {
+    pub fn claim(&self) -> AdoptionClaim {
         match self.stage {
-            Stage::Verifying | Stage::Pausing | Stage::Draining => !is_leading,
-            Stage::SteppingDown | Stage::Saving | Stage::Publishing(_) => true,
+            Stage::Verifying | Stage::Pausing => AdoptionClaim::NoNewLeadership,
+            Stage::Draining => AdoptionClaim::HeldSubmitters,
+            Stage::SteppingDown | Stage::Saving | Stage::Publishing(_) => {
+                AdoptionClaim::NoLeadership
+            }
         }
     }
 

@@ -10,9 +10,9 @@ use crate::types::snapshot::Epoch;
 
 use super::compaction::Compaction;
 use super::context::View;
-use super::database::Trust;
 use super::host_files::HostFiles;
 use super::policy::Policy;
+use crate::replica::host::Trust;
 
 /// The log is kept for a member that has stopped until it is this many checkpoints behind.
 const CHECKPOINTS_FOR_STOPPED: usize = 3;

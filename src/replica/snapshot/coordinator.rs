@@ -4,13 +4,14 @@ use raft::eraftpb::Entry;
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::config::{Limits, Timing};
+use crate::replica::host::{Host, Trust};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
 use crate::replica::output::{KeptState, Severity};
 use crate::types::snapshot::{
-    DatabaseState, Draft, Epoch, HostProfile, Job, Manifest, RefusalKind, RequestState,
-    SaveAbility, SnapshotEvent, SnapshotId, SnapshotMessage,
+    DatabaseState, Draft, Epoch, Job, Manifest, RefusalKind, RequestState, SaveAbility,
+    SnapshotEvent, SnapshotId, SnapshotMessage,
 };
 
 use super::adoption::{Adoption, Step};
@@ -18,9 +19,7 @@ use super::backfill::{Backfill, Demand};
 use super::backoff::Cost;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
-use super::database::{Database, Trust};
 use super::loader::Loader;
-use super::pause::Pause;
 use super::policy::Policy;
 use super::recovery::Recovery;
 use super::request::Request;
@@ -43,12 +42,10 @@ const ADVICE_MS: u64 = 5_000;
 #[derive(Debug)]
 pub struct Snapshots {
     timing: Timing,
-    database: Database,
     catalog: Catalog,
     sources: Sources,
     level2: Level2Peers,
     scheduler: Scheduler,
-    pause: Pause,
     saver: Saver,
     sender: Sender,
     receiver: Receiver,
@@ -71,12 +68,10 @@ impl Snapshots {
     pub fn new(timing: &Timing, limits: &Limits, is_alone: bool) -> Self {
         Self {
             timing: timing.clone(),
-            database: Database::default(),
             catalog: Catalog::default(),
             sources: Sources::default(),
             level2: Level2Peers::default(),
             scheduler: Scheduler::new(timing, is_alone),
-            pause: Pause::new(timing.pause_timeout_ms),
             saver: Saver::new(timing.pause_timeout_ms),
             sender: Sender::new(limits.state_bytes_per_s),
             receiver: Receiver::default(),
@@ -95,13 +90,13 @@ impl Snapshots {
 
     /// Read-only access to the components, and to the decisions that depend on several of them.
     #[inline]
-    pub fn policy(&self) -> Policy<'_> {
+    pub fn policy<'a>(&'a self, host: &'a Host) -> Policy<'a> {
         Policy {
-            database: &self.database,
+            database: host.database(),
             catalog: &self.catalog,
             sources: &self.sources,
             level2: &self.level2,
-            pause: &self.pause,
+            pause: host.pause(),
             saver: &self.saver,
             sender: &self.sender,
             receiver: &self.receiver,
@@ -113,8 +108,12 @@ impl Snapshots {
         }
     }
 
-    pub fn database(&self) -> &Database {
-        &self.database
+    pub fn sources(&self) -> &Sources {
+        &self.sources
+    }
+
+    pub fn actions(&mut self) -> &mut Actions {
+        &mut self.out
     }
 
     pub fn next_action(&mut self) -> Option<Action> {
@@ -123,54 +122,21 @@ impl Snapshots {
 
     // The host.
 
-    pub fn set_host(&mut self, host: HostProfile) {
-        self.database.set_host(host);
-    }
-
-    pub fn became_leader(&mut self) {
-        self.database.became_leader();
-    }
-
-    /// `is_hashing`: digest callbacks are running, and the host is paused for them.
-    pub fn lost_leadership(&mut self, is_hashing: bool) {
-        // A stop callback submits the last batches, whose refusal then shows what is missing.
-        self.database.lost_leadership(self.pause.is_paused() || self.database.uses_watermark());
+    pub fn lost_leadership(&mut self) {
         self.successor = None;
-        if !self.saver.wants_pause() && !is_hashing {
-            self.pause.resume(&mut self.out);
-        }
     }
 
-    /// Returns whether [`Snapshots::invalidate`] must follow. This is on the path of every log.
-    pub fn log_accepted(&mut self) -> bool {
-        self.database.log_accepted() && self.policy().expects_no_submissions()
-    }
-
-    pub fn log_refused(&mut self, kind: RefusalKind, view: &View) {
-        let was_diverged = self.database.state(false) == DatabaseState::Diverged;
-        if self.database.log_refused(kind) {
-            self.invalidate(view);
+    pub fn log_refused(&mut self, host: &mut Host, kind: RefusalKind, view: &View) {
+        let was_diverged = host.database().state(false) == DatabaseState::Diverged;
+        if host.log_refused(kind) {
+            self.invalidate(host, view);
         }
-        let is_news = !was_diverged && self.database.state(false) == DatabaseState::Diverged;
-        if is_news && self.database.has_snapshots() && !view.is_retired {
-            let remedy = self.database.remedy();
+        let is_news = !was_diverged && host.database().state(false) == DatabaseState::Diverged;
+        if is_news && host.database().has_snapshots() && !view.is_retired {
+            let remedy = host.database().remedy();
             let text = format!("the database has diverged because a log was refused; {remedy}");
             self.out.push(Action::Log(Severity::Warning, text));
         }
-    }
-
-    pub fn log_lost(&mut self) {
-        self.database.log_lost();
-    }
-
-    /// The early logs of an undeclared host are committed although its database has changed since.
-    pub fn stale_log_kept(&mut self) {
-        self.database.stale_log_kept();
-        let text = "committing logs that were submitted before this host was announced as leader, \
-                    although it has since received logs of others; if it had executed them, they \
-                    may overwrite newer data. Submit only after the election callback, or set \
-                    raft.on_step_down so that such logs are refused";
-        self.out.push(Action::Log(Severity::Warning, text.to_owned()));
     }
 
     /// Submitters are held, and the intake queues are empty.
@@ -179,9 +145,9 @@ impl Snapshots {
     }
 
     /// The host has executed a transaction, which spoils whatever relies on it standing idle.
-    pub fn invalidate(&mut self, view: &View) {
+    pub fn invalidate(&mut self, host: &mut Host, view: &View) {
         let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");
-        self.pause.log_submitted(out);
+        host.disturb_pause(out);
         self.adoption.iter_mut().for_each(|adoption| adoption.log_submitted(view));
         if self.saver.reads_database() {
             self.saver.fail(reason, view, out);
@@ -198,14 +164,14 @@ impl Snapshots {
         self.backfill.resume(lineage);
     }
 
-    pub fn handle_event(&mut self, event: SnapshotEvent, view: &View) {
+    pub fn handle_event(&mut self, host: &mut Host, event: SnapshotEvent, view: &View) {
         use SnapshotEvent::*;
         let out = &mut self.out;
         match event {
             Verified(job, manifest) if self.catalog.owns(job) => {
                 self.catalog.verified(*manifest, view);
             }
-            Stored(job, manifest) => self.stored(job, *manifest, view),
+            Stored(job, manifest) => self.stored(host, job, *manifest, view),
             Written(job, part, bytes) if self.receiver.owns(job) => {
                 self.receiver.written(part, bytes, view, out);
             }
@@ -223,17 +189,17 @@ impl Snapshots {
             Damaged(job, reason) => {
                 // The job may have read a snapshot that has been replaced since.
                 self.catalog.verify();
-                self.job_failed(job, &reason, view);
+                self.job_failed(host, job, &reason, view);
             }
-            Failed(job, reason) => self.job_failed(job, &reason, view),
-            Paused(job) => self.pause.returned(job),
-            SteppedDown => self.database.step_down_returned(),
+            Failed(job, reason) => self.job_failed(host, job, &reason, view),
+            Paused(_) => {}
+            SteppedDown => host.step_down_returned(),
             Verified(..) | Written(..) | Progress(..) => {}
         }
     }
 
     /// A commit can overtake the cancellation of its job, so the catalog follows it in any case.
-    fn stored(&mut self, job: Job, manifest: Manifest, view: &View) {
+    fn stored(&mut self, host: &mut Host, job: Job, manifest: Manifest, view: &View) {
         let (id, is_saved) = (manifest.id(), self.saver.owns(job));
         let source = self.receiver.owns(job).then(|| self.receiver.stored(view, &mut self.out));
         self.catalog.replace(manifest, source.flatten().unwrap_or(view.me), view);
@@ -242,15 +208,15 @@ impl Snapshots {
         }
         match self.adoption.as_mut().filter(|it| is_saved && it.is_saving()) {
             Some(adoption) if adoption.is_logged() => adoption.saved(id, view),
-            Some(_) => self.complete_adoption(id),
+            Some(_) => self.complete_adoption(host, id),
             None => {}
         }
     }
 
     /// This replica's database has become the shard's state.
-    fn complete_adoption(&mut self, id: SnapshotId) {
+    fn complete_adoption(&mut self, host: &mut Host, id: SnapshotId) {
         if self.adoption.take().is_some_and(|adoption| adoption.is_undisturbed()) {
-            self.database.adopted();
+            host.database_adopted();
         }
         self.recovery.set_base(id);
         self.request.complete(&self.catalog);
@@ -258,7 +224,7 @@ impl Snapshots {
         self.out.push(Action::Log(Severity::Warning, text));
     }
 
-    fn job_failed(&mut self, job: Job, reason: &str, view: &View) {
+    fn job_failed(&mut self, host: &mut Host, job: Job, reason: &str, view: &View) {
         let out = &mut self.out;
         if self.catalog.owns(job) {
             self.catalog.verification_failed(reason, view, out);
@@ -275,7 +241,7 @@ impl Snapshots {
         } else if let Some(to) = self.sender.receiver_of(job) {
             self.sender.fail(to, reason, out);
         } else {
-            self.pause.failed(job, view, out);
+            host.pause_failed(job, view, out);
         }
     }
 
@@ -299,10 +265,10 @@ impl Snapshots {
 
     /// See [`Sources::set_stalled`]. `None` if this replica does not lead. A former leader keeps
     /// what it knew until it has chosen the snapshot for its reload.
-    pub fn set_stalled_peers(&mut self, peers: Option<Vec<ProcessId>>) {
+    pub fn set_stalled_peers(&mut self, host: &Host, peers: Option<Vec<ProcessId>>) {
         if let Some(peers) = peers {
             self.sources.set_stalled(peers);
-        } else if !self.database.is_leading() && !self.database.needs_reload() {
+        } else if !host.database().is_leading() && !host.database().needs_reload() {
             self.sources.set_stalled(Vec::new());
             self.sources.set_outrun(Vec::new());
         }
@@ -322,13 +288,19 @@ impl Snapshots {
         }
     }
 
-    pub fn handle_message(&mut self, from: ProcessId, message: SnapshotMessage, view: &View) {
+    pub fn handle_message(
+        &mut self,
+        host: &Host,
+        from: ProcessId,
+        message: SnapshotMessage,
+        view: &View,
+    ) {
         let out = &mut self.out;
         match message {
             SnapshotMessage::Advert(advert) => self.sources.record(from, advert, view),
             // Otherwise the request has crossed the advert of a snapshot that satisfies it.
             SnapshotMessage::Save(index, ability) if self.catalog.index() < Some(index) => {
-                self.request_save(index, ability, view);
+                self.request_save(host, index, ability, view);
             }
             SnapshotMessage::Save(..) => {}
             SnapshotMessage::Fetch(number, id, offsets) => {
@@ -358,16 +330,23 @@ impl Snapshots {
         self.sender.set_window(to, bytes as u64);
     }
 
-    pub fn handle_step(&mut self, from: ProcessId, number: u64, step: StateMessage, view: &View) {
+    pub fn handle_step(
+        &mut self,
+        host: &Host,
+        from: ProcessId,
+        number: u64,
+        step: StateMessage,
+        view: &View,
+    ) {
         let is_sending = self.sender.is_sending(from, number);
         match step {
             StateMessage::Ask(index) => {
                 self.sender.stop(from, &mut self.out);
                 let asked_ms = self.level2.asked(from, number, index, view);
                 let is_overdue = asked_ms >= self.timing.absent_ms;
-                let ability = self.policy().level2_threshold(from, index, is_overdue, view);
+                let ability = self.policy(host).level2_threshold(from, index, is_overdue, view);
                 if self.catalog.index() < Some(index.max(view.applied)) {
-                    self.request_save(index, ability, view);
+                    self.request_save(host, index, ability, view);
                 }
             }
             StateMessage::Taken(part, bytes) if is_sending => {
@@ -400,13 +379,13 @@ impl Snapshots {
     }
 
     /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
-    pub fn start_save(&mut self, mut start: LogStart, view: &View) {
-        start.provenance = self.policy().provenance(&start);
-        let partitions = self.database.partitions().to_vec();
+    pub fn start_save(&mut self, host: &Host, mut start: LogStart, view: &View) {
+        start.provenance = self.policy(host).provenance(&start);
+        let partitions = host.database().partitions().to_vec();
         let (lineage, expected_bytes) = (view.lineage, self.catalog.bytes());
         let draft = Draft { lineage, start, partitions, expected_bytes, expected_id: None };
         self.receiver.cancel("this replica saves its own snapshot", &mut self.out);
-        self.saver.start(draft, self.database.save_mode(), view, &mut self.out);
+        self.saver.start(draft, host.database().save_mode(), view, &mut self.out);
     }
 
     /// Delivery has stopped for good after the entry `seen_through`.
@@ -420,12 +399,12 @@ impl Snapshots {
     }
 
     /// The entries that a save or a recovery needs fit neither in memory nor in the spill file.
-    pub fn backlog_overflowed(&mut self, limit: &str, view: &View) {
+    pub fn backlog_overflowed(&mut self, host: &Host, limit: &str, view: &View) {
         let reason = format!("the backlog of entries does not fit: {limit}");
         // Another attempt may stall the shard for this long, so attempts become rare.
         let cost = Cost::Overflow(self.timing.slow_member_ms);
         let is_replay_stuck = view.cursor.is_some_and(|at| at < view.entries_after);
-        if self.policy().recovery_target(view).is_some() || is_replay_stuck {
+        if self.policy(host).recovery_target(view).is_some() || is_replay_stuck {
             self.receiver.cancel(&reason, &mut self.out);
             self.loader.fail(&reason, cost, view, &mut self.out);
         } else if self.saver.is_in_callbacks() {
@@ -436,7 +415,7 @@ impl Snapshots {
     }
 
     /// An entry or a log start says which snapshot was adopted last.
-    pub fn enter_epoch(&mut self, epoch: Epoch, view: &View) {
+    pub fn enter_epoch(&mut self, host: &mut Host, epoch: Epoch, view: &View) {
         if epoch <= self.catalog.epoch() {
             return;
         }
@@ -444,9 +423,9 @@ impl Snapshots {
         self.sources.set_epoch(epoch);
         if let Some(id) = epoch
             .adopted
-            .filter(|&id| self.policy().adoption.and_then(Adoption::candidate) == Some(id))
+            .filter(|&id| self.policy(host).adoption.and_then(Adoption::candidate) == Some(id))
         {
-            self.complete_adoption(id);
+            self.complete_adoption(host, id);
         }
         if self.recovery.is_superseded(epoch) && !view.has_gap {
             let text = format!(
@@ -460,7 +439,14 @@ impl Snapshots {
 
     /// The leader and a majority have agreed against `process`, as recorded at `entry`. Snapshots do not
     /// say who saved them, so all earlier ones are suspect. `has_hashed`: this database took part.
-    pub fn outvoted(&mut self, process: ProcessId, entry: LogIndex, has_hashed: bool, view: &View) {
+    pub fn outvoted(
+        &mut self,
+        host: &mut Host,
+        process: ProcessId,
+        entry: LogIndex,
+        has_hashed: bool,
+        view: &View,
+    ) {
         let reason = "a check has found a wrong database, from which the snapshot may stem";
         self.catalog.distrust_before(entry);
         if self.saver.draft().is_some_and(|draft| draft.start.index < entry) {
@@ -469,13 +455,13 @@ impl Snapshots {
         if self.receiver.index().is_some_and(|index| index < entry) {
             self.receiver.cancel(reason, &mut self.out);
         }
-        if view.has_gap || self.database.is_outvoted() {
+        if view.has_gap || host.database().is_outvoted() {
             return;
         }
         let is_older = self.recovery.base().is_some_and(|base| base.index < entry);
-        let was_compared = has_hashed || self.database.is_resumed();
+        let was_compared = has_hashed || host.database().is_resumed();
         if process != view.me && is_older && !was_compared {
-            self.database.set_trust(Trust::Suspect);
+            host.set_trust(Trust::Suspect);
             self.saver.cancel(reason, &mut self.out);
             let text = format!(
                 "this database was loaded from a snapshot that {process} may have saved, and a \
@@ -483,11 +469,11 @@ impl Snapshots {
             );
             self.out.push(Action::Log(Severity::Warning, text));
         } else if process == view.me && (is_older || was_compared) {
-            self.database.set_trust(Trust::Outvoted(entry));
+            host.set_trust(Trust::Outvoted(entry));
             let text = format!(
                 "the database has diverged: its digest differs from that of the leader and a \
                  majority; {}",
-                self.database.remedy()
+                host.database().remedy()
             );
             self.out.push(Action::Log(Severity::Error, text));
         }
@@ -495,16 +481,11 @@ impl Snapshots {
 
     /// A check that included this process has found all digests equal. After a restart from the
     /// host's own files, only this shows that they have been repaired since they were outvoted.
-    pub fn confirmed(&mut self, has_hashed: bool) {
-        if self.database.trust() != Trust::Full && (has_hashed || self.database.is_resumed()) {
-            self.database.set_trust(Trust::Full);
+    pub fn confirmed(&mut self, host: &mut Host, has_hashed: bool) {
+        if host.database().trust() != Trust::Full && (has_hashed || host.database().is_resumed()) {
+            host.set_trust(Trust::Full);
             self.out.info("a later check has found this database equal to the others".to_owned());
         }
-    }
-
-    /// The host continues with the database in its own files.
-    pub fn host_resumed(&mut self) {
-        self.database.set_resumed();
     }
 
     /// The host's own files reflect every adoption up to the entry `index`.
@@ -515,14 +496,14 @@ impl Snapshots {
     // Commands.
 
     /// Prepares a leadership transfer, or stops preparing one. Returns whether it may start.
-    pub fn prepare_transfer(&mut self, to: Option<ProcessId>, view: &View) -> bool {
+    pub fn prepare_transfer(&mut self, host: &Host, to: Option<ProcessId>, view: &View) -> bool {
         self.successor = to;
-        if to.is_some_and(|to| self.policy().is_last_source(to, view)) {
+        if to.is_some_and(|to| self.policy(host).is_last_source(to, view)) {
             self.recovery.reserve(view);
         }
-        let needs_pause = self.database.can_pause() && self.database.is_leading();
-        to.is_some_and(|to| self.policy().is_successor_ready(to, view))
-            && (!needs_pause || self.pause.has_returned())
+        let needs_pause = host.database().can_pause() && host.database().is_leading();
+        to.is_some_and(|to| self.policy(host).is_successor_ready(to, view))
+            && (!needs_pause || host.pause().has_returned())
     }
 
     /// Whether the shard has no other process.
@@ -530,9 +511,9 @@ impl Snapshots {
         self.scheduler.set_alone(is_alone);
     }
 
-    /// The host is pausing, or has paused, for a transfer to `process`.
-    pub fn is_pausing_for(&self, process: ProcessId) -> bool {
-        self.successor == Some(process) && self.pause.is_active()
+    /// The target of a leadership transfer that is being prepared.
+    pub fn successor(&self) -> Option<ProcessId> {
+        self.successor
     }
 
     /// A backup has read the entries after `after`, and may need more to complete the snapshot.
@@ -557,7 +538,7 @@ impl Snapshots {
     }
 
     /// This replica is the only member of a new lineage, whose log ends at `inherited`.
-    pub fn forced_new_cluster(&mut self, inherited: LogIndex, view: &View) {
+    pub fn forced_new_cluster(&mut self, host: &Host, inherited: LogIndex, view: &View) {
         let reason = "the shard continues from this replica";
         self.receiver.cancel(reason, &mut self.out);
         // Its snapshot would name the old lineage, and depend on entries of the new one.
@@ -567,7 +548,7 @@ impl Snapshots {
         }
         let others_need_a_snapshot =
             view.entries_after > LogIndex(0) || self.catalog.epoch() != Epoch::default();
-        let database = &self.database;
+        let database = host.database();
         if others_need_a_snapshot && database.has_snapshots() && !database.can_save_as_leader() {
             self.catalog.verify();
             self.adoption = Some(Adoption::after_force_new_cluster(view));
@@ -575,38 +556,38 @@ impl Snapshots {
     }
 
     /// Starts and times out operations. Called after every input and on every tick.
-    pub fn poll(&mut self, view: &View) {
+    pub fn poll(&mut self, host: &mut Host, view: &View) {
         if view.is_retired {
             self.retire();
-        } else if self.database.has_snapshots() {
-            self.poll_nominee(view);
-            self.poll_adoption(view);
-            self.poll_load(view);
-            self.poll_fetch(view);
-            self.poll_catalog(view);
-            self.poll_scheduler(view);
-            self.poll_saver(view);
-            self.request.poll(&self.catalog, self.policy().has_saver(view), view);
-            self.poll_advice(view);
+        } else if host.database().has_snapshots() {
+            self.poll_nominee(host, view);
+            self.poll_adoption(host, view);
+            self.poll_load(host, view);
+            self.poll_fetch(host, view);
+            self.poll_catalog(host, view);
+            self.poll_scheduler(host, view);
+            self.poll_saver(host, view);
+            self.request.poll(&self.catalog, self.policy(host).has_saver(view), view);
+            self.poll_advice(host, view);
         }
         self.successor.take_if(|_| !view.is_leader() || view.is_retired);
-        let wants_pause = self.policy().wants_pause(self.successor, view);
-        self.pause.poll(wants_pause, view, &mut self.out);
+        let claims = self.policy(host).pause_claims(self.successor, view);
+        host.poll_pause(claims, view, &mut self.out);
         self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
         self.sender.poll(view, &mut self.out);
     }
 
     /// Tells the peers what has changed. The view must reflect the actions of the last poll.
-    pub fn advertise(&mut self, view: &View) {
-        if self.database.uses_backlog() {
-            self.sources.advertise(self.policy().advert(view), view, &mut self.out);
+    pub fn advertise(&mut self, host: &Host, view: &View) {
+        if host.database().uses_backlog() {
+            self.sources.advertise(self.policy(host).advert(view), view, &mut self.out);
         }
     }
 
     /// Logs advice that outlasts the transient states around elections and restarts.
-    fn poll_advice(&mut self, view: &View) {
+    fn poll_advice(&mut self, host: &Host, view: &View) {
         let since = self.advice_since.take().unwrap_or(view.now);
-        if let Some(advice) = status::advice(self.policy(), view) {
+        if let Some(advice) = status::advice(self.policy(host), view) {
             self.advice_since = Some(since);
             if view.ms_since(since) >= ADVICE_MS {
                 self.out.warn("advice", advice.to_owned());
@@ -623,9 +604,9 @@ impl Snapshots {
         self.adoption = None;
     }
 
-    fn poll_nominee(&mut self, view: &View) {
-        let nominee = self.policy().nominee();
-        if nominee.is_some() || !self.policy().holds_candidate(view) {
+    fn poll_nominee(&mut self, host: &Host, view: &View) {
+        let nominee = self.policy(host).nominee();
+        if nominee.is_some() || !self.policy(host).holds_candidate(view) {
             self.catalog.set_nominee(nominee);
         }
         if nominee.is_some() && self.adoption.is_none() {
@@ -633,9 +614,9 @@ impl Snapshots {
         }
     }
 
-    fn poll_adoption(&mut self, view: &View) {
+    fn poll_adoption(&mut self, host: &Host, view: &View) {
         let save_failure = self.saver.take_failure();
-        let is_free = self.policy().is_free(view);
+        let is_free = self.policy(host).is_free(view);
         // A peer offers the candidate as its snapshot once it has applied the adoption, which this
         // replica may not have done yet.
         let is_committed = |id| self.sources.any(|advert| advert.snapshot == Some(id));
@@ -644,21 +625,21 @@ impl Snapshots {
             .as_ref()
             .and_then(Adoption::candidate)
             .is_some_and(|id| !is_committed(id))
-            && self.policy().has_clean_peer(view);
+            && self.policy(host).has_clean_peer(view);
         let Some(adoption) = &mut self.adoption else { return };
         if !self.sender.is_idle() {
             adoption.note_transfer(view);
         }
-        let failure = match adoption.poll(&self.database, &self.catalog, &self.pause, is_free, view)
-        {
-            Step::Wait if is_obsolete && !adoption.resolves_difference() => {
-                Some("a clean database or a usable snapshot has returned".to_owned())
-            }
-            Step::Wait => save_failure.filter(|_| adoption.is_saving()),
-            Step::Save => return self.saver.request(view.applied, Basis::Adoption, view),
-            Step::Unnecessary => return self.adoption = None,
-            Step::Fail(reason) => Some(reason.to_owned()),
-        };
+        let failure =
+            match adoption.poll(host.database(), &self.catalog, host.pause(), is_free, view) {
+                Step::Wait if is_obsolete && !adoption.resolves_difference() => {
+                    Some("a clean database or a usable snapshot has returned".to_owned())
+                }
+                Step::Wait => save_failure.filter(|_| adoption.is_saving()),
+                Step::Save => return self.saver.request(view.applied, Basis::Adoption, view),
+                Step::Unnecessary => return self.adoption = None,
+                Step::Fail(reason) => Some(reason.to_owned()),
+            };
         if let Some(reason) = failure {
             self.adoption = None;
             self.request.fail(&reason);
@@ -670,20 +651,20 @@ impl Snapshots {
         }
     }
 
-    fn poll_load(&mut self, view: &View) {
+    fn poll_load(&mut self, host: &mut Host, view: &View) {
         if view.is_stuck && self.loader.is_draining() {
             self.loader.cancel("a log callback does not return", &mut self.out);
         }
-        if self.policy().is_load_held_up_by_fetch(view) {
+        if self.policy(host).is_load_held_up_by_fetch(view) {
             self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
         }
         self.recovery.note_time(view);
-        self.database.set_trust(self.policy().trust(view));
-        if self.policy().may_start_load(view) {
+        host.set_trust(self.policy(host).trust(view));
+        if self.policy(host).may_start_load(view) {
             if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
                 self.catalog.verify();
             } else if let Some(stored) = self.catalog.current() {
-                self.loader.start(stored, self.database.partitions(), view, &mut self.out);
+                self.loader.start(stored, host.database().partitions(), view, &mut self.out);
             }
         }
         if self
@@ -695,17 +676,17 @@ impl Snapshots {
             self.loader.cancel("an adopted snapshot supersedes it", &mut self.out);
         }
         if let Some((id, provenance)) = self.loader.poll(view, &mut self.out) {
-            self.database.loaded(provenance);
+            host.database_loaded(provenance);
             self.recovery.set_base(id);
         }
         if self.recovery.base().is_some_and(|base| self.catalog.epoch().adopted == Some(base)) {
-            self.database.base_adopted();
+            host.base_adopted();
         }
         let savers = self.sources.reliable().filter(|(_, advert)| can_save(advert)).count();
-        if savers > 1 || !(self.database.is_leading() || self.database.needs_reload()) {
+        if savers > 1 || !(host.database().is_leading() || host.database().needs_reload()) {
             self.recovery.cancel_reservation();
         }
-        self.recovery.set_waiting(self.policy().awaits_save(view), view);
+        self.recovery.set_waiting(self.policy(host).awaits_save(view), view);
 
         if !self.poll_entries(view) && self.loader.is_active() {
             let reason = "no replica provides the entries after the snapshot";
@@ -730,24 +711,24 @@ impl Snapshots {
         fetcher.poll(&self.sources, view, &mut self.out)
     }
 
-    fn poll_fetch(&mut self, view: &View) {
+    fn poll_fetch(&mut self, host: &Host, view: &View) {
         self.receiver.poll(view, &mut self.out);
-        if let Some((from, wanted)) = self.policy().next_fetch(view) {
+        if let Some((from, wanted)) = self.policy(host).next_fetch(view) {
             self.receiver.fetch(from, wanted, view, &mut self.out);
         }
     }
 
-    fn poll_catalog(&mut self, view: &View) {
+    fn poll_catalog(&mut self, host: &Host, view: &View) {
         if !self.sender.is_idle()
             || self.loader.is_active()
-            || self.policy().pending_adoption().is_some()
+            || self.policy(host).pending_adoption().is_some()
             // Only a leader shows whether the log holds the adoption of a candidate.
             || self.catalog.candidate().is_some() && view.leader.is_none()
         {
             self.catalog.mark_used(view);
         }
         let is_useful = view.compacts_by_snapshot
-            || view.is_durable && self.policy().has_restart_point(view)
+            || view.is_durable && self.policy(host).has_restart_point(view)
             || self.catalog.is_usable(view);
         let is_obsolete = !is_useful && self.catalog.ms_since_used(view) >= UNUSED_MS;
 
@@ -759,19 +740,22 @@ impl Snapshots {
         self.catalog.poll(view, &mut self.out);
     }
 
-    fn poll_scheduler(&mut self, view: &View) {
-        let (adverts, needs) = self.policy().schedule_input(self.successor, view);
+    fn poll_scheduler(&mut self, host: &Host, view: &View) {
+        let (adverts, needs) = self.policy(host).schedule_input(self.successor, view);
         let has_level2_source = self.level2.followers(view).next().is_some();
         let shard = Shard { adverts: &adverts, has_level2_source };
         // A save would replace the candidate of an adoption.
-        let adoption = self.policy().pending_adoption();
-        let is_transferring = view.is_transferring || self.pause.is_active() || adoption.is_some();
+        let adoption = self.policy(host).pending_adoption();
+        let is_transferring =
+            view.is_transferring || host.pause().is_active() || adoption.is_some();
         let view = &View { is_transferring, ..*view };
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
             Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
                 self.out.push(Action::RaiseLevel)
             }
-            Some((to, ability)) if to == view.me => self.request_save(view.applied, ability, view),
+            Some((to, ability)) if to == view.me => {
+                self.request_save(host, view.applied, ability, view)
+            }
             Some((to, ability)) => {
                 self.out.send(view, to, SnapshotMessage::Save(view.applied, ability));
             }
@@ -794,8 +778,8 @@ impl Snapshots {
         }
     }
 
-    fn request_save(&mut self, index: LogIndex, at_least: SaveAbility, view: &View) {
-        let basis = match self.policy().ability(view) {
+    fn request_save(&mut self, host: &Host, index: LogIndex, at_least: SaveAbility, view: &View) {
+        let basis = match self.policy(host).ability(view) {
             ability if ability < at_least => return,
             SaveAbility::Now => Basis::Clean,
             SaveAbility::WithPause => Basis::Paused,
@@ -805,15 +789,15 @@ impl Snapshots {
         self.saver.request(index, basis, view);
     }
 
-    fn poll_saver(&mut self, view: &View) {
+    fn poll_saver(&mut self, host: &Host, view: &View) {
         let has_substitute = self.sources.any(|advert| advert.ability == SaveAbility::Now);
         if view.is_stuck && !view.workers_are_idle && has_substitute {
             self.saver.fail("a log callback does not return", view, &mut self.out);
         }
-        if self.saver.pending().is_some() && !self.policy().is_save_justified(view) {
+        if self.saver.pending().is_some() && !self.policy(host).is_save_justified(view) {
             self.saver.cancel("the state of the database has changed", &mut self.out);
         }
-        if let Some(reason) = self.policy().objection_to_scan(view) {
+        if let Some(reason) = self.policy(host).objection_to_scan(view) {
             self.saver.cancel_scan(reason, &mut self.out);
         }
         self.saver.poll(self.sources.snapshots().map(|id| id.index).max(), view, &mut self.out);

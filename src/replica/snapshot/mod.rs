@@ -6,10 +6,9 @@
 //!
 //! - `coordinator.rs`: routes events between the components. Read this first
 //! - `policy.rs`: the decisions that depend on several components
-//! - `database.rs`: whether the database is clean, speculative or diverged
 //! - `catalog.rs`: the stored snapshot and its verification
 //! - `sources.rs`: what the peers have advertised
-//! - `scheduler.rs`, `saver.rs`, `pause.rs`: which replica saves, and the save itself
+//! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
 //! - `recovery.rs`: which snapshots may replace the database
 //! - `loader.rs`: the load, and the replay after it
@@ -47,10 +46,8 @@ mod compaction;
 mod compactor;
 mod context;
 mod coordinator;
-mod database;
 mod host_files;
 mod loader;
-mod pause;
 mod policy;
 mod recovery;
 mod request;
@@ -62,10 +59,10 @@ mod status;
 mod tests;
 mod transfer;
 
+pub(super) use backoff::{Backoff, Cost};
 pub(super) use compactor::{Compactor, Laggard};
-pub(super) use context::{Action, CheckView, View};
+pub(super) use context::{Action, Actions, CheckView, View};
 pub(super) use coordinator::Snapshots;
-pub(super) use database::Database;
 pub(super) use policy::{Policy, Retained};
 pub(super) use sources::{partners, Sources};
 pub(super) use status::{gap_notice, loss_notice, report};

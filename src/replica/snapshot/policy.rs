@@ -1,6 +1,7 @@
 //! The decisions that depend on several snapshot components. Nothing here changes any state.
 
 use crate::ids::{Level, LogIndex, ProcessId};
+use crate::replica::host::{Claims, Database, Pause, PauseClaims, Trust};
 use crate::replica::log_start::LogStart;
 use crate::types::snapshot::{
     Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SaveMode,
@@ -11,9 +12,7 @@ use super::adoption::Adoption;
 use super::backfill::Backfill;
 use super::catalog::Catalog;
 use super::context::View;
-use super::database::{Database, Trust};
 use super::loader::Loader;
-use super::pause::Pause;
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
@@ -301,40 +300,38 @@ impl Policy<'_> {
 
     // Leadership.
 
-    /// The host must not be told that it leads: it would execute during the save.
-    pub fn delays_announcement(&self) -> bool {
-        self.saver.reads_database() && self.database.policy() != OnStepDown::SavesAsLeader
+    /// What saves and adoptions need from the host.
+    pub fn claims(&self) -> Claims {
+        Claims {
+            is_saving: self.saver.reads_database(),
+            is_scanning: self.saver.is_scanning(),
+            holds_pause: self.saver.wants_pause(),
+            adoption: self.adoption.map(Adoption::claim),
+        }
     }
 
     /// Why a live scan must end now: the host is about to execute or to load.
     pub fn objection_to_scan(&self, view: &View) -> Option<&'static str> {
         if !self.saver.is_scanning() || self.saver.basis() == Some(Basis::Adoption) {
             None
-        } else if view.is_leader() && !self.database.is_leading() && self.delays_announcement() {
+        } else if view.is_leader()
+            && !self.database.is_leading()
+            && !self.database.can_execute_during_save()
+        {
             Some("this replica has been elected")
         } else {
             self.database.needs_reload().then_some("the database must be reloaded")
         }
     }
 
-    pub fn suspends_leadership(&self) -> bool {
-        self.adoption.is_some_and(|it| it.suspends_leadership(self.database.is_leading()))
-    }
-
-    pub fn holds_submitters(&self) -> bool {
-        self.adoption.is_some_and(Adoption::holds_submitters)
-    }
-
-    pub fn wants_pause(&self, successor: Option<ProcessId>, view: &View) -> bool {
-        let can_pause = self.database.can_pause() && self.database.is_leading();
-        // A transfer ends before the host is told that it has stepped down.
-        let may_step_down = view.is_transferring || !view.is_leader() && !view.is_retired;
-        self.saver.wants_pause()
-            || view.check.wants_pause
-            || can_pause && view.needs_clean_stop
-            || can_pause && self.adoption.is_some_and(Adoption::resolves_difference)
-            || can_pause && may_step_down && self.pause.has_returned()
-            || can_pause && successor.is_some_and(|to| self.is_successor_ready(to, view))
+    pub fn pause_claims(&self, successor: Option<ProcessId>, view: &View) -> PauseClaims {
+        PauseClaims {
+            is_held: self.saver.wants_pause() || view.check.wants_pause,
+            is_requested: self.adoption.is_some_and(Adoption::resolves_difference)
+                || successor.is_some_and(|to| self.is_successor_ready(to, view)),
+            // A transfer ends before the host is told that it has stepped down.
+            may_step_down: view.is_transferring || !view.is_leader() && !view.is_retired,
+        }
     }
 
     pub fn is_successor_ready(&self, to: ProcessId, view: &View) -> bool {

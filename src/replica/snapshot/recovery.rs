@@ -1,10 +1,10 @@
 //! Decides which snapshot can replace the local database, and which entries must be kept for it.
 
 use crate::ids::{LogIndex, Time};
+use crate::replica::host::Database;
 use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SnapshotId};
 
 use super::context::View;
-use super::database::Database;
 use super::sources::{can_provide, can_save, Sources};
 
 /// The rate at which entries arrive from a peer in another region.

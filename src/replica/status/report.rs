@@ -4,12 +4,12 @@ use raft::StateRole;
 
 use crate::ids::{LogIndex, MemberId, ProcessId};
 use crate::replica::bootstrap::evidence;
+use crate::replica::host::SubmissionGate;
 use crate::replica::membership::peers::Peer;
 use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::{PeerView, Role, Status};
 use crate::replica::phase::Phase;
-use crate::replica::submission_gate::Leadership;
 use crate::replica::{membership, snapshot};
 
 use super::stalls;
@@ -54,7 +54,7 @@ pub fn report(view: &View) -> Status {
 pub fn role(
     phase: &Phase,
     exclusion: Option<Exclusion>,
-    gate: &Leadership,
+    gate: &SubmissionGate,
     has_database: bool,
 ) -> Role {
     let node = match phase {

@@ -1,6 +1,7 @@
 //! Names the replicas that keep a leader from committing.
 
 use crate::ids::ProcessId;
+use crate::replica::host::Impediment;
 use crate::replica::leader::Followers;
 use crate::replica::lineage::Member;
 use crate::replica::node::Node;
@@ -20,11 +21,17 @@ pub fn diagnose(view: &View) -> Vec<Stall> {
     let policy = view.snapshots;
     let stalled_ms = leading.stalled_ms(view.shard.now);
     match waits_for(view) {
-        _ if policy.suspends_leadership() => own("is preparing the snapshot that the others need"),
+        _ if view.impediments.has(Impediment::Adopting) => {
+            own("is preparing the snapshot that the others need")
+        }
         _ if policy.saver.wants_pause() => own("is paused to save, because no follower can"),
         _ if policy.pause.is_active() => own("has paused its host"),
-        _ if policy.delays_announcement() => own("was elected while it is saving a snapshot"),
-        _ if view.awaits_substitute => own("is not clean and waits for a replica that is"),
+        _ if view.impediments.has(Impediment::Saving) => {
+            own("was elected while it is saving a snapshot")
+        }
+        _ if view.impediments.has(Impediment::AwaitsSubstitute) => {
+            own("is not clean and waits for a replica that is")
+        }
         WaitsFor::Database => own("leads without a complete database"),
         WaitsFor::HandOver => own("is transferring leadership"),
         _ if stalled_ms < view.shard.at_least_round_trips(4, STALL_MS) => Vec::new(),

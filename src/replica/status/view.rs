@@ -1,11 +1,11 @@
 //! Read-only access to the components whose state the operator sees.
 
+use crate::replica::host::{Impediments, SubmissionGate};
 use crate::replica::leader::Followers;
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::history::History;
 use crate::replica::logs::retention::Retention;
 use crate::replica::phase::Phase;
-use crate::replica::submission_gate::Leadership;
 use crate::replica::{membership, snapshot};
 
 pub struct View<'a> {
@@ -13,7 +13,8 @@ pub struct View<'a> {
     pub phase: &'a Phase,
     /// `None` unless the replica leads.
     pub followers: Option<Followers<'a>>,
-    pub gate: &'a Leadership,
+    pub gate: &'a SubmissionGate,
+    pub impediments: Impediments<'a>,
     pub dispatcher: &'a Dispatcher,
     pub history: &'a History,
     pub retention: &'a Retention,
@@ -32,6 +33,4 @@ pub struct View<'a> {
     pub has_stalled_disk: bool,
     /// It still leaves the first campaign to another process.
     pub awaits_first_campaign: bool,
-    /// It has been elected, but waits for a replica with a clean database to take over.
-    pub awaits_substitute: bool,
 }

@@ -20,16 +20,15 @@ pub struct View {
     pub is_idle: bool,
     /// The host has been told that it leads.
     pub is_announced: bool,
-    /// How long this replica has been the Raft leader without its host being told.
-    pub unannounced_ms: Option<u64>,
+    /// Why this process cannot serve as the leader at all.
+    pub reason_to_resign: Option<&'static str>,
+    /// Why a fit follower should take its place.
+    pub reason_to_yield: Option<&'static str>,
     pub is_shutting_down: bool,
     pub is_being_removed: bool,
     /// The database has all logs, apart from those on their way to it.
     pub has_database: bool,
     pub has_snapshots: bool,
-    pub needs_reload: bool,
-    /// Delivery is behind because of a save or a load, or a scan keeps the host from executing.
-    pub has_backlog: bool,
     /// The log callbacks keep this replica from serving: one does not return, or they are so far
     /// behind that the host has not been announced for `raft.slow_member_ms`.
     pub is_held_up_by_host: bool,
@@ -48,23 +47,6 @@ pub struct View {
 impl View {
     pub(super) fn follower(&self, member: MemberId) -> Option<&Follower> {
         self.followers.iter().find(|follower| follower.member == member)
-    }
-
-    /// This process cannot serve as the leader at all.
-    pub(super) fn must_resign(&self) -> bool {
-        self.is_shutting_down || !self.has_database
-    }
-
-    /// This process is being removed, its host does not keep up, or it was elected for its log but
-    /// its database awaits a reload or is being saved.
-    pub(super) fn needs_substitute(&self) -> bool {
-        self.has_unfit_database()
-            || self.is_held_up_by_host
-            || self.is_being_removed && self.is_announced
-    }
-
-    pub(super) fn has_unfit_database(&self) -> bool {
-        self.needs_reload || self.has_backlog && self.unannounced_ms >= Some(self.election_ms)
     }
 }
 

@@ -67,8 +67,8 @@ impl Transfer {
         if self.stages.target().is_some_and(|target| !is_wanted(target, view)) {
             self.stages.cancel(view.now);
         }
-        if view.must_resign() {
-            return resignation.and_then(|it| self.resign(it, view)).unwrap_or_default();
+        if let Some(reason) = view.reason_to_resign {
+            return resignation.and_then(|it| self.resign(it, reason, view)).unwrap_or_default();
         }
         let mut actions = Vec::new();
         let target = successor::substitute(view, &self.stages)
@@ -86,12 +86,8 @@ impl Transfer {
         }
         let text = if view.is_being_removed {
             format!("transferring leadership to {to}: this process is being removed")
-        } else if view.is_held_up_by_host && !view.has_unfit_database() {
-            format!("transferring leadership to {to}: the log callbacks here do not keep up")
-        } else if view.needs_substitute() {
-            format!(
-                "transferring leadership to {to}: this database is not clean, or is being saved"
-            )
+        } else if let Some(reason) = view.reason_to_yield {
+            format!("transferring leadership to {to}: {reason}")
         } else {
             format!("transferring leadership to {to}, the preferred leader")
         };
@@ -151,7 +147,12 @@ impl Transfer {
 
     /// Passes leadership on once every accepted log has its outcome, so that the shard does not
     /// have to wait for this process to end or to get a database.
-    fn resign(&mut self, resignation: &mut Resignation, view: &View) -> Option<Vec<Action>> {
+    fn resign(
+        &mut self,
+        resignation: &mut Resignation,
+        reason: &str,
+        view: &View,
+    ) -> Option<Vec<Action>> {
         let since = resignation.drained_since.unwrap_or(view.now);
         resignation.drained_since = view.is_drained.then_some(since);
         let wait_ms = if view.is_shutting_down { SHUTDOWN_WAIT_MS } else { 0 };
@@ -169,9 +170,7 @@ impl Transfer {
             // A witness never opened its intakes.
             self.stages.intakes_drained();
         }
-        let why =
-            if view.is_shutting_down { "is shutting down" } else { "has an incomplete database" };
-        let text = format!("transferring leadership to {}: this process {why}", target.process);
+        let text = format!("transferring leadership to {}: {reason}", target.process);
         Some(vec![Action::Log(Severity::Info, text)])
     }
 }
@@ -180,5 +179,6 @@ impl Transfer {
 fn is_wanted(target: Target, view: &View) -> bool {
     let follower = view.follower(target.member);
     follower.is_some_and(|it| it.process == target.process && !it.is_shutting_down)
-        && (view.must_resign() || view.needs_substitute() || view.preferred == Some(target.process))
+        && (view.reason_to_resign.or(view.reason_to_yield).is_some()
+            || view.preferred == Some(target.process))
 }

@@ -5,21 +5,22 @@ use crate::replica::logs::retention::Retention;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::membership::View;
 use crate::replica::node::Node;
-use crate::replica::snapshot::Snapshots;
+use crate::replica::snapshot::Sources;
 
 use super::context::Follower;
 
+/// `paused_for` is the target for which the host is being paused.
 /// `keeps_up` tells whether a member that has delivered an index is close behind the leader.
 pub fn followers(
     node: &Node,
     view: &View,
-    snapshots: &Snapshots,
+    (sources, paused_for): (&Sources, Option<ProcessId>),
     retention: &Retention,
     keeps_up: impl Fn(LogIndex) -> bool,
 ) -> Vec<Follower> {
     let follower = |(process, peer): (ProcessId, &Peer)| {
         let member = peer.member_in(node.lineage().id)?;
-        let advert = snapshots.policy().sources.get(process);
+        let advert = sources.get(process);
         Some(Follower {
             process,
             member,
@@ -35,7 +36,7 @@ pub fn followers(
             keeps_appending: node.matched(member) >= node.commit_index()
                 || keeps_up(node.matched(member)),
             has_backlog: advert.is_some_and(|advert| advert.holds_backlog()),
-            is_paused_for: snapshots.is_pausing_for(process),
+            is_paused_for: paused_for == Some(process),
         })
     };
     view.peers.connected().filter_map(follower).collect()

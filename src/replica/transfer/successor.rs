@@ -81,9 +81,7 @@ pub fn preferred(view: &View) -> Option<(Target, Report)> {
 
 /// A follower with a clean database, if this leader needs one to take its place.
 pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
-    if !view.needs_substitute() {
-        return None;
-    }
+    view.reason_to_yield?;
     successors(view)
         .filter(|it| it.is_caught_up && !it.report.is_witness && !it.follower.has_backlog)
         .filter(|it| !view.is_held_up_by_host || it.report.delivered >= view.first_index)

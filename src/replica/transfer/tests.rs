@@ -38,13 +38,12 @@ fn view() -> View {
         last_index: LAST,
         is_idle: false,
         is_announced: true,
-        unannounced_ms: None,
+        reason_to_resign: None,
+        reason_to_yield: None,
         is_shutting_down: false,
         is_being_removed: false,
         has_database: true,
         has_snapshots: true,
-        needs_reload: false,
-        has_backlog: false,
         is_drained: true,
         is_settled: true,
         is_held_up_by_host: false,
@@ -52,6 +51,10 @@ fn view() -> View {
         has_takeovers: false,
         followers: vec![follower(target(1)), follower(target(2))],
     }
+}
+
+fn resigning() -> View {
+    View { reason_to_resign: Some("it cannot serve"), ..view() }
 }
 
 fn report(follower: &mut Follower) -> &mut Report {
@@ -152,7 +155,7 @@ fn after_an_unanswered_call_a_leader_needs_a_new_term_unless_it_is_shutting_down
 
 #[test]
 fn a_leader_that_needs_a_reload_chooses_a_follower_without_a_backlog() {
-    let mut view = View { needs_reload: true, ..view() };
+    let mut view = View { reason_to_yield: Some("it must reload"), ..view() };
     assert_eq!(first_plan(&view), [Action::Prepare(Some(target(2)))]);
     view.followers[1].has_backlog = true;
     assert_eq!(first_plan(&view), [Action::Prepare(Some(target(1)))]);
@@ -163,7 +166,7 @@ fn a_leader_that_shuts_down_transfers_two_seconds_after_its_last_log() {
     let (mut transfer, mut resignation) = (Transfer::default(), Resignation::default());
     let started = (0..5_000).step_by(100).find(|&ms| {
         let now = Time(0).plus_millis(ms);
-        let view = View { now, is_shutting_down: true, is_drained: ms != 900, ..view() };
+        let view = View { now, is_shutting_down: true, is_drained: ms != 900, ..resigning() };
         transfer.plan(&view, Some(&mut resignation));
         transfer.is_active()
     });
@@ -173,7 +176,7 @@ fn a_leader_that_shuts_down_transfers_two_seconds_after_its_last_log() {
 #[test]
 fn a_witness_transfers_to_a_witness_only_if_that_log_starts_earlier() {
     for (start, expected) in [(49, vec![Action::Transfer(target(2).member)]), (50, vec![])] {
-        let mut view = View { has_database: false, ..view() };
+        let mut view = View { has_database: false, ..resigning() };
         view.followers[0].is_outrun = true;
         let witness = report(&mut view.followers[1]);
         (witness.is_witness, witness.start) = (true, LogIndex(start));
@@ -185,7 +188,7 @@ fn a_witness_transfers_to_a_witness_only_if_that_log_starts_earlier() {
 
 #[test]
 fn a_witness_steps_down_if_every_follower_would_ignore_a_transfer() {
-    let mut view = View { has_database: false, ..view() };
+    let mut view = View { has_database: false, ..resigning() };
     view.followers.iter_mut().for_each(|it| report(it).lost_accepted = true);
     assert_eq!(first_plan(&view).last(), Some(&Action::StepDown));
     view.followers.iter_mut().for_each(|it| it.matched = Some(LogIndex(99)));

@@ -1,7 +1,6 @@
+use crate::replica::host::{AdoptionClaim, Database, Pause};
 use crate::replica::snapshot::adoption::Adoption;
 use crate::replica::snapshot::catalog::Catalog;
-use crate::replica::snapshot::database::Database;
-use crate::replica::snapshot::pause::Pause;
 
 use super::at;
 
@@ -11,7 +10,7 @@ fn an_adopting_leader_steps_down_only_after_its_intake_queues_are_drained() {
     database.became_leader();
     let steps_down = |adoption: &mut Adoption| {
         adoption.poll(&database, &Catalog::default(), &Pause::new(100), true, &at(0));
-        adoption.suspends_leadership(true)
+        adoption.claim() == AdoptionClaim::NoLeadership
     };
     let mut adoption = Adoption::by_operator(&at(0));
     assert!(!steps_down(&mut adoption));

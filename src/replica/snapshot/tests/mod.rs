@@ -2,7 +2,6 @@
 
 mod adoption;
 mod compaction;
-mod database;
 mod loading;
 mod saving;
 mod scanning;

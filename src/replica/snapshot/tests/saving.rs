@@ -1,7 +1,7 @@
 use crate::ids::{LogIndex, PartitionId, ProcessId};
 use crate::replica::config::Timing;
+use crate::replica::host::Pause;
 use crate::replica::snapshot::backoff::Cost;
-use crate::replica::snapshot::pause::Pause;
 use crate::replica::snapshot::saver::{Basis, Saver};
 use crate::replica::snapshot::scheduler::{Scheduler, Shard};
 use crate::replica::snapshot::sources::Sources;

@@ -1,11 +1,10 @@
-//! What a host with a watermark has executed, and how far its clean stop has come.
+//! What a host with a watermark has executed, and how much of that it may acknowledge.
 
 use std::collections::BTreeMap;
 
-use crate::ids::{LogIndex, PartitionId};
+use crate::ids::PartitionId;
 use crate::replica::log_start::Timestamps;
 use crate::replica::payload::Chunk;
-use crate::types::snapshot::Job;
 
 /// The time from the announcement of this host until the next takeover.
 #[derive(Debug)]
@@ -17,44 +16,33 @@ struct Tenure {
     submitted: BTreeMap<PartitionId, u64>,
 }
 
+/// The current tenure, and what outlasts it.
 #[derive(Debug, Default)]
-pub struct Execution {
+pub struct Tenures {
     tenure: Option<Tenure>,
     acknowledged: u64,
     highest_accepted: u64,
-    /// The pause whose stop callback has returned. It is complete once the clean stop is committed.
-    pause: Option<Job>,
-    /// A shutdown has asked the host to stop.
-    is_retiring: bool,
-    /// The host has stopped for good.
-    is_retired: bool,
-    /// The clean stop that follows the last accepted log.
-    clean_stop: Option<LogIndex>,
 }
 
-impl Execution {
-    pub fn announced(&mut self, committed: &Timestamps) {
+impl Tenures {
+    pub fn begin(&mut self, committed: &Timestamps) {
         let (cut, floor) = (committed.watermark(), self.highest(committed));
         self.tenure = Some(Tenure { cut, floor, submitted: BTreeMap::new() });
-        self.clean_stop = None;
     }
 
     /// A takeover has been committed, or may have been, or the database has been given up.
-    pub fn end_tenure(&mut self) {
+    pub fn end(&mut self) {
         self.tenure = None;
     }
 
     /// Every transaction above the watermark was executed on this database.
-    pub fn has_tenure(&self) -> bool {
+    pub fn is_current(&self) -> bool {
         self.tenure.is_some()
     }
 
     /// Returns the message for a host whose timestamps do not rise.
     pub fn accepted(&mut self, chunk: &Chunk) -> Option<String> {
         let (tenure, partition) = (self.tenure.as_mut()?, chunk.partition);
-        if !chunk.is_promise() {
-            self.clean_stop = None;
-        }
         let timestamp = chunk.timestamp()?;
         self.highest_accepted = self.highest_accepted.max(timestamp);
         let newest = tenure.submitted.entry(partition).or_insert(tenure.floor);
@@ -85,44 +73,6 @@ impl Execution {
     pub fn highest(&self, committed: &Timestamps) -> u64 {
         self.highest_accepted.max(committed.highest())
     }
-
-    // The clean stop.
-
-    pub fn paused(&mut self, job: Job) {
-        self.pause = Some(job);
-    }
-
-    pub fn begin_retiring(&mut self) {
-        self.is_retiring = true;
-    }
-
-    pub fn is_retiring(&self) -> bool {
-        self.is_retiring
-    }
-
-    pub fn retired(&mut self) {
-        self.is_retired = true;
-    }
-
-    pub fn pause(&self) -> Option<Job> {
-        self.pause
-    }
-
-    pub fn end_pause(&mut self) {
-        self.pause = None;
-    }
-
-    pub fn needs_clean_stop(&self) -> bool {
-        (self.pause.is_some() || self.is_retired) && self.clean_stop.is_none()
-    }
-
-    pub fn clean_stop_proposed(&mut self, index: LogIndex) {
-        self.clean_stop = Some(index);
-    }
-
-    pub fn has_stopped_cleanly(&self, applied: LogIndex) -> bool {
-        self.clean_stop.is_some_and(|index| index <= applied)
-    }
 }
 
 #[cfg(test)]
@@ -133,14 +83,14 @@ mod tests {
 
     #[test]
     fn a_clean_stop_acknowledges_nothing_for_a_host_that_was_never_started() {
-        let mut execution = Execution::default();
-        execution.announced(&Timestamps::new([(PartitionId(0), 4)], 9));
-        execution.committed(9);
-        assert_eq!(execution.acknowledged(), 0);
+        let mut tenures = Tenures::default();
+        tenures.begin(&Timestamps::new([(PartitionId(0), 4)], 9));
+        tenures.committed(9);
+        assert_eq!(tenures.acknowledged(), 0);
 
         let origin = Origin { process: ProcessId(0), run: RunId(1) };
-        execution.accepted(&Chunk::promise(origin, PartitionId(0), 10));
-        execution.committed(10);
-        assert_eq!(execution.acknowledged(), 10);
+        tenures.accepted(&Chunk::promise(origin, PartitionId(0), 10));
+        tenures.committed(10);
+        assert_eq!(tenures.acknowledged(), 10);
     }
 }

@@ -3,8 +3,18 @@
 use crate::ids::Time;
 use crate::types::snapshot::{Job, SnapshotTask};
 
-use super::backoff::{Backoff, Cost};
-use super::context::{Actions, View};
+use crate::replica::snapshot::{Actions, Backoff, Cost, View};
+
+/// Why the other components want the host to be paused.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PauseClaims {
+    /// A save or a digest relies on it, even if the host no longer leads.
+    pub is_held: bool,
+    /// A transfer or an adoption would like it, if the host leads and can pause.
+    pub is_requested: bool,
+    /// A transfer may still make the host step down, so a pause should last.
+    pub may_step_down: bool,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {

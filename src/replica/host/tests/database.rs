@@ -1,5 +1,5 @@
 use crate::ids::PartitionId;
-use crate::replica::snapshot::database::Database;
+use crate::replica::host::database::Database;
 use crate::types::snapshot::DatabaseState::*;
 use crate::types::snapshot::OnStepDown::{self, *};
 use crate::types::snapshot::{HostKind, HostProfile, Provenance, RefusalKind, SaveAbility};
@@ -59,7 +59,7 @@ fn an_undeclared_follower_that_is_told_not_leader_is_only_speculative() {
     let mut database = declaring(Unknown, false);
     database.log_refused(RefusalKind::NotLeader);
     assert_eq!(database.save_ability(false), SaveAbility::LastResort);
-    assert!(database.may_load() && !database.is_unfit_to_lead());
+    assert!(database.may_load() && !database.is_diverged());
 
     database.log_refused(RefusalKind::Dropped);
     assert_eq!(database.save_ability(false), SaveAbility::Unable);
@@ -73,7 +73,7 @@ fn a_host_without_snapshots_diverges_only_by_a_dropped_or_lost_log() {
     assert_eq!(database.state(false), Speculative);
 
     database.log_refused(RefusalKind::Dropped);
-    assert_eq!((database.state(false), database.is_unfit_to_lead()), (Diverged, false));
+    assert_eq!((database.state(false), database.is_diverged()), (Diverged, false));
     database.log_lost();
-    assert!(database.is_unfit_to_lead());
+    assert!(database.is_diverged());
 }

@@ -285,11 +285,16 @@ impl Database {
         }
     }
 
-    /// This replica should lead only if no other can.
-    pub fn is_unfit_to_lead(&self) -> bool {
-        let is_diverged = self.is_outvoted()
-            || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged;
-        self.has_lost_logs() || is_diverged || self.needs_reload() || self.must_not_execute()
+    /// It is known to differ from the log.
+    pub fn is_diverged(&self) -> bool {
+        self.has_lost_logs()
+            || self.is_outvoted()
+            || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged
+    }
+
+    /// The save callbacks write committed state only.
+    pub fn can_execute_during_save(&self) -> bool {
+        self.policy() == OnStepDown::SavesAsLeader
     }
 
     /// The host allows its database to be replaced while it is at rest.

@@ -1,0 +1,52 @@
+//! What the host's components read.
+
+use crate::replica::leader::Leading;
+use crate::replica::logs::dispatcher::Dispatcher;
+use crate::replica::logs::outbox::Outbox;
+use crate::replica::membership;
+use crate::replica::node::Node;
+use crate::replica::snapshot::Sources;
+
+/// A read-only view of the replica.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    pub shard: membership::View<'a>,
+    pub node: Option<&'a Node>,
+    /// `None` unless this member is the Raft leader.
+    pub leading: Option<&'a Leading>,
+    pub dispatcher: &'a Dispatcher,
+    pub outbox: &'a Outbox,
+    /// What the peers have advertised about their databases.
+    pub sources: &'a Sources,
+    pub claims: Claims,
+    /// How long the oldest running log callback has not returned.
+    pub callback_stall_ms: u64,
+    /// This replica has stepped down because its entries did not arrive.
+    pub has_faulty_link: bool,
+    /// It has been restored, and may not lead yet.
+    pub is_on_hold: bool,
+    pub is_transferring: bool,
+}
+
+/// What the operations on the whole database need from the host.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Claims {
+    /// A save reads the database. It can outlast its cancellation.
+    pub is_saving: bool,
+    /// That save runs on the host's own threads, and may take minutes.
+    pub is_scanning: bool,
+    /// A save or a digest relies on the host being paused, even if it no longer leads.
+    pub holds_pause: bool,
+    pub adoption: Option<AdoptionClaim>,
+}
+
+/// What the adoption of this database needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AdoptionClaim {
+    /// A host that leads may continue, but no other may begin.
+    NoNewLeadership,
+    /// The same, and submitters wait until the accepted logs are committed.
+    HeldSubmitters,
+    /// The host must not lead, even if Raft does.
+    NoLeadership,
+}

@@ -1,0 +1,374 @@
+//! Routes events to the host's components, and makes the decisions that depend on several of them.
+
+use super::clean_stop::CleanStop;
+use super::context::{AdoptionClaim, View};
+use super::database::{Database, Trust};
+use super::gate::{Conditions, RaftView, SubmissionGate};
+use super::held_logs::{self, Overflow};
+use super::impediments::{Impediment, Impediments};
+use super::pause::{Pause, PauseClaims};
+use super::tenure::Tenures;
+use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Term, Time};
+use crate::replica::config::ReplicaConfig;
+use crate::replica::control::Control;
+use crate::replica::log_start::Timestamps;
+use crate::replica::logs::dispatcher::{Dispatcher, Release};
+use crate::replica::output::{Event, Leadership, Severity};
+use crate::replica::payload::Chunk;
+use crate::replica::snapshot::{self, Actions};
+use crate::types::snapshot::{HostProfile, Job, Provenance, RefusalKind};
+
+const STALE_LOGS: &str = "committing logs that were submitted before this host was announced as \
+    leader, although it has since received logs of others; if it had executed them, they may \
+    overwrite newer data. Submit only after the election callback, or set raft.on_step_down so \
+    that such logs are refused";
+
+/// What the replica knows about its host.
+#[derive(Debug)]
+pub struct Host {
+    me: ProcessId,
+    database: Database,
+    gate: SubmissionGate,
+    pause: Pause,
+    tenures: Tenures,
+    clean_stop: CleanStop,
+    /// The takeover that precedes the next announcement in this term.
+    takeover: Option<LogIndex>,
+}
+
+/// The input of [`Host::update_gate`].
+pub struct GateInput {
+    now: Time,
+    conditions: Conditions,
+    /// An undeclared host may have executed its queued logs before its database changed.
+    has_stale_logs: bool,
+    holds_pause: bool,
+}
+
+/// What an update of the gate means for the other components.
+pub struct GateOutcome {
+    /// The logs that are accepted and not yet proposed are lost.
+    pub loses_queued: bool,
+    pub has_stepped_down: bool,
+}
+
+impl Host {
+    pub fn new(config: &ReplicaConfig) -> Self {
+        Self {
+            me: config.me,
+            database: Database::default(),
+            gate: SubmissionGate::new(config.designated == Some(config.me)),
+            pause: Pause::new(config.timing.pause_timeout_ms),
+            tenures: Tenures::default(),
+            clean_stop: CleanStop::default(),
+            takeover: None,
+        }
+    }
+
+    pub fn database(&self) -> &Database {
+        &self.database
+    }
+
+    pub fn gate(&self) -> &SubmissionGate {
+        &self.gate
+    }
+
+    pub fn pause(&self) -> &Pause {
+        &self.pause
+    }
+
+    pub fn set_profile(&mut self, profile: HostProfile) {
+        self.database.set_host(profile);
+    }
+
+    // Leadership.
+
+    /// The host has asked for leadership, so its logs are kept for a while.
+    pub fn seek_leadership(&mut self, now: Time) {
+        self.gate.seek(now);
+    }
+
+    /// This member has become the Raft leader of a new term.
+    pub fn elected(&mut self) {
+        self.takeover = None;
+    }
+
+    /// See [`SubmissionGate::observe`].
+    pub fn observe_role(&mut self, role: RaftView, now: Time) {
+        self.gate.observe(role, now);
+    }
+
+    pub fn gate_input(&self, view: View) -> GateInput {
+        let (database, is_stale) = (&self.database, view.dispatcher.streams().has_foreign_data());
+        let is_ready = self.gate.awaits_announcement().is_some_and(|since| {
+            view.dispatcher.delivered_index() >= since
+                && !Impediments::new(self, view).delays_announcement()
+        });
+        let is_undeclared = !database.executes_first() && !database.applies_after_commit();
+        GateInput {
+            now: view.shard.now,
+            conditions: Conditions {
+                is_ready,
+                holds_submitters: view.is_transferring
+                    || view.claims.adoption == Some(AdoptionClaim::HeldSubmitters),
+                // A host with a watermark has no early queue.
+                may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
+                follows_at_once: database.follows_at_once(),
+            },
+            has_stale_logs: is_ready
+                && is_stale
+                && is_undeclared
+                && view.outbox.has_queued_transactions(),
+            holds_pause: view.claims.holds_pause,
+        }
+    }
+
+    /// Announces changes of leadership, and opens or closes the gate for the host's logs.
+    pub fn update_gate(
+        &mut self,
+        input: GateInput,
+        term: Term,
+        committed: &Timestamps,
+        events: &mut Vec<Event>,
+        out: &mut Actions,
+    ) -> GateOutcome {
+        let first_event = events.len();
+        let loses_queued = self.gate.update(input.now, term, self.me, input.conditions, events);
+        let has_stepped_down = events[first_event..].contains(&Event::Leadership(Leadership::Lost));
+        let is_gain = |it: &Event| matches!(it, Event::Leadership(Leadership::Gained { .. }));
+        if has_stepped_down {
+            // A stop callback submits the last batches, whose refusal then shows what is missing.
+            self.database.lost_leadership(self.pause.is_paused() || self.database.uses_watermark());
+            if !input.holds_pause {
+                self.pause.resume(out);
+            }
+        }
+        if events[first_event..].iter().any(is_gain) {
+            if input.has_stale_logs && !loses_queued {
+                self.database.stale_log_kept();
+                events.push(Event::Notice(Severity::Warning, STALE_LOGS.to_owned()));
+            }
+            self.begin_leadership(committed);
+        }
+        GateOutcome { loses_queued, has_stepped_down }
+    }
+
+    fn begin_leadership(&mut self, committed: &Timestamps) {
+        self.database.became_leader();
+        if self.database.uses_watermark() {
+            self.tenures.begin(committed);
+            self.clean_stop.invalidate();
+        }
+        self.takeover = None;
+    }
+
+    pub fn step_down_returned(&mut self) {
+        self.database.step_down_returned();
+    }
+
+    // The host's logs.
+
+    /// Returns the message for a host whose timestamps do not rise.
+    pub fn chunk_accepted(&mut self, chunk: &Chunk) -> Option<String> {
+        if !chunk.is_promise() && self.tenures.is_current() {
+            self.clean_stop.invalidate();
+        }
+        self.tenures.accepted(chunk)
+    }
+
+    /// Returns whether the log invalidates a save or a load in progress.
+    pub fn log_accepted(&mut self) -> bool {
+        self.database.log_accepted()
+    }
+
+    /// Returns whether the log invalidates a save or a load in progress.
+    pub fn log_refused(&mut self, kind: RefusalKind) -> bool {
+        self.database.log_refused(kind)
+    }
+
+    /// Accepted logs have been lost. Returns whether the database has only now diverged by that.
+    pub fn logs_lost(&mut self) -> bool {
+        if self.database.applies_after_commit() {
+            return false;
+        }
+        let is_first = !self.database.has_lost_logs();
+        self.database.log_lost();
+        is_first
+    }
+
+    // The database.
+
+    /// The host continues with the database in its own files.
+    pub fn database_resumed(&mut self) {
+        self.database.set_resumed();
+    }
+
+    /// Delivery has stopped until the host has loaded a snapshot.
+    pub fn database_dropped(&mut self) {
+        self.gate.end_early_logs();
+        self.tenures.end();
+    }
+
+    pub fn database_loaded(&mut self, provenance: Provenance) {
+        self.database.loaded(provenance);
+    }
+
+    /// The database has been declared the truth.
+    pub fn database_adopted(&mut self) {
+        self.database.adopted();
+    }
+
+    /// The snapshot from which the database descends has been declared the truth.
+    pub fn base_adopted(&mut self) {
+        self.database.base_adopted();
+    }
+
+    pub fn set_trust(&mut self, trust: Trust) {
+        self.database.set_trust(trust);
+    }
+
+    // Pauses.
+
+    /// Pauses or resumes the host, depending on what the other components need.
+    pub fn poll_pause(&mut self, claims: PauseClaims, view: &snapshot::View, out: &mut Actions) {
+        let can_pause = self.database.can_pause() && self.database.is_leading();
+        let is_requested = claims.is_requested
+            || view.needs_clean_stop
+            || claims.may_step_down && self.pause.has_returned();
+        self.pause.poll(claims.is_held || can_pause && is_requested, view, out);
+    }
+
+    /// The pause or stop callback has returned. Returns whether that completes the pause.
+    pub fn pause_returned(&mut self, job: Job) -> bool {
+        if self.database.uses_watermark() {
+            self.clean_stop.host_paused(job);
+        } else {
+            self.pause.returned(job);
+        }
+        !self.database.uses_watermark()
+    }
+
+    pub fn pause_failed(&mut self, job: Job, view: &snapshot::View, out: &mut Actions) {
+        self.pause.failed(job, view, out);
+    }
+
+    /// The host has executed a transaction.
+    pub fn disturb_pause(&mut self, out: &mut Actions) {
+        self.pause.log_submitted(out);
+    }
+
+    // The takeover and the watermark.
+
+    pub(super) fn takeover(&self) -> Option<LogIndex> {
+        self.takeover
+    }
+
+    /// The entries with which a leader decides what its predecessor has left. Every leader proposes
+    /// them, even if its own host cannot execute.
+    pub fn due_takeover(&self, view: View) -> Option<&'static [Control]> {
+        const KEEPING_ALL: &[Control] = &[Control::CleanStop, Control::Takeover];
+        let leading =
+            view.leading.filter(|_| self.takeover.is_none() && !self.gate.is_announced())?;
+        let (head, impediments) = (view.dispatcher.head(), Impediments::new(self, view));
+        let has_earlier_terms = head.applied() >= leading.first_index();
+        let is_needed = self.database.uses_watermark()
+            || has_earlier_terms && head.timestamps().slowest().is_some();
+        // If this host was the last to execute and has lost nothing, nothing has to be dropped.
+        let keeps_all = self.tenures.is_current() && !self.database.must_not_execute();
+        let is_known = has_earlier_terms
+            && view.outbox.is_settled()
+            && !impediments.has(Impediment::SteppingDown);
+        let is_due = is_needed
+            && !impediments.has(Impediment::Excluded)
+            && (is_known || !keeps_all)
+            && view.shard.can_use(view.node?, Level::WATERMARK);
+        is_due.then(|| &KEEPING_ALL[usize::from(!keeps_all)..])
+    }
+
+    pub fn takeover_proposed(&mut self, index: LogIndex) {
+        self.takeover = Some(index);
+    }
+
+    /// A takeover has been committed, or a log start may have skipped one.
+    pub fn end_tenure(&mut self) {
+        self.tenures.end();
+    }
+
+    pub fn watermark_committed(&mut self, watermark: u64) {
+        self.tenures.committed(watermark);
+    }
+
+    /// The timestamp up to which the host may acknowledge its transactions.
+    pub fn acknowledged(&self) -> u64 {
+        self.tenures.acknowledged()
+    }
+
+    /// The host must continue above this timestamp.
+    pub fn highest_timestamp(&self, committed: &Timestamps) -> u64 {
+        self.tenures.highest(committed)
+    }
+
+    // The clean stop.
+
+    /// A shutdown waits for the stop callback.
+    pub fn retires(&mut self) {
+        self.clean_stop.host_retires();
+    }
+
+    pub fn retired(&mut self) {
+        self.clean_stop.host_retired();
+    }
+
+    /// Returns whether a pause has just been completed or given up.
+    pub fn poll_clean_stop(&mut self, applied: LogIndex) -> bool {
+        let Some(job) = self.clean_stop.pause() else { return false };
+        let is_cancelled = !self.gate.is_announced() || !self.pause.awaits(job);
+        let is_over = is_cancelled || self.clean_stop.is_applied(applied);
+        if is_over {
+            self.clean_stop.end_pause();
+            self.pause.returned(job);
+        }
+        is_over
+    }
+
+    /// Ask after the gate has been updated, so that an announced host has lost no log.
+    pub fn needs_clean_stop(&self) -> bool {
+        self.gate.is_announced() && self.clean_stop.is_due()
+    }
+
+    pub fn clean_stop_proposed(&mut self, index: LogIndex) {
+        self.clean_stop.was_proposed(index);
+    }
+
+    /// The host is being stopped, so all its logs must be committed whatever memory they need.
+    pub fn is_stopping(&self, is_shutting_down: bool) -> bool {
+        self.database.uses_watermark()
+            && (self.pause.is_active() || self.clean_stop.is_retiring() || is_shutting_down)
+    }
+
+    // Held logs.
+
+    /// `is_occupied`: a save, a load or a digest has the database to itself.
+    pub fn release_rule(&self, is_occupied: bool) -> Release {
+        held_logs::release_rule(&self.database, is_occupied)
+    }
+
+    /// Tells which partitions may not propose. `None` for a host that is never throttled.
+    pub fn throttle<'a>(
+        &self,
+        dispatcher: &'a Dispatcher,
+        is_shutting_down: bool,
+    ) -> Option<impl Fn(PartitionId) -> bool + 'a> {
+        let is_stopping = self.is_stopping(is_shutting_down);
+        let is_throttled = move |it| !is_stopping && held_logs::is_throttled(dispatcher, it);
+        self.database.uses_watermark().then_some(is_throttled)
+    }
+
+    /// `has_clean_peer`: another replica could supply a snapshot.
+    pub fn overflow(&self, view: &View, has_clean_peer: impl FnOnce() -> bool) -> Option<Overflow> {
+        let is_executing = self.gate.is_announced() && self.clean_stop.pause().is_none();
+        held_logs::overflow(view, is_executing, || {
+            has_clean_peer() || !self.database.has_snapshots()
+        })
+    }
+}

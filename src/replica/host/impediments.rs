@@ -1,0 +1,353 @@
+//! Why this replica should not lead, and what follows from each reason.
+//!
+//! To add a reason, give it a row in the table and a condition in [`Impediments::has`]. Elections,
+//! transfers, the announcement, reports and the status all take their answers from here.
+
+use super::context::{AdoptionClaim, View};
+use super::coordinator::Host;
+use crate::ids::{Level, ProcessId};
+use crate::replica::node::Node;
+use crate::types::snapshot::DatabaseState;
+
+/// Why this process does not lead, whoever asks for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NeverLeads {
+    /// It has no vote.
+    Learner,
+    /// It is shutting down.
+    Leaving,
+    /// The shard continues without it.
+    Out,
+    /// Its database lacks logs.
+    Witness,
+}
+
+/// When a member campaigns, from the earliest to the latest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Candidacy {
+    #[default]
+    Full,
+    /// It yields to a member whose log is equally long.
+    Slow,
+    /// It campaigns only after the members above, whatever their logs are.
+    Behind,
+    Unfit,
+    Witness,
+}
+
+/// What the host of a Raft leader is told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Announcement {
+    Allowed,
+    /// It is not told that it leads. If it has been told already, it continues.
+    Delayed,
+    /// It does not lead, and is told so if it did.
+    Withdrawn,
+}
+
+/// When a Raft leader passes leadership on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Leader {
+    Stays,
+    /// To a fit follower, once its own host has been announced.
+    YieldsOnceAnnounced,
+    /// To a fit follower, if its own host is still unannounced after an election timeout.
+    YieldsIfUnannounced,
+    /// To a fit follower.
+    Yields,
+    /// To the best follower that there is.
+    Resigns,
+}
+
+/// How a follower answers a leadership transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Transfer {
+    Accepted,
+    /// It ignores the call to campaign.
+    Ignored,
+    /// It also tells the leader not to try.
+    Refused,
+}
+
+struct Effects {
+    /// The answer if the host asks for leadership.
+    request: Option<NeverLeads>,
+    /// It does not campaign at all.
+    abstains: bool,
+    candidacy: Candidacy,
+    announcement: Announcement,
+    leader: Leader,
+    transfer: Transfer,
+    /// Explains a transfer in the log.
+    reason: &'static str,
+    /// Tells the operator why a host with a watermark does not execute.
+    obstacle: Option<&'static str>,
+}
+
+const NO_EFFECT: Effects = Effects {
+    request: None,
+    abstains: false,
+    candidacy: Candidacy::Full,
+    announcement: Announcement::Allowed,
+    leader: Leader::Stays,
+    transfer: Transfer::Accepted,
+    reason: "",
+    obstacle: None,
+};
+
+const NOT_CLEAN: &str = "this database is not clean, or is being saved";
+
+macro_rules! impediments {
+    ($($(#[$doc:meta])* $name:ident { $($field:ident: $value:expr),* $(,)? })*) => {
+        /// If several apply, the first one gives the answer or the message.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Impediment {
+            $($(#[$doc])* $name,)*
+        }
+
+        const TABLE: &[(Impediment, Effects)] =
+            &[$((Impediment::$name, Effects { $($field: $value,)* ..NO_EFFECT }),)*];
+    };
+}
+
+impediments! {
+    Removed { request: Some(NeverLeads::Out) }
+    BeingRemoved {
+        request: Some(NeverLeads::Out),
+        leader: Leader::YieldsOnceAnnounced,
+        reason: "this process is being removed",
+    }
+    Learner { request: Some(NeverLeads::Learner) }
+    ShuttingDown {
+        request: Some(NeverLeads::Leaving),
+        abstains: true,
+        leader: Leader::Resigns,
+        transfer: Transfer::Ignored,
+        reason: "this process is shutting down",
+    }
+    /// The shard continues without this replica.
+    Excluded {
+        request: Some(NeverLeads::Out),
+        abstains: true,
+        announcement: Announcement::Withdrawn,
+    }
+    /// It has been restored, and waits to learn whether the old shard still runs.
+    OnHold { abstains: true }
+    NoDatabase {
+        request: Some(NeverLeads::Witness),
+        candidacy: Candidacy::Witness,
+        announcement: Announcement::Withdrawn,
+        leader: Leader::Resigns,
+        reason: "this process has an incomplete database",
+    }
+    /// The host has a watermark, and the shard cannot move to that level.
+    AwaitsLevel {
+        announcement: Announcement::Delayed,
+        obstacle: Some(
+            "the host cannot execute, because the watermark needs level 7 on every member; start \
+             and upgrade all replicas, and remove raft.level_max"
+        ),
+    }
+    /// The host has a watermark, which would pass transactions that depend on lost ones.
+    AheadOfLog {
+        candidacy: Candidacy::Unfit,
+        announcement: Announcement::Withdrawn,
+        leader: Leader::Yields,
+        transfer: Transfer::Refused,
+        reason: NOT_CLEAN,
+        obstacle: Some(
+            "the host cannot execute, because its database has transactions that are not in the \
+             log; if no other replica takes over and no snapshot is loaded, start a replica with \
+             a clean database or run `mako-raft snapshot --adopt`"
+        ),
+    }
+    AwaitsReload {
+        candidacy: Candidacy::Unfit,
+        leader: Leader::Yields,
+        transfer: Transfer::Refused,
+        reason: NOT_CLEAN,
+    }
+    Diverged { candidacy: Candidacy::Unfit, transfer: Transfer::Refused }
+    /// It has been elected with a database that is not clean, and a clean one may take over.
+    AwaitsSubstitute { announcement: Announcement::Delayed }
+    /// Its database is being declared the truth.
+    Adopting { announcement: Announcement::Withdrawn }
+    /// The host's transactions would get into a snapshot.
+    Saving { announcement: Announcement::Delayed }
+    /// The same, and the save runs on the host's own threads.
+    Scanning { leader: Leader::YieldsIfUnannounced, reason: NOT_CLEAN }
+    /// Delivery is behind because of a save, a load or a digest.
+    Backlog { candidacy: Candidacy::Behind, leader: Leader::YieldsIfUnannounced, reason: NOT_CLEAN }
+    /// Until its step-down callback returns, the host may submit a batch of its last leadership.
+    SteppingDown { announcement: Announcement::Delayed }
+    AwaitsTakeover {
+        announcement: Announcement::Delayed,
+        obstacle: Some("the host cannot execute until the takeover is committed and applied"),
+    }
+    /// A log callback has not returned for an election timeout.
+    SlowCallback { candidacy: Candidacy::Slow }
+    /// The same for `raft.slow_member_ms`.
+    StuckCallback { transfer: Transfer::Ignored }
+    /// The callbacks keep this leader from serving.
+    HeldUpByHost { leader: Leader::Yields, reason: "the log callbacks here do not keep up" }
+    /// It has stepped down because its entries did not arrive, and another member may do better.
+    FaultyLink { abstains: true, transfer: Transfer::Ignored }
+    /// Before a campaign, raft-rs would scan all unapplied entries, which may be a whole log on disk.
+    ReplayingLog { transfer: Transfer::Ignored }
+    /// Logs that it has proposed have no outcome yet, so its database may still diverge.
+    UnsettledLogs { transfer: Transfer::Ignored }
+}
+
+/// The impediments that apply now. Each question tests only those that can change its answer.
+#[derive(Clone, Copy)]
+pub struct Impediments<'a> {
+    host: &'a Host,
+    view: View<'a>,
+}
+
+impl<'a> Impediments<'a> {
+    pub fn new(host: &'a Host, view: View<'a>) -> Self {
+        Self { host, view }
+    }
+
+    pub fn has(&self, impediment: Impediment) -> bool {
+        use Impediment::*;
+        let (view, shard, database) = (&self.view, &self.view.shard, self.host.database());
+        match impediment {
+            Removed => shard.is_removed(),
+            BeingRemoved => shard.registry.is_leaving(shard.config.me),
+            Learner => !shard.may_vote(),
+            ShuttingDown => shard.is_leaving,
+            Excluded => shard.exclusion.is_some(),
+            OnHold => view.is_on_hold,
+            NoDatabase => !shard.has_database,
+            AwaitsLevel => {
+                let can_use = |node| shard.can_use(node, Level::WATERMARK);
+                database.uses_watermark() && !view.node.is_some_and(can_use)
+            }
+            AheadOfLog => database.must_not_execute(),
+            AwaitsReload => database.needs_reload(),
+            Diverged => database.is_diverged(),
+            AwaitsSubstitute => {
+                self.unannounced_ms().is_some_and(|ms| ms < shard.config.timing.slow_member_ms)
+                    && database.needs_reload()
+                    && self.has_clean_voter()
+            }
+            Adopting => view
+                .claims
+                .adoption
+                .is_some_and(|it| it == AdoptionClaim::NoLeadership || !database.is_leading()),
+            Saving => view.claims.is_saving && !database.can_execute_during_save(),
+            Scanning => view.claims.is_scanning && self.has(Saving),
+            Backlog => view.dispatcher.backlog().is_active(),
+            SteppingDown => database.is_stepping_down() && database.executes_first(),
+            AwaitsTakeover => {
+                let is_pending = |at| view.dispatcher.delivered_index() < at;
+                database.uses_watermark() && self.host.takeover().is_none_or(is_pending)
+            }
+            SlowCallback => view.callback_stall_ms >= shard.election_ms,
+            StuckCallback => view.callback_stall_ms >= shard.config.timing.stuck_ms(),
+            HeldUpByHost => self.is_held_up_by_host(),
+            FaultyLink => view.has_faulty_link,
+            ReplayingLog => view.node.is_some_and(Node::applies_from_disk),
+            UnsettledLogs => !view.outbox.is_settled(),
+        }
+    }
+
+    /// How long this replica has been the Raft leader without its host being told.
+    fn unannounced_ms(&self) -> Option<u64> {
+        let leading = self.view.leading.filter(|_| !self.host.gate().is_announced())?;
+        Some(leading.led_ms(self.view.shard.now))
+    }
+
+    fn has_clean_voter(&self) -> bool {
+        let is_clean = |voter: &ProcessId| {
+            self.view.sources.get(*voter).is_some_and(|its| its.database == DatabaseState::Clean)
+        };
+        self.view.shard.config.voters.iter().any(is_clean)
+    }
+
+    /// A shard whose leader is not announced serves nobody, so the wait is short then.
+    fn is_held_up_by_host(&self) -> bool {
+        let Some(unannounced_ms) = self.unannounced_ms() else {
+            return self.has(Impediment::StuckCallback);
+        };
+        let (view, timing) = (&self.view, &self.view.shard.config.timing);
+        let is_behind = !view.dispatcher.streams().is_idle() || self.has(Impediment::SteppingDown);
+        view.callback_stall_ms.min(unannounced_ms)
+            >= timing.unannounced_stuck_ms(view.shard.election_ms)
+            || is_behind && unannounced_ms >= timing.stuck_ms()
+    }
+
+    /// The effects of the impediments that apply, among those with a relevant effect.
+    #[inline]
+    fn effects<'b>(
+        &'b self,
+        is_relevant: impl Fn(&Effects) -> bool + 'b,
+    ) -> impl Iterator<Item = &'static Effects> + 'b {
+        TABLE.iter().filter(move |(it, row)| is_relevant(row) && self.has(*it)).map(|(_, row)| row)
+    }
+
+    #[inline]
+    fn first(&self, is_relevant: impl Fn(&Effects) -> bool) -> Option<&'static Effects> {
+        self.effects(is_relevant).next()
+    }
+
+    // The answers.
+
+    /// Why this process cannot become the leader before it is restarted.
+    pub fn refusal(&self) -> Option<NeverLeads> {
+        self.first(|it| it.request.is_some())?.request
+    }
+
+    pub fn abstains(&self) -> bool {
+        self.first(|it| it.abstains).is_some()
+    }
+
+    pub fn candidacy(&self) -> Candidacy {
+        let limits = self.effects(|it| it.candidacy != Candidacy::Full);
+        limits.map(|it| it.candidacy).max().unwrap_or_default()
+    }
+
+    pub fn withdraws_announcement(&self) -> bool {
+        self.first(|it| it.announcement == Announcement::Withdrawn).is_some()
+    }
+
+    pub(super) fn delays_announcement(&self) -> bool {
+        self.first(|it| it.announcement == Announcement::Delayed).is_some()
+    }
+
+    /// Why this leader cannot serve at all.
+    pub fn reason_to_resign(&self) -> Option<&'static str> {
+        Some(self.first(|it| it.leader == Leader::Resigns)?.reason)
+    }
+
+    /// Why a fit follower should take this leader's place.
+    pub fn reason_to_yield(&self) -> Option<&'static str> {
+        let unannounced_ms = self.unannounced_ms();
+        let is_due = |it: &Effects| match it.leader {
+            Leader::Stays | Leader::Resigns => false,
+            Leader::YieldsOnceAnnounced => unannounced_ms.is_none(),
+            Leader::YieldsIfUnannounced => unannounced_ms >= Some(self.view.shard.election_ms),
+            Leader::Yields => true,
+        };
+        Some(self.first(is_due)?.reason)
+    }
+
+    /// The leader's view of this replica may be out of date, so its call to campaign is checked.
+    pub fn ignores_transfer(&self) -> bool {
+        self.first(|it| it.transfer != Transfer::Accepted).is_some()
+    }
+
+    /// The leader should not choose this replica as its successor.
+    pub fn refuses_transfer(&self) -> bool {
+        self.first(|it| it.transfer == Transfer::Refused).is_some()
+    }
+
+    /// Why the host of this Raft leader does not execute, if it has a watermark.
+    pub fn obstacle(&self) -> Option<&'static str> {
+        self.unannounced_ms()?;
+        let known = self.first(|it| it.obstacle.is_some()).and_then(|it| it.obstacle);
+        known.or(TABLE[Impediment::AwaitsTakeover as usize].1.obstacle)
+    }
+}

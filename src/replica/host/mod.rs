@@ -1,0 +1,33 @@
+//! The state of the host and its database: when the host starts, pauses and stops, and whether this
+//! replica should lead at all.
+//!
+//! Saves, loads, digests and transfers state what they need as [`Claims`]. No other folder decides
+//! whether the host may execute.
+//!
+//! - `coordinator.rs`: [`Host`], which owns the components below. Read this first
+//! - `impediments.rs`: every reason not to lead, with a table of its effects
+//! - `gate.rs`: whether the host is the announced leader, and whether its logs are accepted
+//! - `pause.rs`: stops a leader's host for a transfer, a save or a digest
+//! - `database.rs`: whether the database is clean, speculative or diverged
+//! - `tenure.rs`, `clean_stop.rs`, `held_logs.rs`: the rules for a host with a watermark
+
+mod clean_stop;
+mod context;
+mod coordinator;
+mod database;
+mod gate;
+mod held_logs;
+mod impediments;
+mod pause;
+mod tenure;
+#[cfg(test)]
+mod tests;
+
+pub(super) use context::{AdoptionClaim, Claims, View};
+pub(super) use coordinator::Host;
+pub(super) use database::{Database, Trust};
+pub(super) use gate::{RaftView, SubmissionGate};
+pub(super) use held_logs::Overflow;
+pub use impediments::NeverLeads;
+pub(super) use impediments::{Candidacy, Impediment, Impediments};
+pub(super) use pause::{Pause, PauseClaims};

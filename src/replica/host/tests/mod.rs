@@ -1,0 +1,4 @@
+//! Tests of the components without a `Replica`. The simulator tests them together.
+
+mod database;
+mod gate;

@@ -1,0 +1,215 @@
+//! Routes events to the components in `host/`, and carries out their decisions.
+
+use super::Replica;
+use crate::ids::{LogIndex, Term};
+use crate::replica::control::Control;
+use crate::replica::host::{Claims, Impediments, Overflow, View};
+use crate::replica::logs::dispatcher::{Pass, Release};
+use crate::replica::logs::held::Marker;
+use crate::replica::output::Severity;
+use crate::replica::phase::Phase;
+use crate::types::snapshot::HostProfile;
+use crate::types::status::WatermarkStatus;
+
+/// A new leader gets this long to start its host.
+const WARN_AFTER_MS: u64 = 5_000;
+
+impl Replica {
+    /// Sets the host's callbacks and declarations.
+    pub fn set_host_profile(&mut self, profile: HostProfile) {
+        self.host.set_profile(profile);
+    }
+
+    /// The watermark, and the logs that wait for it.
+    pub fn watermark(&self) -> WatermarkStatus {
+        let (timestamps, held) = (self.dispatcher.head().timestamps(), self.dispatcher.held());
+        WatermarkStatus {
+            watermark: timestamps.watermark(),
+            acknowledged: self.acknowledged(),
+            highest: self.host.highest_timestamp(timestamps),
+            held_logs: held.logs(),
+            held_bytes: held.memory_bytes(),
+            spilled_bytes: held.spilled_bytes(),
+            waited_ms: held.waited_ms(self.now()),
+            slowest: timestamps.slowest(),
+            obstacle: self.impediments().obstacle(),
+        }
+    }
+
+    /// The timestamp up to which the host may acknowledge its transactions.
+    pub fn acknowledged(&self) -> u64 {
+        self.host.acknowledged()
+    }
+
+    /// A shutdown waits for the stop callback, so no partition may be throttled any more.
+    pub fn host_retires(&mut self) {
+        self.host.retires();
+    }
+
+    /// The host has stopped executing for good, and all its logs and refusals have been reported.
+    pub fn host_retired(&mut self) {
+        self.host.retired();
+    }
+
+    pub(super) fn uses_watermark(&self) -> bool {
+        self.host.database().uses_watermark()
+    }
+
+    fn host_view(&self) -> View<'_> {
+        let claims = self.policy().claims();
+        let holds_pause = claims.holds_pause || self.checks.participant().wants_pause();
+        View {
+            shard: self.view(),
+            node: self.node(),
+            leading: self.leading.as_ref(),
+            dispatcher: &self.dispatcher,
+            outbox: &self.outbox,
+            sources: self.snapshots.sources(),
+            claims: Claims { holds_pause, ..claims },
+            callback_stall_ms: self.callbacks.stalled_ms(),
+            has_faulty_link: self.links.is_suspected(),
+            is_on_hold: self.hold.is_some(),
+            is_transferring: self.transfer.is_active(),
+        }
+    }
+
+    /// Why this replica should not lead.
+    pub(super) fn impediments(&self) -> Impediments<'_> {
+        Impediments::new(&self.host, self.host_view())
+    }
+
+    // The gate.
+
+    /// Tells the host of changes of leadership, and opens or closes the gate for its logs.
+    pub(super) fn update_gate(&mut self) {
+        self.check_host_files();
+        self.observe_role();
+        let term = match &self.phase {
+            Phase::Bootstrapping(_) => Term(0),
+            Phase::Member(node) => node.term(),
+            Phase::Stopped => return,
+        };
+        let input = self.host.gate_input(self.host_view());
+        let (committed, events) = (self.dispatcher.head().timestamps(), &mut self.out.events);
+        let outcome =
+            self.host.update_gate(input, term, committed, events, self.snapshots.actions());
+        if outcome.has_stepped_down {
+            self.snapshots.lost_leadership();
+        }
+        self.run_snapshot_actions();
+        if outcome.loses_queued && !self.outbox.is_queue_empty() {
+            self.lose_early_logs();
+        }
+        self.propose_takeover();
+        // A takeover raises the level itself. Any other host could be saved before the next tick.
+        if !self.uses_watermark() {
+            self.raise_level_for_scans();
+        }
+        let is_shutting_down = self.incarnation.is_shutting_down;
+        if let Some(is_throttled) = self.host.throttle(&self.dispatcher, is_shutting_down) {
+            self.outbox.throttle(is_throttled);
+        }
+    }
+
+    /// The queued logs are lost, unless they are all no-ops for a leadership that is still sought.
+    pub(super) fn lose_early_logs(&mut self) {
+        if !self.host.gate().keeps_no_ops() || self.outbox.has_queued_transactions() {
+            self.lose_queued();
+        }
+    }
+
+    // Takeovers and clean stops.
+
+    fn propose_takeover(&mut self) {
+        let Some(controls) = self.host.due_takeover(self.host_view()) else { return };
+        if let Some(index) = self.propose_controls(controls) {
+            self.host.takeover_proposed(index);
+        }
+    }
+
+    pub(super) fn apply_takeover(&mut self, index: LogIndex, pass: Pass) {
+        if pass == Pass::Commit {
+            self.host.end_tenure();
+            let timestamps = self.dispatcher.head().timestamps();
+            let (cut, highest) = (timestamps.watermark(), timestamps.highest());
+            let text = format!(
+                "takeover at entry {index}: transactions up to timestamp {cut} are kept, and the \
+                 highest timestamp so far is {highest}"
+            );
+            self.log(Severity::Info, text);
+        }
+        let has_lost = self.dispatcher.take_over(pass);
+        self.note_loss(has_lost);
+    }
+
+    /// Call this after the gate has been updated.
+    pub(super) fn continue_clean_stop(&mut self) {
+        if self.host.poll_clean_stop(self.dispatcher.head().applied()) {
+            self.poll_snapshots();
+        }
+        if self.host.needs_clean_stop() && self.outbox.is_queue_empty() {
+            if let Some(index) = self.propose_controls(&[Control::CleanStop]) {
+                self.host.clean_stop_proposed(index);
+            }
+        }
+    }
+
+    // Held logs.
+
+    /// The host is busy with its whole database, and gets no logs.
+    pub(super) fn holds_delivery(&self) -> bool {
+        self.policy().holds_delivery() || self.checks.participant().is_in_callbacks()
+    }
+
+    pub(super) fn release_rule(&self) -> Release {
+        self.host.release_rule(self.holds_delivery())
+    }
+
+    /// Passes on whatever the watermark and the host allow.
+    pub(super) fn release_held(&mut self) {
+        while !self.dispatcher.held().is_empty() && self.node().is_some() {
+            match self.dispatcher.release(self.release_rule(), &mut self.out) {
+                Ok(Some(marker)) => self.marker_reached(marker),
+                Ok(None) => return,
+                Err(error) => self.stop(format!("cannot read the held logs: {error}")),
+            }
+        }
+    }
+
+    fn marker_reached(&mut self, marker: Marker) {
+        match marker {
+            Marker::Check(index) => self.start_hashing(index),
+            Marker::Save(lineage, start) => self.start_held_save(lineage, *start),
+        }
+    }
+
+    pub(super) fn limit_held_logs(&mut self) {
+        if !self.dispatcher.needs_watermark() {
+            return;
+        }
+        let has_clean_peer = || self.policy().has_clean_peer(&self.snapshot_view());
+        let Some(overflow) = self.host.overflow(&self.host_view(), has_clean_peer) else { return };
+        self.log(Severity::Warning, overflow.warning());
+        match overflow {
+            Overflow::DropTransactions => {
+                self.note_loss(true);
+                self.update_gate();
+            }
+            Overflow::DropDatabase => self.drop_database(Overflow::CAUSE),
+        }
+    }
+
+    // The operator.
+
+    /// Called on each tick of a leader.
+    pub(super) fn explain_watermark(&mut self) {
+        let led_ms = self.leading.as_ref().map_or(0, |leading| leading.led_ms(self.now()));
+        if !self.uses_watermark() || led_ms < WARN_AFTER_MS {
+            return;
+        }
+        let status = self.watermark();
+        if let Some(text) = status.obstacle.map(str::to_owned).or_else(|| status.problem()) {
+            self.remind("watermark", status.obstacle.unwrap_or_default(), Severity::Warning, text);
+        }
+    }
+}
