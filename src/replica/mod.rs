@@ -52,7 +52,7 @@ pub(crate) use config::processes;
 pub use config::{
     FormerMembers, Limits, NotResumed, Recovered, ReplicaConfig, RestoreOrder, StartConfig, Timing,
 };
-pub use host::NeverLeads;
+pub use host::{notifier, NeverLeads};
 pub use router::Replica;
 
 // For the simulator and the fuzz targets, which encode messages as the runtime does.

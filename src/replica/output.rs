@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
 use super::message::PeerMessage;
+use super::notifier::Directive;
 pub use crate::types::host_state::KeptState;
 use super::payload::LogRun;
 use crate::types::assessment::Assessment;
@@ -223,8 +224,10 @@ pub enum Severity {
 pub enum Event {
     /// Set the intakes' gate.
     Gate(Gate),
-    /// Tell the election callback.
+    /// The host has been announced as leader, or has stepped down. It learns of that through [`Event::Direct`].
     Leadership(Leadership),
+    /// Pass this to the notifier, and report its results with [`super::Replica::host_reported`].
+    Direct(Directive),
     /// The known leader changed.
     Leader {
         /// In this term

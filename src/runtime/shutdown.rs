@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::error::Unfinished;
 use super::event_loop::{EventLoop, LoopHandle};
-use super::host::{Notifier, RuntimeHost};
+use super::host::{NotifierThread, RuntimeHost};
 use super::log_writer::LogWriter;
 use super::offload::OffloadThreads;
 use super::partition::Partition;
@@ -26,7 +26,7 @@ const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Shutdown {
     event_loop: Arc<LoopHandle>,
     partitions: Vec<Arc<Partition>>,
-    notifier: Arc<Notifier>,
+    notifier: Arc<NotifierThread>,
     drain_wait: Duration,
 }
 
@@ -34,7 +34,7 @@ impl Shutdown {
     pub fn new(
         event_loop: Arc<LoopHandle>,
         partitions: Vec<Arc<Partition>>,
-        notifier: Arc<Notifier>,
+        notifier: Arc<NotifierThread>,
         drain_wait: Duration,
     ) -> Self {
         Self { event_loop, partitions, notifier, drain_wait }

@@ -10,7 +10,7 @@ use super::error::StartError;
 use super::event_loop::{
     EventLoop, Group, GroupParts, LoopHandle, Memory, Poller, FIRST_TRANSPORT_TOKEN,
 };
-use super::host::{Notifier, ProfileContext, ProfileSource, RuntimeHost};
+use super::host::{NotifierThread, ProfileContext, ProfileSource, RuntimeHost, Surroundings};
 use super::log_writer::LogWriter;
 use super::offload::OffloadThreads;
 use super::partition::{ApplyWorker, Buffers, GroupState, Partition, WakeChain};
@@ -21,6 +21,7 @@ use super::threads::roster::Roster;
 use super::threads::wakeup::Wakeup;
 use super::tls_threads::TlsThreads;
 use crate::ids::{PartitionId, Slot};
+use crate::replica::notifier::HostReport;
 use crate::replica::payload::Origin;
 use crate::replica::{Replica, ReplicaConfig};
 use crate::storage::disk::DiskLog;
@@ -56,7 +57,7 @@ struct Parts {
     host: Arc<dyn RuntimeHost>,
     handle: Arc<LoopHandle>,
     wakeup: Arc<Wakeup>,
-    notifier: Arc<Notifier>,
+    notifier: Arc<NotifierThread>,
     chain: Arc<WakeChain>,
     offload: OffloadThreads,
     partitions: Vec<Arc<Partition>>,
@@ -74,10 +75,10 @@ pub(super) fn bind(
     let poller = Poller::new(config.busy_poll).map_err(StartError::System)?;
     let (transport, offload) = listen(config, &poller)?;
     let mut parts = Parts {
+        notifier: Arc::new(NotifierThread::new(host.uses_watermark())),
         host,
         handle: Arc::new(LoopHandle::new(poller.wakeup().clone())),
         wakeup: poller.wakeup().clone(),
-        notifier: Arc::default(),
         chain: Arc::default(),
         offload,
         partitions: Vec::new(),
@@ -257,23 +258,37 @@ impl Threads {
             roster.spawn(format!("mako-raft-log{index}"), move || writer.run(&wakeup, &failure))?;
         }
         offload.start(roster, &wakeup, &failure)?;
-        // Only a voter is notified, and all its partitions share one inbox.
-        let inbox = partitions[0].group_state().inbox().clone();
-        let groups: Vec<_> = partitions.iter().map(|it| it.group_state().jobs().clone()).collect();
-        let wait_for_saves = move || {
-            for jobs in groups {
-                jobs.wait_for_last_save();
-            }
-        };
-        let submitted =
-            move || partitions.iter().map(|it| it.highest_timestamp()).fold(0, u64::max);
         roster.spawn_for_host("mako-raft-elect".into(), move || {
             signals.take_on();
-            notifier.run(&*host, &failure, |event| inbox.push(event), submitted, wait_for_saves);
+            notifier.run(&*host, &failure, &partitions);
         })?;
         roster.spawn("mako-raft-loop".into(), move || {
             let _teardown = teardown;
             event_loop.run(poller);
         })
+    }
+}
+
+impl Surroundings for Vec<Arc<Partition>> {
+    fn report(&self, report: HostReport) {
+        // Only a voter is notified, and all its partitions belong to one group.
+        self[0].group_state().host_reports().push(report);
+    }
+
+    fn highest_timestamp(&self) -> u64 {
+        self.iter().map(|it| it.highest_timestamp()).fold(0, u64::max)
+    }
+
+    fn wait_for_callbacks(&self) {
+        for state in self.iter().map(|it| it.group_state()) {
+            state.jobs().wait_for_last_save_callbacks();
+            state.digests().wait_for_callbacks();
+        }
+    }
+
+    fn wait_for_background_saves(&self) {
+        for partition in self {
+            partition.group_state().jobs().wait_for_last_save();
+        }
     }
 }

@@ -67,7 +67,7 @@ impl Local {
             _ if !database.can_pause() => {
                 Some("it leads, and its host cannot pause: register pause callbacks")
             }
-            _ if pause.has_timed_out(view) => {
+            _ if pause.has_timed_out(view.now) => {
                 Some("its host did not pause within raft.pause_timeout_ms")
             }
             _ if pause.has_returned() && !pause.is_paused() => {
@@ -85,7 +85,9 @@ impl Local {
             _ if policy.adoption.is_some() => Some("its database is being adopted"),
             _ if !policy.saver.is_idle() => Some("it is saving a snapshot"),
             _ if view.cursor.is_some() || view.is_host_ahead => Some("it is replaying the log"),
-            _ if pause.is_backing_off(view) && needs_pause => Some("an earlier pause is ending"),
+            _ if pause.is_backing_off(view.now) && needs_pause => {
+                Some("an earlier pause is ending")
+            }
             _ if !is_idle && !needs_pause => Some("it is stepping down"),
             _ => None,
         };

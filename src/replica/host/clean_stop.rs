@@ -2,7 +2,6 @@
 //! watermark above it.
 
 use crate::ids::LogIndex;
-use crate::types::snapshot::Job;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Retirement {
@@ -16,8 +15,6 @@ enum Retirement {
 
 #[derive(Debug, Default)]
 pub struct CleanStop {
-    /// The pause whose stop callback has returned. It is complete once the entry is committed.
-    pause: Option<Job>,
     retirement: Retirement,
     /// The entry, if one follows the last accepted log.
     proposed: Option<LogIndex>,
@@ -27,18 +24,6 @@ impl CleanStop {
     /// The host may have executed more since the last entry.
     pub fn invalidate(&mut self) {
         self.proposed = None;
-    }
-
-    pub fn host_paused(&mut self, job: Job) {
-        self.pause = Some(job);
-    }
-
-    pub fn pause(&self) -> Option<Job> {
-        self.pause
-    }
-
-    pub fn end_pause(&mut self) {
-        self.pause = None;
     }
 
     pub fn host_retires(&mut self) {
@@ -53,8 +38,9 @@ impl CleanStop {
         self.retirement != Retirement::None
     }
 
-    pub fn is_due(&self) -> bool {
-        (self.pause.is_some() || self.retirement == Retirement::Complete) && self.proposed.is_none()
+    /// `is_pausing`: the host has stopped for a pause.
+    pub fn is_due(&self, is_pausing: bool) -> bool {
+        (is_pausing || self.retirement == Retirement::Complete) && self.proposed.is_none()
     }
 
     pub fn was_proposed(&mut self, index: LogIndex) {

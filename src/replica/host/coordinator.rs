@@ -6,7 +6,8 @@ use super::database::{Database, Trust};
 use super::gate::{Conditions, RaftView, SubmissionGate};
 use super::held_logs::{self, Overflow};
 use super::impediments::{Impediment, Impediments};
-use super::pause::{Pause, PauseClaims};
+use super::notifier::{Changes, Directive, HostReport};
+use super::pause::Pause;
 use super::tenure::Tenures;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Term, Time};
 use crate::replica::config::ReplicaConfig;
@@ -15,8 +16,7 @@ use crate::replica::log_start::Timestamps;
 use crate::replica::logs::dispatcher::{Dispatcher, Release};
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
-use crate::replica::snapshot::{self, Actions};
-use crate::types::snapshot::{HostProfile, Job, Provenance, RefusalKind};
+use crate::types::snapshot::{HostProfile, Provenance, RefusalKind};
 
 const STALE_LOGS: &str = "committing logs that were submitted before this host was announced as \
     leader, although it has since received logs of others; if it had executed them, they may \
@@ -34,6 +34,10 @@ pub struct Host {
     clean_stop: CleanStop,
     /// The takeover that precedes the next announcement in this term.
     takeover: Option<LogIndex>,
+    changes: Changes,
+    is_first_leader: bool,
+    /// What the notifier has been told.
+    directive: Directive,
 }
 
 /// The input of [`Host::update_gate`].
@@ -62,6 +66,9 @@ impl Host {
             tenures: Tenures::default(),
             clean_stop: CleanStop::default(),
             takeover: None,
+            changes: Changes::default(),
+            is_first_leader: false,
+            directive: Directive::default(),
         }
     }
 
@@ -130,20 +137,25 @@ impl Host {
         term: Term,
         committed: &Timestamps,
         events: &mut Vec<Event>,
-        out: &mut Actions,
     ) -> GateOutcome {
         let first_event = events.len();
         let loses_queued = self.gate.update(input.now, term, self.me, input.conditions, events);
         let has_stepped_down = events[first_event..].contains(&Event::Leadership(Leadership::Lost));
-        let is_gain = |it: &Event| matches!(it, Event::Leadership(Leadership::Gained { .. }));
+        let gain = events[first_event..].iter().find_map(|event| match event {
+            Event::Leadership(Leadership::Gained { first }) => Some(*first),
+            _ => None,
+        });
         if has_stepped_down {
+            self.changes.0 += 1;
             // A stop callback submits the last batches, whose refusal then shows what is missing.
             self.database.lost_leadership(self.pause.is_paused() || self.database.uses_watermark());
             if !input.holds_pause {
-                self.pause.resume(out);
+                self.pause.end();
             }
         }
-        if events[first_event..].iter().any(is_gain) {
+        if let Some(is_first) = gain {
+            self.changes.0 += 1;
+            self.is_first_leader |= is_first;
             if input.has_stale_logs && !loses_queued {
                 self.database.stale_log_kept();
                 events.push(Event::Notice(Severity::Warning, STALE_LOGS.to_owned()));
@@ -156,14 +168,41 @@ impl Host {
     fn begin_leadership(&mut self, committed: &Timestamps) {
         self.database.became_leader();
         if self.database.uses_watermark() {
-            self.tenures.begin(committed);
+            self.tenures.begin(self.changes, committed);
             self.clean_stop.invalidate();
         }
         self.takeover = None;
     }
 
-    pub fn step_down_returned(&mut self) {
-        self.database.step_down_returned();
+    // The notifier.
+
+    pub fn has_new_directive(&self) -> bool {
+        (self.changes, self.pause.current()) != (self.directive.changes, self.directive.pause)
+    }
+
+    /// What the host should be doing, if that has changed. Call it at the end of a turn.
+    pub fn take_directive(&mut self, committed: &Timestamps) -> Option<Directive> {
+        self.has_new_directive().then(|| {
+            self.directive = Directive {
+                changes: self.changes,
+                is_first_leader: self.is_first_leader,
+                pause: self.pause.current(),
+                after: self.tenures.highest(committed),
+            };
+            self.directive
+        })
+    }
+
+    pub fn reported(&mut self, report: HostReport, committed: &Timestamps, now: Time) {
+        match report {
+            HostReport::Started(changes) => {
+                self.tenures.started(changes);
+                self.tenures.committed(committed.watermark());
+            }
+            HostReport::Paused(id) => self.pause.returned(id, self.database.uses_watermark()),
+            HostReport::NotPaused(id) => self.pause.failed(id, now),
+            HostReport::SteppedDown => self.database.step_down_returned(),
+        }
     }
 
     // The host's logs.
@@ -229,32 +268,28 @@ impl Host {
 
     // Pauses.
 
-    /// Pauses or resumes the host, depending on what the other components need.
-    pub fn poll_pause(&mut self, claims: PauseClaims, view: &snapshot::View, out: &mut Actions) {
-        let can_pause = self.database.can_pause() && self.database.is_leading();
-        let is_requested = claims.is_requested
-            || view.needs_clean_stop
-            || claims.may_step_down && self.pause.has_returned();
-        self.pause.poll(claims.is_held || can_pause && is_requested, view, out);
+    /// Whether the host should be paused. `is_requested`: a transfer, an adoption or a check is ready
+    /// to continue once it is.
+    pub fn wants_pause(&self, view: &View, is_requested: bool) -> bool {
+        let takes_part = !view.shard.is_leaving && view.shard.exclusion.is_none();
+        // A transfer ends before the host is told that it has stepped down.
+        let may_step_down =
+            view.is_transferring || takes_part && view.node.is_some_and(|it| !it.is_leader());
+        let is_useful = is_requested
+            || view.dispatcher.needs_watermark()
+            || may_step_down && self.pause.has_returned();
+        view.claims.holds_pause
+            || is_useful && self.database.can_pause() && self.database.is_leading()
     }
 
-    /// The pause or stop callback has returned. Returns whether that completes the pause.
-    pub fn pause_returned(&mut self, job: Job) -> bool {
-        if self.database.uses_watermark() {
-            self.clean_stop.host_paused(job);
-        } else {
-            self.pause.returned(job);
-        }
-        !self.database.uses_watermark()
+    /// Begins or ends a pause. Returns a warning if it has timed out.
+    pub fn poll_pause(&mut self, is_wanted: bool, now: Time) -> Option<String> {
+        self.pause.poll(is_wanted, now)
     }
 
-    pub fn pause_failed(&mut self, job: Job, view: &snapshot::View, out: &mut Actions) {
-        self.pause.failed(job, view, out);
-    }
-
-    /// The host has executed a transaction.
-    pub fn disturb_pause(&mut self, out: &mut Actions) {
-        self.pause.log_submitted(out);
+    /// The host has executed a transaction. Returns a warning if it should have been paused.
+    pub fn disturb_pause(&mut self) -> Option<String> {
+        self.pause.log_submitted()
     }
 
     // The takeover and the watermark.
@@ -319,21 +354,19 @@ impl Host {
         self.clean_stop.host_retired();
     }
 
-    /// Returns whether a pause has just been completed or given up.
+    /// Returns whether a pause has just become complete. A host that has stepped down needs no entry.
     pub fn poll_clean_stop(&mut self, applied: LogIndex) -> bool {
-        let Some(job) = self.clean_stop.pause() else { return false };
-        let is_cancelled = !self.gate.is_announced() || !self.pause.awaits(job);
-        let is_over = is_cancelled || self.clean_stop.is_applied(applied);
-        if is_over {
-            self.clean_stop.end_pause();
-            self.pause.returned(job);
+        let is_complete = self.pause.awaits_clean_stop()
+            && (self.clean_stop.is_applied(applied) || !self.gate.is_announced());
+        if is_complete {
+            self.pause.complete();
         }
-        is_over
+        is_complete
     }
 
     /// Ask after the gate has been updated, so that an announced host has lost no log.
     pub fn needs_clean_stop(&self) -> bool {
-        self.gate.is_announced() && self.clean_stop.is_due()
+        self.gate.is_announced() && self.clean_stop.is_due(self.pause.awaits_clean_stop())
     }
 
     pub fn clean_stop_proposed(&mut self, index: LogIndex) {
@@ -366,7 +399,7 @@ impl Host {
 
     /// `has_clean_peer`: another replica could supply a snapshot.
     pub fn overflow(&self, view: &View, has_clean_peer: impl FnOnce() -> bool) -> Option<Overflow> {
-        let is_executing = self.gate.is_announced() && self.clean_stop.pause().is_none();
+        let is_executing = self.gate.is_announced() && !self.pause.awaits_clean_stop();
         held_logs::overflow(view, is_executing, || {
             has_clean_peer() || !self.database.has_snapshots()
         })

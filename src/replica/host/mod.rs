@@ -2,12 +2,17 @@
 //! replica should lead at all.
 //!
 //! Saves, loads, digests and transfers state what they need as [`Claims`]. No other folder decides
-//! whether the host may execute.
+//! whether the host may execute. Two rules always hold:
+//!
+//! - The watermark of a tenure is published only after its start callback has returned.
+//! - The host is not started or resumed while a callback needs a still database, and a host with a
+//!   watermark is not started after one of its logs was lost or refused.
 //!
 //! - `coordinator.rs`: [`Host`], which owns the components below. Read this first
 //! - `impediments.rs`: every reason not to lead, with a table of its effects
 //! - `gate.rs`: whether the host is the announced leader, and whether its logs are accepted
 //! - `pause.rs`: stops a leader's host for a transfer, a save or a digest
+//! - `notifier.rs`: turns what the host should be doing into the calls that it gets
 //! - `database.rs`: whether the database is clean, speculative or diverged
 //! - `tenure.rs`, `clean_stop.rs`, `held_logs.rs`: the rules for a host with a watermark
 
@@ -18,6 +23,7 @@ mod database;
 mod gate;
 mod held_logs;
 mod impediments;
+pub mod notifier;
 mod pause;
 mod tenure;
 #[cfg(test)]
@@ -30,4 +36,4 @@ pub(super) use gate::{RaftView, SubmissionGate};
 pub(super) use held_logs::Overflow;
 pub use impediments::NeverLeads;
 pub(super) use impediments::{Candidacy, Impediment, Impediments};
-pub(super) use pause::{Pause, PauseClaims};
+pub(super) use pause::Pause;

@@ -1,43 +1,37 @@
-//! Pauses the leader's host for a leadership transfer or a save.
+//! Pauses a leader's host for a leadership transfer, a save or a digest.
 
+use super::notifier::PauseId;
 use crate::ids::Time;
-use crate::types::snapshot::{Job, SnapshotTask};
-
-use crate::replica::snapshot::{Actions, Backoff, Cost, View};
-
-/// Why the other components want the host to be paused.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct PauseClaims {
-    /// A save or a digest relies on it, even if the host no longer leads.
-    pub is_held: bool,
-    /// A transfer or an adoption would like it, if the host leads and can pause.
-    pub is_requested: bool,
-    /// A transfer may still make the host step down, so a pause should last.
-    pub may_step_down: bool,
-}
+use crate::replica::timing::backoff::{Backoff, Cost};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Running,
-    Requested(Job, Time),
+    /// The callback has been due since this time.
+    Requested(Time),
+    /// The stop callback has returned, and the clean stop is not committed yet.
+    Committing(Time),
     Paused,
     /// The host submitted a log after its pause callback had returned.
     Violated,
-    /// The pause was cancelled and its callback has not returned yet.
-    Cancelled(Job),
+    /// The pause is no longer wanted, but the host continues only after its callback has returned.
+    /// The replica then knows whether the last batches were accepted.
+    Cancelled,
 }
 
-/// Pairs every pause with one resume.
+/// One pause at a time.
 #[derive(Debug)]
 pub struct Pause {
     timeout_ms: u64,
+    id: PauseId,
     stage: Stage,
     backoff: Backoff,
 }
 
 impl Pause {
     pub fn new(timeout_ms: u64) -> Self {
-        Self { timeout_ms, stage: Stage::Running, backoff: Backoff::default() }
+        let (id, backoff) = Default::default();
+        Self { timeout_ms, id, stage: Stage::Running, backoff }
     }
 
     /// The host has submitted everything that it executed, and executes nothing more.
@@ -45,14 +39,9 @@ impl Pause {
         self.stage == Stage::Paused
     }
 
-    /// The pause callback has returned, whether or not the host kept its promise.
+    /// The pause is complete, whether or not the host has kept its promise since.
     pub fn has_returned(&self) -> bool {
         matches!(self.stage, Stage::Paused | Stage::Violated)
-    }
-
-    /// This pause has been requested, and is still wanted.
-    pub fn awaits(&self, job: Job) -> bool {
-        matches!(self.stage, Stage::Requested(requested, _) if requested == job)
     }
 
     pub fn is_active(&self) -> bool {
@@ -60,73 +49,92 @@ impl Pause {
     }
 
     /// A pause timed out, and no other is attempted yet.
-    pub fn is_backing_off(&self, view: &View) -> bool {
-        self.has_timed_out(view) || matches!(self.stage, Stage::Cancelled(_))
+    pub fn is_backing_off(&self, now: Time) -> bool {
+        self.has_timed_out(now) || self.stage == Stage::Cancelled
     }
 
     /// Unlike [`Pause::is_backing_off`], this ignores a pause that was merely no longer wanted.
-    pub fn has_timed_out(&self, view: &View) -> bool {
-        !self.backoff.is_ready(view.now)
+    pub fn has_timed_out(&self, now: Time) -> bool {
+        !self.backoff.is_ready(now)
     }
 
-    /// Pauses or resumes the host, depending on whether any operation wants it paused.
-    pub fn poll(&mut self, is_wanted: bool, view: &View, out: &mut Actions) {
+    /// The pause that keeps the host from executing.
+    pub(super) fn current(&self) -> Option<PauseId> {
+        self.is_active().then_some(self.id)
+    }
+
+    pub(super) fn awaits_clean_stop(&self) -> bool {
+        matches!(self.stage, Stage::Committing(_))
+    }
+
+    /// Begins or ends the pause. Returns a warning if it has timed out.
+    pub(super) fn poll(&mut self, is_wanted: bool, now: Time) -> Option<String> {
         match self.stage {
-            Stage::Running if is_wanted && self.backoff.is_ready(view.now) => {
-                let job = out.new_job();
-                self.stage = Stage::Requested(job, view.now);
-                out.task(SnapshotTask::Pause(job));
+            Stage::Running if is_wanted && self.backoff.is_ready(now) => {
+                (self.id, self.stage) = (PauseId(self.id.0 + 1), Stage::Requested(now));
             }
-            Stage::Requested(_, since) if view.ms_since(since) >= self.timeout_ms => {
-                let delay_ms = self.backoff.fail(view, Cost::Pause(self.timeout_ms));
-                let text = format!(
+            Stage::Requested(since) | Stage::Committing(since)
+                if now.millis_since(since) >= self.timeout_ms =>
+            {
+                self.end();
+                let delay_ms = self.backoff.fail(now, Cost::Pause(self.timeout_ms));
+                return Some(format!(
                     "the pause callback did not return within {} ms (raft.pause_timeout_ms); \
                      cancelled the leadership transfer or save, retrying in {delay_ms} ms",
                     self.timeout_ms
-                );
-                out.warn("pause", text);
-                self.resume(out);
+                ));
             }
-            _ if !is_wanted => self.resume(out),
+            _ if !is_wanted => self.end(),
             _ => {}
         }
+        None
     }
 
-    pub fn resume(&mut self, out: &mut Actions) {
+    pub(super) fn end(&mut self) {
         self.stage = match self.stage {
-            Stage::Running | Stage::Cancelled(_) => return,
-            Stage::Requested(job, _) => Stage::Cancelled(job),
-            Stage::Paused | Stage::Violated => Stage::Running,
+            Stage::Requested(_) | Stage::Cancelled => Stage::Cancelled,
+            Stage::Running | Stage::Committing(_) | Stage::Paused | Stage::Violated => {
+                Stage::Running
+            }
         };
-        out.task(SnapshotTask::Resume);
     }
 
-    pub fn returned(&mut self, job: Job) {
+    /// The callback has returned. With a watermark, the pause also `needs_clean_stop`.
+    pub(super) fn returned(&mut self, id: PauseId, needs_clean_stop: bool) {
         match self.stage {
-            Stage::Requested(requested, _) if requested == job => {
-                self.stage = Stage::Paused;
-                self.backoff.reset();
-            }
-            Stage::Cancelled(cancelled) if cancelled == job => self.stage = Stage::Running,
+            _ if id != self.id => {}
+            Stage::Requested(since) if needs_clean_stop => self.stage = Stage::Committing(since),
+            Stage::Requested(_) => self.complete(),
+            Stage::Cancelled => self.stage = Stage::Running,
             _ => {}
         }
     }
 
-    /// The pause callback could not be called.
-    pub fn failed(&mut self, job: Job, view: &View, out: &mut Actions) {
-        if matches!(self.stage, Stage::Requested(own, _) | Stage::Cancelled(own) if own == job) {
-            self.resume(out);
-            self.stage = Stage::Running;
-            self.backoff.fail(view, Cost::None);
+    pub(super) fn complete(&mut self) {
+        self.stage = Stage::Paused;
+        self.backoff.reset();
+    }
+
+    /// The callback was not called.
+    pub(super) fn failed(&mut self, id: PauseId, now: Time) {
+        match self.stage {
+            _ if id != self.id => {}
+            Stage::Requested(_) => {
+                self.stage = Stage::Running;
+                self.backoff.fail(now, Cost::None);
+            }
+            Stage::Cancelled => self.stage = Stage::Running,
+            _ => {}
         }
     }
 
-    pub fn log_submitted(&mut self, out: &mut Actions) {
-        if self.is_paused() {
+    /// Returns a warning if the host has broken the pause.
+    pub(super) fn log_submitted(&mut self) -> Option<String> {
+        self.is_paused().then(|| {
             self.stage = Stage::Violated;
-            let text = "the host submitted a log while it was paused; its pause callback must \
-                        stop every thread that submits";
-            out.warn("pause violated", text.to_owned());
-        }
+            "the host submitted a log while it was paused; its pause callback must stop every \
+             thread that submits"
+                .to_owned()
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::notifier::Changes;
 use crate::ids::PartitionId;
 use crate::replica::log_start::Timestamps;
 use crate::replica::payload::Chunk;
@@ -9,6 +10,10 @@ use crate::replica::payload::Chunk;
 /// The time from the announcement of this host until the next takeover.
 #[derive(Debug)]
 struct Tenure {
+    /// The gain of leadership with which it began.
+    changes: Changes,
+    /// The start callback has returned, so the host knows that a takeover has happened.
+    has_started: bool,
     /// The watermark at the announcement.
     cut: u64,
     /// The host was told to continue above this timestamp.
@@ -25,9 +30,10 @@ pub struct Tenures {
 }
 
 impl Tenures {
-    pub fn begin(&mut self, committed: &Timestamps) {
+    pub fn begin(&mut self, changes: Changes, committed: &Timestamps) {
         let (cut, floor) = (committed.watermark(), self.highest(committed));
-        self.tenure = Some(Tenure { cut, floor, submitted: BTreeMap::new() });
+        self.tenure =
+            Some(Tenure { changes, has_started: false, cut, floor, submitted: BTreeMap::new() });
     }
 
     /// A takeover has been committed, or may have been, or the database has been given up.
@@ -56,11 +62,16 @@ impl Tenures {
         })
     }
 
-    /// The watermark may lie above transactions that this host lost in an earlier tenure. Only a log
-    /// or a promise of this tenure shows that the host has been told about the takeover.
+    pub fn started(&mut self, changes: Changes) {
+        if let Some(tenure) = self.tenure.as_mut().filter(|it| it.changes == changes) {
+            tenure.has_started = true;
+        }
+    }
+
+    /// The watermark may lie above transactions that this host lost in an earlier tenure. The host
+    /// gives those up in its start callback, so nothing is published before that has returned.
     pub fn committed(&mut self, watermark: u64) {
-        let is_own = |tenure: &Tenure| watermark > tenure.cut && !tenure.submitted.is_empty();
-        if self.tenure.as_ref().is_some_and(is_own) {
+        if self.tenure.as_ref().is_some_and(|it| it.has_started && watermark > it.cut) {
             self.acknowledged = watermark;
         }
     }
@@ -82,15 +93,16 @@ mod tests {
     use crate::replica::payload::Origin;
 
     #[test]
-    fn a_clean_stop_acknowledges_nothing_for_a_host_that_was_never_started() {
+    fn the_watermark_is_published_only_after_the_start_callback_of_its_tenure() {
         let mut tenures = Tenures::default();
-        tenures.begin(&Timestamps::new([(PartitionId(0), 4)], 9));
-        tenures.committed(9);
-        assert_eq!(tenures.acknowledged(), 0);
-
+        tenures.begin(Changes(3), &Timestamps::new([(PartitionId(0), 4)], 9));
         let origin = Origin { process: ProcessId(0), run: RunId(1) };
         tenures.accepted(&Chunk::promise(origin, PartitionId(0), 10));
-        tenures.committed(10);
-        assert_eq!(tenures.acknowledged(), 10);
+        let acknowledged = [Changes(1), Changes(3)].map(|changes| {
+            tenures.started(changes);
+            tenures.committed(10);
+            tenures.acknowledged()
+        });
+        assert_eq!(acknowledged, [0, 10]);
     }
 }

@@ -36,11 +36,8 @@ impl Replica {
 
     /// What the snapshot components must know.
     pub(super) fn check_effects(&self) -> CheckView {
-        let (participant, database) = (self.checks.participant(), self.host.database());
-        let can_pause = database.can_pause() && database.is_leading();
         CheckView {
-            occupies_host: participant.occupies_host(),
-            wants_pause: participant.wants_pause() || can_pause && self.checks.stops_leader(),
+            occupies_host: self.checks.participant().occupies_host(),
             has_difference: self.checks.has_difference(),
         }
     }
@@ -86,12 +83,15 @@ impl Replica {
 
     /// Gives the check components an input and carries out the actions that follow from it.
     fn with_checks<T>(&mut self, input: impl FnOnce(&mut Checks, &View) -> T) -> T {
-        let (view, effects) = (self.check_view(), self.check_effects());
+        let effects = |it: &Self| {
+            (it.check_effects(), it.checks.participant().wants_pause(), it.checks.stops_leader())
+        };
+        let (view, before) = (self.check_view(), effects(self));
         let result = input(&mut self.checks, &view);
         for action in self.checks.poll(&view) {
             self.run_check_action(action);
         }
-        if self.check_effects() != effects {
+        if effects(self) != before {
             self.poll_snapshots();
         }
         result

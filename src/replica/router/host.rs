@@ -6,7 +6,8 @@ use crate::replica::control::Control;
 use crate::replica::host::{Claims, Impediments, Overflow, View};
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
-use crate::replica::output::Severity;
+use crate::replica::notifier::HostReport;
+use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
 use crate::types::snapshot::HostProfile;
 use crate::types::status::WatermarkStatus;
@@ -18,6 +19,12 @@ impl Replica {
     /// Sets the host's callbacks and declarations.
     pub fn set_host_profile(&mut self, profile: HostProfile) {
         self.host.set_profile(profile);
+    }
+
+    /// Takes a result of the notifier.
+    pub fn host_reported(&mut self, report: HostReport) {
+        self.host.reported(report, self.dispatcher.head().timestamps(), self.clock.moment());
+        self.poll_snapshots();
     }
 
     /// The watermark, and the logs that wait for it.
@@ -91,12 +98,10 @@ impl Replica {
         };
         let input = self.host.gate_input(self.host_view());
         let (committed, events) = (self.dispatcher.head().timestamps(), &mut self.out.events);
-        let outcome =
-            self.host.update_gate(input, term, committed, events, self.snapshots.actions());
+        let outcome = self.host.update_gate(input, term, committed, events);
         if outcome.has_stepped_down {
             self.snapshots.lost_leadership();
         }
-        self.run_snapshot_actions();
         if outcome.loses_queued && !self.outbox.is_queue_empty() {
             self.lose_early_logs();
         }
@@ -118,7 +123,24 @@ impl Replica {
         }
     }
 
-    // Takeovers and clean stops.
+    /// Called at the end of a turn, when the gate reflects every loss that is known.
+    pub(super) fn direct_host(&mut self) {
+        if !matches!(self.phase, Phase::Stopped) {
+            let directive = self.host.take_directive(self.dispatcher.head().timestamps());
+            self.out.events.extend(directive.map(Event::Direct));
+        }
+    }
+
+    // Pauses, takeovers and clean stops.
+
+    /// `is_requested`: by the snapshot components.
+    pub(super) fn poll_pause(&mut self, is_requested: bool) {
+        let is_requested = is_requested || self.checks.stops_leader();
+        let is_wanted = self.host.wants_pause(&self.host_view(), is_requested);
+        if let Some(text) = self.host.poll_pause(is_wanted, self.clock.moment()) {
+            self.warn("pause", text);
+        }
+    }
 
     fn propose_takeover(&mut self) {
         let Some(controls) = self.host.due_takeover(self.host_view()) else { return };

@@ -396,6 +396,12 @@ impl Replica {
         }
     }
 
+    /// The same for a warning. Another cause is news, but the same cause with other numbers is not.
+    fn warn(&mut self, subject: &'static str, text: String) {
+        let cause = text.replace(|c: char| c.is_ascii_digit(), "");
+        self.remind(subject, &cause, Severity::Warning, text);
+    }
+
     /// Stops for good. Nothing is acknowledged from here on.
     fn stop(&mut self, reason: String) {
         self.phase = Phase::Stopped;

@@ -25,11 +25,7 @@ impl Replica {
 
     /// Reports the result of an [`Event::Snapshot`].
     pub fn snapshot_event(&mut self, event: SnapshotEvent) {
-        match event {
-            SnapshotEvent::Paused(job) if !self.host.pause_returned(job) => {}
-            event => self
-                .with_snapshots(|snapshots, host, view| snapshots.handle_event(host, event, view)),
-        }
+        self.with_snapshots(|snapshots, host, view| snapshots.handle_event(host, event, view));
     }
 
     /// Reports that one or more logs were not accepted.
@@ -199,7 +195,6 @@ impl Replica {
             has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
-            needs_clean_stop: self.dispatcher.needs_watermark(),
             check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),
@@ -217,7 +212,9 @@ impl Replica {
         let view = self.snapshot_view();
         self.snapshots.poll(&mut self.host, &view);
         self.run_snapshot_actions();
-        self.snapshots.advertise(&self.host, &self.snapshot_view());
+        let view = self.snapshot_view();
+        self.poll_pause(self.snapshots.requests_pause(&self.host, &view));
+        self.snapshots.advertise(&self.host, &view);
         self.run_snapshot_actions();
         if self.has_database() != had_database {
             self.announce_standing();
@@ -241,11 +238,7 @@ impl Replica {
                 Action::Task(task) => self.out.events.push(Event::Snapshot(task)),
                 Action::Work(item) => self.out.deliveries.push(item),
                 Action::Log(severity, text) => self.log(severity, text),
-                Action::Warn(subject, text) => {
-                    // Another cause is news; the same cause with other numbers is not.
-                    let cause = text.replace(|c: char| c.is_ascii_digit(), "");
-                    self.remind(subject, &cause, Severity::Warning, text);
-                }
+                Action::Warn(subject, text) => self.warn(subject, text),
                 Action::BeginBacklog => self.dispatcher.begin_backlog(),
                 Action::DropDatabase => self.drop_database("the database is being replaced"),
                 Action::DeliverFrom(start) => {

@@ -12,6 +12,7 @@ use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
 use crate::replica::payload::needs_watermark_level;
+use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
@@ -27,6 +28,7 @@ impl Replica {
             || !self.out.events.is_empty()
             || !self.out.deliveries.is_empty()
             || !self.out.writes.is_empty()
+            || self.host.has_new_directive() && !matches!(self.phase, Phase::Stopped)
             || self.node().is_some_and(has_ready)
             || self.can_replay()
             || self.next_answer().is_some()
@@ -69,6 +71,7 @@ impl Replica {
             self.evict_entries();
         }
         self.end_credit_if_full();
+        self.direct_host();
         self.flush(out);
     }
 

@@ -8,9 +8,9 @@ use raft::eraftpb::Entry;
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::lineage::Lineage;
+use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{GapSpan, GapTask, Job, StoreTask};
 
-use super::backoff::{Backoff, Cost};
 use super::catalog::SCRUB_INTERVAL_MS;
 use super::context::{Action, Actions, View};
 use super::sources::Sources;
@@ -192,7 +192,7 @@ impl Backfill {
         self.read.take_if(|own| *own == job);
         self.take_peer_read(job);
         (self.file, self.needs_scan) = (File::Empty, true);
-        let delay_ms = self.backoff.fail(view, Cost::None);
+        let delay_ms = self.backoff.fail(view.now, Cost::None);
         out.warn("gap", format!("cannot use the entries between the snapshot and the Raft log: {reason}; retrying in \
              {delay_ms} ms"));
     }

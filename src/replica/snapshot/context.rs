@@ -60,8 +60,6 @@ pub struct View {
     /// A log callback or the disk has stood still for `raft.slow_member_ms`. The replica then offers
     /// nothing to its peers and asks nothing of them.
     pub is_stuck: bool,
-    /// Held logs take too much memory. A clean stop would release them all.
-    pub needs_clean_stop: bool,
     pub check: CheckView,
     /// The log on disk is compacted up to snapshots, so the stored one must be kept.
     pub compacts_by_snapshot: bool,
@@ -74,7 +72,6 @@ pub struct View {
 pub struct CheckView {
     /// The database is being hashed, or is about to be.
     pub occupies_host: bool,
-    pub wants_pause: bool,
     /// The databases differ, so a clean one is not necessarily right.
     pub has_difference: bool,
 }

@@ -9,6 +9,7 @@ use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
 use crate::replica::output::{KeptState, Severity};
+use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::{
     DatabaseState, Draft, Epoch, Job, Manifest, RefusalKind, RequestState, SaveAbility,
     SnapshotEvent, SnapshotId, SnapshotMessage,
@@ -16,7 +17,6 @@ use crate::types::snapshot::{
 
 use super::adoption::{Adoption, Step};
 use super::backfill::{Backfill, Demand};
-use super::backoff::Cost;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
 use super::loader::Loader;
@@ -112,10 +112,6 @@ impl Snapshots {
         &self.sources
     }
 
-    pub fn actions(&mut self) -> &mut Actions {
-        &mut self.out
-    }
-
     pub fn next_action(&mut self) -> Option<Action> {
         self.out.pop()
     }
@@ -147,7 +143,9 @@ impl Snapshots {
     /// The host has executed a transaction, which spoils whatever relies on it standing idle.
     pub fn invalidate(&mut self, host: &mut Host, view: &View) {
         let (out, reason) = (&mut self.out, "the host submitted a log in the meantime");
-        host.disturb_pause(out);
+        if let Some(text) = host.disturb_pause() {
+            out.warn("pause violated", text);
+        }
         self.adoption.iter_mut().for_each(|adoption| adoption.log_submitted(view));
         if self.saver.reads_database() {
             self.saver.fail(reason, view, out);
@@ -189,11 +187,9 @@ impl Snapshots {
             Damaged(job, reason) => {
                 // The job may have read a snapshot that has been replaced since.
                 self.catalog.verify();
-                self.job_failed(host, job, &reason, view);
+                self.job_failed(job, &reason, view);
             }
-            Failed(job, reason) => self.job_failed(host, job, &reason, view),
-            Paused(_) => {}
-            SteppedDown => host.step_down_returned(),
+            Failed(job, reason) => self.job_failed(job, &reason, view),
             Verified(..) | Written(..) | Progress(..) => {}
         }
     }
@@ -224,7 +220,7 @@ impl Snapshots {
         self.out.push(Action::Log(Severity::Warning, text));
     }
 
-    fn job_failed(&mut self, host: &mut Host, job: Job, reason: &str, view: &View) {
+    fn job_failed(&mut self, job: Job, reason: &str, view: &View) {
         let out = &mut self.out;
         if self.catalog.owns(job) {
             self.catalog.verification_failed(reason, view, out);
@@ -240,8 +236,6 @@ impl Snapshots {
             self.backfill.failed(job, reason, view, out);
         } else if let Some(to) = self.sender.receiver_of(job) {
             self.sender.fail(to, reason, out);
-        } else {
-            host.pause_failed(job, view, out);
         }
     }
 
@@ -402,7 +396,7 @@ impl Snapshots {
     pub fn backlog_overflowed(&mut self, host: &Host, limit: &str, view: &View) {
         let reason = format!("the backlog of entries does not fit: {limit}");
         // Another attempt may stall the shard for this long, so attempts become rare.
-        let cost = Cost::Overflow(self.timing.slow_member_ms);
+        let cost = Cost::Overflow(self.timing.slow_member_ms, view.applied);
         let is_replay_stuck = view.cursor.is_some_and(|at| at < view.entries_after);
         if self.policy(host).recovery_target(view).is_some() || is_replay_stuck {
             self.receiver.cancel(&reason, &mut self.out);
@@ -511,6 +505,12 @@ impl Snapshots {
         self.scheduler.set_alone(is_alone);
     }
 
+    /// A leadership transfer or an adoption can continue once the host is paused.
+    pub fn requests_pause(&self, host: &Host, view: &View) -> bool {
+        self.adoption.as_ref().is_some_and(Adoption::resolves_difference)
+            || self.successor.is_some_and(|to| self.policy(host).is_successor_ready(to, view))
+    }
+
     /// The target of a leadership transfer that is being prepared.
     pub fn successor(&self) -> Option<ProcessId> {
         self.successor
@@ -571,8 +571,6 @@ impl Snapshots {
             self.poll_advice(host, view);
         }
         self.successor.take_if(|_| !view.is_leader() || view.is_retired);
-        let claims = self.policy(host).pause_claims(self.successor, view);
-        host.poll_pause(claims, view, &mut self.out);
         self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
         self.sender.poll(view, &mut self.out);
     }

@@ -2,11 +2,11 @@
 
 use crate::ids::{LogIndex, PartitionId, Time};
 use crate::replica::output::WorkItem;
+use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{
     Activity, Job, Progress, Provenance, SnapshotCounters, SnapshotId, SnapshotTask,
 };
 
-use super::backoff::{Backoff, Cost};
 use super::catalog::Stored;
 use super::context::{Action, Actions, View};
 
@@ -102,7 +102,7 @@ impl Loader {
 
     /// Returns the snapshot at the moment when it becomes the database.
     pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<(SnapshotId, Provenance)> {
-        self.backoff.poll(view);
+        self.backoff.poll(view.applied, view.now);
         let load = self.load.as_mut()?;
         let start = &load.snapshot.manifest.start;
         // Until then, a scanned database may hold only some of the effects of an entry.
@@ -168,7 +168,7 @@ impl Loader {
     pub fn fail(&mut self, reason: &str, cost: Cost, view: &View, out: &mut Actions) {
         self.cancel(reason, out);
         self.failed += 1;
-        let delay_ms = self.backoff.fail(view, cost);
+        let delay_ms = self.backoff.fail(view.now, cost);
         out.warn("load", format!("snapshot load failed: {reason}; retrying in {delay_ms} ms"));
     }
 

@@ -40,7 +40,6 @@
 
 mod adoption;
 mod backfill;
-mod backoff;
 mod catalog;
 mod compaction;
 mod compactor;
@@ -59,9 +58,8 @@ mod status;
 mod tests;
 mod transfer;
 
-pub(super) use backoff::{Backoff, Cost};
 pub(super) use compactor::{Compactor, Laggard};
-pub(super) use context::{Action, Actions, CheckView, View};
+pub(super) use context::{Action, CheckView, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use policy::{Policy, Retained};
 pub(super) use sources::{partners, Sources};

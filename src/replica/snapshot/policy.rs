@@ -1,7 +1,7 @@
 //! The decisions that depend on several snapshot components. Nothing here changes any state.
 
 use crate::ids::{Level, LogIndex, ProcessId};
-use crate::replica::host::{Claims, Database, Pause, PauseClaims, Trust};
+use crate::replica::host::{Claims, Database, Pause, Trust};
 use crate::replica::log_start::LogStart;
 use crate::types::snapshot::{
     Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SaveMode,
@@ -204,7 +204,7 @@ impl Policy<'_> {
         let is_occupied = !self.is_free(view) || self.adoption.is_some() || is_about_to_lead;
         match ability {
             Unable => Unable,
-            WithPause if self.pause.is_backing_off(view) => Unable,
+            WithPause if self.pause.is_backing_off(view.now) => Unable,
             _ if is_backing_off && backoff.failures() >= PERSISTENT_FAILURES => Unable,
             _ if is_backing_off || is_occupied => Later,
             ability => ability,
@@ -242,7 +242,9 @@ impl Policy<'_> {
         self.saver.basis().filter(|_| !view.has_gap).is_some_and(|basis| match basis {
             Basis::Clean => ability == SaveAbility::Now,
             Basis::Paused => {
-                ability == SaveAbility::WithPause && !is_broken && !self.pause.is_backing_off(view)
+                ability == SaveAbility::WithPause
+                    && !is_broken
+                    && !self.pause.is_backing_off(view.now)
             }
             Basis::LastResort => matches!(ability, SaveAbility::LastResort | SaveAbility::Now),
             Basis::Adoption => self.database.is_at_rest(view.has_undecided_logs),
@@ -321,16 +323,6 @@ impl Policy<'_> {
             Some("this replica has been elected")
         } else {
             self.database.needs_reload().then_some("the database must be reloaded")
-        }
-    }
-
-    pub fn pause_claims(&self, successor: Option<ProcessId>, view: &View) -> PauseClaims {
-        PauseClaims {
-            is_held: self.saver.wants_pause() || view.check.wants_pause,
-            is_requested: self.adoption.is_some_and(Adoption::resolves_difference)
-                || successor.is_some_and(|to| self.is_successor_ready(to, view)),
-            // A transfer ends before the host is told that it has stepped down.
-            may_step_down: view.is_transferring || !view.is_leader() && !view.is_retired,
         }
     }
 

@@ -6,12 +6,12 @@
 
 use crate::ids::{Level, LogIndex, Time};
 use crate::replica::output::{Severity, WorkItem};
+use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{
     Activity, Draft, Job, Progress, SaveMode, SaveProgress, SnapshotCounters, SnapshotTask,
     StoreTask,
 };
 
-use super::backoff::{Backoff, Cost};
 use super::context::{Action, Actions, View};
 use super::scheduler::{STALLED_SAVE_MS, STALLS_BEFORE_FALLBACK};
 
@@ -167,7 +167,7 @@ impl Saver {
 
     /// `newest_elsewhere` is the index of the newest snapshot that a peer has.
     pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
-        self.backoff.poll(view);
+        self.backoff.poll(view.applied, view.now);
         self.poll_commit(view, out);
         let idle_ms = view.ms_since(self.last_progress);
         let is_overtaken = |draft: &Draft| Some(draft.start.index) <= newest_elsewhere;
@@ -307,7 +307,7 @@ impl Saver {
         }
         self.cancel(reason, out);
         self.failed += 1;
-        let delay_ms = self.backoff.fail(view, cost);
+        let delay_ms = self.backoff.fail(view.now, cost);
         out.warn("save", format!("snapshot save failed: {reason}; retrying in {delay_ms} ms"));
     }
 

@@ -5,7 +5,9 @@
 //! - `disk_monitor.rs`, `callback_monitor.rs`, `link_monitor.rs`: this replica's disk, callbacks
 //!   or entries make no progress
 //! - `follower_progress.rs`: the same for a follower, as its leader sees it
+//! - `backoff.rs`: the delay before an operation that has failed is tried again
 
+pub(super) mod backoff;
 pub(super) mod callback_monitor;
 pub(super) mod clock;
 pub(super) mod disk_monitor;

@@ -10,17 +10,18 @@ use super::partitions::Partitions;
 use super::reads::PendingRead;
 use super::watch::Watch;
 use crate::ids::{GroupId, ProcessId, Time};
+use crate::replica::notifier::{Directive, HostReport};
 use crate::replica::output::{Event, Outputs, Role, Severity};
 use crate::replica::{self, Replica};
 use crate::runtime::config::{GroupConfig, RuntimeConfig};
-use crate::runtime::host::{Notification, Notifier, ProfileSource, RuntimeHost};
+use crate::runtime::host::{NotifierThread, ProfileSource, RuntimeHost};
 use crate::runtime::log_writer::LogWriter;
 use crate::runtime::members::{self, MemberObserver};
 use crate::runtime::partition::{GroupState, Partition, WakeChain};
 use crate::runtime::report::ReplicaState;
 use crate::runtime::snapshot::Executor;
 use crate::types::members::MemberTable;
-use crate::types::snapshot::{SnapshotEvent, SnapshotTask};
+use crate::types::snapshot::SnapshotTask;
 
 /// What a [`Group`] is made of.
 pub struct GroupParts {
@@ -33,7 +34,7 @@ pub struct GroupParts {
     pub snapshots: Executor,
     pub host: Arc<dyn RuntimeHost>,
     pub profile: ProfileSource,
-    pub notifier: Arc<Notifier>,
+    pub notifier: Arc<NotifierThread>,
 }
 
 pub struct Group {
@@ -48,10 +49,12 @@ pub struct Group {
     snapshots: Executor,
     host: Arc<dyn RuntimeHost>,
     profile: ProfileSource,
-    notifier: Arc<Notifier>,
+    notifier: Arc<NotifierThread>,
     /// The read barriers in progress, by number.
     reads: HashMap<u64, PendingRead>,
     watch: Watch,
+    /// The report of a pause, while accepted logs are still in the intakes.
+    held_pause: Option<HostReport>,
     /// A host with a watermark has stopped for the shutdown.
     is_host_retired: bool,
     /// The state that the host knows, if this group reports one.
@@ -76,6 +79,7 @@ impl Group {
             notifier: parts.notifier,
             reads: HashMap::new(),
             watch: Watch::default(),
+            held_pause: None,
             is_host_retired: false,
             published: None,
             prefix: String::new(),
@@ -149,13 +153,14 @@ impl Group {
         }
     }
 
-    /// Snapshot events are collected first and handed over last, so that the replica knows about
+    /// Results are collected first and handed over last, so that the replica knows about
     /// everything that the host did before each of them.
     pub(super) fn feed(&mut self) {
         let events = self.snapshots.take_events();
+        let reports = self.state.host_reports().take_events();
         let digest = self.state.digests().take_result();
         self.partitions.report_progress(&mut self.replica);
-        if !events.is_empty() {
+        if !events.is_empty() || !reports.is_empty() {
             self.poll_host();
         }
         if let Some(disk) = &mut self.disk {
@@ -171,13 +176,16 @@ impl Group {
         if let Some((job, result)) = digest {
             self.replica.digest_finished(job, result);
         }
-        for event in events {
-            match event {
-                SnapshotEvent::Paused(job) if self.partitions.has_queued_logs() => {
-                    self.snapshots.hold_pause(job)
+        for report in self.held_pause.take().into_iter().chain(reports) {
+            match report {
+                HostReport::Paused(_) if self.partitions.has_queued_logs() => {
+                    self.held_pause = Some(report);
                 }
-                event => self.replica.snapshot_event(event),
+                _ => self.replica.host_reported(report),
             }
+        }
+        for event in events {
+            self.replica.snapshot_event(event);
         }
     }
 
@@ -207,11 +215,11 @@ impl Group {
             self.partitions.stage(item);
         }
         self.state.set_watermark(self.replica.acknowledged());
-        let mut notifications = Vec::new();
+        let mut directive = None;
         let changes_leader =
             outputs.events.iter().any(|it| matches!(it, Event::Gate(_) | Event::Leader { .. }));
         for event in outputs.events.drain(..) {
-            self.handle(event, network, &mut notifications);
+            self.handle(event, network, &mut directive);
         }
         for peer in outputs.inquiries.drain(..) {
             network.transport_mut().inquire(peer);
@@ -220,22 +228,17 @@ impl Group {
             self.publish_state();
         }
         // The host may submit as soon as it is told that it leads, so the gate is set first.
-        for notification in notifications {
-            self.notifier.set_highest_timestamp(self.replica.watermark().highest);
-            self.notifier.push(notification);
+        if let Some(directive) = directive {
+            self.notifier.direct(directive);
         }
     }
 
-    fn handle(
-        &mut self,
-        event: Event,
-        network: &mut Network,
-        notifications: &mut Vec<Notification>,
-    ) {
+    fn handle(&mut self, event: Event, network: &mut Network, directive: &mut Option<Directive>) {
         let prefix = &self.prefix;
         match event {
             Event::Gate(gate) => self.partitions.set_gate(gate, &mut self.replica),
-            Event::Leadership(change) => notifications.push(change.into()),
+            Event::Leadership(_) => {}
+            Event::Direct(latest) => *directive = Some(latest),
             Event::Leader { term, leader } => {
                 self.state.set_leader(leader);
                 match leader {
@@ -247,7 +250,7 @@ impl Group {
             Event::Joined { lineage, member } => {
                 log::info!("{prefix}joined lineage {lineage:016x} as {member}");
             }
-            Event::Snapshot(task) => self.start_snapshot_task(task, notifications),
+            Event::Snapshot(task) => self.start_snapshot_task(task),
             Event::Digest(task) => {
                 self.state.digests().handle(task, self.partitions.iter().count())
             }
@@ -273,7 +276,7 @@ impl Group {
         }
     }
 
-    fn start_snapshot_task(&mut self, task: SnapshotTask, notifications: &mut Vec<Notification>) {
+    fn start_snapshot_task(&mut self, task: SnapshotTask) {
         match task {
             SnapshotTask::Store(task) => self.snapshots.run(task),
             SnapshotTask::Save(job, draft) => {
@@ -283,8 +286,6 @@ impl Group {
                 self.snapshots.load(job, id, self.profile.snapshot_partitions().to_vec());
             }
             SnapshotTask::Loaded(slots) => self.partitions.continue_after(&slots),
-            SnapshotTask::Pause(job) => notifications.push(Notification::Pause(job)),
-            SnapshotTask::Resume => notifications.push(Notification::Resume),
         }
     }
 
@@ -382,7 +383,8 @@ impl Group {
     pub(super) fn has_arrivals(&self, wants_progress: bool) -> bool {
         self.snapshots.has_events()
             || self.state.digests().has_events()
-            || (self.snapshots.holds_pause() && !self.partitions.has_queued_logs())
+            || self.state.host_reports().has_events()
+|| (self.held_pause.is_some() && !self.partitions.has_queued_logs())
             || self.disk.as_ref().is_some_and(Disk::has_progress)
             || self.partitions.has_wanted_logs(&self.replica)
             // If progress has become interesting, the next wait has to ask to be woken for it.

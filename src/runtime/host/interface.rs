@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::log::HostLog;
 use crate::ids::{PartitionId, Slot};
+use crate::replica::notifier::ExecutionStart;
 use crate::replica::output::Leadership;
 use crate::runtime::report::ReplicaState;
 use crate::runtime::snapshot::{Cancellation, StateReader, StateWriter};
@@ -133,17 +134,6 @@ pub struct CommittedLog<'a> {
     pub timestamp: Option<u64>,
     /// A takeover has dropped its transactions above this timestamp.
     pub cut: Option<u64>,
-}
-
-/// What a host with a watermark is told when it may execute.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ExecutionStart {
-    /// All further transactions must have timestamps above this one.
-    pub after: u64,
-    /// This replica has just become the leader, and has not merely paused. The outcome of its earlier
-    /// transactions that are still above the watermark is unknown, so they must never be acknowledged.
-    pub is_takeover: bool,
 }
 
 /// What is known about an accepted log that will not be delivered here.

@@ -1,7 +1,7 @@
 //! The calls into the host.
 //!
 //! - `interface.rs`: the trait. Read this first
-//! - `notifier.rs`: the thread that reports leadership and failure, and pauses the host
+//! - `notifier.rs`: the thread that makes the calls which `replica/host/notifier.rs` decides
 //! - `profile.rs`: keeps the replica informed about what the host can do
 //! - `log.rs`: the memory in which the host gets a log
 //! - `worker_gate.rs`: parks a host's workers between two transactions
@@ -13,9 +13,8 @@ mod profile;
 mod worker_gate;
 
 pub use self::log::{HostBuffer, HostLog};
-pub use interface::{
-    Applier, CommittedLog, ExecutionStart, Loss, ProfileContext, Resume, RuntimeHost,
-};
-pub use notifier::{Notification, Notifier};
+pub use crate::replica::notifier::ExecutionStart;
+pub use interface::{Applier, CommittedLog, Loss, ProfileContext, Resume, RuntimeHost};
+pub use notifier::{NotifierThread, Surroundings};
 pub use profile::ProfileSource;
 pub use worker_gate::{Worker, WorkerGate};

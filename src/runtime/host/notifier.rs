@@ -1,284 +1,190 @@
 //! The thread that tells the host about leadership and failure, and pauses and resumes it.
+//! [`Notifier`] decides what is called next.
 
-use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::interface::{ExecutionStart, Resume, RuntimeHost};
+use super::interface::{Resume, RuntimeHost};
+use crate::replica::notifier::{Audience, Call, Directive, HostReport, Notifier, Outcome};
 use crate::replica::output::Leadership;
 use crate::runtime::threads::failure::Failure;
 use crate::runtime::threads::sync::locked;
-use crate::types::snapshot::{Job, SnapshotEvent};
 
-/// In a longer queue, a gain and the loss that follows it cancel out. Pauses need no limit, because
-/// the replica waits for the answer to each.
-const QUEUE_MAX: usize = 64;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Notification {
-    Gained {
-        first: bool,
-    },
-    /// One call that stands for this many step-downs.
-    Lost(usize),
-    Pause(Job),
-    Resume,
-    /// Stops an executing host for a shutdown.
-    Retire,
+/// What the thread needs from the rest of the runtime.
+pub trait Surroundings {
+    /// Passes a result on to the replica.
+    fn report(&self, report: HostReport);
+    /// The highest timestamp that the intake queues have accepted.
+    fn highest_timestamp(&self) -> u64;
+    /// Returns once no save or digest callback is running.
+    fn wait_for_callbacks(&self);
+    /// Returns once no save continues on the host's own threads.
+    fn wait_for_background_saves(&self);
 }
 
-impl From<Leadership> for Notification {
-    fn from(change: Leadership) -> Self {
-        match change {
-            Leadership::Gained { first } => Self::Gained { first },
-            Leadership::Lost => Self::Lost(1),
-        }
-    }
-}
-
-/// The notifications on their way from the event loop to the host.
-#[derive(Default)]
-pub struct Notifier {
+/// Shared by the thread, the event loop and a shutdown.
+pub struct NotifierThread {
     state: Mutex<State>,
     changed: Condvar,
 }
 
-#[derive(Default)]
 struct State {
-    queue: VecDeque<Notification>,
-    audience: Audience,
-    /// A call into the host is running, or can no longer be prevented.
+    notifier: Notifier,
+    /// The election or pause callback is running, or can no longer be prevented.
     is_calling: bool,
     is_stopping: bool,
-    /// The time from a start callback until the return of the stop callback.
-    is_executing: bool,
-    /// The host continues above this timestamp.
-    highest_timestamp: u64,
 }
 
-/// What the host is still told. A paused host is always resumed.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Audience {
-    Nothing,
-    FailureOnly,
-    #[default]
-    Everything,
-}
-
-/// Lasts as long as a call into the host.
-struct Call<'a>(&'a Notifier);
-
-impl Drop for Call<'_> {
-    fn drop(&mut self) {
-        locked(&self.0.state).is_calling = false;
-        self.0.changed.notify_all();
-    }
-}
-
-impl Notifier {
-    pub fn push(&self, notification: impl Into<Notification>) {
-        use Notification::{Gained, Lost};
-        let queue = &mut locked(&self.state).queue;
-        let is_full = queue.len() >= QUEUE_MAX;
-        match (queue.make_contiguous(), notification.into()) {
-            ([.., Lost(earlier), Gained { .. }], Lost(times)) if is_full => {
-                *earlier += times;
-                queue.pop_back();
-            }
-            (_, notification) => queue.push_back(notification),
-        }
-        self.changed.notify_all();
+impl NotifierThread {
+    pub fn new(uses_watermark: bool) -> Self {
+        let notifier = Notifier::new(uses_watermark);
+        let state = State { notifier, is_calling: false, is_stopping: false };
+        Self { state: Mutex::new(state), changed: Condvar::new() }
     }
 
-    /// A shutdown has begun, so leadership is no longer announced. A paused host is not resumed
-    /// early, because it may be saving a snapshot.
+    pub fn direct(&self, directive: Directive) {
+        self.update(|state| state.notifier.direct(directive));
+    }
+
+    /// A shutdown has begun, so leadership is no longer announced.
     pub fn mute(&self) {
-        let mut state = locked(&self.state);
-        state.audience = state.audience.min(Audience::FailureOnly);
-    }
-
-    pub fn set_highest_timestamp(&self, timestamp: u64) {
-        locked(&self.state).highest_timestamp = timestamp;
-    }
-
-    /// After [`Self::mute`]: stops a host that is executing. Returns whether it has stopped in time.
-    pub fn retire_host(&self, timeout: Duration) -> bool {
-        self.push(Notification::Retire);
-        let is_pending = |state: &mut State| state.is_executing && !state.is_stopping;
-        let waited = self.changed.wait_timeout_while(locked(&self.state), timeout, is_pending);
-        !waited.unwrap_or_else(PoisonError::into_inner).0.is_executing
+        self.update(|state| state.notifier.mute(Audience::FailureOnly));
     }
 
     /// The process is exiting, so not even a failure is reported.
     pub fn mute_for_exit(&self) {
-        locked(&self.state).audience = Audience::Nothing;
+        self.update(|state| state.notifier.mute(Audience::Nothing));
+    }
+
+    /// Stops a host that is executing. Returns whether it has stopped in time.
+    pub fn retire_host(&self, timeout: Duration) -> bool {
+        self.update(|state| state.notifier.retire());
+        let state = self.wait_while(timeout, |it| it.notifier.is_executing() && !it.is_stopping);
+        !state.notifier.is_executing()
     }
 
     /// Waits for a call that began before [`Self::mute`]. Returns whether it has ended in time.
     pub fn wait_quiet(&self, deadline: Instant) -> bool {
         let left = deadline.saturating_duration_since(Instant::now());
-        let waited = self.changed.wait_timeout_while(locked(&self.state), left, |it| it.is_calling);
-        !waited.unwrap_or_else(PoisonError::into_inner).0.is_calling
+        !self.wait_while(left, |state| state.is_calling).is_calling
     }
 
     /// Ends the thread after its current call.
     pub fn stop(&self) {
-        locked(&self.state).is_stopping = true;
+        self.update(|state| state.is_stopping = true);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        change(&mut locked(&self.state));
         self.changed.notify_all();
     }
 
-    /// The thread's body. `report` takes the results for the replica, and `submitted` returns the
-    /// highest timestamp in the intakes. At the end, `wait_for_saves` keeps the host from resuming,
-    /// and a shutdown from returning, while a save reads the database.
-    pub fn run(
+    fn wait_while(
         &self,
-        host: &dyn RuntimeHost,
-        failure: &Failure,
-        report: impl Fn(SnapshotEvent),
-        submitted: impl Fn() -> u64,
-        wait_for_saves: impl FnOnce(),
-    ) {
-        let mut thread = NotifierThread {
-            notifier: self,
-            host,
-            submitted: &submitted,
-            is_leader: false,
-            resume: None,
-            is_takeover: false,
-            owes_stop: false,
-        };
-        // Each call is caught separately, so that a host that panics here still learns of it.
-        while let Some(notification) = self.next() {
-            if !failure.is_set() {
-                failure.catch_panic(|| thread.deliver(notification, &report));
-            }
+        timeout: Duration,
+        waits: impl FnMut(&mut State) -> bool,
+    ) -> MutexGuard<'_, State> {
+        let waited = self.changed.wait_timeout_while(locked(&self.state), timeout, waits);
+        waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+
+    /// The thread's body.
+    pub fn run(&self, host: &dyn RuntimeHost, failure: &Failure, runtime: &dyn Surroundings) {
+        let mut resume = None;
+        while let Some(call) = self.next_call(failure, runtime) {
+            // Each call is caught separately, so that a host that panics here still learns of it.
+            let mut outcome = Outcome::Panicked;
+            failure.catch_panic(|| outcome = self.call(call, host, runtime, &mut resume));
+            self.update(|state| {
+                state.notifier.end_call(outcome);
+                state.is_calling = false;
+            });
         }
-        failure.catch_panic(|| thread.stop_host());
-        // The step-down comes first, so that resumed workers do not execute again.
-        if failure.is_set() && thread.is_leader {
-            failure.catch_panic(|| thread.announce(Leadership::Lost));
-        }
-        wait_for_saves();
-        failure.catch_panic(|| thread.resume());
+        // A shutdown must not return while a save reads the database.
+        runtime.wait_for_background_saves();
         if let Some(reason) = failure.reason().filter(|_| self.audience() != Audience::Nothing) {
             host.failed(&reason);
         }
     }
 
-    fn audience(&self) -> Audience {
-        locked(&self.state).audience
-    }
-
-    /// `None` once muted. A thread that mutes either prevents the call or sees it.
-    fn begin_call(&self) -> Option<Call<'_>> {
+    /// Waits until a call is due. `None` after the last one.
+    fn next_call(&self, failure: &Failure, runtime: &dyn Surroundings) -> Option<Call> {
         let mut state = locked(&self.state);
-        state.is_calling = state.audience == Audience::Everything;
-        state.is_calling.then(|| Call(self))
+        loop {
+            let is_stopping = state.is_stopping;
+            if is_stopping {
+                state.notifier.end(failure.is_set());
+            }
+            // After a failure the event loop is about to end, and its directive no longer counts.
+            let may_call = is_stopping || !failure.is_set();
+            let call = may_call.then(|| state.notifier.begin_call(|| runtime.highest_timestamp()));
+            let (call, reports) = (call.flatten(), state.notifier.take_reports());
+            if reports.is_empty() && call.is_none() && !is_stopping {
+                state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+                continue;
+            }
+            drop(state);
+            reports.into_iter().for_each(|report| runtime.report(report));
+            if call.is_some() || is_stopping {
+                return call;
+            }
+            state = locked(&self.state);
+        }
     }
 
-    fn next(&self) -> Option<Notification> {
-        let is_idle = |state: &mut State| state.queue.is_empty() && !state.is_stopping;
-        let waited = self.changed.wait_while(locked(&self.state), is_idle);
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
-        state.queue.pop_front().filter(|_| !state.is_stopping)
-    }
-}
-
-/// What the host has been told.
-struct NotifierThread<'a> {
-    notifier: &'a Notifier,
-    host: &'a dyn RuntimeHost,
-    submitted: &'a dyn Fn() -> u64,
-    is_leader: bool,
-    /// Present while the host is paused.
-    resume: Option<Resume>,
-    /// The host has not been started since it became the leader.
-    is_takeover: bool,
-    owes_stop: bool,
-}
-
-impl NotifierThread<'_> {
-    fn deliver(&mut self, notification: Notification, report: &impl Fn(SnapshotEvent)) {
-        match notification {
-            Notification::Gained { first } => self.announce(Leadership::Gained { first }),
-            Notification::Lost(times) => {
-                self.stop_host();
-                self.announce(Leadership::Lost);
-                for _ in 0..times {
-                    report(SnapshotEvent::SteppedDown);
+    fn call(
+        &self,
+        call: Call,
+        host: &dyn RuntimeHost,
+        runtime: &dyn Surroundings,
+        resume: &mut Option<Resume>,
+    ) -> Outcome {
+        match call {
+            Call::Announce(change) => {
+                host.log_leadership(change, describe(change));
+                if !self.may_call() {
+                    return Outcome::Skipped;
+                }
+                host.leadership_changed(change);
+            }
+            Call::Start(start) => host.start_executing(start),
+            Call::Stop => host.stop_executing(),
+            Call::Pause => {
+                *resume = self.may_call().then(|| host.pause()).flatten();
+                if resume.is_none() {
+                    return Outcome::Skipped;
                 }
             }
-            Notification::Pause(job) => report(match self.pause() {
-                Ok(()) => SnapshotEvent::Paused(job),
-                Err(reason) => SnapshotEvent::Failed(job, reason.into()),
-            }),
-            Notification::Resume => self.resume(),
-            Notification::Retire => self.stop_host(),
-        }
-        if self.host.uses_watermark() && self.is_leader && self.resume.is_none() && !self.owes_stop
-        {
-            self.start_host();
-        }
-    }
-
-    fn start_host(&mut self) {
-        let mut state = locked(&self.notifier.state);
-        if state.audience != Audience::Everything || state.is_stopping {
-            return;
-        }
-        (state.is_executing, self.owes_stop) = (true, true);
-        let (after, is_takeover) = (state.highest_timestamp, std::mem::take(&mut self.is_takeover));
-        drop(state);
-        // The replica cancels a pause without waiting for the last batches.
-        let after = after.max((self.submitted)());
-        self.host.start_executing(ExecutionStart { after, is_takeover });
-    }
-
-    fn stop_host(&mut self) {
-        if std::mem::take(&mut self.owes_stop) && self.notifier.audience() != Audience::Nothing {
-            self.host.stop_executing();
-            locked(&self.notifier.state).is_executing = false;
-            self.notifier.changed.notify_all();
-        }
-    }
-
-    fn announce(&mut self, change: Leadership) {
-        if self.notifier.audience() != Audience::Everything {
-            return;
-        }
-        let event = match change {
-            Leadership::Gained { first: true } => "this process leads, as the shard's first leader",
-            Leadership::Gained { first: false } => "this process leads",
-            Leadership::Lost => "this process no longer leads",
-        };
-        self.host.log_leadership(change, event);
-        if let Some(_call) = self.notifier.begin_call() {
-            self.is_leader = change != Leadership::Lost;
-            self.is_takeover = true;
-            self.host.leadership_changed(change);
-        }
-    }
-
-    fn pause(&mut self) -> Result<(), &'static str> {
-        if self.resume.is_none() {
-            let _call = self.notifier.begin_call().ok_or("this process is shutting down")?;
-            self.resume = Some(if self.host.uses_watermark() {
-                self.stop_host();
-                if locked(&self.notifier.state).is_executing {
-                    return Err("this process is exiting");
+            Call::Resume => {
+                if let Some(resume) = resume.take() {
+                    resume();
                 }
-                Box::new(|| ())
-            } else {
-                self.host.pause().ok_or("the host has removed its pause callback")?
-            });
+            }
+            Call::AwaitReaders => {
+                runtime.wait_for_callbacks();
+                runtime.wait_for_background_saves();
+            }
         }
-        Ok(())
+        Outcome::Returned
     }
 
-    fn resume(&mut self) {
-        if let Some(resume) = self.resume.take() {
-            resume();
-        }
+    fn audience(&self) -> Audience {
+        locked(&self.state).notifier.audience()
+    }
+
+    /// False once muted. A thread that mutes either prevents the call or sees it.
+    fn may_call(&self) -> bool {
+        let mut state = locked(&self.state);
+        state.is_calling = state.notifier.audience() == Audience::Everything;
+        state.is_calling
+    }
+}
+
+fn describe(change: Leadership) -> &'static str {
+    match change {
+        Leadership::Gained { first: true } => "this process leads, as the shard's first leader",
+        Leadership::Gained { first: false } => "this process leads",
+        Leadership::Lost => "this process no longer leads",
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, AtomicU8, Ordering};
 use std::sync::Arc;
 
 use crate::ids::{GroupId, ProcessId};
+use crate::replica::notifier::HostReport;
 use crate::runtime::snapshot::{ActiveJobs, DigestJobs, Inbox};
 use crate::runtime::threads::failure::Failure;
 use crate::runtime::threads::wakeup::Wakeup;
@@ -17,6 +18,7 @@ pub struct GroupState {
     database: AtomicU8,
     watermark: AtomicU64,
     inbox: Arc<Inbox>,
+    host_reports: Inbox<HostReport>,
     jobs: Arc<ActiveJobs>,
     digests: DigestJobs,
     wakeup: Arc<Wakeup>,
@@ -33,6 +35,7 @@ impl GroupState {
             database: 0.into(),
             watermark: 0.into(),
             inbox,
+            host_reports: Inbox::new(wakeup.clone()),
             jobs,
             digests,
             wakeup,
@@ -74,6 +77,10 @@ impl GroupState {
 
     pub fn inbox(&self) -> &Arc<Inbox> {
         &self.inbox
+    }
+
+    pub fn host_reports(&self) -> &Inbox<HostReport> {
+        &self.host_reports
     }
 
     pub fn jobs(&self) -> &Arc<ActiveJobs> {

@@ -70,6 +70,14 @@ impl ActiveJobs {
         }
     }
 
+    /// After [`ActiveJobs::stop`]: waits for the callbacks of the save that it has cancelled.
+    pub fn wait_for_last_save_callbacks(&self) {
+        let save = locked(&self.0).last_save.clone();
+        if let Some(save) = save {
+            save.job().wait_for_callbacks();
+        }
+    }
+
     /// After [`ActiveJobs::stop`]: waits for a save that the host runs in the background.
     pub fn wait_for_last_save(&self) {
         let save = locked(&self.0).last_save.take();

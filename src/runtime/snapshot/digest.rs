@@ -95,6 +95,14 @@ impl DigestJobs {
         Some((job.id(), job.check().map(|()| parts)))
     }
 
+    /// After [`DigestJobs::stop`]: waits for the callbacks of the job that it has cancelled.
+    pub fn wait_for_callbacks(&self) {
+        let job = locked(&self.state).job.clone();
+        if let Some(job) = job {
+            job.wait_for_callbacks();
+        }
+    }
+
     /// Fails the current job and all later ones.
     pub fn stop(&self) {
         let mut state = locked(&self.state);

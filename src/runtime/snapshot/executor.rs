@@ -22,8 +22,6 @@ pub struct Executor {
     workers: usize,
     save_progress: Option<Progress>,
     load_progress: Option<Progress>,
-    /// Pause callbacks that have returned while accepted logs were still in the intakes.
-    held_pauses: Vec<SnapshotEvent>,
 }
 
 struct Progress {
@@ -38,15 +36,7 @@ impl Executor {
         inbox: Arc<Inbox>,
         workers: usize,
     ) -> Self {
-        Self {
-            thread,
-            jobs,
-            inbox,
-            workers,
-            save_progress: None,
-            load_progress: None,
-            held_pauses: Vec::new(),
-        }
+        Self { thread, jobs, inbox, workers, save_progress: None, load_progress: None }
     }
 
     pub fn run(&mut self, task: StoreTask) {
@@ -115,19 +105,10 @@ impl Executor {
         self.inbox.has_events()
     }
 
-    /// Keeps a `Paused` for the next [`Executor::take_events`].
-    pub fn hold_pause(&mut self, job: Job) {
-        self.held_pauses.push(SnapshotEvent::Paused(job));
-    }
-
-    pub fn holds_pause(&self) -> bool {
-        !self.held_pauses.is_empty()
-    }
-
     pub fn take_events(&mut self) -> Vec<SnapshotEvent> {
         // Progress is read last and reported first, so a job's total precedes its result.
         let results = self.inbox.take_events();
-        let mut events = std::mem::take(&mut self.held_pauses);
+        let mut events = Vec::new();
         for Progress { job, reported } in
             self.save_progress.iter_mut().chain(&mut self.load_progress)
         {

@@ -15,7 +15,7 @@ use super::Inbox;
 /// Mako's log callbacks may wait for another partition, which is a deadlock once that partition
 /// has stopped at the barrier.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// A longer wait for a cancelled save is logged.
+/// A longer wait for a cancelled job is logged.
 const SLOW_END: Duration = Duration::from_secs(1);
 
 /// One save or load. Reports `Returned` exactly once, and at most one failure.
@@ -58,6 +58,22 @@ impl State {
 
     fn is_waiting(&self) -> bool {
         matches!(self.phase, Phase::WaitingForStore | Phase::WaitingForWorkers)
+    }
+}
+
+/// Counts a callback as returned even if it panics, so that nobody waits for it for ever.
+struct RunningCallback<'a>(&'a HostJob);
+
+impl Drop for RunningCallback<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.fail("a callback has panicked");
+        }
+        let mut state = locked(&self.0.state);
+        match state.phase {
+            Phase::Running(left @ 2..) => state.phase = Phase::Running(left - 1),
+            _ => self.0.set_returned(&mut state),
+        }
     }
 }
 
@@ -109,12 +125,10 @@ impl HostJob {
         if !self.arrive() {
             return;
         }
+        let running = RunningCallback(self);
         callback();
-        let mut state = locked(&self.state);
-        match state.phase {
-            Phase::Running(left @ 2..) => state.phase = Phase::Running(left - 1),
-            _ => self.set_returned(&mut state),
-        }
+        drop(running);
+        let state = locked(&self.state);
         let others_run = |state: &mut State| state.phase != Phase::Returned && !state.is_stopping;
         drop(self.changed.wait_while(state, others_run));
     }
@@ -168,12 +182,20 @@ impl HostJob {
         }
     }
 
+    /// Returns once the callbacks of a job that has ended have returned.
+    pub(super) fn wait_for_callbacks(&self) {
+        self.wait_while(|state| state.phase != Phase::Returned);
+    }
+
     /// Returns once no thread of the host works on this save in the background.
     pub(super) fn wait_for_background(&self) {
-        let is_busy = |state: &mut State| self.is_in_background && !state.is_finished();
-        let waited = self.changed.wait_timeout_while(locked(&self.state), SLOW_END, is_busy);
+        self.wait_while(|state| self.is_in_background && !state.is_finished());
+    }
+
+    fn wait_while(&self, is_busy: impl Fn(&mut State) -> bool) {
+        let waited = self.changed.wait_timeout_while(locked(&self.state), SLOW_END, &is_busy);
         if waited.is_ok_and(|(_, timeout)| timeout.timed_out()) {
-            log::warn!("waiting for the host to end a save that has been cancelled");
+            log::warn!("waiting for the host to end a save or a digest that has been cancelled");
         }
         drop(self.changed.wait_while(locked(&self.state), is_busy));
     }

@@ -1,4 +1,4 @@
-//! Snapshot events and refused logs, on their way from any thread to the event loop.
+//! Results and refused logs, on their way from any thread to the event loop.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
@@ -11,20 +11,20 @@ const REFUSAL_KINDS: [RefusalKind; 3] =
     [RefusalKind::NotLeader, RefusalKind::Error, RefusalKind::Dropped];
 
 /// One group's inbox. Checking an empty one takes no lock.
-pub struct Inbox {
-    events: Mutex<Vec<SnapshotEvent>>,
+pub struct Inbox<E = SnapshotEvent> {
+    events: Mutex<Vec<E>>,
     has_events: AtomicBool,
     /// One bit for each kind.
     refusals: AtomicU8,
     wakeup: Arc<Wakeup>,
 }
 
-impl Inbox {
+impl<E> Inbox<E> {
     pub fn new(wakeup: Arc<Wakeup>) -> Self {
         Self { events: Mutex::default(), has_events: false.into(), refusals: 0.into(), wakeup }
     }
 
-    pub fn push(&self, event: SnapshotEvent) {
+    pub fn push(&self, event: E) {
         let mut events = locked(&self.events);
         events.push(event);
         self.has_events.store(true, Ordering::Relaxed);
@@ -36,7 +36,7 @@ impl Inbox {
         self.has_events.load(Ordering::Relaxed)
     }
 
-    pub fn take_events(&self) -> Vec<SnapshotEvent> {
+    pub fn take_events(&self) -> Vec<E> {
         if !self.has_events() {
             return Vec::new();
         }

@@ -11,7 +11,7 @@ use crate::types::log_start::LogStart;
 
 use super::{Manifest, SnapshotId};
 
-/// Numbers one save, load, transfer, verification or pause. Never reused by a replica.
+/// Numbers one save, load, transfer or verification. Never reused by a replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Job(pub u64);
 
@@ -125,11 +125,6 @@ pub enum SnapshotTask {
     Load(Job, SnapshotId),
     /// Delivery continues after these slots, which may be lower than those delivered before.
     Loaded(Vec<(PartitionId, Slot)>),
-    /// Calls the pause callback, in order with leadership announcements. Answered with `Paused`.
-    Pause(Job),
-    /// Calls the resume callback, after the pause callback and all earlier announcements have
-    /// returned. Follows every `Pause` once.
-    Resume,
 }
 
 /// A result for the core. Logs that were accepted or refused before it must be reported first.
@@ -158,10 +153,6 @@ pub enum SnapshotEvent {
     Damaged(Job, String),
     /// The job has ended for another reason. Its draft, if any, is removed.
     Failed(Job, String),
-    /// The pause callback has returned, and the core has been given every accepted log.
-    Paused(Job),
-    /// The host has handled the announcement that it lost leadership. Reported once for each.
-    SteppedDown,
 }
 
 /// Why an entry was not spilled.

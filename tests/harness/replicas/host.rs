@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use mako_raft::ids::{PartitionId, ProcessId, Slot};
 use mako_raft::replica::message::PeerMessage;
+use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{
     Delivery, DeliveryBody, Event, Gate, Leadership, Outputs, Severity, WorkItem, Write,
 };
 use mako_raft::replica::payload::{fragments, Chunk, ChunkWriter, Origin};
 use mako_raft::replica::{Recovered, Replica, ReplicaConfig};
-use mako_raft::types::snapshot::SnapshotEvent;
 
 use super::P0;
 
@@ -80,7 +80,7 @@ impl Host {
                 Event::Leadership(change) => {
                     self.told.push(change);
                     if change == Leadership::Lost {
-                        self.replica.snapshot_event(SnapshotEvent::SteppedDown);
+                        self.replica.host_reported(HostReport::SteppedDown);
                     }
                 }
                 Event::Notice(severity, text) => self.notices.push((severity, text)),

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use mako_raft::ids::{Files, Level, Levels, MemberId, PartitionId, ProcessId, RunId, Slot, Time};
 use mako_raft::replica::message::{PeerMessage, Standing};
+use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{Gate, WorkItem, Outputs};
 use mako_raft::replica::payload::{Chunk, Origin};
 use mako_raft::replica::{wire, Replica};
@@ -48,6 +49,8 @@ pub enum Input {
     Ask(Ask),
     /// A result of the snapshot store or of a callback.
     Snapshot(SnapshotEvent),
+    /// A result of the notifier.
+    Host(HostReport),
 }
 
 /// What a host can ask for.
@@ -372,8 +375,13 @@ impl Life {
             Input::Tick => self.replica.tick(self.clock.read(now_us)),
             Input::Snapshot(event) => {
                 trace.minor(now_us, self.process, || format!("is told: {:.160}", format!("{event:?}")));
-                self.drain_intakes(matches!(event, SnapshotEvent::Paused(_)));
+                self.drain_intakes(false);
                 self.replica.snapshot_event(event);
+            }
+            Input::Host(report) => {
+                trace.minor(now_us, self.process, || format!("is told: {report:?}"));
+                self.drain_intakes(matches!(report, HostReport::Paused(_)));
+                self.replica.host_reported(report);
             }
             Input::Ask(ask) => {
                 if let Err(why) = self.ask(ask) {

@@ -2,6 +2,7 @@
 
 use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::message::{PeerMessage, Standing};
+use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{Event as Output, Gate, WorkItem, Leadership, Outputs, Severity, Status};
 use mako_raft::replica::wire;
 use mako_raft::types::snapshot::{SnapshotMessage, SnapshotTask, StoreTask};
@@ -12,7 +13,6 @@ use super::describe::describe;
 use super::life::{frame, Pulse};
 use super::schedule::{Event, LifeId};
 use super::snapshot::database::Effect;
-use super::snapshot::host::Call;
 use super::snapshot::jobs::Operation;
 use super::world::{World, FIRST_PARTITION};
 
@@ -192,7 +192,7 @@ impl World {
     fn on_event(&mut self, id: LifeId, event: Output) -> Checked {
         let (now, process) = (self.schedule.now, self.lives[id].process);
         match event {
-            Output::Snapshot(SnapshotTask::Store(_)) => self.trace.minor(now, process, || line(&event)),
+            Output::Snapshot(SnapshotTask::Store(_)) | Output::Direct(_) => self.trace.minor(now, process, || line(&event)),
             _ => self.trace.story(now, process, || line(&event)),
         }
         let life = &mut self.lives[id];
@@ -210,12 +210,15 @@ impl World {
                 let adopts = self.plan.hosts_save && self.lives.iter().any(|life| life.snapshots.may_adopt(&life.replica.status()));
                 self.lives[id].account.announce(leadership, adopts)?;
                 self.check_is_paused(id, leadership)?;
-                self.call_host(id, if leadership == Leadership::Lost { Call::StepDown } else { Call::Lead });
+                if leadership == Leadership::Lost && self.lives[id].host.is_none() {
+                    self.lives[id].replica.host_reported(HostReport::SteppedDown);
+                }
                 if let Leadership::Gained { .. } = leadership {
                     self.check_has_every_log(id)?;
                     return self.check_workers_are_through(id);
                 }
             }
+            Output::Direct(directive) => self.direct_host(id, directive),
             Output::Level(level) => {
                 life.level = level;
                 self.part_from_who_lacks_it(id);
@@ -461,8 +464,7 @@ pub(super) fn line(event: &Output) -> String {
         Output::Snapshot(SnapshotTask::Loaded(slots)) => {
             format!("continues delivery after {:?}", slots.iter().map(|(_, slot)| slot).collect::<Vec<_>>())
         }
-        Output::Snapshot(SnapshotTask::Pause(_)) => "pauses its host".into(),
-        Output::Snapshot(SnapshotTask::Resume) => "resumes its host".into(),
+        Output::Direct(directive) => format!("directs its host: {directive:?}"),
         Output::Snapshot(SnapshotTask::Store(StoreTask::Write(job, partition, bytes))) => {
             format!("tells its store: {job:?} has {} more bytes of partition {partition}", bytes.len())
         }

@@ -2,3 +2,5 @@
 
 mod database;
 mod gate;
+mod notifier;
+mod pause;

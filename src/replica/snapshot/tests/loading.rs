@@ -1,9 +1,9 @@
 use crate::ids::{LogIndex, PartitionId};
 
-use crate::replica::snapshot::backoff::Cost;
 use crate::replica::snapshot::loader::Loader;
 use crate::replica::snapshot::recovery::Recovery;
 use crate::replica::snapshot::sources::Sources;
+use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::{Advert, SaveAbility};
 
 use super::transfer::snapshot;
@@ -58,7 +58,7 @@ fn the_entries_of_a_stalled_peer_are_relied_on_only_if_there_is_no_alternative()
 #[test]
 fn the_delay_after_an_overflow_ends_once_no_entry_has_arrived_for_ten_seconds() {
     let (mut loader, mut out) = (Loader::default(), Actions::default());
-    loader.fail("no space", Cost::Overflow(160_000), &at(0), &mut out);
+    loader.fail("no space", Cost::Overflow(160_000, at(0).applied), &at(0), &mut out);
     let steps = [(9_000, 100), (18_000, 101), (27_999, 101), (28_000, 101), (28_001, 102)];
     let is_ready = steps.map(|(ms, applied)| {
         let view = View { applied: LogIndex(applied), ..at(ms) };

@@ -1,10 +1,9 @@
 use crate::ids::{LogIndex, PartitionId, ProcessId};
 use crate::replica::config::Timing;
-use crate::replica::host::Pause;
-use crate::replica::snapshot::backoff::Cost;
 use crate::replica::snapshot::saver::{Basis, Saver};
 use crate::replica::snapshot::scheduler::{Scheduler, Shard};
 use crate::replica::snapshot::sources::Sources;
+use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::SaveAbility::{self, *};
 use crate::types::snapshot::{
     Advert, Draft, Job, Need, SaveMode, SaveProgress, SnapshotTask, StoreTask,
@@ -92,17 +91,6 @@ fn a_stalled_follower_delays_the_fallback_only_if_its_save_has_started() {
 }
 
 #[test]
-fn a_late_pause_is_resumed_once_and_does_not_count() {
-    let (mut pause, mut out) = (Pause::new(100), Actions::default());
-    for ms in [0, 99, 100, 60_000] {
-        pause.poll(true, &at(ms), &mut out);
-    }
-    pause.returned(Job(1));
-    assert!(!pause.is_paused());
-    assert_eq!(tasks(&mut out), [SnapshotTask::Pause(Job(1)), SnapshotTask::Resume]);
-}
-
-#[test]
 fn an_invalidated_save_is_not_committed_and_holds_delivery_until_it_returns() {
     for is_valid in [true, false] {
         let mut out = Actions::default();
@@ -155,7 +143,7 @@ fn a_save_for_compaction_waits_as_long_as_a_replay_makes_progress() {
 
 #[test]
 fn an_idle_shard_retries_a_save_early_after_an_overflow_but_not_after_a_long_pause() {
-    let is_ready = [Cost::Overflow(60_000), Cost::Pause(60_000)].map(|cost| {
+    let is_ready = [Cost::Overflow(60_000, at(0).applied), Cost::Pause(60_000)].map(|cost| {
         let (mut out, later) = (Actions::default(), at(10_000));
         let mut saver = running_save(Basis::Paused, &mut out);
         saver.fail_with_cost("no space", cost, &at(0), &mut out);

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, PartitionId, ProcessId, Time};
 use crate::replica::message::StateMessage;
+use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{
     Activity, Draft, Job, Manifest, Progress, SnapshotCounters, SnapshotId, SnapshotMessage,
     StoreTask,
 };
 
 use super::sender::WINDOW_BYTES_MAX;
-use crate::replica::snapshot::backoff::{Backoff, Cost};
 use crate::replica::snapshot::context::{Actions, View};
 use crate::replica::snapshot::scheduler::STALLED_SAVE_MS;
 
@@ -343,7 +343,7 @@ impl Receiver {
 
     fn retry_later(&mut self, event: &str, view: &View, out: &mut Actions) {
         self.attempts = self.attempts.wrapping_add(1);
-        let delay_ms = self.backoff.fail(view, Cost::None);
+        let delay_ms = self.backoff.fail(view.now, Cost::None);
         out.warn("fetch", format!("{event}; retrying in {delay_ms} ms"));
     }
 

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use super::*;
 use crate::ids::{PartitionId, Slot};
+use crate::replica::notifier::HostReport::{NotPaused, Paused, SteppedDown};
 use crate::runtime::threads::wakeup::Wakeup;
 use crate::runtime::{Applier, Loss, ProfileContext, StateReader, StateWriter};
 use crate::types::snapshot::HostProfile;
-use crate::types::snapshot::SnapshotEvent::{Failed, Paused, SteppedDown};
-
-const GAINED: Leadership = Leadership::Gained { first: false };
 
 /// Records its calls, and runs the test's hook in each.
 struct Recorder<'a> {
@@ -59,66 +57,72 @@ impl RuntimeHost for Recorder<'_> {
     }
 }
 
-fn queued(changes: &[Leadership]) -> Notifier {
-    let notifier = Notifier::default();
-    changes.iter().for_each(|&change| notifier.push(change));
+/// Stops the thread at the answer to its pause.
+struct Runtime<'a> {
+    notifier: &'a NotifierThread,
+    calls: mpsc::Sender<&'static str>,
+    reports: mpsc::Sender<HostReport>,
+}
+
+impl Surroundings for Runtime<'_> {
+    fn report(&self, report: HostReport) {
+        if report != SteppedDown {
+            self.notifier.stop();
+        }
+        self.reports.send(report).unwrap();
+    }
+    fn highest_timestamp(&self) -> u64 {
+        0
+    }
+    fn wait_for_callbacks(&self) {
+        self.calls.send("wait").unwrap();
+    }
+    fn wait_for_background_saves(&self) {}
+}
+
+/// The host should be paused after this many gains and losses of leadership.
+fn directed(changes: u64) -> NotifierThread {
+    let notifier = NotifierThread::new(false);
+    notifier.direct(Directive::after_changes(changes, Some(1)));
     notifier
 }
 
-/// Runs the notifier until it has answered a final pause.
 fn run(
-    notifier: &Notifier,
+    notifier: &NotifierThread,
     hook: impl Fn(&str, &Failure) + Sync,
-) -> (Vec<&'static str>, Vec<SnapshotEvent>) {
+) -> (Vec<&'static str>, Vec<HostReport>) {
     let poll = mio::Poll::new().unwrap();
     let failure = Failure::new(Wakeup::new(poll.registry(), mio::Token(0)).unwrap().into());
-    let ((calls, recorded), (report, events)) = (mpsc::channel(), mpsc::channel());
-    notifier.push(Notification::Pause(Job(1)));
-    let report = |event| {
-        if event != SteppedDown {
-            notifier.stop();
-        }
-        report.send(event).unwrap();
-    };
-    notifier.run(
-        &Recorder { calls, hook: &|call| hook(call, &failure) },
-        &failure,
-        report,
-        || 0,
-        || (),
-    );
-    (recorded.try_iter().collect(), events.try_iter().collect())
+    let ((calls, recorded), (reports, reported)) = (mpsc::channel(), mpsc::channel());
+    let runtime = Runtime { notifier, calls: calls.clone(), reports };
+    notifier.run(&Recorder { calls, hook: &|call| hook(call, &failure) }, &failure, &runtime);
+    (recorded.try_iter().collect(), reported.try_iter().collect())
 }
 
 #[test]
-fn a_shutdown_resumes_a_paused_host() {
-    assert_eq!(run(&queued(&[]), |_, _| ()), (vec!["pause", "resume"], vec![Paused(Job(1))]));
-}
-
-#[test]
-fn a_full_queue_drops_pairs_but_every_step_down_is_reported() {
-    let (calls, events) = run(&queued(&[GAINED, Leadership::Lost].repeat(200)), |_, _| ());
-    assert_eq!(calls, [["gained", "lost"].repeat(QUEUE_MAX / 2), vec!["pause", "resume"]].concat());
-    assert_eq!(events.iter().filter(|&event| *event == SteppedDown).count(), 200);
+fn a_shutdown_resumes_a_paused_host_once_the_callbacks_have_returned() {
+    let (calls, reports) = run(&directed(1), |_, _| ());
+    assert_eq!(calls, ["gained", "pause", "wait", "resume"]);
+    assert!(matches!(reports[..], [Paused(_)]));
 }
 
 #[test]
 fn after_muting_nothing_is_announced_and_the_host_never_counts_as_paused() {
-    let notifier = queued(&[GAINED, Leadership::Lost]);
+    let notifier = directed(3);
     notifier.mute();
-    let (calls, events) = run(&notifier, |_, _| ());
-    assert!(calls.is_empty() && matches!(events[..], [SteppedDown, Failed(Job(1), _)]));
+    let (calls, reports) = run(&notifier, |_, _| ());
+    assert!(calls.is_empty() && matches!(reports[..], [SteppedDown, NotPaused(_)]));
 }
 
 #[test]
 fn muting_also_silences_a_change_that_is_being_logged() {
-    let notifier = queued(&[GAINED]);
+    let notifier = directed(1);
     assert!(run(&notifier, |_, _| notifier.mute()).0.is_empty());
 }
 
 #[test]
 fn the_thread_that_mutes_can_wait_for_the_running_call() {
-    let (notifier, barrier) = (queued(&[GAINED]), std::sync::Barrier::new(2));
+    let (notifier, barrier) = (directed(1), std::sync::Barrier::new(2));
     let hook = |call: &str, _: &Failure| {
         if call == "gained" {
             barrier.wait();
@@ -138,24 +142,25 @@ fn the_thread_that_mutes_can_wait_for_the_running_call() {
 
 #[test]
 fn a_failed_leader_steps_down_before_it_resumes_and_is_not_told_at_exit() {
-    let fail_in_pause = |then: fn(&Notifier)| {
-        let notifier = queued(&[GAINED]);
+    let fail_in_pause = |then: fn(&NotifierThread)| {
+        let notifier = directed(1);
         let hook = |call: &str, failure: &Failure| {
             if call == "pause" {
                 failure.report("the disk".into());
                 then(&notifier);
+                notifier.stop();
             }
         };
         run(&notifier, hook).0.split_off(2)
     };
-    assert_eq!(fail_in_pause(|_| ()), ["lost", "resume", "failed"]);
-    assert_eq!(fail_in_pause(Notifier::mute), ["resume", "failed"]);
-    assert_eq!(fail_in_pause(Notifier::mute_for_exit), ["resume"]);
+    assert_eq!(fail_in_pause(|_| ()), ["lost", "wait", "resume", "failed"]);
+    assert_eq!(fail_in_pause(NotifierThread::mute), ["wait", "resume", "failed"]);
+    assert_eq!(fail_in_pause(NotifierThread::mute_for_exit), ["wait", "resume"]);
 }
 
 #[test]
 fn a_host_that_panics_in_a_notification_is_told_of_the_failure() {
-    let notifier = queued(&[GAINED]);
+    let notifier = directed(1);
     let (calls, _) = run(&notifier, |call, _| {
         notifier.stop();
         assert!(call != "gained" && call != "lost", "the test asked for this panic");

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use mako_raft::ids::{LogIndex, PartitionId, Slot};
+use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{Delivery, DeliveryBody, WorkItem};
 use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
 use mako_raft::types::digest::Digest;
@@ -30,6 +31,7 @@ pub enum Operation {
 pub enum Report {
     Delivered(PartitionId, Slot),
     Snapshot(SnapshotEvent),
+    Host(HostReport),
     Digests(Job, Result<Vec<(PartitionId, Digest)>, String>),
 }
 

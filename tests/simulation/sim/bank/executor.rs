@@ -1,11 +1,8 @@
-//! The side of a process that executes: the notifier thread, which starts and stops the host by the
-//! rules of `src/runtime/host/notifier.rs`, and the host's workers.
-
-use std::collections::VecDeque;
+//! The side of a process that executes: the thread of the real notifier, and the host's workers.
 
 use mako_raft::ids::Term;
+use mako_raft::replica::notifier::{Call, Directive, HostReport, Notifier, Outcome};
 use mako_raft::replica::payload::Origin;
-use mako_raft::types::snapshot::{Job, SnapshotEvent};
 
 use super::context::{Activity, Context};
 use super::coverage::Situation;
@@ -15,25 +12,19 @@ use super::intake::Intakes;
 use super::plan::FRAGMENT_BYTES;
 use crate::sim::invariants::checks::Violation;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Notification {
-    Gained(Term),
-    Lost,
-    Pause(Job),
-    Resume,
-    Retire,
-}
-
 pub struct Executor {
     process: u16,
     pub intakes: Intakes,
-    notifications: VecDeque<Notification>,
-    highest_timestamp: u64,
-    leads_in: Option<Term>,
-    is_paused: bool,
+    notifier: Notifier,
+    /// The notifier has an input that its thread has not seen yet.
+    is_woken: bool,
+    is_pause_wanted: bool,
+    /// The term of the last announcement in a directive, and that term when the running call began.
+    term: Term,
+    call_term: Term,
     /// The stop callback has closed the workers' gate, and waits for their batches.
     is_stopping: bool,
-    is_retired: bool,
+    is_retiring: bool,
 }
 
 impl Executor {
@@ -41,68 +32,90 @@ impl Executor {
         Self {
             process: origin.process.0,
             intakes: Intakes::new(origin, partitions),
-            notifications: VecDeque::new(),
-            highest_timestamp: 0,
-            leads_in: None,
-            is_paused: false,
+            notifier: Notifier::new(true),
+            is_woken: false,
+            is_pause_wanted: false,
+            term: Term(0),
+            call_term: Term(0),
             is_stopping: false,
-            is_retired: false,
+            is_retiring: false,
         }
     }
 
-    pub fn notify(&mut self, notification: Notification, highest_timestamp: u64) {
-        self.highest_timestamp = highest_timestamp;
-        self.notifications.push_back(notification);
+    /// The replica has announced the host in this term.
+    pub fn announced(&mut self, term: Term) {
+        self.term = term;
     }
 
-    pub fn has_notifications(&self) -> bool {
-        !self.notifications.is_empty()
+    pub fn direct(&mut self, directive: Directive) {
+        self.notifier.direct(directive);
+        (self.is_woken, self.is_pause_wanted) = (true, directive.pause.is_some());
+    }
+
+    pub fn retire(&mut self) {
+        self.notifier.retire();
+        (self.is_woken, self.is_retiring) = (true, true);
+    }
+
+    pub fn has_calls(&self) -> bool {
+        self.is_woken || self.notifier.running().is_some()
     }
 
     pub fn is_retired(&self) -> bool {
-        self.is_retired
+        self.is_retiring && !self.notifier.is_executing()
     }
 
-    /// Handles the first notification, unless the stop callback has to wait for a queue.
+    /// The running call takes effect and returns, unless it has to wait for a queue. The next one
+    /// begins, and takes effect at the thread's next step.
     pub fn run_notifier(
         &mut self,
         host: &mut Host,
         cx: &mut Context,
-    ) -> Result<Option<SnapshotEvent>, Violation> {
-        use Notification::*;
-        let notification = self.notifications[0];
-        if host.is_executing() && matches!(notification, Lost | Pause(_) | Retire) {
-            let blocked = (0..cx.plan.partitions).filter(|&it| !self.flush(it, host, cx)).count();
-            self.is_stopping = blocked > 0;
-            if self.is_stopping {
-                return Ok(None);
+    ) -> Result<Vec<HostReport>, Violation> {
+        if let Some(call) = self.notifier.running() {
+            if call == Call::Stop && !self.flush_all(host, cx) {
+                return Ok(Vec::new());
             }
-            host.stop();
-            cx.story(self.process, || format!("stops executing: {notification:?}"));
-            cx.coverage.count_if(matches!(notification, Pause(_)), Situation::Pause);
-            cx.coverage.count_if(notification == Retire, Situation::Retirement);
+            self.finish_call(call, host, cx)?;
+            self.notifier.end_call(Outcome::Returned);
         }
-        self.notifications.pop_front();
-        let mut event = None;
-        match notification {
-            Gained(term) => self.leads_in = Some(term),
-            Lost => (self.leads_in, event) = (None, Some(SnapshotEvent::SteppedDown)),
-            Pause(job) if self.is_retired => {
-                event = Some(SnapshotEvent::Failed(job, "this process is shutting down".into()));
+        (self.is_woken, self.call_term) = (false, self.term);
+        let call = self.notifier.begin_call(|| self.intakes.highest_timestamp());
+        if let Some(call) = call {
+            cx.minor(self.process, || format!("begins the call {call:?}"));
+        }
+        Ok(self.notifier.take_reports())
+    }
+
+    fn flush_all(&mut self, host: &mut Host, cx: &mut Context) -> bool {
+        let blocked = (0..cx.plan.partitions).filter(|&it| !self.flush(it, host, cx)).count();
+        self.is_stopping = blocked > 0;
+        !self.is_stopping
+    }
+
+    fn finish_call(
+        &mut self,
+        call: Call,
+        host: &mut Host,
+        cx: &mut Context,
+    ) -> Result<(), Violation> {
+        match call {
+            Call::Start(start) => {
+                cx.story(self.process, || format!("starts executing: {start:?}"));
+                cx.coverage.count(Situation::Start);
+                cx.audit.check_start(self.process, host.database(), self.call_term)?;
+                host.start(self.call_term, start.after);
             }
-            Pause(job) => (self.is_paused, event) = (true, Some(SnapshotEvent::Paused(job))),
-            Resume => self.is_paused = false,
-            Retire => self.is_retired = true,
+            Call::Stop => {
+                host.stop();
+                cx.story(self.process, || "stops executing".into());
+                cx.coverage.count_if(self.is_pause_wanted, Situation::Pause);
+                cx.coverage.count_if(self.is_retiring, Situation::Retirement);
+            }
+            Call::Announce(_) => {}
+            Call::Pause | Call::Resume | Call::AwaitReaders => unreachable!("{call:?}"),
         }
-        let may_start = !self.is_paused && !self.is_retired && !host.is_executing();
-        if let Some(term) = self.leads_in.filter(|_| may_start) {
-            let after = self.highest_timestamp.max(self.intakes.highest_timestamp());
-            cx.story(self.process, || format!("starts executing after {after}"));
-            cx.coverage.count(Situation::Start);
-            cx.audit.check_start(self.process, host.database(), term)?;
-            host.start(term, after);
-        }
-        Ok(event)
+        Ok(())
     }
 
     pub fn run_worker(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {

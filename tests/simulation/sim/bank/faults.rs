@@ -8,7 +8,6 @@ use super::backup::Backup;
 use super::cluster::{Cluster, Repair};
 use super::context::Activity;
 use super::coverage::Situation;
-use super::executor::Notification;
 use super::operator::{self, votes};
 use crate::sim::invariants::checks::Checked;
 
@@ -237,7 +236,7 @@ impl<'a> Injector<'a> {
 
     fn shut_down(&mut self, id: u16) -> Checked {
         if self.tolerates_crash(id) {
-            self.cluster.with(id, |process, _| process.notify(Notification::Retire));
+            self.cluster.with(id, |process, cx| process.retire(cx));
             self.wait_up_to(300_000)?;
             self.cluster.poll(10_000, |it| Injector::new(it).tolerates_crash(id))?;
             self.crash(id);

@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 
 use mako_raft::ids::{GroupId, Levels, LogIndex, ProcessId, RunId, Term, Time};
 use mako_raft::replica::message::PeerMessage;
+use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{Event, Leadership, Outputs};
 use mako_raft::replica::payload::Origin;
 use mako_raft::replica::{Replica, ReplicaConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::digest::DigestTask;
-use mako_raft::types::snapshot::{
-    HostKind, HostProfile, Job, SnapshotEvent, SnapshotTask, StoreTask,
-};
+use mako_raft::types::snapshot::{HostKind, HostProfile, Job, SnapshotTask, StoreTask};
 
 use super::applier::{digest_key, Applier, Operation, Report};
 use super::audit::Settled;
 use super::context::Context;
 use super::coverage::Situation;
-use super::executor::{Executor, Notification};
+use super::executor::Executor;
 use super::host::Host;
 use super::plan::position;
 use crate::sim::disk::Disk;
@@ -151,11 +150,10 @@ impl Process {
         self.reads.clear();
     }
 
-    pub fn notify(&mut self, notification: Notification) {
-        if notification == Notification::Retire {
-            self.replica.host_retires();
-        }
-        self.executor.notify(notification, self.replica.watermark().highest);
+    /// A shutdown begins.
+    pub fn retire(&mut self, cx: &mut Context) {
+        self.executor.retire();
+        self.input(cx, Replica::host_retires);
     }
 
     /// Schedules the next step of every thread that has work.
@@ -180,7 +178,7 @@ impl Process {
         wake(true, Thread::Timer, tick_us, tick_us);
         wake(self.needs_turn || !self.applier.reports.is_empty(), Thread::EventLoop, 1, 300);
         wake(self.persisted < self.last_write, Thread::LogWriter, 20, plan.disk_us);
-        wake(self.executor.has_notifications(), Thread::Notifier, 1, 10_000);
+        wake(self.executor.has_calls(), Thread::Notifier, 1, 10_000);
         wake(self.applier.has_tasks(), Thread::Store, 20, 2 * plan.disk_us);
         for it in 0..plan.partitions {
             wake(self.host.is_executing(), Thread::Worker(it), 100, 160_000);
@@ -207,8 +205,8 @@ impl Process {
                 self.replica.set_log_on_disk(disk.log_bytes());
             }
             Thread::Notifier => {
-                let event = self.executor.run_notifier(&mut self.host, cx)?;
-                self.applier.reports.extend(event.map(Report::Snapshot));
+                let reports = self.executor.run_notifier(&mut self.host, cx)?;
+                self.applier.reports.extend(reports.into_iter().map(Report::Host));
                 self.needs_turn = true;
             }
             Thread::Worker(partition) => {
@@ -267,7 +265,7 @@ impl Process {
     }
 
     fn feed(&mut self, cx: &mut Context) {
-        let is_pause = |it: &Report| matches!(it, Report::Snapshot(SnapshotEvent::Paused(_)));
+        let is_pause = |it: &Report| matches!(it, Report::Host(HostReport::Paused(_)));
         let everything = self.executor.is_retired() || self.applier.reports.iter().any(is_pause);
         self.executor.intakes.drain(&mut self.replica, everything);
         if self.executor.is_retired() {
@@ -279,6 +277,7 @@ impl Process {
             match report {
                 Report::Delivered(partition, slot) => self.replica.delivered(partition, slot),
                 Report::Snapshot(event) => self.replica.snapshot_event(event),
+                Report::Host(report) => self.replica.host_reported(report),
                 Report::Digests(job, result) => self.replica.digest_finished(job, result),
             }
         }
@@ -295,8 +294,8 @@ impl Process {
                 self.term = term;
                 cx.coverage.count_if(leader == Some(ProcessId(self.id)), Situation::Election);
             }
-            Event::Leadership(Leadership::Lost) => self.notify(Notification::Lost),
-            Event::Leadership(_) => self.notify(Notification::Gained(self.term)),
+            Event::Leadership(Leadership::Gained { .. }) => self.executor.announced(self.term),
+            Event::Direct(directive) => self.executor.direct(directive),
             Event::Snapshot(task) => self.start_task(task, cx),
             Event::Digest(DigestTask::Start(job)) => {
                 self.applier.start_job(digest_key(job), Operation::Hash)
@@ -326,8 +325,6 @@ impl Process {
             }
             SnapshotTask::Load(job, id) => self.applier.start_job(job, Operation::Load(id)),
             SnapshotTask::Loaded(slots) => self.applier.continue_after(&slots),
-            SnapshotTask::Pause(job) => self.notify(Notification::Pause(job)),
-            SnapshotTask::Resume => self.notify(Notification::Resume),
         }
     }
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use mako_raft::ids::{Levels, PartitionId, ProcessId, RunId, Slot};
+use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{DeliveryBody, Event, Gate, Leadership, Status, WorkItem};
 use mako_raft::replica::payload::{ChunkWriter, Origin};
 use mako_raft::replica::{Recovered, Replica, ReplicaConfig};
 use mako_raft::types::lineage::introduction::Mandate;
 use mako_raft::types::members::MemberTable;
-use mako_raft::types::snapshot::SnapshotEvent;
 
 use super::machine::{machine_of, MachineId};
 
@@ -139,7 +139,7 @@ impl Process {
                 }
             }
             Event::Leadership(Leadership::Lost) => {
-                self.replica.snapshot_event(SnapshotEvent::SteppedDown);
+                self.replica.host_reported(HostReport::SteppedDown);
             }
             Event::Joined { lineage, .. } => {
                 (self.lineage, self.joined, self.voter_since) = (Some(*lineage), now, None);

@@ -35,10 +35,9 @@ pub struct SnapshotAccount {
     may_adopt: bool,
     adoption: Option<Job>,
     last_resort: Option<Job>,
-    is_paused: bool,
     has_loaded: bool,
     reloads: u64,
-    pauses: u64,
+    pub pauses: u64,
     last_resorts: u64,
     adoptions: u64,
 }
@@ -169,24 +168,11 @@ impl World {
         let life = &mut self.lives[id];
         let text = || format!("p{}: {task:?}", life.process);
         let [accepted, ..] = life.account.totals();
-        match task {
-            SnapshotTask::Pause(_) | SnapshotTask::Resume => {
-                let pauses = *task != SnapshotTask::Resume;
-                life.snapshots.pauses += u64::from(pauses);
-                if std::mem::replace(&mut life.snapshots.is_paused, pauses) == pauses {
-                    return Violation::new("every pause gets one resume", text());
-                }
+        if matches!(task, SnapshotTask::Load(..)) && accepted > 0 {
+            life.snapshots.reloads += 1;
+            if self.plan.host.promise() == OnStepDown::Unknown {
+                return Violation::new("an undeclared host never loads over its own logs", text());
             }
-            SnapshotTask::Load(..) if accepted > 0 => {
-                life.snapshots.reloads += 1;
-                if self.plan.host.promise() == OnStepDown::Unknown {
-                    return Violation::new(
-                        "an undeclared host never loads over its own logs",
-                        text(),
-                    );
-                }
-            }
-            _ => {}
         }
         Ok(())
     }
@@ -196,7 +182,8 @@ impl World {
         let (life, plan) = (&self.lives[id], &self.plan);
         let is_planned =
             change == Leadership::Lost && plan.leaders_change_in_order && !life.leaving;
-        if is_planned && life.host.is_some() && plan.host.can_pause && !life.snapshots.is_paused {
+        if is_planned && plan.host.can_pause && life.host.as_ref().is_some_and(|it| !it.is_paused())
+        {
             return Violation::new(
                 "the host is paused throughout a transfer",
                 format!("p{}", life.process),

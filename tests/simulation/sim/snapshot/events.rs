@@ -1,14 +1,15 @@
 //! Schedules the work of hosts and stores, and carries its results to the replicas.
 
 use mako_raft::ids::{PartitionId, Slot};
-use mako_raft::replica::output::Gate;
+use mako_raft::replica::notifier::{Call, Directive};
+use mako_raft::replica::output::{Gate, Leadership};
 use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
 use mako_raft::types::snapshot::{
     HostKind, HostProfile, Job, SnapshotEvent, SnapshotTask, StoreTask,
 };
 
 use super::database::Table;
-use super::host::{Call, Host};
+use super::host::Host;
 use super::jobs::{Jobs, Operation, Step};
 use crate::sim::invariants::checks::Checked;
 use crate::sim::life::{ApplyWorker, Input, Pulse, Work};
@@ -107,8 +108,6 @@ impl World {
                 self.schedule_callback(id, job);
             }
             SnapshotTask::Load(job, _) => self.schedule_callback(id, job),
-            SnapshotTask::Pause(job) => self.call_host(id, Call::Pause(job)),
-            SnapshotTask::Resume => self.call_host(id, Call::Resume),
             // `continue_after_load` has run before the deliveries of this pass.
             SnapshotTask::Loaded(_) => {}
         }
@@ -135,15 +134,11 @@ impl World {
         Ok(())
     }
 
-    /// Queues a leadership, pause or resume callback.
-    pub(in crate::sim) fn call_host(&mut self, id: LifeId, call: Call) {
-        let life = &mut self.lives[id];
-        match life.host.as_mut().map(|host| host.call(call)) {
-            Some(true) => self.schedule_call(id),
-            None if call == Call::StepDown => {
-                life.replica.snapshot_event(SnapshotEvent::SteppedDown)
-            }
-            _ => {}
+    /// Tells the notifier what the host should be doing.
+    pub(in crate::sim) fn direct_host(&mut self, id: LifeId, directive: Directive) {
+        if let Some(host) = &mut self.lives[id].host {
+            host.notifier.direct(directive);
+            self.begin_call(id);
         }
     }
 
@@ -153,10 +148,21 @@ impl World {
             && self.host_random.chance(permille)
     }
 
-    fn schedule_call(&mut self, id: LifeId) {
-        let delay = match self.lives[id].host().running_call() {
+    fn begin_call(&mut self, id: LifeId) {
+        let (now, life) = (self.schedule.now, &mut self.lives[id]);
+        let (process, call) = (life.process, life.host().notifier.begin_call(|| 0));
+        life.snapshots.pauses += u64::from(call == Some(Call::Pause));
+        for report in life.host().notifier.take_reports() {
+            self.give(id, Input::Host(report));
+        }
+        match call {
+            Some(Call::Pause) => self.trace.story(now, process, || "pauses its host".into()),
+            Some(Call::Resume) => self.trace.story(now, process, || "resumes its host".into()),
+            _ => {}
+        }
+        let delay = match call {
             None => return,
-            Some(Call::Lead) => 0,
+            Some(Call::Announce(Leadership::Gained { .. })) => 0,
             Some(_) if self.host_fails(200) => {
                 self.plan.timing.pause_timeout_ms * self.host_random.within(900, 2_000)
             }
@@ -185,7 +191,7 @@ impl World {
         match (self.lives[id].pulse, thread) {
             (Pulse::Ended, _) => {}
             (Pulse::Paused, _) => self.schedule.after(RETRY_US, Event::Snapshot(id, thread)),
-            (Pulse::Running, Thread::Announcer) => self.finish_call(id),
+            (Pulse::Running, Thread::Announcer) => return self.finish_call(id),
             (Pulse::Running, Thread::Store)
                 if self.processes[self.lives[id].process as usize].is_disk_hung =>
             {
@@ -197,20 +203,21 @@ impl World {
         Ok(())
     }
 
-    fn finish_call(&mut self, id: LifeId) {
+    fn finish_call(&mut self, id: LifeId) -> Checked {
         let (life, fragment_bytes) = (&mut self.lives[id], self.plan.load.fragment_bytes);
-        if let Some(Call::Pause(_)) = life.host().running_call() {
+        let call = life.host().notifier.running().expect("a call is running");
+        if call == Call::Pause {
             for partition in 0..life.workers.len() {
                 life.submit_batch(partition, fragment_bytes);
             }
             if life.host().holds_batch() {
-                return self.schedule.after(RETRY_US, Event::Snapshot(id, Thread::Announcer));
+                self.schedule.after(RETRY_US, Event::Snapshot(id, Thread::Announcer));
+                return Ok(());
             }
         }
-        if let Some(event) = life.host().finish_call() {
-            self.give(id, Input::Snapshot(event));
-        }
-        self.schedule_call(id);
+        life.host().finish_call(call)?;
+        self.begin_call(id);
+        Ok(())
     }
 
     fn run_store(&mut self, id: LifeId) -> Checked {

@@ -1,24 +1,17 @@
 //! A host that executes transactions before it submits them, and holds them in batches meanwhile.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 
 use bytes::Bytes;
-use mako_raft::types::snapshot::{Job, OnStepDown, RefusalKind, SnapshotEvent};
+use mako_raft::replica::notifier::{Call, Notifier, Outcome};
+use mako_raft::replica::output::Leadership;
+use mako_raft::types::snapshot::{OnStepDown, RefusalKind};
 
 use super::database::{Effect, Table};
 use super::plan::HostPlan;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::load::{LogName, LogPrint};
 use crate::sim::random::Random;
-
-/// A callback on the thread that announces leadership.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Call {
-    Lead,
-    StepDown,
-    Pause(Job),
-    Resume,
-}
 
 #[derive(Clone, Debug, Default)]
 struct Partition {
@@ -33,7 +26,8 @@ struct Partition {
 pub struct Host {
     plan: HostPlan,
     partitions: Vec<Partition>,
-    calls: VecDeque<Call>,
+    /// The real one. Each of its calls takes effect when it returns.
+    pub notifier: Notifier,
     refusals: Vec<RefusalKind>,
     /// The last slot that each undecided transaction has seen.
     reads: HashMap<LogName, u64>,
@@ -53,7 +47,7 @@ impl Host {
         Self {
             plan,
             partitions: vec![Partition::default(); partitions as usize],
-            calls: VecDeque::new(),
+            notifier: Notifier::new(false),
             refusals: Vec::new(),
             reads: HashMap::new(),
             leads: false,
@@ -79,7 +73,7 @@ impl Host {
 
     /// Whether it is neither paused nor inside a callback of [`Call`].
     pub fn is_idle(&self) -> bool {
-        !self.is_paused && self.calls.is_empty()
+        !self.is_paused && self.notifier.running().is_none()
     }
 
     /// Whether its workers still run although it has stepped down.
@@ -206,27 +200,18 @@ impl Host {
         &mut self.partitions[partition].table
     }
 
-    /// Queues a callback, and returns true if no other one is running.
-    pub fn call(&mut self, call: Call) -> bool {
-        self.calls.push_back(call);
-        self.calls.len() == 1
-    }
-
-    /// The callback that is running.
-    pub fn running_call(&self) -> Option<Call> {
-        self.calls.front().copied()
+    /// Whether its pause callback has returned, and its resume callback has not.
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
     /// The running callback takes effect and returns.
-    pub fn finish_call(&mut self) -> Option<SnapshotEvent> {
-        match self.calls.pop_front()? {
-            Call::Lead => (self.leads, self.is_eager) = (true, false),
-            Call::Resume => self.is_paused = false,
-            Call::Pause(job) => {
-                self.is_paused = true;
-                return Some(SnapshotEvent::Paused(job));
+    pub fn finish_call(&mut self, call: Call) -> Checked {
+        match call {
+            Call::Announce(Leadership::Gained { .. }) => {
+                (self.leads, self.is_eager) = (true, false)
             }
-            Call::StepDown => {
+            Call::Announce(Leadership::Lost) => {
                 self.leads = false;
                 self.has_stepped_down_unpaused |= !self.is_paused;
                 if self.plan.promise() == OnStepDown::Unknown {
@@ -234,9 +219,18 @@ impl Host {
                 } else {
                     (0..self.partitions.len()).for_each(|partition| self.drop_batch(partition));
                 }
-                return Some(SnapshotEvent::SteppedDown);
+            }
+            Call::Pause | Call::Resume => {
+                let pauses = call == Call::Pause;
+                if std::mem::replace(&mut self.is_paused, pauses) == pauses {
+                    return Violation::new("every pause gets one resume", format!("{call:?}"));
+                }
+            }
+            Call::Start(_) | Call::Stop | Call::AwaitReaders => {
+                unreachable!("{call:?} is not for a running host without a watermark")
             }
         }
-        None
+        self.notifier.end_call(Outcome::Returned);
+        Ok(())
     }
 }

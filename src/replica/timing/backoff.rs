@@ -2,8 +2,6 @@
 
 use crate::ids::{LogIndex, Time};
 
-use super::context::View;
-
 const FIRST_MS: u64 = 100;
 const LONGEST_MS: u64 = 10_000;
 
@@ -13,8 +11,8 @@ pub enum Cost {
     None,
     /// The leader's host was paused. That also stalls transactions that submit no logs.
     Pause(u64),
-    /// The backlog overflowed. That can happen again only while entries arrive.
-    Overflow(u64),
+    /// The backlog overflowed. That can happen again only while entries arrive after this one.
+    Overflow(u64, LogIndex),
 }
 
 /// Counts consecutive failures.
@@ -37,27 +35,27 @@ impl Backoff {
 
     /// Records a failure and returns the delay in milliseconds. The delay is at least the cost of
     /// the attempt, and grows to 32 times that.
-    pub fn fail(&mut self, view: &View, cost: Cost) -> u64 {
+    pub fn fail(&mut self, now: Time, cost: Cost) -> u64 {
         let (cost_ms, idle) = match cost {
             Cost::None => (0, None),
             Cost::Pause(ms) => (ms, None),
-            Cost::Overflow(ms) => (ms, Some((view.applied, view.now))),
+            Cost::Overflow(ms, applied) => (ms, Some((applied, now))),
         };
         let usual_ms = (FIRST_MS << self.failures.min(10)).min(LONGEST_MS);
         let delay_ms = usual_ms.max(cost_ms.saturating_mul(1 << self.failures.min(5)));
         self.failures = self.failures.saturating_add(1);
-        self.not_before = view.now.plus_millis(delay_ms);
+        self.not_before = now.plus_millis(delay_ms);
         self.idle = idle;
         delay_ms
     }
 
     /// Ends the delay after an overflow once the shard has become idle.
-    pub fn poll(&mut self, view: &View) {
-        let Some((applied, since)) = self.idle else { return };
-        if applied != view.applied {
-            self.idle = Some((view.applied, view.now));
-        } else if view.ms_since(since) >= LONGEST_MS {
-            (self.not_before, self.idle) = (view.now, None);
+    pub fn poll(&mut self, applied: LogIndex, now: Time) {
+        let Some((last, since)) = self.idle else { return };
+        if applied != last {
+            self.idle = Some((applied, now));
+        } else if now.millis_since(since) >= LONGEST_MS {
+            (self.not_before, self.idle) = (now, None);
         }
     }
 

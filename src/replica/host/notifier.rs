@@ -1,0 +1,344 @@
+//! Decides the next call on the host's notifier thread. The runtime and the simulator both run it.
+//!
+//! The replica publishes a [`Directive`], which says what the host should be doing. [`Notifier`]
+//! compares the latest one with what the host was last told, so a request that has been overtaken
+//! by a later one is never carried out.
+
+use crate::replica::output::Leadership;
+
+/// If the host is further behind, the oldest gains and losses of leadership cancel out in pairs.
+const CHANGES_MAX: u64 = 64;
+
+/// Numbers the pauses of one replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PauseId(pub(super) u64);
+
+/// The number of gains and losses of leadership so far. It is odd while the host should lead.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Changes(pub(super) u64);
+
+impl Changes {
+    /// The last change was a gain.
+    pub fn leads(self) -> bool {
+        self.0 % 2 == 1
+    }
+}
+
+/// What the host should be doing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Directive {
+    /// Whether it should lead, and how often that has changed.
+    pub changes: Changes,
+    /// Its first leadership was also the first of the shard.
+    pub is_first_leader: bool,
+    /// It must not execute. A pause is never withdrawn before its report has reached the replica,
+    /// which by then knows the fate of the last batches.
+    pub pause: Option<PauseId>,
+    /// The highest timestamp that the replica knew when the other fields last changed.
+    pub after: u64,
+}
+
+#[cfg(test)]
+impl Directive {
+    pub(crate) fn after_changes(changes: u64, pause: Option<u64>) -> Self {
+        Self { changes: Changes(changes), pause: pause.map(PauseId), ..Self::default() }
+    }
+}
+
+/// A result for the replica. Logs that were accepted or refused before it must be reported first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostReport {
+    /// The first start callback of this leadership has returned.
+    Started(Changes),
+    /// The host has stopped executing, and has submitted everything that it executed.
+    Paused(PauseId),
+    /// The host cannot be paused, because it has stepped down, is being shut down or has removed
+    /// its callback.
+    NotPaused(PauseId),
+    /// The host has handled a loss of leadership. Reported once for each.
+    SteppedDown,
+}
+
+/// What a host with a watermark is told when it may execute.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExecutionStart {
+    /// All further transactions must have timestamps above this one.
+    pub after: u64,
+    /// This replica has just become the leader, and has not merely paused. The outcome of its earlier
+    /// transactions that are still above the watermark is unknown, so they must never be acknowledged.
+    pub is_takeover: bool,
+}
+
+/// What the notifier thread does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// The election callback.
+    Announce(Leadership),
+    /// The start callback of a host with a watermark.
+    Start(ExecutionStart),
+    /// Its stop callback.
+    Stop,
+    /// The pause callback of any other host.
+    Pause,
+    /// Its resume callback.
+    Resume,
+    /// Wait until no save or digest callback is running. The replica has ended, and cannot tell.
+    AwaitReaders,
+}
+
+/// How a [`Call`] has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The host has handled it.
+    Returned,
+    /// The host was not called, because it has been muted since or has no such callback.
+    Skipped,
+    /// The callback has panicked, which stops the replica.
+    Panicked,
+}
+
+/// What the host is still told. A paused host is always resumed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    /// The process is exiting.
+    Nothing,
+    /// A shutdown has begun. An executing host is still stopped.
+    FailureOnly,
+    /// The replica is running.
+    #[default]
+    Everything,
+}
+
+/// What the host's workers were last told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Workers {
+    /// A host without a watermark, which controls them itself.
+    Unmanaged,
+    Paused,
+    /// A host with a watermark, before a start callback or after a stop callback.
+    Stopped,
+    Executing,
+    /// Its stop callback has panicked, so they may still run.
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Following,
+    /// The host stops executing for a shutdown.
+    Retiring,
+    /// The replica has ended, so the directive no longer counts.
+    Ending {
+        has_failed: bool,
+        has_readers: bool,
+    },
+}
+
+/// What the host has been told, and what it should be told next.
+#[derive(Debug)]
+pub struct Notifier {
+    wanted: Directive,
+    audience: Audience,
+    stage: Stage,
+    /// The changes that have been announced or skipped.
+    told: Changes,
+    /// The last announcement was a gain.
+    is_leader: bool,
+    /// The host has not been started since then.
+    is_takeover: bool,
+    workers: Workers,
+    /// The last pause that has been dealt with.
+    answered: Option<PauseId>,
+    running: Option<Call>,
+    reports: Vec<HostReport>,
+}
+
+impl Notifier {
+    /// For a host that does not lead.
+    pub fn new(uses_watermark: bool) -> Self {
+        Self {
+            wanted: Directive::default(),
+            audience: Audience::default(),
+            stage: Stage::Following,
+            told: Changes::default(),
+            is_leader: false,
+            is_takeover: false,
+            workers: if uses_watermark { Workers::Stopped } else { Workers::Unmanaged },
+            answered: None,
+            running: None,
+            reports: Vec::new(),
+        }
+    }
+
+    /// Takes the replica's latest directive.
+    pub fn direct(&mut self, directive: Directive) {
+        debug_assert!(directive.changes >= self.wanted.changes);
+        self.wanted = directive;
+    }
+
+    /// Tells the host less from now on. A paused host is not resumed early, because it may be
+    /// saving a snapshot.
+    pub fn mute(&mut self, audience: Audience) {
+        self.audience = self.audience.min(audience);
+    }
+
+    /// Stops an executing host for a shutdown.
+    pub fn retire(&mut self) {
+        self.mute(Audience::FailureOnly);
+        if self.stage == Stage::Following {
+            self.stage = Stage::Retiring;
+        }
+    }
+
+    /// The replica has ended. The remaining calls leave the host neither executing nor paused.
+    pub fn end(&mut self, has_failed: bool) {
+        let has_readers = !matches!(self.stage, Stage::Ending { has_readers: false, .. });
+        self.stage = Stage::Ending { has_failed, has_readers };
+    }
+
+    /// What the host is still told.
+    pub fn audience(&self) -> Audience {
+        self.audience
+    }
+
+    /// A start callback has begun, and the stop callback has not returned.
+    pub fn is_executing(&self) -> bool {
+        matches!(self.workers, Workers::Executing | Workers::Unknown)
+    }
+
+    /// The call that has not ended yet.
+    pub fn running(&self) -> Option<Call> {
+        self.running
+    }
+
+    /// The reports since the last time, in order.
+    pub fn take_reports(&mut self) -> Vec<HostReport> {
+        std::mem::take(&mut self.reports)
+    }
+
+    /// Begins the next call, if one is due and none is running. It may also leave reports.
+    /// `submitted` returns the highest timestamp that the intake queues have accepted.
+    pub fn begin_call(&mut self, submitted: impl FnOnce() -> u64) -> Option<Call> {
+        if self.running.is_some() {
+            return None;
+        }
+        self.running = match self.stage {
+            Stage::Ending { has_failed, has_readers } => self.last_call(has_failed, has_readers),
+            Stage::Following | Stage::Retiring => self.next_call(submitted),
+        };
+        self.running
+    }
+
+    fn next_call(&mut self, submitted: impl FnOnce() -> u64) -> Option<Call> {
+        let should_execute = self.is_leader
+            && self.told == self.wanted.changes
+            && self.wanted.pause.is_none()
+            && self.stage == Stage::Following;
+        if !should_execute && self.can_stop() {
+            return Some(Call::Stop);
+        }
+        // A step-down precedes a resume, so that the workers do not execute again.
+        if let Some(call) = self.next_change().or_else(|| self.next_pause()) {
+            return Some(call);
+        }
+        match self.workers {
+            Workers::Paused if self.wanted.pause.is_none() => Some(Call::Resume),
+            Workers::Stopped if should_execute && self.audience == Audience::Everything => {
+                self.workers = Workers::Executing;
+                // A timer of the host may have made promises since the directive.
+                let after = self.wanted.after.max(submitted());
+                Some(Call::Start(ExecutionStart { after, is_takeover: self.is_takeover }))
+            }
+            _ => None,
+        }
+    }
+
+    fn can_stop(&self) -> bool {
+        self.workers == Workers::Executing && self.audience != Audience::Nothing
+    }
+
+    fn next_change(&mut self) -> Option<Call> {
+        while self.told < self.wanted.changes {
+            let is_far_behind =
+                !self.is_leader && self.wanted.changes.0 - self.told.0 > CHANGES_MAX;
+            self.told.0 += 1;
+            let change = if self.told.leads() {
+                Leadership::Gained { first: self.told.0 == 1 && self.wanted.is_first_leader }
+            } else {
+                Leadership::Lost
+            };
+            let is_news = self.told.leads() != self.is_leader;
+            if self.audience == Audience::Everything && is_news && !is_far_behind {
+                return Some(Call::Announce(change));
+            }
+            self.report_change(change);
+        }
+        None
+    }
+
+    fn report_change(&mut self, change: Leadership) {
+        if change == Leadership::Lost {
+            self.reports.push(HostReport::SteppedDown);
+        }
+    }
+
+    fn next_pause(&mut self) -> Option<Call> {
+        self.answered = Some(self.wanted.pause.filter(|&id| self.answered != Some(id))?);
+        let is_told = self.audience == Audience::Everything;
+        if self.workers == Workers::Unmanaged && self.is_leader && is_told {
+            return Some(Call::Pause);
+        }
+        self.report_pause(is_told && matches!(self.workers, Workers::Paused | Workers::Stopped));
+        None
+    }
+
+    fn report_pause(&mut self, is_paused: bool) {
+        let report = if is_paused { HostReport::Paused } else { HostReport::NotPaused };
+        self.reports.extend(self.answered.map(report));
+    }
+
+    fn last_call(&self, has_failed: bool, has_readers: bool) -> Option<Call> {
+        let steps_down = has_failed && self.is_leader && self.audience == Audience::Everything;
+        match self.workers {
+            _ if self.can_stop() => Some(Call::Stop),
+            _ if steps_down => Some(Call::Announce(Leadership::Lost)),
+            Workers::Paused if has_readers => Some(Call::AwaitReaders),
+            Workers::Paused => Some(Call::Resume),
+            _ => None,
+        }
+    }
+
+    /// The running call has ended.
+    pub fn end_call(&mut self, outcome: Outcome) {
+        let Some(call) = self.running.take() else { return };
+        let has_returned = outcome == Outcome::Returned;
+        match call {
+            Call::Announce(change) => {
+                if outcome != Outcome::Skipped {
+                    (self.is_leader, self.is_takeover) = (change != Leadership::Lost, true);
+                }
+                self.report_change(change);
+            }
+            Call::Start(_) => {
+                if std::mem::take(&mut self.is_takeover) && has_returned {
+                    self.reports.push(HostReport::Started(self.told));
+                }
+            }
+            Call::Stop if has_returned => self.workers = Workers::Stopped,
+            Call::Stop => self.workers = Workers::Unknown,
+            Call::Pause => {
+                if has_returned {
+                    self.workers = Workers::Paused;
+                }
+                self.report_pause(has_returned);
+            }
+            Call::Resume => self.workers = Workers::Unmanaged,
+            Call::AwaitReaders => {
+                if let Stage::Ending { has_readers, .. } = &mut self.stage {
+                    *has_readers = false;
+                }
+            }
+        }
+    }
+}

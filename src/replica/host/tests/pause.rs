@@ -1,0 +1,25 @@
+use crate::ids::Time;
+use crate::replica::host::Pause;
+
+fn at(ms: u64) -> Time {
+    Time(0).plus_millis(ms)
+}
+
+#[test]
+fn a_late_pause_does_not_count_and_ends_only_when_its_callback_has_returned() {
+    let mut pause = Pause::new(100);
+    let warnings = [0, 99, 100, 60_000].map(|ms| pause.poll(true, at(ms)).is_some());
+    assert_eq!(warnings, [false, false, true, false]);
+    let id = pause.current().expect("the replica does not know the last batches yet");
+    pause.returned(id, false);
+    assert_eq!((pause.is_paused(), pause.current()), (false, None));
+}
+
+#[test]
+fn the_timeout_includes_the_clean_stop() {
+    let mut pause = Pause::new(100);
+    pause.poll(true, at(0));
+    pause.returned(pause.current().unwrap(), true);
+    assert!(pause.awaits_clean_stop() && !pause.is_paused());
+    assert!(pause.poll(true, at(100)).is_some() && !pause.is_active());
+}
