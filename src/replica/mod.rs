@@ -28,6 +28,7 @@
 //! | `status/` | The status, and the log messages about what a replica waits for |
 
 pub mod config;
+pub mod milestone;
 pub mod output;
 
 mod bootstrap;

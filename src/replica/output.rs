@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
 use super::message::PeerMessage;
+use super::milestone::Milestone;
 use super::notifier::Directive;
 pub use crate::types::host_state::KeptState;
 use super::payload::LogRun;
@@ -266,6 +267,8 @@ pub enum Event {
     Disconnect(ProcessId),
     /// The read barrier with this number has ended.
     Read(u64, Result<(), ReadError>),
+    /// For tests. The operator learns of it through [`Event::Notice`].
+    Milestone(Milestone),
     /// A line for the operator.
     Notice(Severity, String),
     /// The replica can't keep its promises and must be stopped; it does nothing from now on.

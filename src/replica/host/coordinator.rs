@@ -14,6 +14,7 @@ use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
 use crate::replica::log_start::Timestamps;
 use crate::replica::logs::dispatcher::{Dispatcher, Release};
+use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
 use crate::types::snapshot::{HostProfile, Provenance, RefusalKind};
@@ -159,6 +160,7 @@ impl Host {
             if input.has_stale_logs && !loses_queued {
                 self.database.stale_log_kept();
                 events.push(Event::Notice(Severity::Warning, STALE_LOGS.to_owned()));
+                events.push(Event::Milestone(Milestone::StaleLogsKept));
             }
             self.begin_leadership(committed);
         }

@@ -7,6 +7,7 @@ use crate::replica::digest::{self, Action, Checks, Local, View};
 use crate::replica::logs::dispatcher::Pass;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
+use crate::replica::milestone::Milestone;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, WorkItem};
 use crate::replica::snapshot::CheckView;
@@ -131,6 +132,9 @@ impl Replica {
                 self.propose_for_check(&[Control::Check(number)]);
             }
             Action::ProposeFindings(findings) => {
+                if findings.iter().any(|it| !matches!(it, Finding::Equal(..))) {
+                    self.reach(Milestone::DigestsDiffer);
+                }
                 self.propose_for_check(
                     &findings.into_iter().map(Control::Finding).collect::<Vec<_>>(),
                 );

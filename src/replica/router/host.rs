@@ -6,6 +6,7 @@ use crate::replica::control::Control;
 use crate::replica::host::{Claims, Impediments, Overflow, View};
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
+use crate::replica::milestone::Milestone;
 use crate::replica::notifier::HostReport;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
@@ -159,6 +160,7 @@ impl Replica {
                  highest timestamp so far is {highest}"
             );
             self.log(Severity::Info, text);
+            self.reach(Milestone::Takeover(index));
         }
         let has_lost = self.dispatcher.take_over(pass);
         self.note_loss(has_lost);
@@ -214,10 +216,14 @@ impl Replica {
         self.log(Severity::Warning, overflow.warning());
         match overflow {
             Overflow::DropTransactions => {
+                self.reach(Milestone::TransactionsDropped);
                 self.note_loss(true);
                 self.update_gate();
             }
-            Overflow::DropDatabase => self.drop_database(Overflow::CAUSE),
+            Overflow::DropDatabase => {
+                self.reach(Milestone::DatabaseGivenUp);
+                self.drop_database(Overflow::CAUSE);
+            }
         }
     }
 

@@ -9,6 +9,7 @@ use crate::ids::{
 use crate::replica::bootstrap::{self, Bootstrap};
 use crate::replica::host::RaftView;
 use crate::replica::message::{PeerMessage, Report};
+use crate::replica::milestone::Milestone;
 use crate::replica::node::{validation, Node};
 use crate::replica::output::{Severity, WaitsFor};
 use crate::replica::payload::Chunk;
@@ -387,6 +388,7 @@ impl Replica {
     fn accept(&mut self, chunk: Chunk) {
         if let Some(text) = self.host.chunk_accepted(&chunk) {
             self.remind("timestamps", "", Severity::Error, text);
+            self.reach(Milestone::TimestampDidNotRise);
         }
         let is_promise = chunk.is_promise();
         let committed = || self.dispatcher.head().timestamps().of(chunk.partition);

@@ -6,10 +6,11 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::leader::Lag;
-use crate::replica::membership::admission::{self, Admission};
+use crate::replica::membership::admission::{self, Admission, Change};
 use crate::replica::membership::registry::{pending, Decision, LeaderView};
 use crate::replica::membership::{health, moving, relay, table_choice, Exclusion, Leader};
 use crate::replica::message::{PeerMessage, Standing};
+use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
 use crate::types::members::{MemberMessage, MemberRequest, MemberTable, Verdict};
@@ -282,6 +283,9 @@ impl Replica {
         let Some(change) = admission.due_change(&leader, departure) else { return };
         self.with_node(|node| change.propose(node));
         self.observe_role();
+        if let Change::Remove(..) = change {
+            self.reach(Milestone::UnlistedMemberRemoved);
+        }
         // One change follows another within milliseconds, so only a repeated one is held back.
         self.remind("membership", &change.to_string(), Severity::Info, change.to_string());
     }

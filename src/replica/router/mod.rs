@@ -51,6 +51,7 @@ use super::membership::peers::Peers;
 use super::membership::registry::Registry;
 use super::membership::{Exclusion, View};
 use super::message::{PeerMessage, Standing};
+use super::milestone::Milestone;
 use super::node::Node;
 use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
 use super::phase::Phase;
@@ -381,6 +382,10 @@ impl Replica {
         for peer in self.peers.connected_processes() {
             self.send(peer, PeerMessage::Standing(standing.clone()));
         }
+    }
+
+    fn reach(&mut self, milestone: Milestone) {
+        self.out.events.push(Event::Milestone(milestone));
     }
 
     /// Logs an event.

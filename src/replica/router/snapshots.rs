@@ -238,6 +238,7 @@ impl Replica {
                 Action::Task(task) => self.out.events.push(Event::Snapshot(task)),
                 Action::Work(item) => self.out.deliveries.push(item),
                 Action::Log(severity, text) => self.log(severity, text),
+                Action::Milestone(milestone) => self.reach(milestone),
                 Action::Warn(subject, text) => self.warn(subject, text),
                 Action::BeginBacklog => self.dispatcher.begin_backlog(),
                 Action::DropDatabase => self.drop_database("the database is being replaced"),

@@ -7,6 +7,7 @@ use raft::eraftpb::Entry;
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
+use crate::replica::milestone::Milestone;
 use crate::replica::output::{Severity, WorkItem};
 use crate::types::snapshot::{Job, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask};
 
@@ -93,6 +94,7 @@ pub enum Action {
     Task(SnapshotTask),
     Work(WorkItem),
     Log(Severity, String),
+    Milestone(Milestone),
     /// A warning that is rate-limited by its subject.
     Warn(&'static str, String),
     /// Collect further entries in the backlog instead of delivering them.

@@ -8,6 +8,7 @@ use crate::replica::host::{Host, Trust};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
+use crate::replica::milestone::Milestone;
 use crate::replica::output::{KeptState, Severity};
 use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::{
@@ -218,6 +219,7 @@ impl Snapshots {
         self.request.complete(&self.catalog);
         let text = format!("adopted this database as the shard's state at entry {}", id.index);
         self.out.push(Action::Log(Severity::Warning, text));
+        self.out.push(Action::Milestone(Milestone::Adopted));
     }
 
     fn job_failed(&mut self, job: Job, reason: &str, view: &View) {

@@ -5,6 +5,7 @@
 //! delivered meanwhile, so its snapshot records the last of them as `complete_at`.
 
 use crate::ids::{Level, LogIndex, Time};
+use crate::replica::milestone::Milestone;
 use crate::replica::output::{Severity, WorkItem};
 use crate::replica::timing::backoff::{Backoff, Cost};
 use crate::types::snapshot::{
@@ -201,9 +202,11 @@ impl Saver {
                  raft.on_step_down or register a pause callback"
             );
             out.push(Action::Log(Severity::Warning, text));
+            out.push(Action::Milestone(Milestone::LastResortSave));
         } else if save.basis == Basis::Adoption {
             let text = format!("adopting this database: saving a snapshot at entry {index}");
             out.push(Action::Log(Severity::Warning, text));
+            out.push(Action::Milestone(Milestone::AdoptionSave));
         } else {
             out.info(format!("saving a snapshot at entry {index}"));
         }

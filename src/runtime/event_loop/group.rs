@@ -237,7 +237,7 @@ impl Group {
         let prefix = &self.prefix;
         match event {
             Event::Gate(gate) => self.partitions.set_gate(gate, &mut self.replica),
-            Event::Leadership(_) => {}
+            Event::Leadership(_) | Event::Milestone(_) => {}
             Event::Direct(latest) => *directive = Some(latest),
             Event::Leader { term, leader } => {
                 self.state.set_leader(leader);

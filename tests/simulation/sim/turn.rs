@@ -2,6 +2,7 @@
 
 use mako_raft::ids::{Level, Levels};
 use mako_raft::replica::message::{PeerMessage, Standing};
+use mako_raft::replica::milestone::Milestone;
 use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{Event as Output, Gate, WorkItem, Leadership, Outputs, Severity, Status};
 use mako_raft::replica::wire;
@@ -192,7 +193,7 @@ impl World {
     fn on_event(&mut self, id: LifeId, event: Output) -> Checked {
         let (now, process) = (self.schedule.now, self.lives[id].process);
         match event {
-            Output::Snapshot(SnapshotTask::Store(_)) | Output::Direct(_) => self.trace.minor(now, process, || line(&event)),
+            Output::Snapshot(SnapshotTask::Store(_)) | Output::Direct(_) | Output::Milestone(_) => self.trace.minor(now, process, || line(&event)),
             _ => self.trace.story(now, process, || line(&event)),
         }
         let life = &mut self.lives[id];
@@ -229,11 +230,9 @@ impl World {
             Output::Disconnect(peer) => self.close_links(id, |_, process| process == peer.0),
             Output::Read(read, result) => return self.end_read(id, read, result),
             Output::Snapshot(task) => return self.on_snapshot_task(id, task),
-            Output::Notice(_, text) if text.starts_with("removing") && text.contains("no longer in the files") => {
-                return self.check_removal(id);
-            }
-            Output::Notice(_, text) if text.starts_with("committing logs that were submitted before") => life.has_stale_log = true,
-            Output::Leader { .. } | Output::Notice(..) => {}
+            Output::Milestone(Milestone::UnlistedMemberRemoved) => return self.check_removal(id),
+            Output::Milestone(Milestone::StaleLogsKept) => life.has_stale_log = true,
+            Output::Leader { .. } | Output::Notice(..) | Output::Milestone(_) => {}
             Output::Released { partition, bytes } => {
                 return life.account.released((partition.0 - FIRST_PARTITION) as usize, bytes);
             }
@@ -464,6 +463,7 @@ pub(super) fn line(event: &Output) -> String {
         Output::Snapshot(SnapshotTask::Loaded(slots)) => {
             format!("continues delivery after {:?}", slots.iter().map(|(_, slot)| slot).collect::<Vec<_>>())
         }
+        Output::Milestone(milestone) => format!("reaches {milestone:?}"),
         Output::Direct(directive) => format!("directs its host: {directive:?}"),
         Output::Snapshot(SnapshotTask::Store(StoreTask::Write(job, partition, bytes))) => {
             format!("tells its store: {job:?} has {} more bytes of partition {partition}", bytes.len())

@@ -1,6 +1,6 @@
 //! What all processes of a run share.
 
-use mako_raft::replica::output::Severity;
+use mako_raft::replica::milestone::Milestone;
 
 use super::audit::{Audit, DATABASES_ARE_EQUAL};
 use super::coverage::{Coverage, Situation};
@@ -75,25 +75,27 @@ impl Context {
         self.has_faulty_hosts && self.random.chance(permille)
     }
 
-    /// A rebuild would otherwise hide a difference that an unattended check has found.
-    pub fn observe_notice(&mut self, severity: Severity, text: &str) -> Checked {
-        if severity == Severity::Error && text.contains("differ") && !self.has_planted_bug {
-            return Violation::new(DATABASES_ARE_EQUAL, text.into());
+    pub fn observe(&mut self, process: u16, milestone: Milestone) -> Checked {
+        let violation = |check| Violation::new(check, format!("p{process}: {milestone:?}"));
+        match milestone {
+            // A rebuild would otherwise hide a difference that an unattended check has found.
+            Milestone::DigestsDiffer if !self.has_planted_bug => {
+                return violation(DATABASES_ARE_EQUAL)
+            }
+            Milestone::TimestampDidNotRise => {
+                return violation("a host is started above all timestamps")
+            }
+            Milestone::DatabaseGivenUp => self.coverage.count(Situation::Overflow),
+            Milestone::Adopted => self.coverage.count(Situation::Adoption),
+            Milestone::TransactionsDropped => self.coverage.count(Situation::LateStop),
+            Milestone::Takeover(index) => self.count_takeover(index.0),
+            _ => {}
         }
-        if severity == Severity::Error && text.contains("a log has timestamp") {
-            return Violation::new("a host is started above all timestamps", text.into());
-        }
-        self.coverage.count_if(text.starts_with("giving up the database"), Situation::Overflow);
-        self.coverage.count_if(text.starts_with("adopted this database"), Situation::Adoption);
-        self.coverage.count_if(text.starts_with("dropping the unack"), Situation::LateStop);
-        self.count_takeover(text);
         Ok(())
     }
 
-    /// Counts a takeover when the first replica logs it.
-    fn count_takeover(&mut self, text: &str) {
-        let rest = text.strip_prefix("takeover at entry ");
-        let Some(index) = rest.and_then(|it| it.split(':').next()?.parse().ok()) else { return };
+    /// Counts a takeover when the first replica applies it.
+    fn count_takeover(&mut self, index: u64) {
         if self.last_takeover.is_none_or(|(last, _)| last < index) {
             let executed = self.audit.executed();
             let last = self.last_takeover.replace((index, executed));

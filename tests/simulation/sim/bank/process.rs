@@ -309,7 +309,7 @@ impl Process {
                     return Violation::new("a read sees every acknowledged transaction", text);
                 }
             }
-            Event::Notice(severity, text) => cx.observe_notice(severity, &text)?,
+            Event::Milestone(milestone) => cx.observe(self.id, milestone)?,
             Event::Fatal(text) => return Violation::new("nothing is fatal", text),
             _ => {}
         }

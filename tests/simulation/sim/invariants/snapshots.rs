@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use mako_raft::replica::milestone::Milestone;
 use mako_raft::replica::output::{Event, Leadership, Severity, Status};
 use mako_raft::types::snapshot::{
     DatabaseState, Job, Manifest, OnStepDown, Provenance, SnapshotCounters, SnapshotEvent,
@@ -121,18 +122,17 @@ impl World {
 
     /// A save is excused only if it is permitted and the same pass tells the operator about it.
     pub(in crate::sim) fn note_excuses(&mut self, id: LifeId, events: &[Event]) {
-        let warns = |word: &str| {
-            events.iter().any(
-                |it| matches!(it, Event::Notice(Severity::Warning, text) if text.contains(word)),
-            )
-        };
+        let has_warning = events.iter().any(|it| matches!(it, Event::Notice(Severity::Warning, _)));
+        let warns = |milestone| has_warning && events.contains(&Event::Milestone(milestone));
         for event in events {
             let Event::Snapshot(SnapshotTask::Save(job, draft)) = event else { continue };
             let status = self.status(id);
             let account = &mut self.lives[id].snapshots;
-            if warns("adopting") && account.may_adopt(&status) {
+            if warns(Milestone::AdoptionSave) && account.may_adopt(&status) {
                 account.adoption = Some(*job);
-            } else if warns("speculative") && self.plan.host.promise() == OnStepDown::Unknown {
+            } else if warns(Milestone::LastResortSave)
+                && self.plan.host.promise() == OnStepDown::Unknown
+            {
                 account.last_resort = Some(*job);
                 account.last_resorts += 1;
                 self.clean_databases.has_unmarked_snapshot |=
