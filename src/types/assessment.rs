@@ -55,6 +55,8 @@ pub struct VoterFacts {
     pub is_replaying: bool,
     /// It has stepped down, or is about to, and its host must then reload the database.
     pub awaits_reload: bool,
+    /// The leader's host has a watermark and this one has none, so a takeover would stop it.
+    pub lacks_watermark: bool,
     /// Its last report.
     pub health: Health,
 }
@@ -82,6 +84,8 @@ pub enum Shortfall {
     NotRecoverable,
     /// See [`VoterFacts::awaits_reload`].
     AwaitsReload,
+    /// See [`VoterFacts::lacks_watermark`].
+    NoWatermark,
 }
 
 impl fmt::Display for Shortfall {
@@ -99,6 +103,7 @@ impl fmt::Display for Shortfall {
             Self::Replaying => "is replaying the log",
             Self::NotRecoverable => "cannot rebuild its database from its data directory",
             Self::AwaitsReload => "must reload its database after a change of leader",
+            Self::NoWatermark => "runs a host without a watermark",
         })
     }
 }
@@ -112,6 +117,7 @@ impl VoterFacts {
             _ if !self.is_connected => Shortfall::NotConnected,
             _ if self.is_shutting_down => Shortfall::ShuttingDown,
             _ if has_stuck_callbacks => Shortfall::StuckCallbacks,
+            _ if self.lacks_watermark => Shortfall::NoWatermark,
             Replication::Stopped => Shortfall::NoProgress,
             _ if !self.votes => Shortfall::NotVoting,
             Replication::Behind => Shortfall::Behind,
@@ -238,6 +244,7 @@ mod tests {
             replication: Replication::Current,
             is_replaying: false,
             awaits_reload: false,
+            lacks_watermark: false,
             health: Health { database: DatabaseState::Speculative, ..Health::default() },
         }
     }
@@ -256,7 +263,8 @@ mod tests {
 
         type Case = (fn(&mut VoterFacts), Shortfall, usize);
         let diverged = Shortfall::Database(DatabaseState::Diverged);
-        let cases: [Case; 10] = [
+        let cases: [Case; 11] = [
+            (|it| it.lacks_watermark = true, Shortfall::NoWatermark, 0),
             (|it| it.is_connected = false, Shortfall::NotConnected, 0),
             (|it| it.is_shutting_down = true, Shortfall::ShuttingDown, 0),
             (|it| it.health.has_stuck_callbacks = true, Shortfall::StuckCallbacks, 0),

@@ -65,6 +65,8 @@ impl Level {
     pub const EPOCHS: Level = Level::HEALTH;
     /// Timestamps, takeovers and clean stops, digests, and snapshots that depend on later entries.
     pub const WATERMARK: Level = Level(7);
+    /// The kind of host in a standing, and the withdrawal from an adoption. Both concern single links.
+    pub const HOSTS: Level = Level(8);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -78,7 +80,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::WATERMARK };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::HOSTS };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

@@ -52,6 +52,8 @@ pub struct Standing {
     pub log_end: (Term, LogIndex),
     /// To processes of level 6 and later, and in every introduction.
     pub details: Option<Details>,
+    /// To processes of level 8 and later, together with `details`: its host has a watermark.
+    pub has_watermark: bool,
 }
 
 impl Standing {

@@ -66,6 +66,8 @@ const UNFORMED: u8 = 0;
 const MEMBER: u8 = 1;
 const BLANK_MEMBER: u8 = 2;
 const WITNESS: u8 = 3;
+/// Ends the standing of a process whose host has a watermark.
+const WATERMARK_HOST: u8 = 1;
 
 const ASK_STATE: u8 = 1;
 const STATE_BEGINS: u8 = 2;
@@ -311,6 +313,9 @@ impl Encoder {
                 }
                 if let Some(details) = &standing.details {
                     details.encode(w.tail);
+                    if standing.has_watermark {
+                        w.tail.put_u8(WATERMARK_HOST);
+                    }
                 }
             }
             PeerMessage::Prepare(ballot) => {
@@ -635,7 +640,11 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let log_end = if member.is_some() { (Term(r.u64()?), LogIndex(r.u64()?)) } else { Default::default() };
             let (blank, is_witness) = (kind == BLANK_MEMBER, kind == WITNESS);
             let details = if r.rest().is_empty() { None } else { Some(Details::decode(&mut r)?) };
-            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details })
+            let has_watermark = !r.rest().is_empty();
+            if has_watermark && r.u8()? != WATERMARK_HOST {
+                return Err(WireError("an unknown kind of host"));
+            }
+            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark })
         }
         PREPARE => PeerMessage::Prepare(r.ballot()?),
         PROMISE => {
@@ -824,6 +833,15 @@ mod tests {
             let longer = [&bytes[..], &[0]].concat();
             assert!(decode(longer.into()).is_err());
         }
+    }
+
+    #[test]
+    fn the_kind_of_host_follows_the_standing_of_an_earlier_release() {
+        let standing = |has_watermark| PeerMessage::Standing(Standing { details: Some(Details::default()), has_watermark, ..Standing::default() });
+        let [plain, marked] = [false, true].map(|it| joined(&encode(GroupId(3), &standing(it))));
+        assert_eq!(marked, [&plain[..], &[WATERMARK_HOST]].concat());
+        assert_eq!(decode(marked).unwrap().1, standing(true));
+        assert!(decode([&plain[..], &[2]].concat().into()).is_err());
     }
 
     #[test]

@@ -317,6 +317,8 @@ impl Host {
             && !impediments.has(Impediment::SteppingDown);
         let is_due = is_needed
             && !impediments.has(Impediment::Excluded)
+            // It would raise the level, which prevents a rollback.
+            && !impediments.has(Impediment::MixedHosts)
             && (is_known || !keeps_all)
             && view.shard.can_use(view.node?, Level::WATERMARK);
         is_due.then(|| &KEEPING_ALL[usize::from(!keeps_all)..])

@@ -161,6 +161,18 @@ impediments! {
              a clean database or run `mako-raft snapshot --adopt`"
         ),
     }
+    /// The host has a watermark, and its first timestamps would stop a voter whose host has none.
+    MixedHosts {
+        candidacy: Candidacy::Unfit,
+        announcement: Announcement::Delayed,
+        leader: Leader::YieldsIfUnannounced,
+        transfer: Transfer::Refused,
+        reason: "not every voter's host has a watermark yet",
+        obstacle: Some(
+            "the host cannot execute, because another voter's host has no watermark and could not \
+             replay its logs; change the host on every voter"
+        ),
+    }
     AwaitsReload {
         candidacy: Candidacy::Unfit,
         leader: Leader::Yields,
@@ -226,6 +238,7 @@ impl<'a> Impediments<'a> {
                 database.uses_watermark() && !view.node.is_some_and(can_use)
             }
             AheadOfLog => database.must_not_execute(),
+            MixedHosts => self.voter_without_watermark().is_some(),
             AwaitsReload => database.needs_reload(),
             Diverged => database.is_diverged(),
             AwaitsSubstitute => {
@@ -252,6 +265,21 @@ impl<'a> Impediments<'a> {
             ReplayingLog => view.node.is_some_and(Node::applies_from_disk),
             UnsettledLogs => !view.outbox.is_settled(),
         }
+    }
+
+    /// The voter for which [`Impediment::MixedHosts`] applies. Once the shard has timestamps, waiting
+    /// would no longer protect it. A voter that is about to leave may come back with another host.
+    pub fn voter_without_watermark(&self) -> Option<ProcessId> {
+        let shard = &self.view.shard;
+        let would_be_first = self.host.database().uses_watermark()
+            && !self.host.gate().is_announced()
+            && self.view.dispatcher.head().timestamps().is_empty();
+        let mut voters = shard.config.voters.iter().copied().filter(|_| would_be_first);
+        voters.find(|&voter| {
+            shard.has_watermark(voter) == Some(false)
+                && !shard.registry.is_leaving(voter)
+                && shard.peers.get(voter).is_some_and(|peer| !peer.is_leaving())
+        })
     }
 
     /// How long this replica has been the Raft leader without its host being told.

@@ -202,6 +202,8 @@ impl Followers<'_> {
             },
             is_replaying: false,
             awaits_reload: false,
+            lacks_watermark: self.database.uses_watermark()
+                && view.has_watermark(process) == Some(false),
             health: self.health,
         };
         if process == view.config.me {

@@ -39,6 +39,7 @@ pub fn lineage(id: u64, members: u16) -> Lineage {
 /// The standing of a member, or of a process that has no lineage.
 pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
     Standing {
+        has_watermark: false,
         member,
         blank: false,
         leaving: false,

@@ -121,6 +121,14 @@ impl<'a> View<'a> {
         node.members().processes(&ids).iter().all(knows)
     }
 
+    /// Whether the host of a connected process has a watermark. `None` if it has not said so, as
+    /// with an earlier release.
+    pub fn has_watermark(&self, process: ProcessId) -> Option<bool> {
+        let peer = self.peers.get(process).filter(|peer| peer.run.is_some())?;
+        let is_told = peer.knows(Level::HOSTS) && self.config.levels.know(Level::HOSTS);
+        Some(peer.standing.as_ref().filter(|_| is_told)?.has_watermark)
+    }
+
     /// Whether the shard is at `level`, or can be raised to it.
     pub fn can_use(&self, node: &Node, level: Level) -> bool {
         node.level() >= level || self.all_support(node, level)

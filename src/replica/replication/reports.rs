@@ -136,6 +136,7 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
     }
     if let PeerMessage::Standing(standing) = message {
         standing.details.take_if(|_| !levels.is_some_and(|it| it.know(Level::DETAILS)));
+        standing.has_watermark &= levels.is_some_and(|it| it.know(Level::HOSTS));
     }
     // A reload makes a witness even at level 0.
     if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {

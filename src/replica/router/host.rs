@@ -31,6 +31,7 @@ impl Replica {
     /// The watermark, and the logs that wait for it.
     pub fn watermark(&self) -> WatermarkStatus {
         let (timestamps, held) = (self.dispatcher.head().timestamps(), self.dispatcher.held());
+        let impediments = self.impediments();
         WatermarkStatus {
             watermark: timestamps.watermark(),
             acknowledged: self.acknowledged(),
@@ -40,7 +41,8 @@ impl Replica {
             spilled_bytes: held.spilled_bytes(),
             waited_ms: held.waited_ms(self.now()),
             slowest: timestamps.slowest(),
-            obstacle: self.impediments().obstacle(),
+            obstacle: impediments.obstacle(),
+            awaited_voter: impediments.voter_without_watermark(),
         }
     }
 

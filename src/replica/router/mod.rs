@@ -373,6 +373,7 @@ impl Replica {
             is_witness: self.node().is_some() && !self.has_database(),
             log_end: self.node().map_or_else(Default::default, Node::log_end),
             details: Some(self.details()),
+            has_watermark: self.uses_watermark(),
         }
     }
 

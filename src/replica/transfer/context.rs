@@ -74,6 +74,8 @@ pub struct Follower {
     pub keeps_appending: bool,
     /// Its delivery is behind because of a save or a load.
     pub has_backlog: bool,
+    /// It has said that its host has a watermark.
+    pub has_watermark: bool,
     /// The leader's host has been paused for a transfer to this follower.
     pub is_paused_for: bool,
 }

@@ -135,7 +135,10 @@ impl Transfer {
             self.stages.note_returned(target.member, view.now);
             return Some(target);
         }
-        let reason = if view.has_snapshots {
+        let has_watermark = view.follower(target.member).is_some_and(|it| it.has_watermark);
+        let reason = if has_watermark && !view.has_takeovers {
+            "its host has a watermark: it leads once the host of every voter has one"
+        } else if view.has_snapshots {
             "its database is not clean: it leads once it has reloaded or restarted"
         } else {
             "it lost accepted logs: restart it to let it lead"

@@ -36,6 +36,7 @@ pub fn followers(
             keeps_appending: node.matched(member) >= node.commit_index()
                 || keeps_up(node.matched(member)),
             has_backlog: advert.is_some_and(|advert| advert.holds_backlog()),
+            has_watermark: view.has_watermark(process) == Some(true),
             is_paused_for: paused_for == Some(process),
         })
     };

@@ -25,6 +25,7 @@ fn view() -> View {
         keeps_delivering: false,
         keeps_appending: true,
         has_backlog: false,
+        has_watermark: false,
         is_paused_for: false,
     };
     View {

@@ -60,6 +60,8 @@ pub enum VoterProblem {
     Replaying,
     /// Its data directory could not rebuild its database.
     NotRecoverable,
+    /// The leader's host has a watermark, and this voter's has none.
+    NoWatermark,
 }
 
 words!(VoterProblem {
@@ -74,6 +76,7 @@ words!(VoterProblem {
     DatabaseMissing => "database_missing",
     Replaying => "replaying",
     NotRecoverable => "not_recoverable",
+    NoWatermark => "no_watermark",
 });
 
 /// A replica that keeps the leader from committing.

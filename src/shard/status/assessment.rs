@@ -27,6 +27,7 @@ fn problem(shortfall: Shortfall) -> VoterProblem {
         Shortfall::Database(_) => VoterProblem::DatabaseMissing,
         Shortfall::Replaying => VoterProblem::Replaying,
         Shortfall::NotRecoverable => VoterProblem::NotRecoverable,
+        Shortfall::NoWatermark => VoterProblem::NoWatermark,
     }
 }
 
@@ -36,6 +37,7 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::ShuttingDown => "Start it again after it has stopped",
         Shortfall::StuckCallbacks => "Find out what blocks its host, or restart it",
         Shortfall::NoProgress => "Check its disk, and the network path to it, including the MTU",
+        Shortfall::NoWatermark => "Restart it with the same host as the leader",
         Shortfall::NotVoting => "Wait until it has caught up",
         Shortfall::Behind => "Wait; if this persists, check its disk and its network",
         Shortfall::Database(DatabaseState::Diverged) => "Restart it, unless it reloads by itself",

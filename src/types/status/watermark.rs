@@ -1,6 +1,6 @@
 //! The watermark of a replica, and the logs that wait for it.
 
-use crate::ids::PartitionId;
+use crate::ids::{PartitionId, ProcessId};
 
 /// A watermark that has held the same log for this long needs attention.
 const STALLED_MS: u64 = 5_000;
@@ -26,11 +26,20 @@ pub struct WatermarkStatus {
     pub slowest: Option<PartitionId>,
     /// On the leader: why its host cannot be started, and what the operator can do.
     pub obstacle: Option<&'static str>,
+    /// A voter whose host has no watermark, and which keeps this host from starting.
+    pub awaited_voter: Option<ProcessId>,
 }
 
 impl WatermarkStatus {
-    /// The message for the operator, if the watermark has stalled.
+    /// The message for the operator, if the host cannot start or the watermark has stalled.
     pub fn problem(&self) -> Option<String> {
+        if let Some(voter) = self.awaited_voter {
+            return Some(format!(
+                "This host does not execute yet, because the host of {} has no watermark and could \
+                 not replay its logs; change the host on every voter",
+                voter.name()
+            ));
+        }
         let partition = self.slowest.filter(|_| self.waited_ms >= STALLED_MS)?;
         Some(format!(
             "{} logs have waited {} s for partition {partition} to advance the watermark, so they \

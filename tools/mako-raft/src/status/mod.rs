@@ -267,7 +267,13 @@ fn notes(answers: &Answers<'_>) -> String {
             text += &format!("Commits have stalled: {process} {reason}.\n");
         }
         let advice = answer.replica.as_ref().and_then(|it| it.advice.as_deref()).map(printable);
-        let notes = advice.into_iter().chain(snapshot_notes(answer)).chain(tls_notes(answer));
+        let watermark =
+            answer.watermark.as_ref().and_then(|it| it.problem.as_deref()).map(printable);
+        let notes = advice
+            .into_iter()
+            .chain(watermark)
+            .chain(snapshot_notes(answer))
+            .chain(tls_notes(answer));
         text.extend(notes.map(|note| format!("{name}: {note}\n")));
     }
     text
