@@ -287,9 +287,7 @@ impl Database {
 
     /// It is known to differ from the log.
     pub fn is_diverged(&self) -> bool {
-        self.has_lost_logs()
-            || self.is_outvoted()
-            || self.has_snapshots() && self.state_at_rest() == DatabaseState::Diverged
+        self.has_lost_logs() || self.state_at_rest() == DatabaseState::Diverged
     }
 
     /// The save callbacks write committed state only.

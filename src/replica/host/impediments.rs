@@ -6,7 +6,10 @@
 use super::context::{AdoptionClaim, View};
 use super::coordinator::Host;
 use crate::ids::{Level, ProcessId};
+use crate::replica::membership::peers::Peer;
+use crate::replica::message::Report;
 use crate::replica::node::Node;
+use crate::types::assessment::Health;
 use crate::types::snapshot::DatabaseState;
 
 /// Why this process does not lead, whoever asks for it.
@@ -181,7 +184,7 @@ impediments! {
     }
     Diverged { candidacy: Candidacy::Unfit, transfer: Transfer::Refused }
     /// It has been elected with a database that is not clean, and a clean one may take over.
-    AwaitsSubstitute { announcement: Announcement::Delayed }
+    AwaitsSubstitute { announcement: Announcement::Delayed, leader: Leader::Yields, reason: NOT_CLEAN }
     /// Its database is being declared the truth.
     Adopting { announcement: Announcement::Withdrawn }
     /// The host's transactions would get into a snapshot.
@@ -243,8 +246,8 @@ impl<'a> Impediments<'a> {
             Diverged => database.is_diverged(),
             AwaitsSubstitute => {
                 self.unannounced_ms().is_some_and(|ms| ms < shard.config.timing.slow_member_ms)
-                    && database.needs_reload()
-                    && self.has_clean_voter()
+                    && (self.has(AwaitsReload) || self.has(Diverged))
+                    && self.has_substitute()
             }
             Adopting => view
                 .claims
@@ -288,11 +291,28 @@ impl<'a> Impediments<'a> {
         Some(leading.led_ms(self.view.shard.now))
     }
 
-    fn has_clean_voter(&self) -> bool {
-        let is_clean = |voter: &ProcessId| {
-            self.view.sources.get(*voter).is_some_and(|its| its.database == DatabaseState::Clean)
+    /// Another voter may have a clean database, and could take this replica's place as the leader.
+    pub fn has_substitute(&self) -> bool {
+        let (view, shard) = (&self.view, &self.view.shard);
+        let is_substitute = |(process, peer): (ProcessId, &Peer)| {
+            // Only a leader gets reports, and a new one has none yet.
+            let report = peer.report.filter(|_| view.leading.is_some());
+            let is_sick = |it: Health| it.has_stuck_callbacks || it.has_faulty_link;
+            let is_unfit = |it: Report| it.is_witness || it.lost_accepted;
+            let is_clean = match view.sources.get(process) {
+                Some(advert) => advert.database == DatabaseState::Clean,
+                None => {
+                    !self.host.database().has_snapshots()
+                        && peer.heard.is_some_and(|at| shard.ms_since(at) < shard.election_ms)
+                        && !report.is_some_and(is_unfit)
+                }
+            };
+            is_clean
+                && shard.config.voters.contains(&process)
+                && !peer.is_leaving()
+                && !report.and_then(|it| it.health).is_some_and(is_sick)
         };
-        self.view.shard.config.voters.iter().any(is_clean)
+        shard.peers.connected().any(is_substitute)
     }
 
     /// A shard whose leader is not announced serves nobody, so the wait is short then.

@@ -174,6 +174,8 @@ impl Replica {
             is_leader_witness: leader
                 .and_then(|it| self.peers.get(it)?.standing.as_ref())
                 .is_some_and(|it| it.is_witness),
+            is_only_candidate: self.host.database().must_not_execute()
+                && !self.impediments().has_substitute(),
             peers: self.peers.all().count(),
             last_index: node.map_or(LogIndex(0), |node| node.last_index()),
             is_transferring: self.transfer.is_active(),

@@ -25,6 +25,8 @@ pub struct View {
     pub leader: Option<ProcessId>,
     /// The leader has reported that it has no complete database.
     pub is_leader_witness: bool,
+    /// The host must not execute on this database, and no other voter could lead instead.
+    pub is_only_candidate: bool,
     /// The number of other processes in the shard.
     pub peers: usize,
     /// A leadership transfer is in progress.

@@ -35,16 +35,14 @@ fn lacks_database(state: DatabaseState) -> bool {
 }
 
 /// Whether the database should be replaced now. A former leader keeps its own until another
-/// replica leads with a database, unless it must not execute and no clean replica can take over.
+/// replica leads with a database, unless it must not execute and no clean voter can take over.
 pub fn is_wanted(database: &Database, sources: &Sources, view: &View) -> bool {
     let follows_a_database = view.leader.is_some_and(|leader| {
         leader != view.me
             && !view.is_leader_witness
             && sources.get(leader).is_none_or(|its| !lacks_database(its.database))
     });
-    let is_last_hope = database.must_not_execute()
-        && view.leader.is_some()
-        && !sources.any(|its| its.database == DatabaseState::Clean);
+    let is_last_hope = view.is_only_candidate && view.leader.is_some();
     (view.has_gap || database.needs_reload() && (follows_a_database || is_last_hope))
         && database.may_load()
         && database.is_at_rest(view.has_undecided_logs)

@@ -60,12 +60,15 @@ fn leader_status(replicas: &Replicas, status: Reported) -> Option<Reported> {
     replicas.status(leader, LEADER_TIMEOUT).ok()
 }
 
-/// Refuses a voter that is sick. One that is only absent or catching up may be preferred, and takes
-/// over when it is ready.
+/// Refuses a voter that is sick, or has diverged for good. One that is only absent, catching up or
+/// about to reload may be preferred, and takes over when it is ready.
 fn check_successor(name: &str, leader: &Report) -> Result<(), String> {
-    use VoterProblem::{NoProgress, NotRecoverable, StuckCallbacks};
-    let is_sick = |voter: &&Voter| {
-        matches!(voter.reason.known(), Some(StuckCallbacks | NoProgress | NotRecoverable))
+    use VoterProblem::{DatabaseDiverged, NoProgress, NotRecoverable, StuckCallbacks};
+    let can_reload = leader.snapshot.as_ref().is_some_and(|snapshot| snapshot.sources > 0);
+    let is_sick = |voter: &&Voter| match voter.reason.known() {
+        Some(StuckCallbacks | NoProgress | NotRecoverable) => true,
+        Some(DatabaseDiverged) => !can_reload,
+        _ => false,
     };
     let mut voters = leader.assessment.iter().flat_map(|assessment| &assessment.voters);
     match voters.find(|voter| voter.process == name).filter(is_sick) {

@@ -73,7 +73,5 @@ fn a_host_without_snapshots_diverges_only_by_a_dropped_or_lost_log() {
     assert_eq!(database.state(false), Speculative);
 
     database.log_refused(RefusalKind::Dropped);
-    assert_eq!((database.state(false), database.is_diverged()), (Diverged, false));
-    database.log_lost();
-    assert!(database.is_diverged());
+    assert_eq!((database.state(false), database.is_diverged()), (Diverged, true));
 }
