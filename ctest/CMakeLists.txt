@@ -117,6 +117,8 @@ set_target_properties(failover_endings PROPERTIES CXX_STANDARD 11)
 foreach(ending exit_while_parked exit_while_executing exit_on_a_worker apply_throws)
   add_test(NAME surface.failover_${ending} COMMAND failover_endings ${ending})
 endforeach()
+mako_raft_surface_program(gate_at_exit surface/failover/gate_at_exit.cc MakoRaft::mako_raft Threads::Threads)
+add_test(NAME surface.failover_gate_is_freed_at_exit_without_a_setup COMMAND gate_at_exit)
 
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)

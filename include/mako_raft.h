@@ -1007,8 +1007,8 @@ uint64_t mako_raft_watermark(void);
 // Returns a new gate, which is closed. Never null.
 struct mako_raft_gate *mako_raft_gate_new(void);
 
-// Frees a gate. Workers that are parked in it stay parked forever. During exit() this does nothing,
-// so a static destructor may call it while workers still run.
+// Ends the use of a gate. Workers that are parked in it stay parked forever. Its few bytes remain
+// valid, so a static destructor may call this during exit() while workers still run.
 void mako_raft_gate_free(struct mako_raft_gate *gate);
 
 // Returns the argument for MAKO_RAFT_GATE_IS_OPEN. It is valid as long as the gate.

@@ -1,10 +1,10 @@
 //! The C ABI of [`WorkerGate`].
 
 use std::ptr::null;
-use std::sync::Arc;
+
+use crossbeam::queue::SegQueue;
 
 use crate::ffi::boundary::infallible;
-use crate::ffi::exiting;
 use crate::WorkerGate;
 
 /// Parks a host's workers between transactions. It needs no setup, and its functions ignore null.
@@ -17,21 +17,24 @@ use crate::WorkerGate;
 ///     mako_raft_gate_leave(gate);
 /// }
 /// ```
-pub struct mako_raft_gate(Arc<WorkerGate>);
+pub struct mako_raft_gate(WorkerGate);
 
 /// Returns a new gate, which is closed. Never null.
 #[no_mangle]
 pub extern "C" fn mako_raft_gate_new() -> *mut mako_raft_gate {
-    Box::into_raw(Box::new(mako_raft_gate(Arc::default())))
+    Box::into_raw(Box::new(mako_raft_gate(WorkerGate::new())))
 }
 
-/// Frees a gate. Workers that are parked in it stay parked forever. During exit() this does nothing,
-/// so a static destructor may call it while workers still run.
+/// Ends the use of a gate. Workers that are parked in it stay parked forever. Its few bytes remain
+/// valid, so a static destructor may call this during exit() while workers still run.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_gate_free(gate: *mut mako_raft_gate) {
-    if !gate.is_null() && !exiting::is_over() {
-        // SAFETY: made by `Box::into_raw` in mako_raft_gate_new, and given back once.
-        drop(unsafe { Box::from_raw(gate) });
+    // The library cannot tell that exit() has begun unless it was set up, nor that no worker is
+    // about to enter. The list only keeps leak detectors quiet.
+    static RETIRED: SegQueue<&'static mako_raft_gate> = SegQueue::new();
+    // SAFETY: null, or leaked by mako_raft_gate_new and never released.
+    if let Some(gate) = unsafe { gate.as_ref() } {
+        RETIRED.push(gate);
     }
 }
 
@@ -79,12 +82,10 @@ pub unsafe extern "C" fn mako_raft_gate_leave(gate: *const mako_raft_gate) {
     unsafe { call(gate, WorkerGate::leave) }
 }
 
-/// Holds a reference during the call, because the handle may be freed while a worker is parked.
-///
 /// # Safety
-/// `gate` is null or live when this begins.
+/// `gate` is null, or comes from mako_raft_gate_new.
 unsafe fn call<T: Default>(gate: *const mako_raft_gate, method: fn(&WorkerGate) -> T) -> T {
     // SAFETY: by the caller's promise.
-    let gate = unsafe { gate.as_ref() }.map(|gate| gate.0.clone());
-    infallible(T::default(), || gate.as_deref().map(method).unwrap_or_default())
+    let gate = unsafe { gate.as_ref() }.map(|gate| &gate.0);
+    infallible(T::default(), || gate.map(method).unwrap_or_default())
 }
