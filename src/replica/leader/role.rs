@@ -1,8 +1,8 @@
 //! The role of the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ids::{LogIndex, MemberId, Term, Time};
+use crate::ids::{LogIndex, MemberId, ProcessId, Term, Time};
 use crate::replica::control::Control;
 use crate::replica::logs::refused::RefusedMembers;
 use crate::replica::membership::admission::Admission;
@@ -29,6 +29,8 @@ pub struct Leading {
     window: usize,
     /// The last control entry that the snapshot components have had proposed.
     proposed: Option<Control>,
+    /// The followers whose latest advert was sent in this term.
+    advertisers: BTreeSet<ProcessId>,
     /// What each member had acknowledged when it last held a backlog.
     backlogged: BTreeMap<MemberId, LogIndex>,
     marks: Marks,
@@ -50,6 +52,7 @@ impl Leading {
             ticked: 0,
             window: 0,
             proposed: None,
+            advertisers: BTreeSet::new(),
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
             commits: CommitWatch::default(),
@@ -138,6 +141,18 @@ impl Leading {
 
     pub fn proposed(&mut self, control: Control) {
         self.proposed = Some(control);
+    }
+
+    /// An advert has arrived. It is of this term if it follows an acknowledgement on the same link.
+    pub fn advert_received(&mut self, from: ProcessId, matched: LogIndex) {
+        if matched >= self.first_index {
+            self.advertisers.insert(from);
+        }
+    }
+
+    /// An older advert may name a candidate that its sender has since withdrawn from another leader.
+    pub fn has_current_advert(&self, process: ProcessId) -> bool {
+        self.advertisers.contains(&process)
     }
 
     /// Without this, a member whose backlog has just ended would seem to be behind the start of

@@ -26,11 +26,8 @@ impl Replica {
 
     /// The same for an entry that is asked for on every tick until it has been applied.
     pub(super) fn propose_once(&mut self, control: Control) {
-        let level = control.level();
         let is_new = self.leading.as_ref().is_some_and(|it| !it.has_proposed(&control));
-        let mut controls = vec![Control::Level(level), control.clone()];
-        controls.dedup();
-        if is_new && self.all_support(level) && self.propose_controls(&controls).is_some() {
+        if is_new && self.propose_controls(std::slice::from_ref(&control)).is_some() {
             if let Some(leading) = &mut self.leading {
                 leading.proposed(control);
             }
@@ -54,15 +51,15 @@ impl Replica {
         }
     }
 
+    pub(super) fn all_support(&self, level: Level) -> bool {
+        self.node().is_some_and(|node| self.view().all_support(node, level))
+    }
+
     /// An entry may name a lower level than the shard has, which must not let older releases in.
     pub(super) fn apply_level(&mut self, level: Level) {
         if let Some(node) = self.phase.node_mut() {
             node.raise_level(level);
             self.out.events.push(Event::Level(node.level()));
         }
-    }
-
-    pub(super) fn all_support(&self, level: Level) -> bool {
-        self.node().is_some_and(|node| self.view().all_support(node, level))
     }
 }

@@ -13,7 +13,7 @@ use crate::replica::message::PeerMessage;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::replication::windows;
-use crate::replica::snapshot::{self, Action, Laggard, Snapshots, View};
+use crate::replica::snapshot::{self, Action, EarlierReleases, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{
     DatabaseState, Epoch, Provenance, RefusalKind, SaveMode, SnapshotEvent, SnapshotId,
@@ -169,6 +169,7 @@ impl Replica {
             now: self.clock.moment(),
             me: self.config.me,
             lineage: self.lineage_id().unwrap_or(0),
+            term: node.map(Node::term).unwrap_or_default(),
             round_trip_ms: self.peers.round_trip_ms(),
             leader,
             is_leader_witness: leader
@@ -176,6 +177,11 @@ impl Replica {
                 .is_some_and(|it| it.is_witness),
             is_only_candidate: self.host.database().must_not_execute()
                 && !self.impediments().has_substitute(),
+            earlier_releases: policy
+                .catalog
+                .candidate()
+                .map(|_| self.earlier_releases(leader))
+                .unwrap_or_default(),
             peers: self.peers.all().count(),
             last_index: node.map_or(LogIndex(0), |node| node.last_index()),
             is_transferring: self.transfer.is_active(),
@@ -184,6 +190,7 @@ impl Replica {
 
             has_all_partitions: self.config.has_all_partitions(),
             applied: self.dispatcher.head().applied(),
+            applied_term: self.dispatcher.head().last_applied().1,
             synced_commit: node
                 .map_or(LogIndex(0), Node::synced_commit)
                 .min(self.dispatcher.head().applied()),
@@ -275,6 +282,10 @@ impl Replica {
             return;
         }
         self.count_snapshot_step(from, &message, windows::Direction::Received);
+        if matches!(&message, PeerMessage::Snapshot(_, it) if matches!(**it, SnapshotMessage::Advert(_)))
+        {
+            self.note_advert(from);
+        }
         self.with_snapshots(|snapshots, host, view| match message {
             PeerMessage::State(number, step) => {
                 snapshots.handle_step(host, from, number, step, view)
@@ -378,13 +389,33 @@ impl Replica {
 
     // Adoption.
 
+    fn earlier_releases(&self, leader: Option<ProcessId>) -> EarlierReleases {
+        let is_earlier = |it| self.peers.get(it).is_some_and(|peer| !peer.knows(Level::HOSTS));
+        if !self.config.levels.know(Level::HOSTS) || leader.is_some_and(is_earlier) {
+            EarlierReleases::Leader
+        } else if self.peers.connected().any(|(process, _)| is_earlier(process)) {
+            EarlierReleases::Follower
+        } else {
+            EarlierReleases::None
+        }
+    }
+
+    fn note_advert(&mut self, from: ProcessId) {
+        let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) else { return };
+        if let Some(member) = self.peers.get(from).and_then(|it| it.member_in(node.lineage().id)) {
+            leading.advert_received(from, node.matched(member));
+        }
+    }
+
     fn propose_adoption(&mut self, id: SnapshotId, holders: &[ProcessId]) {
-        let Some(node) = self.node() else { return };
+        let (Some(node), Some(leading)) = (self.node(), &self.leading) else { return };
         let member_of = |process| {
             if process == self.config.me {
                 Some(node.id())
             } else {
-                self.view().member_of(process, node.lineage().id)
+                self.view()
+                    .member_of(process, node.lineage().id)
+                    .filter(|_| leading.has_current_advert(process))
             }
         };
         let stored: Vec<u64> =

@@ -4,12 +4,14 @@ use std::collections::VecDeque;
 
 use raft::eraftpb::Entry;
 
-use crate::ids::{LogIndex, ProcessId, Time};
+use crate::ids::{LogIndex, ProcessId, Term, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Severity, WorkItem};
 use crate::types::snapshot::{Job, SnapshotId, SnapshotMessage, SnapshotTask, StoreTask};
+
+use super::candidate::EarlierReleases;
 
 /// Peers refuse a message with a reason of more than 4,096 bytes.
 const REASON_CHARS_MAX: usize = 1_000;
@@ -20,6 +22,7 @@ pub struct View {
     pub now: Time,
     pub me: ProcessId,
     pub lineage: u64,
+    pub term: Term,
     pub round_trip_ms: u64,
     /// The Raft leader, whose host may not have been told yet.
     pub leader: Option<ProcessId>,
@@ -29,6 +32,8 @@ pub struct View {
     pub is_only_candidate: bool,
     /// The number of other processes in the shard.
     pub peers: usize,
+    /// Known only while a candidate is stored.
+    pub earlier_releases: EarlierReleases,
     /// A leadership transfer is in progress.
     pub is_transferring: bool,
     /// The replica is shutting down, or is not a member of the current shard.
@@ -39,6 +44,7 @@ pub struct View {
     pub has_all_partitions: bool,
     /// The last entry that Raft has applied.
     pub applied: LogIndex,
+    pub applied_term: Term,
     /// A restart would know that the entries up to here are committed. With a data directory, this
     /// advances only on [`Action::SyncCommit`].
     pub synced_commit: LogIndex,

@@ -18,6 +18,7 @@ use crate::types::snapshot::{
 
 use super::adoption::{Adoption, Step};
 use super::backfill::{Backfill, Demand};
+use super::candidate::CandidateHold;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
 use super::loader::Loader;
@@ -56,6 +57,7 @@ pub struct Snapshots {
     entry_fetcher: Option<EntryFetcher>,
     backfill: Backfill,
     adoption: Option<Adoption>,
+    hold: CandidateHold,
     request: Request,
     /// The target of a leadership transfer that is being prepared.
     successor: Option<ProcessId>,
@@ -81,6 +83,7 @@ impl Snapshots {
             entry_fetcher: None,
             backfill: Backfill::default(),
             adoption: None,
+            hold: CandidateHold::default(),
             request: Request::default(),
             successor: None,
             advice_since: None,
@@ -105,6 +108,7 @@ impl Snapshots {
             loader: &self.loader,
             backfill: &self.backfill,
             adoption: self.adoption.as_ref(),
+            hold: &self.hold,
             request: &self.request,
         }
     }
@@ -312,6 +316,19 @@ impl Snapshots {
             }
             SnapshotMessage::Manifest(number, manifest) => {
                 self.receiver.manifest((from, number), manifest, view, out);
+            }
+            SnapshotMessage::Withdraw(number) => {
+                self.sources.withdraw_candidate(from);
+                if view.is_leader() {
+                    out.send(
+                        view,
+                        from,
+                        SnapshotMessage::Withdrawn(number, view.term, view.last_index),
+                    );
+                }
+            }
+            SnapshotMessage::Withdrawn(number, term, index) => {
+                self.hold.confirmed(number, (term, index))
             }
             SnapshotMessage::FetchEntries(after) => {
                 if after >= view.entries_after || !self.backfill.serve(from, after, out) {
@@ -562,7 +579,7 @@ impl Snapshots {
         if view.is_retired {
             self.retire();
         } else if host.database().has_snapshots() {
-            self.poll_nominee(host, view);
+            self.poll_candidate(host, view);
             self.poll_adoption(host, view);
             self.poll_load(host, view);
             self.poll_fetch(host, view);
@@ -604,11 +621,13 @@ impl Snapshots {
         self.adoption = None;
     }
 
-    fn poll_nominee(&mut self, host: &Host, view: &View) {
+    fn poll_candidate(&mut self, host: &Host, view: &View) {
         let nominee = self.policy(host).nominee();
-        if nominee.is_some() || !self.policy(host).holds_candidate(view) {
+        if nominee.is_some() || !self.policy(host).holds_candidate() {
             self.catalog.set_nominee(nominee);
         }
+        let offered = self.policy(host).pending_adoption();
+        self.hold.poll(self.catalog.candidate(), offered, view, &mut self.out);
         if nominee.is_some() && self.adoption.is_none() {
             self.saver.cancel("another database is being adopted", &mut self.out);
         }
@@ -722,8 +741,7 @@ impl Snapshots {
         if !self.sender.is_idle()
             || self.loader.is_active()
             || self.policy(host).pending_adoption().is_some()
-            // Only a leader shows whether the log holds the adoption of a candidate.
-            || self.catalog.candidate().is_some() && view.leader.is_none()
+            || self.policy(host).holds_candidate()
         {
             self.catalog.mark_used(view);
         }

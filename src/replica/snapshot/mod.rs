@@ -16,6 +16,7 @@
 //! - `compactor.rs`: compacts the log on disk, up to a checkpoint (`compaction.rs`) that a snapshot
 //!   or the host's own files (`host_files.rs`) cover
 //! - `adoption.rs`, `request.rs`: the operator's commands and force-new-cluster
+//! - `candidate.rs`: keeps a snapshot for as long as an entry may adopt it
 //! - `status.rs`: what the operator sees
 //!
 //! # Design
@@ -35,11 +36,10 @@
 //! - A snapshot contains no held logs. A save waits in the same queue until the logs before it are
 //!   released. It records the entry that released them, and is usable only with the Raft log up to
 //!   there.
-//! - If an adopter gives up, the leader may already have proposed its entry. Every replica
-//!   therefore keeps that snapshot for another 7 seconds under a leader.
 
 mod adoption;
 mod backfill;
+mod candidate;
 mod catalog;
 mod compaction;
 mod compactor;
@@ -58,6 +58,7 @@ mod status;
 mod tests;
 mod transfer;
 
+pub(super) use candidate::EarlierReleases;
 pub(super) use compactor::{Compactor, Laggard};
 pub(super) use context::{Action, CheckView, View};
 pub(super) use coordinator::Snapshots;

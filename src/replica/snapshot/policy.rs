@@ -10,13 +10,14 @@ use crate::types::snapshot::{
 
 use super::adoption::Adoption;
 use super::backfill::Backfill;
+use super::candidate::CandidateHold;
 use super::catalog::Catalog;
 use super::context::View;
 use super::loader::Loader;
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
-use super::sources::{can_provide, can_save, serves_snapshot, Sources, EXPIRY_MS};
+use super::sources::{can_provide, can_save, serves_snapshot, Sources};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::{Receiver, Wanted};
 use super::transfer::sender::Sender;
@@ -27,10 +28,6 @@ const PERSISTENT_FAILURES: u32 = 2;
 const PIN_DELAY_MS: u64 = 1_000;
 /// The same if the snapshot depends on those entries, so that a backup must read them too.
 const DEPENDENT_PIN_DELAY_MS: u64 = 5_000;
-
-/// A candidate is kept this long after its adopter has withdrawn it. The leader may propose the
-/// adoption until the adopter's last advert has expired, and the entry must then still arrive.
-const CANDIDATE_HOLD_MS: u64 = EXPIRY_MS + 2_000;
 
 /// Shared references to the components.
 #[derive(Clone, Copy)]
@@ -47,6 +44,7 @@ pub struct Policy<'a> {
     pub loader: &'a Loader,
     pub backfill: &'a Backfill,
     pub adoption: Option<&'a Adoption>,
+    pub hold: &'a CandidateHold,
     pub request: &'a Request,
 }
 
@@ -105,12 +103,14 @@ impl Policy<'_> {
             backlog_after: view.cursor,
             adopted: None,
             // Without the entries after it, the snapshot would not let this replica take the adopter's place.
-            candidate: self.catalog.candidate().filter(|id| id.index >= view.entries_after).map(
-                |id| Candidate {
+            candidate: self
+                .catalog
+                .candidate()
+                .filter(|&id| id.index >= view.entries_after && self.hold.supports(id))
+                .map(|id| Candidate {
                     id,
                     is_own: self.adoption.and_then(Adoption::candidate) == Some(id),
-                },
-            ),
+                }),
             is_snapshot_speculative: self.catalog.is_speculative(),
         }
     }
@@ -130,8 +130,8 @@ impl Policy<'_> {
     }
 
     /// An entry may still adopt the stored snapshot, so nothing may replace it.
-    pub fn holds_candidate(&self, view: &View) -> bool {
-        self.catalog.candidate().is_some() && self.catalog.ms_since_used(view) < CANDIDATE_HOLD_MS
+    pub fn holds_candidate(&self) -> bool {
+        self.catalog.candidate().is_some_and(|id| !self.hold.has_released(id))
     }
 
     /// The mark of the snapshot that is about to be saved.
@@ -176,7 +176,7 @@ impl Policy<'_> {
             && view.cursor.is_none()
             && !view.is_host_ahead
             && !view.check.occupies_host
-            && !self.holds_candidate(view)
+            && !self.holds_candidate()
     }
 
     pub fn ability(&self, view: &View) -> SaveAbility {
@@ -506,6 +506,7 @@ impl Policy<'_> {
                 && (view.entries_after..=view.applied).contains(&id.index);
             // A snapshot that can rebuild a database is not given up for one that may never be adopted.
             let is_needed = self.catalog.is_verifying()
+                || self.holds_candidate()
                 || self.is_store_unknown(view)
                 || self.loader.is_active()
                 || self.has_restart_point(view) && !self.catalog.is_speculative() && !is_as_good;
@@ -513,7 +514,7 @@ impl Policy<'_> {
                 !is_needed && self.catalog.candidate() != Some(id) && self.adoption.is_none();
             return is_wanted.then_some((adopter, Wanted::Stored(id)));
         }
-        let need = self.shortage(view).filter(|_| !self.holds_candidate(view))?;
+        let need = self.shortage(view).filter(|_| !self.holds_candidate())?;
         // A snapshot beyond the local log must not replace one that a restart could use.
         let useful = if self.lacks_usable_snapshot(view) {
             let is_kept = view.is_durable && self.has_restart_point(view);

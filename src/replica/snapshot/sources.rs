@@ -151,6 +151,13 @@ impl Sources {
         self.received.insert(from, Received { advert, at: view.now });
     }
 
+    /// The peer no longer vouches for a candidate, even if the advert that says so is lost.
+    pub fn withdraw_candidate(&mut self, process: ProcessId) {
+        if let Some(received) = self.received.get_mut(&process) {
+            received.advert.candidate = None;
+        }
+    }
+
     pub fn advertise(&mut self, advert: Advert, view: &View, out: &mut Actions) {
         for (&process, sent) in &mut self.sent {
             let is_due = sent.is_none_or(|(old, at)| {

@@ -1,11 +1,11 @@
-//! The snapshot messages of level 3, and their encoding.
+//! The snapshot messages of level 3 and later, and their encoding.
 //!
 //! The bytes of a snapshot travel as [`StateMessage`](crate::types::message::StateMessage), which
 //! replicas of level 2 also understand.
 
 use bytes::{BufMut as _, BytesMut};
 
-use crate::types::ids::{LogIndex, PartitionId};
+use crate::types::ids::{LogIndex, PartitionId, Term};
 use crate::types::reader::{Malformed, Reader};
 
 use super::{DatabaseState, Manifest, SnapshotId};
@@ -102,6 +102,10 @@ pub enum SnapshotMessage {
     Manifest(u64, Manifest),
     /// Requests the committed entries after this index.
     FetchEntries(LogIndex),
+    /// To a leader of level 8: the sender no longer vouches for the candidate that it has advertised.
+    Withdraw(u64),
+    /// The answer to the `Withdraw` with this number: the leader's term, and the end of its log.
+    Withdrawn(u64, Term, LogIndex),
 }
 
 const ADVERT: u8 = 1;
@@ -110,6 +114,8 @@ const FETCH: u8 = 3;
 const MANIFEST: u8 = 4;
 const FETCH_ENTRIES: u8 = 5;
 const ADVERT_WITH_MARKS: u8 = 6;
+const WITHDRAW: u8 = 7;
+const WITHDRAWN: u8 = 8;
 
 /// No log is this long, so arithmetic on a peer's index cannot overflow.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -156,6 +162,16 @@ impl SnapshotMessage {
                 out.put_u8(FETCH_ENTRIES);
                 put_index(out, *after);
             }
+            Self::Withdraw(number) => {
+                out.put_u8(WITHDRAW);
+                out.put_u64_le(*number);
+            }
+            Self::Withdrawn(number, term, index) => {
+                out.put_u8(WITHDRAWN);
+                out.put_u64_le(*number);
+                out.put_u64_le(term.0);
+                put_index(out, *index);
+            }
         }
     }
 
@@ -170,6 +186,8 @@ impl SnapshotMessage {
                 Self::Manifest(rest.u64()?, Manifest::decode(rest.bytes(rest.rest().len())?)?)
             }
             FETCH_ENTRIES => Self::FetchEntries(index(rest)?),
+            WITHDRAW => Self::Withdraw(rest.u64()?),
+            WITHDRAWN => Self::Withdrawn(rest.u64()?, Term(rest.u64()?), index(rest)?),
             _ => return Err("an unknown snapshot message"),
         })
     }

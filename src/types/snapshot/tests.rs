@@ -68,12 +68,16 @@ fn entry(random: &mut SmallRng, nth: u32) -> Entry {
 
 fn message(random: &mut SmallRng) -> PeerMessage {
     let offset = |random: &mut SmallRng, nth| (PartitionId(nth), random.gen());
-    let message = match random.gen_range(0..6) {
+    let message = match random.gen_range(0..8) {
         0 => SnapshotMessage::Advert(advert(random)),
         1 => SnapshotMessage::Save(index(random), ability(random)),
         2 => SnapshotMessage::Fetch(random.gen(), id(random), list(random, offset)),
         3 => SnapshotMessage::Manifest(random.gen(), manifest(random)),
         4 => SnapshotMessage::FetchEntries(index(random)),
+        5 => SnapshotMessage::Withdraw(random.gen()),
+        6 => {
+            SnapshotMessage::Withdrawn(random.gen(), crate::ids::Term(random.gen()), index(random))
+        }
         _ => return PeerMessage::Entries(random.gen(), list(random, entry)),
     };
     PeerMessage::Snapshot(random.gen(), Box::new(message))
@@ -109,6 +113,10 @@ fn a_mutated_message_is_refused_or_is_the_exact_encoding_of_another() {
         let original = encode(GROUP, &message(random)).joined();
         let mutated = mutate(random, &original);
         if let Ok((group, other)) = decode(mutated.clone()) {
+            // Another kind of message may end in free text, in which invalid UTF-8 is replaced.
+            if matches!(&other, PeerMessage::CutOff { reason, .. } if reason.contains('\u{fffd}')) {
+                continue;
+            }
             assert_eq!(encode(group, &other).joined(), mutated, "seed {seed}");
             accepted += 1;
         }

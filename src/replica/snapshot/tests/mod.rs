@@ -1,6 +1,7 @@
 //! Tests of the components without a `Replica`. The simulator tests them together.
 
 mod adoption;
+mod candidate;
 mod compaction;
 mod loading;
 mod saving;
