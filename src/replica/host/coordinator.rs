@@ -89,6 +89,26 @@ impl Host {
         self.database.set_host(profile);
     }
 
+    /// Panics if the state of the host contradicts that of its database, at the end of a turn.
+    pub fn validate(&self, view: View) {
+        let (database, is_announced) = (&self.database, self.gate.is_announced());
+        assert_eq!((database.is_leading(), self.changes.leads()), (is_announced, is_announced));
+        assert!(!self.has_new_directive());
+        assert!(
+            database.uses_watermark()
+                || !self.tenures.is_current() && !self.pause.awaits_clean_stop()
+        );
+        self.tenures.validate(self.changes, view.dispatcher.head().timestamps());
+        if is_announced && !self.gate.is_suspended() && !self.gate.is_deposed() {
+            assert!(view.shard.has_database, "a host leads without a database");
+            assert!(!database.must_not_execute(), "a host with a watermark leads after a loss");
+        }
+        if is_announced && view.claims.is_saving && database.uses_watermark() {
+            assert!(self.pause.is_active(), "the host executes during a save");
+        }
+        assert!(self.overflow(&view, || false) != Some(Overflow::DropTransactions));
+    }
+
     // Leadership.
 
     /// The host has asked for leadership, so its logs are kept for a while.

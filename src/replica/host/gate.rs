@@ -85,6 +85,11 @@ impl SubmissionGate {
         self.announced
     }
 
+    /// The next update will make the host step down.
+    pub fn is_deposed(&self) -> bool {
+        self.is_deposed
+    }
+
     /// If the next update could announce the host: the first entry of the term.
     pub fn awaits_announcement(&self) -> Option<LogIndex> {
         let RaftView::Leading { since } = self.view else { return None };

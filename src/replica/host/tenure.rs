@@ -76,6 +76,14 @@ impl Tenures {
         }
     }
 
+    /// Panics unless the tenure is the latest leadership, or the one that has just ended.
+    pub fn validate(&self, changes: Changes, committed: &Timestamps) {
+        let Some(tenure) = &self.tenure else { return };
+        assert!(tenure.changes.leads() && changes.0 - tenure.changes.0 <= 1);
+        assert!(tenure.cut <= tenure.floor && tenure.cut <= committed.watermark());
+        assert!(self.acknowledged <= self.highest(committed));
+    }
+
     pub fn acknowledged(&self) -> u64 {
         self.acknowledged
     }

@@ -151,6 +151,20 @@ impl Dispatcher {
         self.lags_since.into_iter().fold(self.streams.processed_index(), Ord::min)
     }
 
+    /// Panics unless the indexes are in order and the held logs belong to a complete database.
+    pub fn validate(&self, node: &Node) {
+        let (dispatched, applied) = (self.streams.applied(), self.head().applied());
+        let order =
+            [self.delivered_index(), dispatched, applied, node.commit_index(), node.last_index()];
+        assert!(order.is_sorted(), "delivered, dispatched, applied, commit and last: {order:?}");
+        assert!(self.processed_index() <= dispatched);
+        self.held.validate();
+        assert!(self.held.first_index().is_none_or(|first| first.0 <= dispatched.0 + 1));
+        assert!(self.held.awaited_timestamp() <= self.streams.timestamps().highest());
+        assert!(self.held.is_empty() || self.streams.is_complete());
+        assert!(!self.lags() || !self.held.is_empty());
+    }
+
     // Memory.
 
     /// The entries up to here are delivered, held or in the backlog, and need not stay in memory.

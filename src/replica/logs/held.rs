@@ -17,6 +17,7 @@ use crate::types::snapshot::{Spill, SpillError};
 
 /// The spill is read in pieces of this size.
 const READ_BYTES: u64 = 256 << 10;
+const RECOUNTED_ITEMS_MAX: usize = 16;
 
 /// Something that happens once the host has been given exactly the logs before it.
 #[derive(Debug)]
@@ -36,6 +37,13 @@ pub enum Item {
 }
 
 impl Item {
+    fn logs(&self) -> u64 {
+        match self {
+            Self::Logs(delivery) => delivery.body.logs().into(),
+            Self::Outcome(_) | Self::Marker(_) => 0,
+        }
+    }
+
     fn own_logs(&self) -> u64 {
         match self {
             Self::Logs(delivery) if delivery.executed_here => delivery.body.logs().into(),
@@ -218,6 +226,19 @@ impl HeldLogs {
         self.next_to_spill = self.next_to_spill.saturating_sub(1);
         self.waits_since = None;
         Some(first)
+    }
+
+    /// Panics if the counters disagree with the queue. A long queue is checked only at its ends.
+    pub fn validate(&self) {
+        let (first, last) = (self.queue.front(), self.queue.back());
+        assert!(first.map(|it| it.index) <= last.map(|it| it.index));
+        assert!(self.next_to_spill <= self.queue.len() && self.saves <= 1);
+        assert!(self.memory_bytes >= self.queue.len() * size_of::<Waiting>());
+        assert!(self.memory_bytes <= self.queue.len() * self.largest_bytes);
+        if self.queue.len() <= RECOUNTED_ITEMS_MAX {
+            let sum = |count: fn(&Item) -> u64| self.queue.iter().map(|it| count(&it.item)).sum();
+            assert_eq!((self.logs, self.own_logs), (sum(Item::logs), sum(Item::own_logs)));
+        }
     }
 
     pub fn is_empty(&self) -> bool {

@@ -65,7 +65,7 @@ impl Replica {
         self.host.database().uses_watermark()
     }
 
-    fn host_view(&self) -> View<'_> {
+    pub(super) fn host_view(&self) -> View<'_> {
         let claims = self.policy().claims();
         let holds_pause = claims.holds_pause || self.checks.participant().wants_pause();
         View {

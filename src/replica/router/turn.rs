@@ -73,6 +73,10 @@ impl Replica {
         self.end_credit_if_full();
         self.direct_host();
         self.flush(out);
+        if let Some(node) = self.node().filter(|_| cfg!(debug_assertions)) {
+            self.dispatcher.validate(node);
+            self.host.validate(self.host_view());
+        }
     }
 
     /// An apply worker's progress lets this replica continue.
