@@ -99,7 +99,7 @@ impl Host {
                 || !self.tenures.is_current() && !self.pause.awaits_clean_stop()
         );
         self.tenures.validate(self.changes, view.dispatcher.head().timestamps());
-        if is_announced && !self.gate.is_suspended() && !self.gate.is_deposed() {
+        if is_announced && !self.gate.is_deposed() {
             assert!(view.shard.has_database, "a host leads without a database");
             assert!(!database.must_not_execute(), "a host with a watermark leads after a loss");
         }
@@ -119,6 +119,20 @@ impl Host {
     /// This member has become the Raft leader of a new term.
     pub fn elected(&mut self) {
         self.takeover = None;
+    }
+
+    /// The host of a leader may have to step down, also while that leader is suspended.
+    pub fn permitted_role<'a>(&self, role: RaftView, view: impl FnOnce() -> View<'a>) -> RaftView {
+        let may_execute = match role {
+            RaftView::Leading { .. } => true,
+            RaftView::Leaderless => self.gate.is_announced(),
+            RaftView::Following { .. } => false,
+        };
+        if may_execute && Impediments::new(self, view()).withdraws_announcement() {
+            RaftView::Following { leader: None }
+        } else {
+            role
+        }
     }
 
     /// See [`SubmissionGate::observe`].

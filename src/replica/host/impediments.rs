@@ -357,7 +357,7 @@ impl<'a> Impediments<'a> {
         limits.map(|it| it.candidacy).max().unwrap_or_default()
     }
 
-    pub fn withdraws_announcement(&self) -> bool {
+    pub(super) fn withdraws_announcement(&self) -> bool {
         self.first(|it| it.announcement == Announcement::Withdrawn).is_some()
     }
 

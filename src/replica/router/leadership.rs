@@ -67,12 +67,7 @@ impl Replica {
                     // Nothing has been proposed yet, so the last entry is the first of the term.
                     Leading::new(node.term(), node.last_index(), now)
                 });
-                let since = leading.first_index();
-                if self.impediments().withdraws_announcement() {
-                    RaftView::Following { leader: None }
-                } else {
-                    RaftView::Leading { since }
-                }
+                RaftView::Leading { since: leading.first_index() }
             }
             Phase::Member(node) if node.leader().is_some() => {
                 RaftView::Following { leader: self.leader_process() }
@@ -93,7 +88,8 @@ impl Replica {
                 self.transfer.end(leader, now);
             }
         }
-        self.host.observe_role(view, now);
+        let role = self.host.permitted_role(view, || self.host_view());
+        self.host.observe_role(role, now);
     }
 
     pub(super) fn report_absent_members(&mut self) {
