@@ -164,6 +164,11 @@ impl Outbox {
         self.queues.values().all(|q| q.chunks.is_empty())
     }
 
+    /// Something other than a promise waits to be proposed.
+    pub fn has_queued_logs(&self) -> bool {
+        self.queues.values().flat_map(|q| &q.chunks).any(|chunk| !chunk.is_promise())
+    }
+
     /// Something waits to be proposed, and is not throttled.
     pub fn has_proposals(&self) -> bool {
         self.queues.values().any(Queue::is_ready)

@@ -201,7 +201,7 @@ impl Replica {
             has_gap: !streams.is_complete(),
             is_host_ahead: streams.host_is_ahead().any(|is_ahead| is_ahead),
             // A fragmented log is counted only when its last fragment has left the intake.
-            has_undecided_logs: self.undecided_logs() > 0 || !self.outbox.is_queue_empty(),
+            has_undecided_logs: self.undecided_logs() > 0 || self.outbox.has_queued_logs(),
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
             check: self.check_effects(),
