@@ -32,7 +32,7 @@ fn equal_seeds_give_equal_traces() {
 #[test]
 fn replaying_every_committed_log_creates_or_destroys_money() {
     let loses_money = |&seed: &u64| {
-        let plan = Plan { bug: Some(ReplayBug::IgnoresCut), ..Plan::new(seed) };
+        let plan = Plan { bug: Some(ReplayBug::IgnoresCut), ..Plan::plain(seed) };
         play(&mut Cluster::new(plan, Detail::Nothing))
             .is_err_and(|it| it.check == MONEY_IS_CONSERVED)
     };
@@ -64,7 +64,7 @@ fn stall(mut plan: Plan, activity: Activity) -> Result<Cluster, Violation> {
 #[test]
 fn a_leader_stops_cleanly_if_logs_without_a_timestamp_fill_the_memory() -> Checked {
     for durable in [false, true] {
-        let plan = Plan { durable, spill_bytes: 0, ..Plan::new(0) };
+        let plan = Plan { durable, spill_bytes: 0, ..Plan::plain(0) };
         let mut cluster = stall(plan, Activity::Untimed)?;
         let coverage = cluster.cx.coverage;
         assert!(coverage.of(Situation::Pause) > 0, "{coverage}");
@@ -77,7 +77,7 @@ fn a_leader_stops_cleanly_if_logs_without_a_timestamp_fill_the_memory() -> Check
 #[test]
 fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
     for durable in [false, true] {
-        let plan = Plan { durable, spill_bytes: 1 << 30, without_spill: Some(2), ..Plan::new(0) };
+        let plan = Plan { durable, spill_bytes: 1 << 30, without_spill: Some(2), ..Plan::plain(0) };
         let mut cluster = stall(plan, Activity::Stalled)?;
         assert!(cluster.cx.coverage.of(Situation::Overflow) > 0, "{}", cluster.cx.coverage);
         operator::finish(&mut cluster)?;
@@ -89,7 +89,7 @@ fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
 #[test]
 fn a_leader_gives_up_if_its_host_fills_the_memory_instead_of_stopping() {
     let stops_late = |&seed: &u64| {
-        let mut plan = Plan { spill_bytes: 0, long_permille: 900, batch: 1, ..Plan::new(seed) };
+        let mut plan = Plan { spill_bytes: 0, long_permille: 900, batch: 1, ..Plan::plain(seed) };
         plan.limits.log_memory_bytes = 16 << 10;
         let mut cluster = Cluster::new(plan, Detail::Nothing);
         play(&mut cluster).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
@@ -102,7 +102,7 @@ fn a_leader_gives_up_if_its_host_fills_the_memory_instead_of_stopping() {
 
 /// A shard in memory that has written more than 16 KiB of logs.
 fn shard_in_memory(log_memory_bytes: usize, log_tail_bytes: usize) -> Result<Cluster, Violation> {
-    let mut plan = Plan { durable: false, partitions: 3, batch: 1, ..Plan::new(0) };
+    let mut plan = Plan { durable: false, partitions: 3, batch: 1, ..Plan::plain(0) };
     (plan.latency_us, plan.limits.log_memory_bytes) = (200, log_memory_bytes);
     plan.limits.log_tail_bytes = log_tail_bytes;
     let mut cluster = shard(plan)?;
@@ -136,7 +136,7 @@ fn the_operator_adopts_the_last_database_if_it_diverges() -> Checked {
 
 /// Lets `followers` skip the same transaction, and runs a check.
 fn check_with_bug(seed: u64, followers: &[u16]) -> Result<(Cluster, Comparison), Violation> {
-    let mut plan = Plan::new(seed);
+    let mut plan = Plan::plain(seed);
     // No replica falls so far behind that it loads a snapshot for that reason.
     plan.limits.log_memory_bytes = 1 << 20;
     let mut cluster = shard(plan)?;

@@ -52,6 +52,9 @@ impl HostJob {
 
 pub struct Applier {
     process: u16,
+    has_watermark: bool,
+    /// A host without a watermark applies nothing after a cut. The real runtime stops its replica.
+    has_met_cut: bool,
     /// Each item has the commit index at which it was released.
     queues: Vec<VecDeque<(WorkItem, LogIndex)>>,
     slots: Vec<Slot>,
@@ -88,9 +91,11 @@ pub fn read_part(
 }
 
 impl Applier {
-    pub fn new(process: u16, partitions: usize, store: SnapshotStore) -> Self {
+    pub fn new(process: u16, has_watermark: bool, partitions: usize, store: SnapshotStore) -> Self {
         Self {
             process,
+            has_watermark,
+            has_met_cut: false,
             queues: vec![VecDeque::new(); partitions],
             slots: vec![Slot(0); partitions],
             jobs: BTreeMap::new(),
@@ -124,12 +129,25 @@ impl Applier {
         }
     }
 
+    pub fn has_met_cut(&self) -> bool {
+        self.has_met_cut
+    }
+
     pub fn can_apply(&self, partition: usize) -> bool {
         let holds = |job| self.jobs.get(&job).is_some_and(|it| it.holds_workers);
-        self.queues[partition].front().is_some_and(|(item, _)| !barrier(item).is_some_and(holds))
+        !self.has_met_cut
+            && self.queues[partition]
+                .front()
+                .is_some_and(|(item, _)| !barrier(item).is_some_and(holds))
     }
 
     pub fn run_worker(&mut self, partition: usize, host: &mut Host, cx: &mut Context) -> Checked {
+        let is_cut = |(item, _): &(_, _)| matches!(item, WorkItem::Deliver(it) if it.cut.is_some());
+        self.has_met_cut |=
+            !self.has_watermark && self.queues[partition].front().is_some_and(is_cut);
+        if self.has_met_cut {
+            return Ok(());
+        }
         let Some((WorkItem::Deliver(delivery), commit)) = self.queues[partition].pop_front() else {
             return Ok(());
         };
@@ -138,7 +156,8 @@ impl Applier {
         if first_slot.0 != self.slots[partition].0 + 1 {
             return Violation::new("slots have no gaps", place());
         }
-        if !executed_here && host.is_executing() {
+        // Only a host with a watermark is stopped before it gets the logs of the next leader.
+        if !executed_here && host.is_executing() && self.has_watermark {
             return Violation::new(NO_OVERLAP, place());
         }
         let logs = match &delivery.body {

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use mako_raft::ids::{Levels, ProcessId};
+use mako_raft::ids::ProcessId;
+use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::{wire, Replica};
+use mako_raft::types::members::MemberRequest;
 
 use super::context::{Activity, Context};
 use super::coverage::Situation;
-use super::plan::Plan;
+use super::maintenance;
+use super::plan::{Plan, Software};
 use super::process::{run_id, Process, Thread};
+use super::roster::PROCESSES_MAX;
 use crate::sim::describe::describe;
 use crate::sim::disk::Disk;
 use crate::sim::invariants::checks::{Checked, Violation};
@@ -35,8 +39,10 @@ pub struct Cluster {
     /// By process. `None` keeps the Raft log in memory.
     pub disks: Vec<Option<Disk>>,
     processes: Vec<Option<Process>>,
-    /// The process of every incarnation so far.
-    lives: Vec<u16>,
+    /// The operator's running command.
+    pub member_request: Option<MemberRequest>,
+    /// The process of every incarnation so far, and its software.
+    lives: Vec<(u16, Software)>,
     network: Network,
     repairs: BTreeMap<usize, Repair>,
     faults: usize,
@@ -48,16 +54,20 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn new(plan: Plan, detail: Detail) -> Self {
-        let Plan { voters, latency_us, durable, .. } = plan;
+        let Plan { latency_us, durable, .. } = plan;
         let mut cx = Context::new(plan, detail);
+        if cx.plan.changes_members || !cx.plan.software.is_empty() {
+            cx.schedule.after(maintenance::STEP_US, Event::MemberStep);
+        }
         let line =
             Line { latency_low_us: latency_us / 2, latency_high_us: latency_us, nanos_per_byte: 1 };
         let reliable = Datagram { loss: 0, duplication: 0, reordering: 0 };
         Self {
-            disks: (0..voters).map(|_| durable.then(Disk::default)).collect(),
-            processes: (0..voters).map(|_| None).collect(),
+            disks: (0..PROCESSES_MAX).map(|_| durable.then(Disk::default)).collect(),
+            processes: (0..PROCESSES_MAX).map(|_| None).collect(),
+            member_request: None,
             lives: Vec::new(),
-            network: Network::new(voters, line, reliable, cx.random.fork(1)),
+            network: Network::new(PROCESSES_MAX, line, reliable, cx.random.fork(1)),
             repairs: BTreeMap::new(),
             faults: 0,
             postponed: Vec::new(),
@@ -66,8 +76,18 @@ impl Cluster {
         }
     }
 
-    pub fn ids(&self) -> std::ops::Range<u16> {
-        0..self.cx.plan.voters
+    /// The members, whether or not they are running.
+    pub fn ids(&self) -> Vec<u16> {
+        self.cx.roster.members()
+    }
+
+    pub fn any(&mut self) -> u16 {
+        let ids = self.ids();
+        self.cx.random.pick(&ids)
+    }
+
+    pub fn was_started(&self, id: u16) -> bool {
+        self.lives.iter().any(|&(process, _)| process == id)
     }
 
     pub fn running(&self) -> impl Iterator<Item = &Process> {
@@ -157,14 +177,14 @@ impl Cluster {
     // Faults.
 
     pub fn start(&mut self, id: u16) -> Checked {
-        if self.process(id).is_some() {
+        if self.process(id).is_some() || !self.cx.roster.is_member(id) {
             return Ok(());
         }
         let (life, cx) = (self.lives.len(), &mut self.cx);
         cx.story(id, || "starts".into());
         let mut process = Process::start(id, life, self.disks[usize::from(id)].as_mut(), cx)?;
         process.schedule_threads(cx);
-        self.lives.push(id);
+        self.lives.push((id, process.software));
         self.network.add_life(life);
         for other in self.processes.iter().flatten() {
             let delay = cx.random.within(100, 60_000);
@@ -240,7 +260,7 @@ impl Cluster {
     // Events.
 
     fn alive(&self, life: LifeId) -> Option<&Process> {
-        self.process(self.lives[life]).filter(|it| it.life == life)
+        self.process(self.lives[life].0).filter(|it| it.life == life)
     }
 
     fn handle(&mut self, event: Event) -> Checked {
@@ -249,10 +269,15 @@ impl Cluster {
             Event::Heal(number) => {
                 return self.repairs.remove(&number).map_or(Ok(()), |it| self.repair(it));
             }
+            Event::MemberStep => {
+                self.cx.schedule.after(maintenance::STEP_US, Event::MemberStep);
+                return maintenance::step(self);
+            }
             Event::Dial(a, b) => {
                 if let Some((one, other)) = self.alive(a).zip(self.alive(b)) {
                     let (ids, are_awake) = ([one.id, other.id], !one.is_frozen && !other.is_frozen);
-                    self.network.dial([a, b], ids, are_awake, &mut self.cx.schedule);
+                    let connects = are_awake && one.accepts(other) && other.accepts(one);
+                    self.network.dial([a, b], ids, connects, &mut self.cx.schedule);
                 }
             }
             Event::Up(conn, side) | Event::Down(conn, side) | Event::Arrive(conn, side) => {
@@ -269,14 +294,17 @@ impl Cluster {
 
     fn handle_socket(&mut self, event: Event, conn: ConnId, side: Side) {
         let [id, peer] = [side, 1 - side].map(|side| self.network.end(conn, side).1);
-        let from = ProcessId(peer);
+        let (from, software) = (ProcessId(peer), self.lives[self.network.end(conn, 1 - side).0].1);
         let notice = match event {
             Event::Up(..) => self.network.on_up(conn, side, &mut self.cx.schedule),
             Event::Down(..) => self.network.on_down(conn, side),
             _ => None,
         };
+        if notice.is_some() {
+            self.with(id, |process, _| process.old_hosts.remove(&peer));
+        }
         if let Some(Notice::Up(life)) = notice {
-            self.ask(id, |replica| replica.peer_up(from, run_id(life), Levels::OURS));
+            self.ask(id, |replica| replica.peer_up(from, run_id(life), software.levels()));
         } else if notice == Some(Notice::Down) {
             self.ask(id, |replica| replica.peer_down(from));
             if self.process(peer).is_none() && !self.network.is_blocked(id, peer) {
@@ -286,12 +314,24 @@ impl Cluster {
         for frame in self.network.arrivals(conn, side, self.cx.schedule.now) {
             let (_, message) = wire::decode(frame).expect("every frame decodes");
             self.cx.minor(id, || format!("<- p{peer} {}", describe(&message)));
+            if let PeerMessage::Standing(standing) = &message {
+                let is_old = software == Software::OLD_HOST
+                    && self.cx.roster.is_voter(peer)
+                    && !standing.leaving;
+                self.with(id, |it, _| {
+                    if is_old {
+                        it.old_hosts.insert(peer)
+                    } else {
+                        it.old_hosts.remove(&peer)
+                    }
+                });
+            }
             self.ask(id, |replica| replica.receive(from, message));
         }
     }
 
     fn step(&mut self, life: LifeId, thread: Thread) -> Checked {
-        let (at, cx) = (usize::from(self.lives[life]), &mut self.cx);
+        let (at, cx) = (usize::from(self.lives[life].0), &mut self.cx);
         let Some(process) = self.processes[at].as_mut().filter(|it| it.life == life) else {
             return Ok(());
         };
@@ -306,6 +346,22 @@ impl Cluster {
             let (bytes, lane) = frame(&message);
             self.network.send(life, to.0, bytes, lane, &mut cx.schedule);
         }
+        if thread == Thread::EventLoop {
+            self.close_refused_links(life);
+        }
         Ok(())
+    }
+
+    /// The transport parts from a process that is no member, or lacks the shard's level.
+    fn close_refused_links(&mut self, life: LifeId) {
+        let Some(process) = self.alive(life) else { return };
+        let refused = self.running().filter(|it| it.life != life && !process.accepts(it));
+        for other in refused.map(|it| it.life).collect::<Vec<_>>() {
+            for conn in
+                self.network.open_conns(|it| it.ends.contains(&life) && it.ends.contains(&other))
+            {
+                self.network.close(conn, &mut self.cx.schedule);
+            }
+        }
     }
 }

@@ -6,6 +6,7 @@ use super::audit::{Audit, DATABASES_ARE_EQUAL};
 use super::coverage::{Coverage, Situation};
 use super::database::TransactionId;
 use super::plan::Plan;
+use super::roster::Roster;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::random::Random;
 use crate::sim::schedule::Schedule;
@@ -25,6 +26,7 @@ pub enum Activity {
 
 pub struct Context {
     pub plan: Plan,
+    pub roster: Roster,
     pub schedule: Schedule,
     pub random: Random,
     pub trace: Trace,
@@ -35,6 +37,8 @@ pub struct Context {
     /// Callbacks sometimes return late or fail.
     pub has_faulty_hosts: bool,
     pub has_planted_bug: bool,
+    /// A host with a watermark has been announced, so the log may have timestamps.
+    pub has_timestamps: bool,
     pub ticks: u64,
     /// The entry of the newest takeover, and the number of transactions executed before it.
     pub last_takeover: Option<(u64, TransactionId)>,
@@ -45,6 +49,7 @@ impl Context {
         let mut trace = Trace::new(detail);
         trace.world(0, || format!("{plan:?}"));
         Self {
+            roster: Roster::new(&plan),
             schedule: Schedule::default(),
             random: Random::new(plan.seed),
             trace,
@@ -53,6 +58,7 @@ impl Context {
             activities: vec![Activity::Busy; plan.partitions],
             has_faulty_hosts: false,
             has_planted_bug: plan.bug.is_some(),
+            has_timestamps: false,
             ticks: 0,
             last_takeover: None,
             plan,

@@ -33,6 +33,12 @@ pub enum Situation {
     ForcedCluster,
     RestoredTakeover,
     RestoredSnapshot,
+    MemberChange,
+    Upgrade,
+    OldHostLeads,
+    EarlyPromise,
+    RefusalInLateStop,
+    SoleVoterReloads,
     // The rest are rare, and have their own tests.
     Overflow,
     LateStop,
@@ -40,7 +46,7 @@ pub enum Situation {
     LastSourceLost,
 }
 
-const NAMES: [&str; 33] = [
+const NAMES: [&str; 39] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -70,6 +76,12 @@ const NAMES: [&str; 33] = [
     "forced clusters",
     "restores with a takeover after logs",
     "restores with a snapshot",
+    "changes of members",
+    "upgrades",
+    "leaderships of a host without a watermark",
+    "promises before a start callback",
+    "refusals in a late stop callback",
+    "reloads of a sole voter",
     "databases given up for held logs",
     "leaderships given up for held logs",
     "adoptions",

@@ -2,7 +2,9 @@
 
 use mako_raft::ids::Term;
 use mako_raft::replica::notifier::{Call, Directive, HostReport, Notifier, Outcome};
+use mako_raft::replica::output::Leadership;
 use mako_raft::replica::payload::Origin;
+use mako_raft::ExecutionStart;
 
 use super::context::{Activity, Context};
 use super::coverage::Situation;
@@ -10,10 +12,13 @@ use super::database::{encode_log, Transaction};
 use super::host::Host;
 use super::intake::Intakes;
 use super::plan::FRAGMENT_BYTES;
-use crate::sim::invariants::checks::Violation;
+use crate::sim::invariants::checks::{Checked, Violation};
+
+pub const STAYS_STOPPED: &str = "a host is not started after one of its logs was lost or refused";
 
 pub struct Executor {
     process: u16,
+    has_watermark: bool,
     pub intakes: Intakes,
     notifier: Notifier,
     /// The notifier has an input that its thread has not seen yet.
@@ -25,20 +30,32 @@ pub struct Executor {
     /// The stop callback has closed the workers' gate, and waits for their batches.
     is_stopping: bool,
     is_retiring: bool,
+    /// A host without a watermark has been told that it leads, or to pause.
+    leads: bool,
+    is_paused: bool,
+    /// The database has a transaction that will never be in the log.
+    has_lost_log: bool,
+    /// The next stop callback outlasts the timeout of its pause, and its last batch is refused.
+    stops_late: bool,
 }
 
 impl Executor {
-    pub fn new(origin: Origin, partitions: usize) -> Self {
+    pub fn new(origin: Origin, has_watermark: bool, partitions: usize) -> Self {
         Self {
             process: origin.process.0,
             intakes: Intakes::new(origin, partitions),
-            notifier: Notifier::new(true),
+            notifier: Notifier::new(has_watermark),
+            has_watermark,
             is_woken: false,
             is_pause_wanted: false,
             term: Term(0),
             call_term: Term(0),
             is_stopping: false,
             is_retiring: false,
+            leads: false,
+            is_paused: false,
+            has_lost_log: false,
+            stops_late: false,
         }
     }
 
@@ -61,6 +78,26 @@ impl Executor {
         self.is_woken || self.notifier.running().is_some()
     }
 
+    pub fn has_led(&self) -> bool {
+        self.term > Term(0)
+    }
+
+    pub fn set_lost_log(&mut self, has_lost_log: bool) {
+        self.has_lost_log = has_lost_log;
+    }
+
+    pub fn stop_late(&mut self) {
+        self.stops_late = true;
+    }
+
+    pub fn is_stopping_late(&self) -> bool {
+        self.stops_late && self.notifier.running() == Some(Call::Stop)
+    }
+
+    pub fn is_retiring(&self) -> bool {
+        self.is_retiring
+    }
+
     pub fn is_retired(&self) -> bool {
         self.is_retiring && !self.notifier.is_executing()
     }
@@ -73,6 +110,13 @@ impl Executor {
         cx: &mut Context,
     ) -> Result<Vec<HostReport>, Violation> {
         if let Some(call) = self.notifier.running() {
+            if self.is_stopping_late() {
+                self.stops_late = false;
+                if (0..cx.plan.partitions).any(|it| host.batch_len(it) > 0) {
+                    self.intakes.refuse_next();
+                    cx.coverage.count(Situation::RefusalInLateStop);
+                }
+            }
             if call == Call::Stop && !self.flush_all(host, cx) {
                 return Ok(Vec::new());
             }
@@ -84,6 +128,10 @@ impl Executor {
         if let Some(call) = call {
             cx.minor(self.process, || format!("begins the call {call:?}"));
         }
+        if matches!(call, Some(Call::Start(_))) && self.has_lost_log {
+            return Violation::new(STAYS_STOPPED, format!("p{}", self.process))
+                .map(|()| Vec::new());
+        }
         Ok(self.notifier.take_reports())
     }
 
@@ -93,34 +141,72 @@ impl Executor {
         !self.is_stopping
     }
 
-    fn finish_call(
-        &mut self,
-        call: Call,
-        host: &mut Host,
-        cx: &mut Context,
-    ) -> Result<(), Violation> {
+    fn finish_call(&mut self, call: Call, host: &mut Host, cx: &mut Context) -> Checked {
+        self.is_paused = call == Call::Pause || self.is_paused && call != Call::Resume;
         match call {
-            Call::Start(start) => {
-                cx.story(self.process, || format!("starts executing: {start:?}"));
-                cx.coverage.count(Situation::Start);
-                cx.audit.check_start(self.process, host.database(), self.call_term)?;
-                host.start(self.call_term, start.after);
-            }
-            Call::Stop => {
-                host.stop();
-                cx.story(self.process, || "stops executing".into());
+            Call::Start(start) => return self.start(start, host, cx),
+            Call::Stop | Call::Pause => {
+                self.stop(host, cx);
                 cx.coverage.count_if(self.is_pause_wanted, Situation::Pause);
                 cx.coverage.count_if(self.is_retiring, Situation::Retirement);
             }
-            Call::Announce(_) => {}
-            Call::Pause | Call::Resume | Call::AwaitReaders => unreachable!("{call:?}"),
+            Call::Announce(_) if self.has_watermark => {}
+            Call::Announce(Leadership::Lost) => {
+                self.leads = false;
+                self.stop(host, cx);
+            }
+            Call::Announce(Leadership::Gained { .. }) => {
+                self.leads = true;
+                cx.coverage.count(Situation::OldHostLeads);
+                if !self.is_paused {
+                    return self.start(ExecutionStart::default(), host, cx);
+                }
+            }
+            Call::Resume if self.leads => return self.start(ExecutionStart::default(), host, cx),
+            Call::Resume => {}
+            Call::AwaitReaders => unreachable!("a simulated process ends by being killed"),
         }
         Ok(())
+    }
+
+    fn start(&self, start: ExecutionStart, host: &mut Host, cx: &mut Context) -> Checked {
+        cx.story(self.process, || format!("starts executing: {start:?}"));
+        cx.coverage.count(Situation::Start);
+        host.start(self.call_term, start);
+        cx.audit.check_start(self.process, host.database(), self.call_term)
+    }
+
+    fn stop(&self, host: &mut Host, cx: &mut Context) {
+        cx.story(self.process, || "stops executing".into());
+        host.stop();
+    }
+
+    /// The timer thread knows nothing of starts and stops, and ignores a refusal.
+    pub fn run_timer(&mut self, host: &mut Host, cx: &mut Context) {
+        // Its clock counts requests, which keep arriving while the workers are stopped.
+        if !host.is_executing() && cx.activities.contains(&Activity::Busy) {
+            host.advance_clocks();
+            cx.coverage.count_if(self.intakes.takes_promises(), Situation::EarlyPromise);
+        }
+        for partition in 0..cx.plan.partitions {
+            let is_idle = !host.is_executing() || cx.activities[partition] == Activity::Idle;
+            if is_idle && host.batch_len(partition) == 0 {
+                self.promise(partition, host, cx);
+            }
+        }
+    }
+
+    fn promise(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {
+        let timestamp = host.promise(partition);
+        let is_accepted = self.intakes.promise(partition, timestamp);
+        cx.minor(self.process, || format!("promises {timestamp} on {partition}"));
+        cx.coverage.count_if(is_accepted, Situation::Promise);
     }
 
     pub fn run_worker(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {
         match cx.activities[partition] {
             _ if !host.is_executing() || self.is_stopping => {}
+            _ if !self.has_watermark => self.submit_note(partition, host, cx),
             Activity::Stalled => {}
             Activity::Untimed => {
                 for _ in 0..3 {
@@ -129,10 +215,7 @@ impl Executor {
             }
             Activity::Idle => {
                 if self.flush(partition, host, cx) {
-                    let timestamp = host.promise(partition);
-                    let is_accepted = self.intakes.promise(partition, timestamp);
-                    cx.minor(self.process, || format!("promises {timestamp} on {partition}"));
-                    cx.coverage.count_if(is_accepted, Situation::Promise);
+                    self.promise(partition, host, cx);
                 }
             }
             Activity::Busy => self.run_burst(partition, host, cx),
@@ -175,6 +258,7 @@ impl Executor {
         let log = encode_log(batch, cx.random.below(most));
         let timestamp = batch.last().expect("a batch is not empty").timestamp;
         let is_accepted = self.intakes.submit(partition, &log, timestamp);
+        self.has_lost_log |= !is_accepted;
         cx.coverage.count_if(!is_accepted, Situation::Refusal);
         cx.minor(self.process, || format!("submits {batch:?} to {partition}: {is_accepted}"));
     }

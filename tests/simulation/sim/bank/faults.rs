@@ -1,14 +1,15 @@
 //! Chooses the faults. Many are aimed: they bring a situation about, and strike the process in it.
 
 use mako_raft::ids::ProcessId;
-use mako_raft::replica::output::{Role, Status};
-use mako_raft::types::snapshot::DatabaseState;
+use mako_raft::replica::output::Role;
 
 use super::backup::Backup;
 use super::cluster::{Cluster, Repair};
 use super::context::Activity;
 use super::coverage::Situation;
-use super::operator::{self, votes};
+use super::maintenance::{self, crash, tolerates_crash};
+use super::operator;
+use super::plan::Software;
 use crate::sim::invariants::checks::Checked;
 
 #[derive(Clone, Copy, Debug)]
@@ -29,10 +30,13 @@ enum Fault {
     RestartShard,
     ForceNewCluster,
     Restore,
+    LateStop,
+    ChangeMembers,
+    Upgrade,
 }
 
 /// Each fault with its weight.
-const FAULTS: [(Fault, usize); 16] = [
+const FAULTS: [(Fault, usize); 17] = [
     (Fault::StrikeAny, 3),
     (Fault::StrikeLeader, 4),
     (Fault::DuringTakeover, 4),
@@ -49,6 +53,7 @@ const FAULTS: [(Fault, usize); 16] = [
     (Fault::RestartShard, 2),
     (Fault::ForceNewCluster, 1),
     (Fault::Restore, 2),
+    (Fault::LateStop, 1),
 ];
 
 pub struct Injector<'a> {
@@ -66,11 +71,22 @@ impl<'a> Injector<'a> {
         self.cluster.cx.has_faulty_hosts = self.within(0, 2) == 0;
         for _ in 0..self.within(4, 9) {
             self.wait_up_to(1_500_000)?;
-            let (reader, source) = (self.any(), self.any());
+            let (reader, source) = (self.cluster.any(), self.cluster.any());
             self.cluster.with(reader, |process, cx| process.start_read(cx));
             if self.within(0, 1) == 0 {
                 let backup = self.cluster.with(source, |process, cx| Backup::take(process, cx));
                 self.backup = backup.flatten().or(self.backup);
+            }
+            // These are in addition to the fault, which then strikes while they are under way.
+            let plan = &self.cluster.cx.plan;
+            for (applies, work) in [
+                (plan.changes_members, Fault::ChangeMembers),
+                (!plan.software.is_empty(), Fault::Upgrade),
+            ] {
+                if applies && self.within(0, 2) > 0 {
+                    self.inject(work)?;
+                    self.wait_up_to(300_000)?;
+                }
             }
             let fault = self.cluster.cx.random.pick(&weighted);
             self.inject(fault)?;
@@ -79,7 +95,7 @@ impl<'a> Injector<'a> {
     }
 
     fn inject(&mut self, fault: Fault) -> Checked {
-        let any = self.any();
+        let any = self.cluster.any();
         let leader = self.cluster.executing().unwrap_or(any);
         self.cluster.cx.note(|| format!("{fault:?}, with p{any} or the leader p{leader}"));
         match fault {
@@ -91,7 +107,7 @@ impl<'a> Injector<'a> {
                 self.strike_leader_at(moment, Situation::CrashInTakeover)?;
             }
             Fault::DuringCleanStop => {
-                self.transfer(leader, (leader + 1) % self.cluster.cx.plan.voters);
+                self.transfer(leader, self.successor(leader));
                 self.strike_leader_at(Situation::Pause, Situation::CrashInStop)?;
             }
             Fault::DuringSave => {
@@ -124,6 +140,14 @@ impl<'a> Injector<'a> {
             }
             Fault::Check => _ = operator::check_agrees(self.cluster, any, 3_000)?,
             Fault::RestartShard => self.restart_shard(),
+            Fault::LateStop => {
+                self.cluster.with(leader, |process, _| process.executor.stop_late());
+                self.transfer(leader, self.successor(leader));
+                self.wait_up_to(2_000_000)?;
+            }
+            Fault::ChangeMembers => maintenance::begin_member_change(self.cluster),
+            Fault::Upgrade if self.cluster.cx.roster.software(any) == Software::CURRENT => {}
+            Fault::Upgrade => maintenance::upgrade(self.cluster, any),
             Fault::ForceNewCluster => operator::force_new_cluster(self.cluster, any)?,
             Fault::Restore => {
                 if let Some(backup) = &self.backup {
@@ -138,10 +162,6 @@ impl<'a> Injector<'a> {
         self.cluster.cx.random.within(low, high)
     }
 
-    fn any(&mut self) -> u16 {
-        self.cluster.cx.random.below(self.cluster.ids().len()) as u16
-    }
-
     fn wait_up_to(&mut self, us: u64) -> Checked {
         let us = self.within(0, us);
         self.cluster.run_us(us)
@@ -151,10 +171,10 @@ impl<'a> Injector<'a> {
     fn strike(&mut self, id: u16) {
         let ms = self.cluster.cx.random.scale(200, 2_500);
         match self.within(0, 5) {
-            0..=2 if self.tolerates_crash(id) => self.crash(id),
+            0..=2 if tolerates_crash(self.cluster, id) => crash(self.cluster, id),
             0 | 3 => self.cluster.freeze(id, ms),
             kind => {
-                for other in self.cluster.ids().filter(|&other| other != id) {
+                for other in self.cluster.ids().into_iter().filter(|&other| other != id) {
                     // Either one direction fails, or both.
                     let ways = self.within(0, 3);
                     if ways != 0 {
@@ -169,35 +189,6 @@ impl<'a> Injector<'a> {
                 }
             }
         }
-    }
-
-    fn crash(&mut self, id: u16) {
-        let ms = self.cluster.cx.random.scale(10, 2_000);
-        self.cluster.kill(id);
-        self.cluster.repair_after(ms, Repair::Start(id));
-    }
-
-    /// A process without a disk loses everything. A majority of the voters must remain, and a clean
-    /// database, because no protocol could recover otherwise.
-    fn tolerates_crash(&self, id: u16) -> bool {
-        if self.cluster.cx.plan.durable {
-            return true;
-        }
-        let others = self.cluster.running().filter(|it| it.id != id && !it.executor.is_retired());
-        let others: Vec<Status> = others.map(|it| it.replica.status()).filter(votes).collect();
-        let keeps_majority = |view: Status| {
-            let counts =
-                |it: &&Status| it.member.is_some_and(|it| view.voter_members.contains(&it));
-            let remaining = others.iter().filter(counts).count();
-            !view.changing_members && 2 * remaining > self.cluster.ids().len()
-        };
-        let views = self.cluster.running().map(|it| it.replica.status());
-        let log_start = self.cluster.running().filter_map(|it| it.replica.holdings());
-        let log_start = log_start.map(|it| it.entries_after).max().unwrap_or_default();
-        views.filter(|it| it.member.is_some()).all(keeps_majority)
-            && others
-                .iter()
-                .any(|it| it.snapshot.database == DatabaseState::Clean && it.last >= log_start)
     }
 
     /// Strikes a leader while the entry that it proposes at `moment` is being committed.
@@ -230,16 +221,21 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
+    fn successor(&self, leader: u16) -> u16 {
+        let voters = self.cluster.cx.roster.voters();
+        voters.iter().copied().find(|&id| id > leader).unwrap_or(voters[0])
+    }
+
     fn transfer(&mut self, leader: u16, to: u16) {
         self.cluster.ask(leader, |replica| replica.set_preferred(Some(ProcessId(to))));
     }
 
     fn shut_down(&mut self, id: u16) -> Checked {
-        if self.tolerates_crash(id) {
+        if tolerates_crash(self.cluster, id) {
             self.cluster.with(id, |process, cx| process.retire(cx));
             self.wait_up_to(300_000)?;
-            self.cluster.poll(10_000, |it| Injector::new(it).tolerates_crash(id))?;
-            self.crash(id);
+            self.cluster.poll(10_000, |it| tolerates_crash(it, id))?;
+            crash(self.cluster, id);
         }
         Ok(())
     }
@@ -248,7 +244,7 @@ impl<'a> Injector<'a> {
         if self.cluster.cx.plan.durable {
             self.cluster.cx.coverage.count(Situation::ShardRestart);
             for id in self.cluster.ids() {
-                self.crash(id);
+                crash(self.cluster, id);
             }
         }
     }

@@ -2,9 +2,11 @@
 //! batch. It cannot undo anything.
 
 use mako_raft::ids::{LogIndex, Term};
+use mako_raft::ExecutionStart;
 
 use super::audit::Audit;
 use super::database::{Database, Transaction, TransactionId};
+use super::plan::Plan;
 use crate::sim::random::Random;
 
 /// A mistake in the host's replay, which the tests expect to be found.
@@ -32,20 +34,20 @@ pub struct Host {
     last_term: Option<Term>,
     /// The transfers whose clients wait for the watermark.
     unacknowledged: Vec<(u64, TransactionId)>,
-    /// The transfers up to this timestamp precede its last takeover, so their outcome is unknown.
-    took_over_after: u64,
+    has_timer: bool,
     bug: Option<ReplayBug>,
 }
 
 impl Host {
-    pub fn new(partitions: usize, bug: Option<ReplayBug>) -> Self {
+    pub fn new(plan: &Plan) -> Self {
+        let &Plan { partitions, has_timer, bug, .. } = plan;
         Self {
             database: Database::new(partitions),
             workers: vec![Worker::default(); partitions],
             executing: None,
             last_term: None,
             unacknowledged: Vec::new(),
-            took_over_after: 0,
+            has_timer,
             bug,
         }
     }
@@ -66,9 +68,10 @@ impl Host {
         self.last_term
     }
 
-    pub fn start(&mut self, term: Term, after: u64) {
-        if self.last_term != Some(term) {
-            self.took_over_after = after;
+    pub fn start(&mut self, term: Term, ExecutionStart { after, is_takeover, .. }: ExecutionStart) {
+        if is_takeover {
+            // Their outcome is unknown.
+            self.unacknowledged.clear();
         }
         (self.executing, self.last_term) = (Some(term), Some(term));
         for worker in &mut self.workers {
@@ -127,6 +130,13 @@ impl Host {
         newest
     }
 
+    /// While the workers are stopped, the timer moves their clocks past everything in the database.
+    pub fn advance_clocks(&mut self) {
+        let written = self.database.accounts().map(|account| account.timestamp);
+        let newest = self.workers.iter().map(|worker| worker.clock).chain(written).max();
+        self.workers[0].clock = newest.unwrap_or(0) + 1;
+    }
+
     /// Answers the clients of the transfers at or below `watermark`.
     pub fn acknowledge(&mut self, watermark: u64, commit: LogIndex, audit: &mut Audit) {
         self.unacknowledged.retain(|&(timestamp, id)| {
@@ -138,7 +148,7 @@ impl Host {
     }
 
     pub fn has_waiting_clients(&self) -> bool {
-        self.unacknowledged.iter().any(|&(timestamp, _)| timestamp > self.took_over_after)
+        !self.unacknowledged.is_empty()
     }
 
     pub fn replay(&mut self, transactions: &[Transaction], cut: Option<u64>) {
@@ -150,11 +160,13 @@ impl Host {
         }
     }
 
-    /// The waiting clients never get an answer, and the clocks are forgotten with the database.
+    /// Without a timer, the clocks and the waiting clients are forgotten with the database.
     pub fn load(&mut self, partition: usize, part: &[u8]) {
         self.database.load(partition, part);
-        self.unacknowledged.clear();
         self.last_term = None;
-        self.workers[partition].clock = 0;
+        if !self.has_timer {
+            self.unacknowledged.clear();
+            self.workers[partition].clock = 0;
+        }
     }
 }

@@ -93,9 +93,13 @@ impl Intakes {
         true
     }
 
+    pub fn takes_promises(&self) -> bool {
+        matches!(self.gate, Gate::Open | Gate::Suspended)
+    }
+
     /// Returns whether the promise is accepted.
     pub fn promise(&mut self, partition: usize, timestamp: u64) -> bool {
-        let is_accepted = matches!(self.gate, Gate::Open | Gate::Suspended);
+        let is_accepted = self.takes_promises();
         if is_accepted {
             self.highest_timestamp = self.highest_timestamp.max(timestamp);
             let promise = Chunk::promise(self.origin, partition_id(partition), timestamp);

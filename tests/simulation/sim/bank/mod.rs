@@ -6,8 +6,8 @@
 //! - `host.rs`, `database.rs`: the bank. Read these first
 //! - `audit.rs`: the invariants of its data
 //! - `process.rs`: a replica with its threads, which are in `executor.rs` and `applier.rs`
-//! - `cluster.rs`: the processes and the loop over events
-//! - `faults.rs`, `operator.rs`, `backup.rs`: what happens to them
+//! - `cluster.rs`, `roster.rs`: the processes and the loop over events
+//! - `faults.rs`, `operator.rs`, `maintenance.rs`, `backup.rs`: what happens to them
 
 mod applier;
 pub mod audit;
@@ -20,9 +20,11 @@ mod executor;
 mod faults;
 pub mod host;
 mod intake;
+pub mod maintenance;
 pub mod operator;
 pub mod plan;
 pub mod process;
+mod roster;
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 

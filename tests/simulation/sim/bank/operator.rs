@@ -9,6 +9,8 @@ use super::backup::Backup;
 use super::cluster::Cluster;
 use super::context::Activity;
 use super::coverage::Situation;
+use super::maintenance;
+use super::process::Process;
 use crate::sim::invariants::checks::{Checked, Violation};
 
 /// The operator adopts a database only after the shard has been down for this long.
@@ -19,7 +21,11 @@ pub fn votes(status: &Status) -> bool {
 }
 
 pub fn bootstrap(cluster: &mut Cluster) -> Checked {
-    cluster.ids().try_for_each(|id| cluster.start(id))?;
+    cluster.ids().into_iter().try_for_each(|id| cluster.start(id))?;
+    if cluster.cx.plan.software.iter().any(|it| it.needs_upgrade()) {
+        let leads = |it: &Process| it.replica.role() == Role::Leader;
+        return cluster.expect("a new shard elects a leader", |it| it.running().any(leads));
+    }
     cluster.expect("a new shard serves", |it| it.executing().is_some())
 }
 
@@ -29,7 +35,10 @@ fn admit_others(cluster: &mut Cluster) -> Checked {
     for id in cluster.ids() {
         cluster.start(id)?;
         cluster.expect("a new lineage admits the empty processes", |cluster| {
-            cluster.running().all(|it| votes(&it.replica.status()))
+            cluster.running().all(|it| {
+                let status = it.replica.status();
+                votes(&status) || !cluster.cx.roster.is_voter(it.id) && status.member.is_some()
+            })
         })?;
     }
     Ok(())
@@ -37,8 +46,12 @@ fn admit_others(cluster: &mut Cluster) -> Checked {
 
 /// All others become unreachable. They are wiped if `survivor` agrees to continue alone.
 pub fn force_new_cluster(cluster: &mut Cluster, survivor: u16) -> Checked {
+    // The profile `careless` covers new lineages of a shard that has a member table.
+    if cluster.cx.plan.changes_members || cluster.cx.roster.software(survivor).needs_upgrade() {
+        return Ok(());
+    }
     cluster.repair_all()?;
-    let others = cluster.ids().filter(|&id| id != survivor);
+    let others = cluster.ids().into_iter().filter(|&id| id != survivor);
     for id in others.clone() {
         cluster.freeze(id, 4_000);
     }
@@ -54,15 +67,20 @@ pub fn force_new_cluster(cluster: &mut Cluster, survivor: u16) -> Checked {
     });
     for id in others {
         cluster.wipe(id);
+        cluster.cx.roster.upgrade(id);
     }
     cluster.repair_all()?;
     admit_others(cluster)
 }
 
 pub fn restore(cluster: &mut Cluster, backup: &Backup, first: u16) -> Checked {
+    if cluster.cx.plan.changes_members || !cluster.cx.roster.is_voter(first) {
+        return Ok(());
+    }
     cluster.repair_all()?;
     for id in cluster.ids() {
         cluster.wipe(id);
+        cluster.cx.roster.upgrade(id);
     }
     let disk = backup.restore(first, &mut cluster.cx);
     let disk = disk.or_else(|why| Violation::new("a backup can be restored", why))?;
@@ -100,13 +118,17 @@ pub fn check_agrees(cluster: &mut Cluster, id: u16, ms: u64) -> Result<bool, Vio
 /// One host executes, and all others follow it with a clean database.
 pub fn is_healthy(cluster: &Cluster) -> bool {
     let Some(leader) = cluster.executing() else { return false };
-    cluster.running().all(|it| {
-        let state = (it.replica.role(), it.replica.database_state());
-        match it.id == leader {
-            true => state == (Role::Leader, DatabaseState::Speculative),
-            false => state == (Role::Follower, DatabaseState::Clean),
-        }
-    })
+    maintenance::is_settled(cluster)
+        && cluster.running().all(|it| {
+            let state = (it.replica.role(), it.replica.database_state());
+            match it.id == leader {
+                true => state == (Role::Leader, DatabaseState::Speculative),
+                false if !cluster.cx.roster.is_voter(it.id) => {
+                    state == (Role::Learner, DatabaseState::Clean)
+                }
+                false => state == (Role::Follower, DatabaseState::Clean),
+            }
+        })
 }
 
 /// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
@@ -127,6 +149,7 @@ pub fn finish(cluster: &mut Cluster) -> Checked {
     cluster.cx.note(|| "the faults end".into());
     cluster.cx.has_faulty_hosts = false;
     cluster.repair_all()?;
+    maintenance::finish(cluster)?;
     let executed = cluster.cx.audit.executed();
     let serves = |it: &mut Cluster| it.cx.audit.settled().newest() >= Some(executed);
     if !cluster.poll(ADOPT_AFTER_MS, serves)? {
@@ -146,7 +169,7 @@ pub fn finish(cluster: &mut Cluster) -> Checked {
     cluster.running().try_for_each(|it| cluster.cx.audit.check_end(it.id, it.host.database()))?;
     // A transfer to the preferred leader may still cancel a check.
     for _ in 0..3 {
-        if check_agrees(cluster, 0, 30_000)? {
+        if check_agrees(cluster, cluster.ids()[0], 30_000)? {
             return Ok(());
         }
         cluster.run_us(2_000_000)?;

@@ -1,6 +1,6 @@
 //! What a seed decides about the shard and its bank.
 
-use mako_raft::ids::PartitionId;
+use mako_raft::ids::{Level, Levels, PartitionId};
 use mako_raft::replica::{Limits, Timing};
 use mako_raft::types::snapshot::SaveMode;
 
@@ -13,10 +13,50 @@ pub const FRAGMENT_BYTES: usize = 512;
 /// A submitter waits while its partition has this many undecided bytes.
 pub const QUEUE_BYTES: usize = 2 << 10;
 
+/// The library and the host with which a process is started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Software {
+    pub max_level: Level,
+    /// Otherwise the host can pause, writes only logs without a timestamp, and cannot replay a cut.
+    pub has_watermark: bool,
+}
+
+impl Software {
+    pub const CURRENT: Self = Self { max_level: Levels::OURS.max, has_watermark: true };
+    pub const OLD_HOST: Self = Self { has_watermark: false, ..Self::CURRENT };
+
+    pub fn levels(self) -> Levels {
+        Levels { max: self.max_level, ..Levels::OURS }
+    }
+
+    /// The bank cannot serve until this process has been upgraded.
+    pub fn needs_upgrade(self) -> bool {
+        !self.has_watermark || self.max_level < Level::WATERMARK
+    }
+
+    /// An old host of 0.3.0 is left out, because nothing can protect a shard from it.
+    fn choose(random: &mut Random) -> Self {
+        let at = |max_level, has_watermark| Self { max_level, has_watermark };
+        let (current, old_host) = (Self::CURRENT, Self::OLD_HOST);
+        let earlier =
+            [at(Level::WATERMARK, true), at(Level::MEMBERS, true), at(Level::MEMBERS, false)];
+        random.pick(&[&[current, current, current, old_host, old_host][..], &earlier].concat())
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub seed: u64,
     pub voters: u16,
+    /// The process after the voters is a learner.
+    pub has_learner: bool,
+    /// The operator adds and removes members.
+    pub changes_members: bool,
+    /// By process, until the operator upgrades it. The others have [`Software::CURRENT`].
+    pub software: Vec<Software>,
+    /// A timer thread of the host makes promises, whether or not the host executes. Its clocks and
+    /// its waiting clients then outlast a load.
+    pub has_timer: bool,
     pub partitions: usize,
     pub durable: bool,
     pub save_mode: SaveMode,
@@ -42,11 +82,31 @@ pub struct Plan {
 
 impl Plan {
     pub fn new(seed: u64) -> Self {
+        let (mut random, plain) = (Random::new(seed ^ 0x7661_7279), Self::plain(seed));
+        let plan = Self { has_learner: random.chance(250), has_timer: random.chance(350), ..plain };
+        match random.below(10) {
+            0 => Self { voters: 1, has_learner: true, ..plan },
+            1 | 2 => Self { changes_members: true, ..plan },
+            3 | 4 => {
+                let software =
+                    (0..plan.processes()).map(|_| Software::choose(&mut random)).collect();
+                Self { software, ..plan }
+            }
+            _ => plan,
+        }
+    }
+
+    /// Voters only, which all run the current software and make promises only from their workers.
+    pub fn plain(seed: u64) -> Self {
         use SaveMode::*;
         let mut random = Random::new(seed ^ 0x6261_6e6b);
         Self {
             seed,
             voters: random.pick(&[3, 3, 3, 3, 5]),
+            has_learner: false,
+            changes_members: false,
+            software: Vec::new(),
+            has_timer: false,
             partitions: random.pick(&[1, 2, 2, 3, 3, 4]),
             durable: random.chance(500),
             save_mode: random.pick(&[Blocking, Blocking, Captured, LiveScan, LiveScan, LiveScan]),
@@ -79,6 +139,10 @@ impl Plan {
             long_permille: random.pick(&[100, 100, 100, 100, 900]),
             bug: None,
         }
+    }
+
+    pub fn processes(&self) -> u16 {
+        self.voters + u16::from(self.has_learner)
     }
 
     pub fn partition_ids(&self) -> Vec<PartitionId> {

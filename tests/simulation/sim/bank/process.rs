@@ -1,16 +1,19 @@
 //! One incarnation: the real replica, the bank, and the threads between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use mako_raft::ids::{GroupId, Levels, LogIndex, ProcessId, RunId, Term, Time};
+use mako_raft::ids::{GroupId, Level, LogIndex, ProcessId, RunId, Term, Time};
 use mako_raft::replica::message::PeerMessage;
+use mako_raft::replica::milestone::Milestone;
 use mako_raft::replica::notifier::HostReport;
-use mako_raft::replica::output::{Event, Leadership, Outputs};
+use mako_raft::replica::output::{Event, Leadership, Outputs, WorkItem};
 use mako_raft::replica::payload::Origin;
 use mako_raft::replica::{Replica, ReplicaConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::digest::DigestTask;
-use mako_raft::types::snapshot::{HostKind, HostProfile, Job, SnapshotTask, StoreTask};
+use mako_raft::types::members::MemberTable;
+use mako_raft::types::snapshot::{HostKind, HostProfile, Job, OnStepDown, SnapshotTask, StoreTask};
 
 use super::applier::{digest_key, Applier, Operation, Report};
 use super::audit::Settled;
@@ -18,12 +21,14 @@ use super::context::Context;
 use super::coverage::Situation;
 use super::executor::Executor;
 use super::host::Host;
-use super::plan::position;
+use super::plan::{position, Software};
 use crate::sim::disk::Disk;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::schedule::{self, LifeId};
 use crate::sim::snapshot::spill::MemorySpill;
 use crate::sim::turn::line;
+
+pub const HOSTS_ARE_NOT_MIXED: &str = "no host with a watermark relies on a voter without one";
 
 /// Each thread takes one step at a time, after a random delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +37,7 @@ pub enum Thread {
     EventLoop,
     LogWriter,
     Notifier,
+    Promises,
     Worker(usize),
     ApplyWorker(usize),
     Store,
@@ -41,6 +47,7 @@ pub enum Thread {
 pub struct Process {
     pub id: u16,
     pub life: LifeId,
+    pub software: Software,
     pub replica: Replica,
     pub host: Host,
     pub executor: Executor,
@@ -48,6 +55,11 @@ pub struct Process {
     pub is_frozen: bool,
     /// The messages that the network has yet to take.
     pub outgoing: Vec<(ProcessId, PeerMessage)>,
+    /// The connected voters that have an old host, and a library that has said so.
+    pub old_hosts: BTreeSet<u16>,
+    table: Arc<MemberTable>,
+    /// The level that its links require.
+    level: Level,
     scheduled: Vec<Thread>,
     needs_turn: bool,
     term: Term,
@@ -69,7 +81,9 @@ impl Process {
         disk: Option<&mut Disk>,
         cx: &mut Context,
     ) -> Result<Self, Violation> {
-        let Context { plan, random, schedule, .. } = cx;
+        let Context { plan, roster, random, schedule, .. } = cx;
+        let (software, table) = (roster.software(id), roster.table().clone());
+        let learners = roster.members().into_iter().filter(|&it| !roster.is_voter(it));
         let (mut recovered, mut older, mut store) = (None, None, None);
         if let Some(disk) = disk {
             let opened = disk.open(id, |random| random.scale(1, 8 << 10), random)?;
@@ -83,14 +97,14 @@ impl Process {
             group: GroupId(0),
             me: origin.process,
             run: origin.run,
-            voters: (0..plan.voters).map(ProcessId).collect(),
-            learners: Vec::new(),
+            voters: roster.voters().into_iter().map(ProcessId).collect(),
+            learners: learners.map(ProcessId).collect(),
             former: None,
-            members: None,
-            levels: Levels::OURS,
+            members: plan.changes_members.then(|| table.clone()),
+            levels: software.levels(),
             partitions: plan.partition_ids(),
             own_partitions: plan.partition_ids(),
-            designated: Some(ProcessId(0)),
+            designated: Some(ProcessId(roster.voters()[0])),
             preferred: None,
             campaign_at_start: true,
             durable: older.is_some(),
@@ -107,7 +121,11 @@ impl Process {
             .or_else(|error| Violation::new("a replica starts", format!("p{id}: {error}")))?;
         replica.set_host_profile(HostProfile {
             partitions: plan.partition_ids(),
-            kind: HostKind::WithWatermark,
+            kind: if software.has_watermark {
+                HostKind::WithWatermark
+            } else {
+                HostKind::declared(OnStepDown::Reload, true)
+            },
             save_mode: plan.save_mode,
             has_digest: true,
             ..HostProfile::default()
@@ -116,12 +134,16 @@ impl Process {
         Ok(Self {
             id,
             life,
+            software,
             replica,
-            host: Host::new(plan.partitions, plan.bug),
-            executor: Executor::new(origin, plan.partitions),
-            applier: Applier::new(id, plan.partitions, store),
+            host: Host::new(plan),
+            executor: Executor::new(origin, software.has_watermark, plan.partitions),
+            applier: Applier::new(id, software.has_watermark, plan.partitions, store),
             is_frozen: false,
             outgoing: Vec::new(),
+            old_hosts: BTreeSet::new(),
+            table,
+            level: Level(0),
             scheduled: Vec::new(),
             needs_turn: true,
             term: Term(0),
@@ -130,6 +152,13 @@ impl Process {
             persisted: 0,
             reads: BTreeMap::new(),
         })
+    }
+
+    /// Whether its transport keeps a link to `other`.
+    pub fn accepts(&self, other: &Self) -> bool {
+        self.table.get(ProcessId(other.id)).is_some()
+            && !self.replica.is_fenced()
+            && other.software.max_level >= self.level
     }
 
     /// Gives the replica an input, on which its next turn acts.
@@ -178,7 +207,12 @@ impl Process {
         wake(true, Thread::Timer, tick_us, tick_us);
         wake(self.needs_turn || !self.applier.reports.is_empty(), Thread::EventLoop, 1, 300);
         wake(self.persisted < self.last_write, Thread::LogWriter, 20, plan.disk_us);
+        let late_us = 1_200 * plan.timing.pause_timeout_ms;
+        wake(self.executor.is_stopping_late(), Thread::Notifier, late_us, late_us);
         wake(self.executor.has_calls(), Thread::Notifier, 1, 10_000);
+        let has_timer = plan.has_timer && self.software.has_watermark;
+        let period_us = if self.host.is_executing() { 100_000 } else { 8_000 };
+        wake(has_timer && self.executor.intakes.takes_promises(), Thread::Promises, 100, period_us);
         wake(self.applier.has_tasks(), Thread::Store, 20, 2 * plan.disk_us);
         for it in 0..plan.partitions {
             wake(self.host.is_executing(), Thread::Worker(it), 100, 160_000);
@@ -193,7 +227,7 @@ impl Process {
         self.scheduled.retain(|&it| it != thread);
         match thread {
             _ if self.is_frozen => {}
-            Thread::Timer => self.tick(cx),
+            Thread::Timer => self.tick(cx)?,
             Thread::EventLoop => self.turn(disk, cx)?,
             Thread::LogWriter => {
                 let disk = disk.expect("only a durable replica writes");
@@ -209,6 +243,10 @@ impl Process {
                 self.applier.reports.extend(reports.into_iter().map(Report::Host));
                 self.needs_turn = true;
             }
+            Thread::Promises => {
+                self.executor.run_timer(&mut self.host, cx);
+                self.needs_turn = true;
+            }
             Thread::Worker(partition) => {
                 self.executor.run_worker(partition, &mut self.host, cx);
                 self.needs_turn = true;
@@ -221,13 +259,25 @@ impl Process {
         self.applier.check_overlap(&self.host)
     }
 
-    fn tick(&mut self, cx: &mut Context) {
+    fn tick(&mut self, cx: &mut Context) -> Checked {
         let (now, held) = (Time(cx.schedule.now), self.replica.watermark());
         self.input(cx, |replica| replica.tick(now));
         cx.ticks += 1;
         cx.coverage.count_if(held.spilled_bytes > 0, Situation::Spilled);
         let is_full = held.held_bytes > cx.plan.limits.log_memory_bytes / 4;
         cx.coverage.count_if(is_full, Situation::HeldFull);
+        if self.software == Software::CURRENT
+            && self.host.is_executing()
+            && !self.old_hosts.is_empty()
+        {
+            let assessment = self.replica.status().assessment;
+            let counts =
+                |&&id: &&u16| assessment.as_ref().is_some_and(|it| it.counts(ProcessId(id)));
+            if let Some(old) = self.old_hosts.iter().find(counts) {
+                return Violation::new(HOSTS_ARE_NOT_MIXED, format!("p{} counts p{old}", self.id));
+            }
+        }
+        Ok(())
     }
 
     fn turn(&mut self, mut disk: Option<&mut Disk>, cx: &mut Context) -> Checked {
@@ -244,6 +294,9 @@ impl Process {
         if !out.deliveries.is_empty() || watermark.acknowledged != self.acknowledged {
             let commit = self.applied_index();
             for item in out.deliveries {
+                if matches!(item, WorkItem::Lost { .. }) {
+                    self.executor.set_lost_log(true);
+                }
                 self.applier.push(item, commit);
             }
             self.acknowledged = watermark.acknowledged;
@@ -294,7 +347,12 @@ impl Process {
                 self.term = term;
                 cx.coverage.count_if(leader == Some(ProcessId(self.id)), Situation::Election);
             }
-            Event::Leadership(Leadership::Gained { .. }) => self.executor.announced(self.term),
+            Event::Leadership(Leadership::Gained { .. }) => self.announced(cx)?,
+            Event::Level(level) => self.level = level,
+            Event::Members(table) => {
+                cx.roster.table_adopted(&table);
+                self.table = table;
+            }
             Event::Direct(directive) => self.executor.direct(directive),
             Event::Snapshot(task) => self.start_task(task, cx),
             Event::Digest(DigestTask::Start(job)) => {
@@ -309,14 +367,31 @@ impl Process {
                     return Violation::new("a read sees every acknowledged transaction", text);
                 }
             }
-            Event::Milestone(milestone) => cx.observe(self.id, milestone)?,
+            Event::Milestone(milestone) => {
+                if milestone == Milestone::Adopted {
+                    self.executor.set_lost_log(false);
+                }
+                cx.observe(self.id, milestone)?;
+            }
             Event::Fatal(text) => return Violation::new("nothing is fatal", text),
             _ => {}
         }
         Ok(())
     }
 
-    fn start_task(&mut self, task: SnapshotTask, cx: &Context) {
+    fn announced(&mut self, cx: &mut Context) -> Checked {
+        self.executor.announced(self.term);
+        let is_first =
+            self.software.has_watermark && !std::mem::replace(&mut cx.has_timestamps, true);
+        match self.old_hosts.first().filter(|_| is_first && self.software == Software::CURRENT) {
+            Some(old) => {
+                Violation::new(HOSTS_ARE_NOT_MIXED, format!("p{} starts beside p{old}", self.id))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn start_task(&mut self, task: SnapshotTask, cx: &mut Context) {
         match task {
             SnapshotTask::Store(task) => self.applier.push_task(task),
             SnapshotTask::Save(job, draft) => {
@@ -324,7 +399,12 @@ impl Process {
                 self.applier.start_job(job, Operation::Save(cx.plan.save_mode));
             }
             SnapshotTask::Load(job, id) => self.applier.start_job(job, Operation::Load(id)),
-            SnapshotTask::Loaded(slots) => self.applier.continue_after(&slots),
+            SnapshotTask::Loaded(slots) => {
+                self.applier.continue_after(&slots);
+                self.executor.set_lost_log(false);
+                let is_sole_voter = cx.roster.voters() == [self.id] && self.executor.has_led();
+                cx.coverage.count_if(is_sole_voter, Situation::SoleVoterReloads);
+            }
         }
     }
 }
