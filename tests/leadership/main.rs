@@ -3,6 +3,7 @@
 #[path = "../harness/mod.rs"]
 mod harness;
 
+mod diverged;
 mod elections;
 mod preference;
 mod requests;

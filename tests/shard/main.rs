@@ -11,6 +11,7 @@ mod example;
 mod features;
 mod fixture;
 mod golden;
+mod host_control;
 mod lifecycle;
 mod linearizability;
 mod network;
