@@ -256,6 +256,10 @@ impl World {
         let is_last = leader
             .and_then(|leader| leader.survives)
             .is_some_and(|survives| survives.databases == 0);
-        self.moving.is_some() && !self.plan.durable && is_last
+        let is_sound = |life: &&Life| {
+            !self.may_be_witness(life) && !self.may_be_speculative(life) && !life.account.announced
+        };
+        let has_spare = self.current_lives().filter(is_sound).any(|life| self.has_seat(life.id));
+        self.moving.is_some() && !self.plan.durable && is_last && !has_spare
     }
 }

@@ -173,7 +173,8 @@ impl World {
     fn was_outrun(&self, rescue: &Rescue) -> bool {
         let survivor = self.processes[rescue.survivor as usize].current.map(|life| self.status(life));
         let starts_later = |status: &Status| status.first_in_memory.0 > rescue.last + 1;
-        survivor.is_some_and(|it| it.is_witness && it.is_recoverable != Some(true) && starts_later(&it))
+        let has_cause = self.current_lives().any(|life| life.process == rescue.survivor && self.may_be_witness(life));
+        has_cause && survivor.is_some_and(|it| it.is_witness && it.is_recoverable != Some(true) && starts_later(&it))
     }
 
     fn lose_process(&mut self, process: u16, comes_back: bool) {
@@ -305,7 +306,9 @@ impl World {
     pub(super) fn tidy(&mut self) {
         self.schedule.after(500_000, Event::Tidy);
         self.restart_survivor();
-        let gave_way = |life: &&super::life::Life| life.replica.status().role == "superseded" && !life.leaving;
+        let gave_way = |life: &&super::life::Life| {
+            life.replica.status().role == "superseded" && self.checks.has_later_generation(life.lineage) && !life.leaving
+        };
         let Some(life) = self.current_lives().find(gave_way).map(|life| life.id) else { return };
         let process = self.lives[life].process;
         if self.rescue.is_some() || self.blank_voters() >= self.plan.voters as usize / 2 {

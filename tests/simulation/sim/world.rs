@@ -384,7 +384,7 @@ impl World {
         });
         self.trace.story(now, process, || format!("starts as run {run}, finds {found}"));
         let is_snapshot_ahead = recovered.as_ref().is_some_and(|it| it.state.as_ref().is_some_and(|state| state.index.0 > it.hard_state.commit));
-        let begins = recovered.as_ref().and_then(|found| found.start.clone()).filter(|_| self.plan.hosts_persist);
+        let begins = recovered.as_ref().and_then(|found| found.start.clone());
         let replica = match Replica::new(config, recovered) {
             Ok(replica) => replica,
             Err(error) => return Violation::new("a replica starts", format!("p{process}: {error}")),
@@ -392,7 +392,10 @@ impl World {
         self.add_life(id, process, run, clock, replica);
         self.attach_host(id);
         self.lives[id].found_snapshot_ahead = is_snapshot_ahead;
-        for stream in begins.into_iter().flat_map(|start| start.streams) {
+        if let Some(start) = &begins {
+            self.lives[id].holdings.database.recovers(start, &self.processes[process as usize].disk.host_files);
+        }
+        for stream in begins.filter(|_| self.plan.hosts_persist).into_iter().flat_map(|start| start.streams) {
             let partition = (stream.partition.0 - FIRST_PARTITION) as usize;
             self.lives[id].account.begin_behind(partition, stream.last_slot.0);
         }

@@ -6,6 +6,7 @@ use mako_raft::ids::{PartitionId, RunId};
 use mako_raft::replica::message::PeerMessage;
 use raft::eraftpb::{Entry, Message, MessageType};
 
+use super::completeness::Milestones;
 use crate::sim::load::{digest, LogName, LogPrint};
 use crate::sim::snapshot::database::Effect;
 
@@ -66,6 +67,8 @@ pub struct Checks {
     reckless: bool,
     /// A member forgot more than the shard can do without: replicas need not agree.
     may_differ: bool,
+    /// The adoptions and log starts that were sent.
+    pub milestones: Milestones,
 }
 
 impl Checks {
@@ -186,6 +189,7 @@ impl Checks {
     /// A message that `sender`'s member puts on the wire.
     pub fn sent(&mut self, message: &PeerMessage) -> Checked {
         let PeerMessage::Raft(lineage, message) = message else { return Ok(()) };
+        self.milestones.sent(*lineage, message);
         if self.may_differ {
             return Ok(());
         }
@@ -236,6 +240,7 @@ impl Checks {
     /// A survivor continues `parent` as `child`, with the slots of `partition` that it has delivered.
     pub fn continue_as(&mut self, parent: u64, child: u64, partition: usize, slots: u64) {
         self.parents.insert(child, parent);
+        self.milestones.inherit(parent, child);
         let mut stream = self.streams.get(&(parent, partition)).cloned().unwrap_or_default();
         stream.truncate(slots as usize);
         for name in stream.iter().filter_map(|log| log.print.name) {
@@ -283,6 +288,17 @@ impl Checks {
             let highest = self.committed.entry(lineage).or_default();
             *highest = index.max(*highest);
         }
+    }
+
+    /// The highest commit index that any member of `lineage` has had.
+    pub fn commit_index(&self, lineage: Option<u64>) -> u64 {
+        lineage.and_then(|lineage| self.committed.get(&lineage)).map_or(0, |&index| index)
+    }
+
+    /// Whether a later generation than that of `lineage` has been created.
+    pub fn has_later_generation(&self, lineage: Option<u64>) -> bool {
+        let generation = lineage.and_then(|lineage| self.generations.get(&lineage));
+        generation.is_some_and(|own| self.generations.values().any(|other| other > own))
     }
 
     /// The latest lineage in which anything was committed, and how much.

@@ -10,6 +10,7 @@ use mako_raft::types::snapshot::{Activity, Progress};
 use raft::eraftpb::{Message, MessageType};
 
 use super::checks::{Checked, Violation};
+use super::completeness::Completeness;
 use crate::sim::life::{Life, Pulse};
 use crate::sim::plan::{Fault, Profile};
 use crate::sim::schedule::LifeId;
@@ -25,6 +26,8 @@ const MARK_US: u64 = 250_000;
 /// What a member has shown of its log and its database.
 #[derive(Debug, Default)]
 pub struct Holdings {
+    /// What has happened to its database.
+    pub database: Completeness,
     /// Term and index through which it last acknowledged a leader's log.
     pub acknowledged: (u64, u64),
     /// Its host misses logs.
@@ -78,6 +81,7 @@ impl Holdings {
 
     /// A word of `process` came.
     pub fn hears(&mut self, process: u16, message: &PeerMessage, now_us: u64) {
+        self.database.hears(message);
         if let Some(answer) = acknowledgement(message) {
             let told = self.told.entry(answer.from).or_insert((answer.index, now_us));
             if told.0 != answer.index {
@@ -149,6 +153,7 @@ impl World {
 
     /// Looks at each turn of a member what became of its database, and at a leader's own words.
     pub(in crate::sim) fn check_holdings(&mut self, id: LifeId, status: &Status) -> Checked {
+        self.track_completeness(id, status);
         // These runs lose a majority on purpose, and nothing that is checked here is promised then.
         if !self.plan.within_tolerance() || self.plan.request.profile == Profile::Rescue {
             return Ok(());

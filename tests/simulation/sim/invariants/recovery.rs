@@ -49,11 +49,13 @@ impl World {
     /// Whether a follower's database is not clean, and its host allows a load.
     fn should_load(&self, life: &Life) -> bool {
         let [accepted, _, _, lost] = life.account.totals();
-        let is_witness = life.replica.status().is_witness;
+        // The replica's report can add to this demand, but cannot remove it.
+        let is_witness = life.holdings.database.needs_load() || life.replica.status().is_witness;
+        let is_unclean = is_witness || state(life) != DatabaseState::Clean;
         let should = match self.plan.host.promise() {
             OnStepDown::Unknown => is_witness && accepted == 0,
-            OnStepDown::Undo => state(life) != DatabaseState::Clean && lost == 0,
-            OnStepDown::Reload | OnStepDown::SavesAsLeader => state(life) != DatabaseState::Clean,
+            OnStepDown::Undo => is_unclean && lost == 0,
+            OnStepDown::Reload | OnStepDown::SavesAsLeader => is_unclean,
         };
         should && life.host.is_some() && !life.account.announced
     }
@@ -103,7 +105,7 @@ impl World {
         }
         let is_needed = |world: &World| {
             world.current_lives().any(|life| world.should_load(life))
-                && world.current_lives().all(|life| life.replica.status().snapshot.sources == 0)
+                && !world.has_source()
                 && world.all_know(Level::EPOCHS)
         };
         // The leader refuses the command while an outdated advert still offers the last entries.

@@ -1,10 +1,10 @@
 //! The end of a run: when faults stop, the shard must heal within a bound, deliver the same streams
 //! everywhere, and take new logs.
 
-use mako_raft::replica::output::{Gate, WaitsFor};
+use mako_raft::replica::output::Gate;
 
 use super::checks::{Checked, Violation};
-use crate::sim::life::{Ask, Life, Pulse};
+use crate::sim::life::{Ask, Pulse};
 use crate::sim::plan::{Fault, Profile};
 use crate::sim::schedule::LifeId;
 use crate::sim::world::World;
@@ -76,12 +76,8 @@ impl World {
         Violation::new(check, format!("after {ticks} ticks {objection}"))
     }
 
-    /// Lives that a healthy shard needs: all but those that can't be rebuilt and said so.
-    fn wanted_lives(&self) -> Vec<LifeId> {
-        let is_out = |life: &&Life| life.replica.status().waits_for == WaitsFor::Restart;
-        self.current_lives().filter(|life| !is_out(life)).map(|life| life.id).collect()
-    }
-
+    /// Every running process must take part. The operator has replaced those of earlier generations,
+    /// and stopped those that were removed.
     fn is_healthy(&self) -> Result<(), String> {
         let mut members = (0..self.plan.processes()).filter(|&it| self.membership.as_ref().is_none_or(|table| !table.is_retired(it)));
         if let Some(process) = members.find(|&process| self.processes[process as usize].current.is_none()) {
@@ -96,7 +92,8 @@ impl World {
         if let Some(life) = self.current_lives().find(|life| life.replica.status().role == "superseded") {
             return Err(format!("p{} gave way to a later generation and was not started again", life.process));
         }
-        let wanted = self.wanted_lives();
+        self.current_lives().try_for_each(|life| self.has_cause_for_reports(life))?;
+        let wanted: Vec<LifeId> = self.current_lives().map(|life| life.id).collect();
         let leaders: Vec<LifeId> =
             wanted.iter().copied().filter(|&life| self.status(life).role == "leader").collect();
         let &[leader] = &leaders[..] else { return Err(format!("{} lives lead", leaders.len())) };
@@ -135,7 +132,8 @@ impl World {
         let Some(preferred) = self.plan.preferred.filter(|_| !self.preference_changed) else { return Ok(()) };
         let Some(life) = self.processes[preferred.0 as usize].current else { return Ok(()) };
         let status = self.status(life);
-        let excused = !self.wanted_lives().contains(&life) || status.lost_accepted || status.is_witness || self.must_reload(life);
+        // `is_healthy` has found a cause for each of these reports.
+        let excused = status.lost_accepted || status.is_witness || self.must_reload(life);
         if self.lives[leader].process != preferred.0 && !excused && !self.sought {
             return Err(format!("p{} leads and not p{}", self.lives[leader].process, preferred.0));
         }
@@ -144,18 +142,18 @@ impl World {
 
     pub(super) fn is_settled(&self) -> Result<(), String> {
         self.is_equal()?;
-        self.wanted_lives().into_iter().try_for_each(|id| self.has_recovered(id))
+        self.current_lives().try_for_each(|life| self.has_recovered(life.id))
     }
 
     fn is_equal(&self) -> Result<(), String> {
         self.is_healthy()?;
-        for id in self.wanted_lives() {
-            let life = &self.lives[id];
+        for life in self.current_lives() {
             if life.account.undecided_in_all() > 0 || life.account.queued_in_all() > 0 {
                 let (logs, bytes) = (life.account.undecided_in_all(), life.account.queued_in_all());
                 return Err(format!("p{}: {logs} logs, {bytes} queued bytes undecided", life.process));
             }
-            if self.status(id).is_witness {
+            // `has_recovered` decides whether it may remain a witness.
+            if self.may_be_witness(life) && life.replica.status().is_witness {
                 continue;
             }
             let lineage = life.lineage.ok_or("a healthy life has a lineage")?;
@@ -218,6 +216,11 @@ impl World {
                 let text = format!("p{}: {} logs in its intakes", life.process, life.intake_logs());
                 return Violation::new("after the drain nothing waits to be proposed", text);
             }
+            // Its proposals were decided while it followed the leader, and the rest was abandoned.
+            if life.account.undecided_in_all() > 0 && self.leader().is_some() && self.is_stranded(life) {
+                let text = format!("p{}: {} logs", life.process, life.account.undecided_in_all());
+                return Violation::new("after the drain a follower has no undecided log", text);
+            }
         }
         Ok(())
     }
@@ -225,7 +228,7 @@ impl World {
     fn drains_are_over(&self) -> Result<(), String> {
         for life in self.current_lives() {
             let undecided = life.account.undecided_in_all();
-            if undecided > 0 && !life.replica.drain_is_hopeless() {
+            if undecided > 0 && !(life.replica.drain_is_hopeless() && self.is_stranded(life)) {
                 return Err(format!("p{}: {undecided} logs are undecided and there is hope", life.process));
             }
         }

@@ -13,6 +13,7 @@ use mako_raft::types::snapshot::{
 };
 
 use super::checks::{Checked, Violation};
+use super::excuses::Exposure;
 use crate::sim::plan::Fault;
 use crate::sim::run::SNAPSHOT_FIGURES;
 use crate::sim::schedule::LifeId;
@@ -37,6 +38,7 @@ pub struct SnapshotAccount {
     adoption: Option<Job>,
     last_resort: Option<Job>,
     has_loaded: bool,
+    exposure_at_load: Exposure,
     reloads: u64,
     pub pauses: u64,
     last_resorts: u64,
@@ -57,6 +59,16 @@ impl SnapshotAccount {
     /// Whether its host has loaded a snapshot.
     pub fn has_loaded(&self) -> bool {
         self.has_loaded
+    }
+
+    /// What had happened to the database that the last load replaced.
+    pub fn exposure_at_load(&self) -> Exposure {
+        self.exposure_at_load
+    }
+
+    /// Whether it has begun to save a speculative database.
+    pub fn has_saved_as_last_resort(&self) -> bool {
+        self.last_resorts > 0
     }
 
     /// Its share of [`SNAPSHOT_FIGURES`]. Compactions are counted by the disk.
@@ -166,6 +178,9 @@ impl World {
         task: &SnapshotTask,
     ) -> Checked {
         let life = &mut self.lives[id];
+        if let SnapshotTask::Load(_, snapshot) = task {
+            life.holdings.database.begins_load(*snapshot);
+        }
         let text = || format!("p{}: {task:?}", life.process);
         let [accepted, ..] = life.account.totals();
         if matches!(task, SnapshotTask::Load(..)) && accepted > 0 {
@@ -199,7 +214,7 @@ impl World {
         partition: usize,
         slot: u64,
     ) -> Checked {
-        let is_superseded = self.has_adopted();
+        let (is_superseded, logs) = (self.has_adopted(), self.logs_of_shard(&self.lives[id]));
         let life = &mut self.lives[id];
         let (table, before) = (*life.host().table_mut(partition), life.account.slots(partition));
         let text = format!(
@@ -213,6 +228,8 @@ impl World {
             return Violation::new("only a host that reloads sees a slot twice", text);
         }
         life.snapshots.has_loaded = true;
+        life.snapshots.exposure_at_load = Exposure::of(life);
+        life.holdings.database.has_loaded(life.replica.status().first_in_memory.0 - 1, logs);
         life.account.delivered = 0;
         self.checks.loaded(life.lineage.expect("only members load"), partition, slot);
         Ok(())
@@ -253,6 +270,9 @@ impl World {
     fn check_snapshot(&mut self, id: LifeId, job: Job, manifest: &Manifest) -> Checked {
         let is_adopted = self.lives[id].snapshots.adoption == Some(job);
         self.lives[id].snapshots.adoptions += u64::from(is_adopted);
+        if is_adopted {
+            self.lives[id].holdings.database.offers(manifest.id());
+        }
         for (partition, stream) in manifest.start.streams.iter().enumerate() {
             let part = self.lives[id].jobs().read(manifest.id(), partition);
             let table = part.as_ref().map_or(Table::GARBAGE, |&(table, _)| table);
