@@ -132,7 +132,7 @@ fn a_former_leader_needs_a_reload_beside_a_process_of_level_0() {
 
 #[test]
 fn a_database_that_awaits_a_reload_follows_a_witness() {
-    reaches(Profile::Snapshots, 4_533, |world, life, status| {
+    reaches(Profile::Snapshots, 4_709, |world, life, status| {
         let follows_a_witness =
             || others(world, life).any(|it| it.role == "leader" && it.is_witness);
         world.plan.host.promise() == OnStepDown::Reload

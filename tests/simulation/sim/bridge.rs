@@ -18,7 +18,8 @@ impl World {
         };
         let process_of = |life: &LifeId| self.lives[*life].process;
         let voters = self.current_lives().map(|life| life.id).filter(|&life| self.has_seat(life));
-        let fit = voters.filter(|&life| life != leader && !self.status(life).is_witness);
+        let fit =
+            voters.filter(|&life| life != leader && self.has_complete_database(&self.lives[life]));
         let fit: Vec<u16> = fit.map(|life| process_of(&life)).collect();
         let others: Vec<u16> =
             (0..self.plan.voters).filter(|&other| other != process_of(&leader)).collect();

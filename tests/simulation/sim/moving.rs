@@ -127,8 +127,7 @@ impl World {
 
     /// A host that starts without its memory gets the database of a follower, where the log was cut.
     fn all_have_databases(&self) -> bool {
-        let is_witness = |life: &Life| life.replica.status().is_witness;
-        self.plan.durable || !self.current_lives().any(is_witness)
+        self.plan.durable || self.current_lives().all(|life| self.has_complete_database(life))
     }
 
     fn start_new_ones(&mut self) {

@@ -84,7 +84,7 @@ impl World {
         let all_run = self.processes.iter().zip(0..).all(runs);
         let is_voter = process < self.plan.voters && self.has_seat(survivor);
         // The survivor may be restarted, and no design brings back what was damaged on the only disk.
-        let has_database = !self.status(survivor).is_witness && !self.processes[process as usize].disk.is_damaged();
+        let has_database = self.has_complete_database(&self.lives[survivor]) && !self.processes[process as usize].disk.is_damaged();
         // Until its seat is on disk, a restart leaves nothing of the shard on any machine.
         let is_seated = !self.plan.durable || self.processes[process as usize].disk.member().is_some();
         if self.rescue.is_some() || !is_latest || !nobody_leaves || !all_run || !is_voter || !has_database || !is_seated {

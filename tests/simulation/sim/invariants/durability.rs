@@ -4,7 +4,7 @@
 use mako_raft::ids::Slot;
 use mako_raft::replica::log_start::StreamStart;
 use mako_raft::replica::output::{Status, Survives};
-use mako_raft::types::snapshot::{GapTask, Job, SnapshotEvent, StoreTask};
+use mako_raft::types::snapshot::{GapTask, Job, Provenance, SnapshotEvent, SnapshotId, StoreTask};
 
 use super::checks::{Checked, Violation};
 use super::databases::TOLD_US;
@@ -45,6 +45,8 @@ struct Remains {
     process: u16,
     /// The entry up to which it has a database.
     database: u64,
+    /// The stored snapshot, if it is intact.
+    snapshot: Option<(SnapshotId, Provenance)>,
     /// Committed entries, each range as `(after, through)`.
     entries: Vec<(u64, u64)>,
 }
@@ -84,7 +86,8 @@ impl World {
             if self.is_lost_unnoticed(process, leader) {
                 unnoticed += 1;
             } else {
-                remains.extend(self.remains(process, leader, status)?);
+                let seed = self.power_failures.random.next();
+                remains.extend(self.remains(process, leader, status, seed)?);
             }
         }
         for (losses, commit) in
@@ -125,19 +128,38 @@ impl World {
         disk.is_damaged() || self.lives.iter().any(is_wiped) && !is_noticed
     }
 
+    /// The last entry up to which this directory alone would rebuild a database after a power
+    /// failure. `None` if the database would not reach the directory's own Raft log.
+    pub(super) fn disk_rebuilds_through(&self, process: u16, leader: LifeId) -> Option<u64> {
+        let mut remains =
+            self.remains(process, leader, &self.status(leader), self.now()).ok()??;
+        let epoch = self.current_epoch(self.lives[leader].lineage);
+        let is_usable = remains.snapshot.is_some_and(|(id, provenance)| match provenance {
+            Provenance::Candidate => epoch.adopted == Some(id),
+            _ => epoch.includes(id),
+        });
+        if !is_usable && epoch.entry.0 > 0 {
+            return None;
+        }
+        if !is_usable && remains.snapshot.is_some() {
+            remains.database = 0;
+        }
+        let (log_start, _) = remains.entries[0];
+        Some(rebuilt_through(&[&remains])).filter(|&reach| reach >= log_start)
+    }
+
     fn remains(
-        &mut self,
+        &self,
         process: u16,
         leader: LifeId,
         status: &Status,
+        seed: u64,
     ) -> Result<Option<Remains>, Violation> {
         let disk = &self.processes[process as usize].disk;
         if disk.lineage() != self.lives[leader].lineage {
             return Ok(None);
         }
-        let (found, log) = match disk
-            .open_after_power_failure(process, self.power_failures.random.next())
-        {
+        let (found, log) = match disk.open_after_power_failure(process, seed) {
             Ok((Some(found), log)) => (found, log),
             Ok((None, _)) => return Ok(None),
             Err(error) => {
@@ -151,10 +173,11 @@ impl World {
             slot.map_or(Slot(0), |&(_, slot)| slot) >= stream.last_slot
         };
         let from_files = found.start.as_ref().filter(|start| start.streams.iter().all(is_in_files));
-        let database = match store.run(StoreTask::Verify(Job(1))) {
-            Some(SnapshotEvent::Verified(_, manifest)) => manifest.start.index.0,
-            _ => 0,
+        let snapshot = match store.run(StoreTask::Verify(Job(1))) {
+            Some(SnapshotEvent::Verified(_, it)) => Some((it.id(), it.start.provenance)),
+            _ => None,
         };
+        let database = snapshot.map_or(0, |(id, _)| id.index.0);
         let (reader, leaders) =
             (log.reader(), &self.processes[self.lives[leader].process as usize].disk);
         let is_committed = |&index: &u64| {
@@ -173,6 +196,7 @@ impl World {
         Ok(Some(Remains {
             process,
             database: database.max(from_files.map_or(0, |_| start)),
+            snapshot,
             entries,
         }))
     }

@@ -3,10 +3,7 @@
 //! A shard keeps its promises while a majority of its current voters keep their memory. Losses beyond
 //! that can lose logs by design (DESIGN "Too many lost at once"), so the fault chooser stays within.
 
-use mako_raft::ids::{Levels, MemberId, ProcessId};
-use mako_raft::replica::output::Status;
-use mako_raft::types::assessment::{Shortfall, Voter};
-use mako_raft::types::snapshot::DatabaseState;
+use mako_raft::ids::{Levels, MemberId};
 
 use crate::sim::disk::Disk;
 use crate::sim::life::{Life, Pulse};
@@ -68,7 +65,7 @@ impl World {
         let kept = status.voter_members.iter().filter(|&voter| agrees(voter)).count();
         // Nobody gets a lost database back: the last one whose logs the others still have must stay.
         let is_whole = |voter: &&MemberId| {
-            let keeps_it = |life: &Life| life.pulse != Pulse::Ended && !life.replica.status().is_witness;
+            let keeps_it = |life: &Life| life.pulse != Pulse::Ended && self.has_complete_database(life);
             agrees(voter) && self.lives.iter().any(|life| life.member == Some(**voter) && keeps_it(life))
         };
         let keeps_all = self.plan.durable && !self.plan.hosts_save && !self.plan.hosts_persist;
@@ -78,29 +75,39 @@ impl World {
         let is_joining = self.membership.is_some() && status.learners.iter().any(|it| it.0 == life.process && !status.voters.contains(it));
         let needs_a_spare = self.waits_for_an_upgrade(id) || (is_shrinking || is_joining) && status.voter_members.len() % 2 == 1;
         let still_led = kept > status.voter_members.len() / 2 + usize::from(needs_a_spare);
-        // Where logs are dropped the leader says whether another database can take over.
-        let is_last = (self.plan.faults.has(Fault::SmallLog) || self.plan.durable)
-            && !keeps_all
-            && self.spare_databases(&status, life.process) <= usize::from(is_shrinking);
-        is_latest && still_led && has_a_database && !is_last && !status.changing_members && self.cannot_form_anew(id)
+        // If entries are compacted, another database must be able to take over.
+        let compacts = (self.plan.faults.has(Fault::SmallLog) || self.plan.durable) && !keeps_all;
+        let is_last = || compacts && self.spare_databases(leader, life.process).nth(usize::from(is_shrinking)).is_none();
+        is_latest && still_led && has_a_database && !status.changing_members && self.cannot_form_anew(id) && !is_last()
     }
 
-    /// The other voters on which the leader counts, without those that have failed in ways that it can't know yet.
-    fn spare_databases(&self, leader: &Status, without: u16) -> usize {
-        let is_spare = |&process: &u16| {
+    /// The voters other than `without` from whose database the shard could continue. A diverged database counts, because
+    /// it can be adopted. So does one that is unreachable or lags, as long as no entry that it needs may be compacted.
+    fn spare_databases(&self, leader: LifeId, without: u16) -> impl Iterator<Item = u16> + '_ {
+        let (status, lineage) = (self.status(leader), self.lives[leader].lineage);
+        let members = self.lives.iter().filter(|life| life.lineage == lineage);
+        let compacted = members.map(|life| life.replica.status().droppable.0.max(life.holdings.start)).max();
+        let needed = self.checks.milestones.last_log_start(lineage).max(compacted.unwrap_or(0));
+        let is_spare = move |&process: &u16| {
             let place = &self.processes[process as usize];
-            let member = place.current.map_or(place.disk.member(), |life| self.lives[life].member);
-            let is_intact = member.is_some_and(|it| leader.voter_members.contains(&it)) && !place.disk.is_damaged();
-            // A diverged database has every committed log too, and can be adopted.
-            let is_recoverable = place.current.is_some_and(|life| self.status(life).is_recoverable != Some(false));
-            let has_all_logs = |voter: &Voter| match voter.shortfall {
-                Some(Shortfall::Database(DatabaseState::Diverged)) => is_recoverable,
-                shortfall => matches!(shortfall, None | Some(Shortfall::AwaitsReload)),
-            };
-            let mut voters = leader.assessment.iter().flat_map(|it| &it.voters);
-            is_intact && voters.any(|voter| voter.process == ProcessId(process) && has_all_logs(voter))
+            let life = place.current.map(|life| &self.lives[life]);
+            let member = life.map_or(place.disk.member(), |life| life.member);
+            if !member.is_some_and(|it| status.voter_members.contains(&it)) || place.disk.is_damaged() {
+                return false;
+            }
+            let is_complete = |life: &Life| life.lineage == lineage && self.has_complete_database(life);
+            if self.plan.durable {
+                // The process may crash at any time, so its directory must be sufficient too.
+                let is_there = life.map_or(place.forgets.is_none(), is_complete);
+                return is_there && self.disk_rebuilds_through(process, leader) >= Some(needed);
+            }
+            life.is_some_and(|life| {
+                let (term, acknowledged) = life.holdings.acknowledged;
+                let matched = if term == status.term.0 { acknowledged } else { 0 };
+                is_complete(life) && !life.leaves() && matched.max(life.account.commit) >= needed
+            })
         };
-        (0..self.plan.voters).filter(|&process| process != without).filter(is_spare).count()
+        (0..self.plan.voters).filter(move |&process| process != without).filter(is_spare)
     }
 
     /// While an earlier version is there nobody gets a log start. Who is lost then comes back once that one is replaced, which the
@@ -136,7 +143,7 @@ impl World {
         // Compacted entries survive only in a database or a snapshot.
         let has_database = |other: u16| {
             let last_life = self.lives.iter().rev().find(|life| life.process == other);
-            last_life.map(|life| life.replica.status()).is_some_and(|it| !it.is_witness || it.is_recoverable == Some(true))
+            last_life.is_some_and(|life| self.has_complete_database(life)) || self.disk_rebuilds_through(other, leader).is_some()
         };
         let is_kept = is_kept && (0..self.plan.voters).any(|other| other != process && has_database(other));
         is_latest && is_past && is_kept && !status.changing_members && self.blank_voters() < self.plan.voters as usize / 2
