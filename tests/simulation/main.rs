@@ -1,10 +1,12 @@
 //! The simulator as tests: a few hundred seeds, and proof that it is deterministic.
 
 mod bank;
+mod careless;
 mod dropped_links;
 mod long_ways;
 mod loaded_links;
 mod pinned;
+mod recoveries;
 mod regressions;
 mod sim;
 
@@ -120,47 +122,6 @@ fn an_adoption_leaves_the_old_state_or_the_adopted_one_whenever_the_adopter_fail
 fn a_careless_operator_cannot_split_a_shard_that_can_be_reached() {
     let situations = all_hold(Profile::Careless, 600..700).situations;
     assert!(situations.are_all_reached(), "{situations}");
-}
-
-#[test]
-fn the_founders_record_a_bootstrap_that_a_restarted_proposer_completes() {
-    all_hold(Profile::Careless, 12_310_129..12_310_130);
-}
-
-#[test]
-fn a_shard_is_not_reduced_to_a_voter_that_is_listed_at_another_machine() {
-    all_hold(Profile::Careless, 12_350_945..12_350_946);
-}
-
-#[test]
-fn a_rescue_that_begins_just_before_the_faults_stop_is_completed() {
-    all_hold(Profile::Rescue, 12_350_604..12_350_605);
-}
-
-#[test]
-fn a_replica_whose_backlog_kept_overflowing_recovers_when_the_load_stops() {
-    all_hold(Profile::Default, 12_350_318..12_350_319);
-}
-
-#[test]
-fn the_seeds_that_failed_in_version_0_2_0_pass() {
-    all_hold(Profile::Default, 7_000_057..7_000_058);
-    all_hold(Profile::Rescue, 7_000_039..7_000_041);
-}
-
-#[test]
-fn a_database_is_not_clean_after_the_first_fragments_of_an_early_log_are_lost() {
-    all_hold(Profile::Rescue, 20_078..20_079);
-}
-
-#[test]
-fn a_new_member_that_is_moved_just_before_its_promotion_keeps_its_seat() {
-    all_hold(Profile::Members, 8_000_180..8_000_181);
-}
-
-#[test]
-fn a_replacement_that_is_moved_again_while_it_catches_up_keeps_its_seat() {
-    all_hold(Profile::Members, 8_000_588..8_000_589);
 }
 
 fn transcripts() -> Vec<std::path::PathBuf> {

@@ -290,7 +290,7 @@ impl World {
     }
 
     /// Cuts `process` off from all others, or joins it to them again.
-    pub(super) fn isolate(&mut self, process: u16, cut: bool) {
+    pub fn isolate(&mut self, process: u16, cut: bool) {
         for other in (0..self.plan.processes()).filter(|&other| other != process) {
             for (from, to) in [(process, other), (other, process)] {
                 if cut {
@@ -342,6 +342,7 @@ impl World {
         let until_us = self.now() + RESTART_US_MAX;
         // Faults are still injected, so another rescue may begin during this wait.
         while self.rescue.is_some() || (self.restart.is_some() && self.now() < until_us) {
+            self.has_had_late_rescue |= self.now() >= until_us;
             self.run_until(self.now() + 100_000)?;
         }
         (self.restart, self.away) = (None, None);

@@ -113,6 +113,8 @@ pub struct World {
     pub(super) rescue: Option<Rescue>,
     /// Rescues so far.
     pub(super) rescues: u32,
+    /// A rescue was still in progress when the faults were due to stop.
+    pub has_had_late_rescue: bool,
     /// A survivor that is to be started again.
     pub(super) restart: Option<Restart>,
     /// Lost in a rescue, and comes back after a later one.
@@ -120,7 +122,7 @@ pub struct World {
     /// Members that are replaced one by one.
     pub(super) replacing: Option<Replacing>,
     /// The shard's files so far.
-    pub(super) files: FileHistory,
+    pub files: FileHistory,
     /// They change.
     pub(super) moving: Option<Moving>,
     /// The member table and the operator's commands, in the profile that has them.
@@ -172,6 +174,7 @@ impl World {
             faults: Faults::new(random.fork(2)),
             rescue: None,
             rescues: 0,
+            has_had_late_rescue: false,
             restart: None,
             away: None,
             replacing: None,

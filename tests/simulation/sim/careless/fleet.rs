@@ -21,7 +21,7 @@ use crate::sim::random::Random;
 use crate::sim::run::Figures;
 use crate::sim::trace::{Detail, Trace};
 
-const TICK_MS: u64 = 10;
+pub const TICK_MS: u64 = 10;
 const OBSERVE_MS: u64 = 100;
 /// A correct wall clock at the beginning of a run.
 const UNIX_MS: u64 = 1_800_000_000_000;
@@ -78,26 +78,62 @@ impl Fleet {
             is_durable: random.chance(700),
             has_preferred_leader: random.chance(500),
         };
+        let network = Network::new(one_way_ms, random.fork(1));
         let mut fleet = Self {
-            machines: Vec::new(),
-            settings,
-            history: History::new(table.clone()),
-            network: Network::new(one_way_ms, random.fork(1)),
-            inquiries: Inquiries::new(one_way_ms),
             // Earlier releases do not know `raft.bootstrap`.
             earlier_release_permille: if is_manual { 0 } else { random.pick(&[0, 0, 400]) },
             clock_error_ms: random.pick(&[0, 0, 20_000, 100_000_000]),
-            random,
-            now: 1_000,
             trace: Trace::new(detail),
-            figures: Figures::default(),
+            ..Self::without_machines(table, settings, network, one_way_ms, random)
         };
         fleet.note(|| format!("{settings:?}, round trip {} ms", 2 * one_way_ms));
-        for member in &table.members {
-            let machine = fleet.add_machine(&member.name);
-            fleet.machines[machine].file = Some(table.clone());
-        }
+        fleet.add_original_machines();
         fleet
+    }
+
+    /// Voters of the current release with disks and correct clocks, for a test that is the operator.
+    pub fn scripted(voters: u16) -> Self {
+        let (table, one_way_ms) = (Arc::new(original_table(voters, 0)), 30);
+        let settings = Settings {
+            bootstrap: BootstrapMode::Auto,
+            is_durable: true,
+            has_preferred_leader: true,
+        };
+        let mut random = Random::new(1);
+        let network = Network::new(one_way_ms, random.fork(1));
+        let mut fleet = Self::without_machines(table, settings, network, one_way_ms, random);
+        fleet.add_original_machines();
+        fleet
+    }
+
+    fn without_machines(
+        table: Arc<MemberTable>,
+        settings: Settings,
+        network: Network,
+        one_way_ms: u64,
+        random: Random,
+    ) -> Self {
+        Self {
+            machines: Vec::new(),
+            settings,
+            history: History::new(table),
+            network,
+            inquiries: Inquiries::new(one_way_ms),
+            earlier_release_permille: 0,
+            clock_error_ms: 0,
+            random,
+            now: 1_000,
+            trace: Trace::new(Detail::Nothing),
+            figures: Figures::default(),
+        }
+    }
+
+    fn add_original_machines(&mut self) {
+        let table = self.history.tables()[0].clone();
+        for member in &table.members {
+            let machine = self.add_machine(&member.name);
+            self.machines[machine].file = Some(table.clone());
+        }
     }
 
     pub fn now(&self) -> u64 {
@@ -296,6 +332,8 @@ impl Fleet {
                 message,
                 PeerMessage::Prepare(_) | PeerMessage::Promise(..) | PeerMessage::Accepted(_)
             );
+            self.process_mut(machine).has_proposed_lineage |=
+                matches!(message, PeerMessage::Accept(..));
             let from = self.process_mut(machine).id.0;
             let line = || format!("m{machine} to p{}: {}", to.0, describe(&message));
             self.trace.minor(self.now * 1_000, from, line);

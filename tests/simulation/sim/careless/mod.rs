@@ -4,16 +4,16 @@
 //! The other profiles assume one lineage and one machine for each process, so this one has its own
 //! small world. Read `fleet.rs` first, then `operator.rs` and `invariants.rs`.
 
-mod cleanup;
+pub mod cleanup;
 mod disk;
-mod fleet;
+pub mod fleet;
 mod history;
 mod inquiries;
 mod invariants;
-mod machine;
+pub mod machine;
 mod network;
 mod operator;
-mod process;
+pub mod process;
 mod situations;
 
 use std::panic::{catch_unwind, AssertUnwindSafe};

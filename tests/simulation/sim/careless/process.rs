@@ -25,6 +25,8 @@ pub struct Process {
     pub is_frozen: bool,
     /// It has proposed a bootstrap, or supported the proposal of another process.
     pub has_backed_bootstrap: bool,
+    /// It has asked the voters to accept a lineage.
+    pub has_proposed_lineage: bool,
     pub first_table: Arc<MemberTable>,
     /// The table in effect.
     pub table: Arc<MemberTable>,
@@ -58,6 +60,7 @@ impl Process {
             clock_offset_ms,
             is_frozen: false,
             has_backed_bootstrap: false,
+            has_proposed_lineage: false,
             first_table: table.clone(),
             table,
             table_since: 0,
@@ -81,6 +84,11 @@ impl Process {
     pub fn founders(&self) -> Vec<RunId> {
         let (lineage, _) = self.replica.introduction().standing.member.expect("it has a seat");
         lineage.members.iter().map(|member| member.run).collect()
+    }
+
+    /// It knows when and how its lineage was created.
+    pub fn knows_creation(&self) -> bool {
+        self.replica.introduction().standing.details.is_some_and(|it| it.creation.is_some())
     }
 
     /// It claims that a command has created its lineage.

@@ -35,6 +35,7 @@ impl World {
             _ => {}
         }
         self.finish_rescues()?;
+        assert!(self.rescue.is_none(), "the end of the faults would restart the processes that a rescue has lost");
         self.stop_faults();
         if !self.plan.within_tolerance() {
             return self.run_until(self.now() + 5_000_000);
