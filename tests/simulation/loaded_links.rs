@@ -40,6 +40,14 @@ fn keeps_its_leader(world: &mut World, seconds: u64) -> bool {
     world.leader() == Some(leader) && world.status(leader).term == term
 }
 
+/// The leader's links are in full use, and more logs are waiting.
+fn is_saturated(world: &World) -> bool {
+    let leader = &world.lives[world.leader().unwrap()];
+    let peers = leader.replica.peer_views();
+    leader.account.undecided_in_all() > 0
+        && peers.iter().all(|peer| peer.flow.bytes_per_s >= BYTES_PER_S * 8 / 10)
+}
+
 /// One message takes a second, as it does on a real link with 1 % loss.
 fn large_messages() -> Limits {
     Limits { window_min_bytes: 2 << 20, ..Limits::default() }
@@ -87,7 +95,10 @@ fn learners_become_voters_although_the_load_of_a_lone_voter_exceeds_their_links(
     world.run_until(world.now() + 3 * SECOND_US).unwrap();
     world.ask(leader, Ask::RestoreAlone);
     step_until(&mut world, 20_000, |world| world.leader().is_some());
+    let before = world.status(leader).log_bytes;
     assert!(keeps_its_leader(&mut world, 2));
+    let bytes_per_s = (world.status(leader).log_bytes - before) as u64 / 2;
+    assert!(bytes_per_s > BYTES_PER_S, "the load of {bytes_per_s} bytes/s fits the links");
     (1..3).for_each(|process| world.start(process).unwrap());
     assert!(keeps_its_leader(&mut world, 60));
     assert_eq!(world.status(leader).voters.len(), 3, "{:?}", world.status(leader));
@@ -102,6 +113,7 @@ fn read_barriers_complete_on_a_saturated_link() {
     for _ in 0..20 {
         (0..3).for_each(|life| world.start_read(life));
         assert!(keeps_its_leader(&mut world, 1));
+        assert!(is_saturated(&world));
     }
     assert_eq!((world.reads.succeeded, &world.reads.errors[..]), (60, &[][..]));
 }

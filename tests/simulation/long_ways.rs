@@ -86,10 +86,14 @@ fn the_default_election_timeout_is_enough_while_it_is_longer_than_an_exchange() 
 #[test]
 fn a_distant_newcomer_that_keeps_up_with_a_fast_log_becomes_a_voter() {
     let mut world = fast_log_and_a_newcomer(1, 250_000);
+    let leader = world.leader().unwrap();
+    let before = world.status(leader).last.0;
     let took_ms = takes_ms(&mut world, |world| {
         world.processes[2].current.is_some_and(|life| world.has_seat(life))
     });
     assert!(took_ms < 10_000, "{took_ms} ms");
+    let entries = world.status(leader).last.0 - before;
+    assert!(2 * entries > took_ms, "the log is not fast: {entries} entries in {took_ms} ms");
 }
 
 /// With 160 ms somebody is elected and can't hold, with 250 ms nobody is.

@@ -10,20 +10,19 @@ mod recoveries;
 mod regressions;
 mod sim;
 
-use sim::plan::{FaultSet, Profile, Request};
-use sim::run::{run, Figures, SNAPSHOT_FIGURES};
+use std::panic::{catch_unwind, AssertUnwindSafe};
+
+use sim::life::Pulse;
+use sim::plan::{FaultSet, Plan, Profile, Request};
+use sim::run::{figures, run, Figures, SNAPSHOT_FIGURES};
 use sim::trace::Detail;
+use sim::world::{Situation, World};
 
 /// Runs seeds until one fails; the failure names the command that repeats it.
 fn all_hold(profile: Profile, seeds: std::ops::Range<u64>) -> Figures {
-    all_hold_under(FaultSet::all(), profile, seeds)
-}
-
-/// With no other faults than those that are `allowed`.
-fn all_hold_under(allowed: FaultSet, profile: Profile, seeds: std::ops::Range<u64>) -> Figures {
     let mut total = Figures::default();
     for seed in seeds {
-        let outcome = run(Request { allowed, ..Request::new(seed, profile) }, Detail::Nothing);
+        let outcome = run(Request::new(seed, profile), Detail::Nothing);
         if let Some(violation) = outcome.violation {
             panic!("{violation}\nrepeat with: {}", outcome.request.command());
         }
@@ -31,6 +30,36 @@ fn all_hold_under(allowed: FaultSet, profile: Profile, seeds: std::ops::Range<u6
     }
     total
 }
+
+/// Like [`all_hold`], and at least one of the runs must reach `situation`.
+fn all_hold_in(profile: Profile, seeds: std::ops::Range<u64>, situation: Situation) -> Figures {
+    all_hold_under(FaultSet::all(), profile, seeds, situation)
+}
+
+/// With no other faults than those that are `allowed`.
+fn all_hold_under(allowed: FaultSet, profile: Profile, seeds: std::ops::Range<u64>, situation: Situation) -> Figures {
+    let (mut total, mut reached) = (Figures::default(), 0);
+    for seed in seeds.clone() {
+        let request = Request { allowed, ..Request::new(seed, profile) };
+        let mut world = World::new(Plan::new(request), Detail::Nothing);
+        world.awaited = Some(situation);
+        match catch_unwind(AssertUnwindSafe(|| world.run())) {
+            Ok(Ok(())) => {}
+            Ok(Err(violation)) => panic!("{violation}\nrepeat with: {}", request.command()),
+            Err(_) => panic!("repeat with: {}", request.command()),
+        }
+        reached += u64::from(world.awaited.is_none());
+        total.add(&figures(&world));
+    }
+    println!("{reached} of the {} seeds {seeds:?} reach the situation", profile.name());
+    assert!(reached > 0, "no seed reaches the situation that the test is named for");
+    total
+}
+
+/// A host leads in place of one whose process was killed.
+const FAILOVER: Situation = |world, life, _| {
+    life.account.announced && world.lives.iter().any(|it| it.account.announced && it.pulse == Pulse::Ended)
+};
 
 #[test]
 fn equal_seeds_give_byte_equal_traces() {
@@ -44,29 +73,39 @@ fn equal_seeds_give_byte_equal_traces() {
 
 #[test]
 fn a_calm_shard_simply_works() {
-    all_hold(Profile::Calm, 0..20);
+    let Figures { delivered, faults, .. } = all_hold(Profile::Calm, 0..20);
+    assert!(delivered > 1_000 && faults == 0, "{delivered} logs, {faults} faults");
 }
 
 /// Where nothing fails, and hosts ask for this leader and that.
 #[test]
 fn hand_overs_lose_nothing() {
-    all_hold_under(FaultSet::orderly(), Profile::Memory, 5_000..5_012);
-    all_hold_under(FaultSet::orderly(), Profile::Durable, 6_000..6_010);
+    let has_transferred: Situation = |world, life, _| {
+        let mut others = world.lives.iter().filter(|it| it.id != life.id);
+        world.plan.leaders_change_in_order && life.account.announced && others.any(|it| it.account.totals()[1] > 0)
+    };
+    all_hold_under(FaultSet::orderly(), Profile::Memory, 5_000..5_012, has_transferred);
+    all_hold_under(FaultSet::orderly(), Profile::Durable, 6_000..6_010, has_transferred);
 }
 
 #[test]
 fn invariants_hold_in_memory_under_faults() {
-    all_hold(Profile::Memory, 1_000..1_070);
+    all_hold_in(Profile::Memory, 1_000..1_070, FAILOVER);
 }
 
 #[test]
 fn invariants_hold_while_members_are_replaced_one_by_one() {
-    all_hold(Profile::Replaced, 0..100);
+    all_hold_in(Profile::Replaced, 0..100, |world, life, status| {
+        let mut founders = world.lives.iter().take(world.plan.voters.into());
+        life.account.announced && founders.all(|it| it.member.is_some_and(|it| !status.voter_members.contains(&it)))
+    });
 }
 
 #[test]
 fn invariants_hold_while_a_shard_grows_and_shrinks() {
-    all_hold(Profile::Moving, 0..100);
+    all_hold_in(Profile::Moving, 0..100, |world, life, status| {
+        life.account.announced && world.files.has_grown_and_shrunk() && status.voters.len() == usize::from(world.files.voters())
+    });
 }
 
 #[test]
@@ -78,22 +117,24 @@ fn invariants_hold_when_faults_strike_during_membership_commands() {
 
 #[test]
 fn invariants_hold_with_logs_on_disk_under_faults() {
-    all_hold(Profile::Durable, 2_000..2_040);
+    all_hold_in(Profile::Durable, 2_000..2_040, FAILOVER);
 }
 
 #[test]
 fn invariants_hold_when_an_operator_lets_one_process_go_on_alone() {
-    all_hold(Profile::Rescue, 30..50);
+    all_hold_in(Profile::Rescue, 30..50, |_, life, status| life.account.announced && status.restored && status.voters.len() == 1);
 }
 
 #[test]
 fn invariants_hold_when_members_forget_what_the_others_have() {
-    all_hold(Profile::OldCopy, 4_000..4_025);
+    all_hold_in(Profile::OldCopy, 4_000..4_025, |world, _, _| world.faults.forgotten_logs > 0);
 }
 
 #[test]
 fn replicas_agree_even_when_more_memories_are_lost_than_the_shard_tolerates() {
-    all_hold(Profile::Reckless, 3_000..3_030);
+    all_hold_in(Profile::Reckless, 3_000..3_030, |world, _, _| {
+        world.checks.delivered() > 0 && world.blank_voters() > usize::from(world.plan.voters / 2)
+    });
 }
 
 #[test]
@@ -104,7 +145,10 @@ fn databases_and_snapshots_equal_a_replay_of_the_log() {
 
 #[test]
 fn invariants_hold_in_small_shards_and_with_disks_beside_memory() {
-    all_hold(Profile::Mixed, 0..60);
+    all_hold_in(Profile::Mixed, 0..60, |world, life, _| {
+        let has_restarted = world.processes.iter().any(|it| it.starts > 1);
+        life.account.announced && has_restarted && world.plan.voters < 3 && !world.plan.unlike_the_rest.is_empty()
+    });
 }
 
 #[test]
@@ -114,7 +158,10 @@ fn the_others_keep_committing_beside_a_sick_minority() {
 
 #[test]
 fn an_adoption_leaves_the_old_state_or_the_adopted_one_whenever_the_adopter_fails() {
-    let [.., adoptions, _] = all_hold(Profile::Adoption, 0..60).snapshots;
+    let has_lost_adopter: Situation = |world, _, _| {
+        world.lives.iter().any(|it| it.pulse == Pulse::Ended && matches!(it.snapshots.figures(), [.., adoptions, _] if adoptions > 0))
+    };
+    let [.., adoptions, _] = all_hold_in(Profile::Adoption, 0..60, has_lost_adopter).snapshots;
     assert!(adoptions >= 15, "{adoptions} candidates were stored");
 }
 

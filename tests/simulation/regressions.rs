@@ -1,5 +1,7 @@
 //! Courses of events that need more than a transcript can say.
 
+use std::cell::Cell;
+
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::{Limits, Timing};
 
@@ -57,19 +59,30 @@ pub const FAIL_OVER_MS_MAX: u64 = 600;
 
 #[test]
 fn two_of_three_that_campaign_at_once_elect_one_of_them() {
-    let worst = [1_000, 5_000, 20_000].map(|way_us| worst_fail_over_ms(3, way_us, 100));
-    assert!(worst.iter().all(|&ms| ms < FAIL_OVER_MS_MAX), "{worst:?} ms");
+    simultaneous_campaigns_elect_one(3);
 }
 
 #[test]
 fn some_of_five_that_campaign_at_once_elect_one_of_them() {
-    let worst = [1_000, 5_000, 20_000].map(|way_us| worst_fail_over_ms(5, way_us, 100));
-    assert!(worst.iter().all(|&ms| ms < FAIL_OVER_MS_MAX), "{worst:?} ms");
+    simultaneous_campaigns_elect_one(5);
+}
+
+fn simultaneous_campaigns_elect_one(voters: u16) {
+    let results = [1_000, 5_000, 20_000].map(|way_us| fail_overs(voters, way_us, 100));
+    println!("the longest failover in ms, and the contested elections: {results:?}");
+    assert!(results.iter().all(|&(ms, _)| ms < FAIL_OVER_MS_MAX), "{results:?}");
+    assert!(results.iter().any(|&(_, contested)| contested > 0), "no campaigns were simultaneous");
 }
 
 /// The longest time without a leader, when leaders die one after the other in a shard whose clocks tick at the same moments
 /// and whose messages are `way_us` on their way.
+#[allow(dead_code, reason = "the tests of the planted bugs call it")]
 pub fn worst_fail_over_ms(voters: u16, way_us: u64, deaths: u64) -> u64 {
+    fail_overs(voters, way_us, deaths).0
+}
+
+/// Also returns the number of elections that had several candidates at once.
+fn fail_overs(voters: u16, way_us: u64, deaths: u64) -> (u64, u64) {
     let mut plan = Plan::new(Request::new(1, Profile::Calm));
     (plan.voters, plan.learners, plan.partitions, plan.durable) = (voters, 0, 1, false);
     (plan.designated, plan.preferred) = (Some(ProcessId(0)), None);
@@ -81,7 +94,7 @@ pub fn worst_fail_over_ms(voters: u16, way_us: u64, deaths: u64) -> u64 {
     let mut world = World::new(plan, Detail::Nothing);
     world.load_on = false;
     (0..voters).for_each(|process| world.start(process).unwrap());
-    let mut worst_us = 0;
+    let (mut worst_us, mut contested) = (0, 0);
     for death in 0..deaths {
         let everybody_votes = |world: &World| {
             let mut lives = world.processes.iter().map(|process| process.current);
@@ -93,12 +106,18 @@ pub fn worst_fail_over_ms(voters: u16, way_us: u64, deaths: u64) -> u64 {
         let (leader, died_us) = (world.leader().expect("it leads"), world.now());
         let process = world.lives[leader].process;
         world.kill(leader, "crash");
-        step_until(&mut world, 1_000, |world| world.leader().is_some());
+        let is_contested = Cell::new(false);
+        step_until(&mut world, 1_000, |world| {
+            let candidates = world.current_lives().filter(|life| life.replica.status().role == "candidate");
+            is_contested.set(is_contested.get() || candidates.count() > 1);
+            world.leader().is_some()
+        });
+        contested += u64::from(is_contested.get());
         worst_us = worst_us.max(world.now() - died_us);
         world.run_until(world.now().next_multiple_of(tick_us)).unwrap();
         world.start(process).unwrap();
     }
-    worst_us / 1_000
+    (worst_us / 1_000, contested)
 }
 
 pub fn step_until(world: &mut World, step_us: u64, done: impl Fn(&World) -> bool) {

@@ -35,12 +35,14 @@ pub struct Faults {
     random: Random,
     /// How many of each kind came, in the order of [`super::plan::FAULTS`].
     pub counts: [u64; super::plan::FAULTS.len()],
+    /// How often a member has restarted without entries that it had stored.
+    pub forgotten_logs: u64,
 }
 
 impl Faults {
     /// None yet.
     pub fn new(random: Random) -> Self {
-        Self { on: true, cures: Vec::new(), random, counts: [0; super::plan::FAULTS.len()] }
+        Self { on: true, cures: Vec::new(), random, counts: [0; super::plan::FAULTS.len()], forgotten_logs: 0 }
     }
 }
 
@@ -222,12 +224,13 @@ impl World {
         let (may_forget, is_kept) = (self.may_forget(process), self.others_have_all_of(process));
         let place = &mut self.processes[process as usize];
         place.forgets = None;
-        let is_same_member = place.disk.has_copy(false);
+        let (is_same_member, stored) = (place.disk.has_copy(false), place.disk.synced_last());
         match forgets {
             Forgets::ByCopy if may_forget && place.disk.has_copy(of_anybody) => place.disk.put_back().expect("there is a copy"),
             Forgets::ByPowerCut if may_forget => place.disk.cut_power(&mut self.faults.random),
             _ => return,
         }
+        self.faults.forgotten_logs += u64::from(place.disk.synced_last() < stored);
         if !is_kept || (matches!(forgets, Forgets::ByCopy) && !is_same_member) {
             self.checks.let_replicas_differ();
         }

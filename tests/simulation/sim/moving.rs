@@ -28,6 +28,16 @@ impl FileHistory {
         Self(vec![voters])
     }
 
+    /// Whether one change has added voters, and another has removed some.
+    pub fn has_grown_and_shrunk(&self) -> bool {
+        self.0.windows(2).any(|it| it[0] < it[1]) && self.0.windows(2).any(|it| it[0] > it[1])
+    }
+
+    /// The number of voters in the latest files.
+    pub fn voters(&self) -> u16 {
+        self.0[self.0.len() - 1]
+    }
+
     /// With these files a process knows so many others.
     fn known(&self, edition: usize) -> u16 {
         self.0[edition].max(self.0[edition.saturating_sub(1)])

@@ -123,7 +123,8 @@ pub(super) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
         .unwrap_or_else(|| "a panic without words".into())
 }
 
-fn figures(world: &World) -> Figures {
+/// What has happened in `world` so far.
+pub fn figures(world: &World) -> Figures {
     let mut figures = Figures {
         ticks: world.ticks,
         turns: world.turns,

@@ -178,7 +178,7 @@ impl World {
     }
 
     /// Voter processes that have no memory of a lineage.
-    pub(in crate::sim) fn blank_voters(&self) -> usize {
+    pub fn blank_voters(&self) -> usize {
         self.blank_without(None).len()
     }
 
