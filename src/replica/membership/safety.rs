@@ -223,6 +223,15 @@ fn check_absence(
             "{name} has the last usable database; wait until mako-raft status counts another voter"
         ));
     }
+    // It may only be cut off. A move remains possible, because its data directory can move with it.
+    let may_be_last = health.iter().any(|it| it.process == target.id && !it.is_witness)
+        && health.iter().all(|it| !it.is_reachable || it.is_witness);
+    if may_be_last && !still_counts {
+        return Err(format!(
+            "{name} cannot be reached and may have the last complete database; reconnect or \
+             restart it, or wait until another replica has loaded a snapshot"
+        ));
+    }
     Ok(())
 }
 

@@ -99,6 +99,24 @@ fn the_last_usable_database_stays() {
 }
 
 #[test]
+fn an_unreachable_voter_is_not_removed_while_all_others_are_witnesses() {
+    let (mut registry, mut view) = shard(3);
+    view.members[2].is_reachable = false;
+    for member in &mut view.members[..2] {
+        member.is_witness = true;
+        member.shortfall = Some(Shortfall::Database(DatabaseState::Missing));
+    }
+    assert_refused(&registry, &remove("p2"), &view, "may have the last complete database");
+    assert!(matches!(registry.decide(&update("p2"), &view), Decision::Propose(_)));
+
+    view.members[1] = healthy(1);
+    commit(&mut registry, &remove("p2"), &view);
+    assert_eq!(registry.due_removal(&view), Some(ProcessId(2)));
+    view.members[1].is_witness = true;
+    assert_eq!(registry.due_removal(&view), None);
+}
+
+#[test]
 fn a_sick_voter_is_not_counted_on_but_can_be_replaced_or_removed() {
     for sickness in [Shortfall::StuckCallbacks, Shortfall::NoProgress, Shortfall::NotRecoverable] {
         let (mut registry, mut view) = shard(3);
