@@ -93,6 +93,16 @@ finds! {
     a_restarted_member_that_is_asked_from_the_logs_start_is_found: AskFromTheStart, Snapshots, 949..6_000;
     a_shard_formed_by_some_while_its_numbers_change_is_found: FormWithSome, Moving, 202..600;
     a_member_taken_out_while_another_is_away_is_found: TakeOutTooSoon, Moving, 0..100;
+    a_watermark_that_follows_the_fastest_partition_is_found: WatermarkOfFastest, Bank, 0..50;
+    a_takeover_that_drops_nothing_is_found: TakeoverDropsNothing, Bank, 0..50;
+    a_clean_stop_after_a_lost_log_is_found: KeepAllAfterLoss, Bank, 0..500;
+    a_live_scan_that_needs_no_later_entries_is_found: ScanIsComplete, Bank, 0..1_500;
+    a_host_that_executes_during_a_live_scan_is_found: ExecuteDuringScan, Bank, 0..500;
+    a_watermark_that_is_published_before_the_start_callback_is_found: PublishBeforeStart, Bank, 0..1_000;
+    a_host_that_is_started_after_its_last_batch_was_refused_is_found: ResumeBeforeLastBatch, Bank, 0..300;
+    a_first_timestamp_beside_a_voter_without_a_watermark_is_found: StartBesideOldHost, Bank, 0..500;
+    a_voter_without_a_watermark_that_counts_is_found: CountOldHost, Bank, 0..1_500;
+    a_sole_voter_that_waits_for_its_learner_is_found: WaitForLearner, Bank, 0..1_000;
 }
 
 /// Two campaigns meet in one term only where messages take long, which few seeds have.

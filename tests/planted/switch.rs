@@ -50,6 +50,18 @@ bugs! {
     ReloadUndoHost,
     NoResumeIfLate,
     AskFromTheStart,
+    // A rule of the watermark, the takeover or the live scan is broken.
+    WatermarkOfFastest,
+    TakeoverDropsNothing,
+    KeepAllAfterLoss,
+    ScanIsComplete,
+    ExecuteDuringScan,
+    // The host is started, or relied on, too early.
+    PublishBeforeStart,
+    ResumeBeforeLastBatch,
+    StartBesideOldHost,
+    CountOldHost,
+    WaitForLearner,
     // The mend of a bug that was real is out.
     ForgetFullFollower,
     HelpFormingAgain,
