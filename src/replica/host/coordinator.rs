@@ -336,10 +336,10 @@ impl Host {
 
     /// The entries with which a leader decides what its predecessor has left. Every leader proposes
     /// them, even if its own host cannot execute.
-    pub fn due_takeover(&self, view: View) -> Option<&'static [Control]> {
+    pub fn due_takeover<'a>(&self, view: impl FnOnce() -> View<'a>) -> Option<&'static [Control]> {
         const KEEPING_ALL: &[Control] = &[Control::CleanStop, Control::Takeover];
-        let leading =
-            view.leading.filter(|_| self.takeover.is_none() && !self.gate.is_announced())?;
+        let view = (self.takeover.is_none() && !self.gate.is_announced()).then(view)?;
+        let leading = view.leading?;
         let (head, impediments) = (view.dispatcher.head(), Impediments::new(self, view));
         let has_earlier_terms = head.applied() >= leading.first_index();
         let is_needed = self.database.uses_watermark()

@@ -108,7 +108,9 @@ impl Replica {
         if outcome.loses_queued && !self.outbox.is_queue_empty() {
             self.lose_early_logs();
         }
-        self.propose_takeover();
+        if self.leads() {
+            self.propose_takeover();
+        }
         // A takeover raises the level itself. Any other host could be saved before the next tick.
         if !self.uses_watermark() {
             self.raise_level_for_scans();
@@ -146,7 +148,7 @@ impl Replica {
     }
 
     fn propose_takeover(&mut self) {
-        let Some(controls) = self.host.due_takeover(self.host_view()) else { return };
+        let Some(controls) = self.host.due_takeover(|| self.host_view()) else { return };
         if let Some(index) = self.propose_controls(controls) {
             self.host.takeover_proposed(index);
         }
