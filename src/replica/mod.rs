@@ -33,6 +33,7 @@ pub mod output;
 
 mod bootstrap;
 mod digest;
+mod directive;
 mod election;
 mod flow;
 mod host;

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
+use super::directive::Directive;
 use super::message::PeerMessage;
 use super::milestone::Milestone;
-use super::notifier::Directive;
 pub use crate::types::host_state::KeptState;
 use super::payload::LogRun;
 use crate::types::assessment::Assessment;

@@ -1,11 +1,24 @@
 //! What the host's components read.
 
-use crate::replica::leader::Leading;
+use crate::ids::{LogIndex, ProcessId};
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::membership;
 use crate::replica::node::Node;
-use crate::replica::snapshot::Sources;
+use crate::types::snapshot::DatabaseState;
+
+/// What the peers have advertised about their databases.
+pub trait PeerDatabases {
+    /// `None` for a peer that sends no adverts, or has not sent one recently.
+    fn database_of(&self, process: ProcessId) -> Option<DatabaseState>;
+}
+
+/// The term in which this member is the Raft leader.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnTerm {
+    pub first_index: LogIndex,
+    pub led_ms: u64,
+}
 
 /// A read-only view of the replica.
 #[derive(Clone, Copy)]
@@ -13,11 +26,10 @@ pub struct View<'a> {
     pub shard: membership::View<'a>,
     pub node: Option<&'a Node>,
     /// `None` unless this member is the Raft leader.
-    pub leading: Option<&'a Leading>,
+    pub leading: Option<OwnTerm>,
     pub dispatcher: &'a Dispatcher,
     pub outbox: &'a Outbox,
-    /// What the peers have advertised about their databases.
-    pub sources: &'a Sources,
+    pub peer_databases: &'a dyn PeerDatabases,
     pub claims: Claims,
     /// How long the oldest running log callback has not returned.
     pub callback_stall_ms: u64,

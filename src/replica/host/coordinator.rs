@@ -341,7 +341,7 @@ impl Host {
         let view = (self.takeover.is_none() && !self.gate.is_announced()).then(view)?;
         let leading = view.leading?;
         let (head, impediments) = (view.dispatcher.head(), Impediments::new(self, view));
-        let has_earlier_terms = head.applied() >= leading.first_index();
+        let has_earlier_terms = head.applied() >= leading.first_index;
         let is_needed = self.database.uses_watermark()
             || has_earlier_terms && head.timestamps().slowest().is_some();
         // If this host was the last to execute and has lost nothing, nothing has to be dropped.

@@ -288,7 +288,7 @@ impl<'a> Impediments<'a> {
     /// How long this replica has been the Raft leader without its host being told.
     fn unannounced_ms(&self) -> Option<u64> {
         let leading = self.view.leading.filter(|_| !self.host.gate().is_announced())?;
-        Some(leading.led_ms(self.view.shard.now))
+        Some(leading.led_ms)
     }
 
     /// Another voter may have a clean database, and could take this replica's place as the leader.
@@ -299,8 +299,8 @@ impl<'a> Impediments<'a> {
             let report = peer.report.filter(|_| view.leading.is_some());
             let is_sick = |it: Health| it.has_stuck_callbacks || it.has_faulty_link;
             let is_unfit = |it: Report| it.is_witness || it.lost_accepted;
-            let is_clean = match view.sources.get(process) {
-                Some(advert) => advert.database == DatabaseState::Clean,
+            let is_clean = match view.peer_databases.database_of(process) {
+                Some(database) => database == DatabaseState::Clean,
                 None => {
                     !self.host.database().has_snapshots()
                         && peer.heard.is_some_and(|at| shard.ms_since(at) < shard.election_ms)

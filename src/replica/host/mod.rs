@@ -29,7 +29,7 @@ mod tenure;
 #[cfg(test)]
 mod tests;
 
-pub(super) use context::{AdoptionClaim, Claims, View};
+pub(super) use context::{AdoptionClaim, Claims, OwnTerm, PeerDatabases, View};
 pub(super) use coordinator::Host;
 pub(super) use database::{Database, Trust};
 pub(super) use gate::{RaftView, SubmissionGate};

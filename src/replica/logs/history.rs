@@ -8,10 +8,18 @@ use raft::eraftpb::Entry;
 use crate::ids::LogIndex;
 use crate::replica::node::Node;
 use crate::replica::output::Severity;
-use crate::replica::snapshot::Retained;
 use crate::storage::memory::MemoryLog;
 use crate::types::backup;
 use crate::types::snapshot::{Spill, SpillError};
+
+/// The indexes after which entries are kept, even if Raft no longer needs them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retained {
+    /// This replica's own save, load or replay fails without them.
+    pub required: Option<LogIndex>,
+    /// At or before `required`. The additional entries are given up if they do not fit.
+    pub desired: Option<LogIndex>,
+}
 
 /// What happened during an eviction. The texts name the limit that was reached.
 #[derive(Debug, Default, PartialEq, Eq)]

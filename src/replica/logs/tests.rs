@@ -6,11 +6,11 @@ use super::dispatcher::{Content, Dispatcher, Release};
 use super::history::History;
 use super::outbox::{Decided, Fate};
 use crate::ids::{LogIndex, PartitionId, Slot};
+use crate::replica::logs::history::Retained;
 use crate::replica::membership::fixture::{commit, World};
 use crate::replica::node::Node;
 use crate::replica::output::{Outputs, WorkItem};
 use crate::replica::payload::ChunkWriter;
-use crate::replica::snapshot::Retained;
 
 const PARTITION: PartitionId = PartitionId(0);
 

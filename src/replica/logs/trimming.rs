@@ -11,7 +11,7 @@ use crate::ids::{Level, LogIndex, ProcessId, RunId};
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::membership::View;
 use crate::replica::node::Node;
-use crate::replica::snapshot::Sources;
+use crate::types::snapshot::Advert;
 use crate::types::snapshot::SaveAbility;
 
 /// The log may take this fraction of its limit for members that are unlikely to return.
@@ -49,8 +49,13 @@ pub struct Trimmer {
 
 impl Trimmer {
     /// Called on each tick.
-    pub fn observe(&mut self, node: &Node, peers: &Peers, sources: &Sources) {
-        for (process, advert) in sources.all() {
+    pub fn observe<'a>(
+        &mut self,
+        node: &Node,
+        peers: &Peers,
+        adverts: impl Iterator<Item = (ProcessId, &'a Advert)>,
+    ) {
+        for (process, advert) in adverts {
             let has_callbacks = advert.ability != SaveAbility::Unable || advert.need.is_some();
             let run = peers.get(process).and_then(|peer| peer.run).filter(|_| has_callbacks);
             self.loaders.extend(run.map(|run| (process, run)));
@@ -70,14 +75,19 @@ impl Trimmer {
     }
 
     /// `None` if this replica cannot tell what the others need.
-    pub fn unneeded(&self, node: &Node, sources: &Sources, view: &View) -> Option<Unneeded> {
+    pub fn unneeded(
+        &self,
+        node: &Node,
+        leaders_advert: Option<&Advert>,
+        view: &View,
+    ) -> Option<Unneeded> {
         if node.is_leader() {
             Some(self.unneeded_by_followers(node, view))
         } else if node.log().has_older() {
             Some(Unneeded::through(node.last_index()))
         } else {
             // It may be elected, so it keeps whatever its leader keeps.
-            Some(Unneeded::through(sources.get(view.peers.leader_of(node)?)?.entries_after))
+            Some(Unneeded::through(leaders_advert?.entries_after))
         }
     }
 

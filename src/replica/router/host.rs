@@ -3,7 +3,7 @@
 use super::Replica;
 use crate::ids::{LogIndex, Term};
 use crate::replica::control::Control;
-use crate::replica::host::{Claims, Impediments, Overflow, View};
+use crate::replica::host::{Claims, Impediments, Overflow, OwnTerm, View};
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
 use crate::replica::milestone::Milestone;
@@ -71,10 +71,13 @@ impl Replica {
         View {
             shard: self.view(),
             node: self.node(),
-            leading: self.leading.as_ref(),
+            leading: self
+                .leading
+                .as_ref()
+                .map(|it| OwnTerm { first_index: it.first_index(), led_ms: it.led_ms(self.now()) }),
             dispatcher: &self.dispatcher,
             outbox: &self.outbox,
-            sources: self.snapshots.sources(),
+            peer_databases: self.snapshots.sources(),
             claims: Claims { holds_pause, ..claims },
             callback_stall_ms: self.callbacks.stalled_ms(),
             has_faulty_link: self.links.is_suspected(),

@@ -2,10 +2,9 @@
 
 use super::Replica;
 use crate::ids::LogIndex;
-use crate::replica::logs::history;
+use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::retention::Rule;
 use crate::replica::output::Severity;
-use crate::replica::snapshot::Retained;
 
 impl Replica {
     /// Called on each tick of a member.
@@ -16,7 +15,7 @@ impl Replica {
         let kept = parts.leading.and_then(|it| it.refused.update(node, droppable, &view));
         let Some(node) = self.phase.node_mut() else { return };
         node.keep_after(kept, || self.history.another_spill());
-        self.trimmer.observe(node, &self.peers, self.snapshots.sources());
+        self.trimmer.observe(node, &self.peers, self.snapshots.sources().all());
         if let Some(leading) = &mut self.leading {
             leading.note_backlogs(node, &self.peers, self.snapshots.sources());
         }
@@ -120,7 +119,8 @@ impl Replica {
         };
         let delivered = self.retention.droppable().min(self.dispatcher.held_index());
         let limit = kept_after.map_or(delivered, |index| index.min(delivered));
-        let steps = self.trimmer.unneeded(node, policy.sources, &view)?.steps(&view);
+        let leaders_advert = self.leader_process().and_then(|it| policy.sources.get(it));
+        let steps = self.trimmer.unneeded(node, leaders_advert, &view)?.steps(&view);
         Some(steps.map(|(through, target)| (through.min(limit), target)))
     }
 }

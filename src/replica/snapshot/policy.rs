@@ -3,6 +3,7 @@
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::host::{Claims, Database, Pause, Trust};
 use crate::replica::log_start::LogStart;
+use crate::replica::logs::history::Retained;
 use crate::types::snapshot::{
     Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SaveMode,
     SnapshotId,
@@ -46,15 +47,6 @@ pub struct Policy<'a> {
     pub adoption: Option<&'a Adoption>,
     pub hold: &'a CandidateHold,
     pub request: &'a Request,
-}
-
-/// The indexes after which entries are kept, even if Raft no longer needs them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Retained {
-    /// This replica's own save, load or replay fails without them.
-    pub required: Option<LogIndex>,
-    /// At or before `required`. The additional entries are given up if they do not fit.
-    pub desired: Option<LogIndex>,
 }
 
 fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{Level, Levels, LogIndex, ProcessId, Time};
+use crate::replica::host::PeerDatabases;
 use crate::replica::membership::peers::Peers;
 use crate::types::snapshot::{
     Advert, DatabaseState, Epoch, SaveAbility, SaveProgress, SnapshotId, SnapshotMessage,
@@ -73,6 +74,12 @@ fn without_progress(advert: &Advert) -> Advert {
         pin: advert.pin.map(|_| LogIndex(0)),
         backlog_after: advert.backlog_after.map(|_| LogIndex(0)),
         ..*advert
+    }
+}
+
+impl PeerDatabases for Sources {
+    fn database_of(&self, process: ProcessId) -> Option<DatabaseState> {
+        Some(self.get(process)?.database)
     }
 }
 
