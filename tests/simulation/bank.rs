@@ -1,6 +1,7 @@
 //! The bank under failovers, and proof that its checks find the mistakes they are meant for.
 
-use mako_raft::ids::ProcessId;
+use mako_raft::ids::{Level, ProcessId};
+use mako_raft::replica::output::Role;
 use mako_raft::types::digest::{CheckVerdict, Comparison};
 use mako_raft::types::snapshot::RefusalKind;
 
@@ -10,7 +11,7 @@ use crate::sim::bank::cluster::Cluster;
 use crate::sim::bank::context::Activity;
 use crate::sim::bank::coverage::Situation;
 use crate::sim::bank::host::ReplayBug;
-use crate::sim::bank::plan::Plan;
+use crate::sim::bank::plan::{Plan, Software};
 use crate::sim::bank::{operator, play};
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::plan::{Profile, Request};
@@ -132,6 +133,24 @@ fn the_operator_adopts_the_last_database_if_it_diverges() -> Checked {
     operator::finish(&mut cluster)?;
     assert_eq!(cluster.cx.coverage.of(Situation::LastSourceLost), 1);
     Ok(())
+}
+
+/// The others can be rebuilt, and the last process upgraded, only if that leader saves.
+#[test]
+fn a_leader_whose_host_cannot_start_still_saves_for_the_others() -> Checked {
+    let held_back = Software { max_level: Level::EPOCHS, ..Software::CURRENT };
+    let mut plan = Plan { voters: 3, durable: false, ..Plan::plain(0) };
+    plan.software = vec![held_back, Software::CURRENT, Software::CURRENT];
+    let mut cluster = Cluster::new(plan, Detail::Nothing);
+    operator::bootstrap(&mut cluster)?;
+    cluster.run_us(1_000_000)?;
+    cluster.freeze(2, 60_000);
+    cluster.disconnect(2);
+    cluster.ask(1, |replica| replica.log_refused(RefusalKind::Error));
+    let saver = cluster.run_to(Situation::Save, 10_000)?;
+    assert_eq!((saver, cluster.executing()), (Some(0), None));
+    assert_eq!(cluster.process(0).map(|it| it.replica.role()), Some(Role::Leader));
+    operator::finish(&mut cluster)
 }
 
 /// Lets `followers` skip the same transaction, and runs a check.

@@ -44,6 +44,8 @@ enum Announcement {
     Allowed,
     /// It is not told that it leads. If it has been told already, it continues.
     Delayed,
+    /// The same, until an operator acts. The database may be saved in the meantime.
+    Blocked,
     /// It does not lead, and is told so if it did.
     Withdrawn,
 }
@@ -145,7 +147,7 @@ impediments! {
     }
     /// The host has a watermark, and the shard cannot move to that level.
     AwaitsLevel {
-        announcement: Announcement::Delayed,
+        announcement: Announcement::Blocked,
         obstacle: Some(
             "the host cannot execute, because the watermark needs level 7 on every member; start \
              and upgrade all replicas, and remove raft.level_max"
@@ -167,7 +169,7 @@ impediments! {
     /// The host has a watermark, and its first timestamps would stop a voter whose host has none.
     MixedHosts {
         candidacy: Candidacy::Unfit,
-        announcement: Announcement::Delayed,
+        announcement: Announcement::Blocked,
         leader: Leader::YieldsIfUnannounced,
         transfer: Transfer::Refused,
         reason: "not every voter's host has a watermark yet",
@@ -362,7 +364,14 @@ impl<'a> Impediments<'a> {
     }
 
     pub(super) fn delays_announcement(&self) -> bool {
-        self.first(|it| it.announcement == Announcement::Delayed).is_some()
+        self.first(|it| matches!(it.announcement, Announcement::Delayed | Announcement::Blocked))
+            .is_some()
+    }
+
+    /// The host of this Raft leader is about to be announced, so no save should begin or continue.
+    pub fn is_about_to_lead(&self) -> bool {
+        self.unannounced_ms().is_some()
+            && self.first(|it| it.announcement == Announcement::Blocked).is_none()
     }
 
     /// Why this leader cannot serve at all.

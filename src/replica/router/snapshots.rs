@@ -172,6 +172,7 @@ impl Replica {
             term: node.map(Node::term).unwrap_or_default(),
             round_trip_ms: self.peers.round_trip_ms(),
             leader,
+            is_about_to_lead: self.leads() && self.impediments().is_about_to_lead(),
             is_leader_witness: leader
                 .and_then(|it| self.peers.get(it)?.standing.as_ref())
                 .is_some_and(|it| it.is_witness),

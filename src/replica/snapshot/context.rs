@@ -26,6 +26,8 @@ pub struct View {
     pub round_trip_ms: u64,
     /// The Raft leader, whose host may not have been told yet.
     pub leader: Option<ProcessId>,
+    /// This replica is the Raft leader, and its host will be told soon.
+    pub is_about_to_lead: bool,
     /// The leader has reported that it has no complete database.
     pub is_leader_witness: bool,
     /// The host must not execute on this database, and no other voter could lead instead.

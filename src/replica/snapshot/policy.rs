@@ -192,8 +192,7 @@ impl Policy<'_> {
         };
         let backoff = self.saver.backoff();
         let is_backing_off = !backoff.is_ready(view.now);
-        let is_about_to_lead = view.is_leader() && !self.database.is_leading();
-        let is_occupied = !self.is_free(view) || self.adoption.is_some() || is_about_to_lead;
+        let is_occupied = !self.is_free(view) || self.adoption.is_some() || view.is_about_to_lead;
         match ability {
             Unable => Unable,
             WithPause if self.pause.is_backing_off(view.now) => Unable,
@@ -308,10 +307,7 @@ impl Policy<'_> {
     pub fn objection_to_scan(&self, view: &View) -> Option<&'static str> {
         if !self.saver.is_scanning() || self.saver.basis() == Some(Basis::Adoption) {
             None
-        } else if view.is_leader()
-            && !self.database.is_leading()
-            && !self.database.can_execute_during_save()
-        {
+        } else if view.is_about_to_lead && !self.database.can_execute_during_save() {
             Some("this replica has been elected")
         } else {
             self.database.needs_reload().then_some("the database must be reloaded")
