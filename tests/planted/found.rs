@@ -96,7 +96,7 @@ finds! {
     a_watermark_that_follows_the_fastest_partition_is_found: WatermarkOfFastest, Bank, 0..50;
     a_takeover_that_drops_nothing_is_found: TakeoverDropsNothing, Bank, 0..50;
     a_clean_stop_after_a_lost_log_is_found: KeepAllAfterLoss, Bank, 0..500;
-    a_live_scan_that_needs_no_later_entries_is_found: ScanIsComplete, Bank, 0..1_500;
+    a_live_scan_that_needs_no_later_entries_is_found: ScanIsComplete, Bank, 0..200;
     a_host_that_executes_during_a_live_scan_is_found: ExecuteDuringScan, Bank, 0..500;
     a_watermark_that_is_published_before_the_start_callback_is_found: PublishBeforeStart, Bank, 0..1_000;
     a_host_that_is_started_after_its_last_batch_was_refused_is_found: ResumeBeforeLastBatch, Bank, 0..300;

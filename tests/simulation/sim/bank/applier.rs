@@ -1,7 +1,7 @@
 //! The side of a process that applies: the apply workers, the saves, loads and digests at which
 //! they all stop, and the thread of the real snapshot store.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use mako_raft::ids::{LogIndex, PartitionId, Slot};
 use mako_raft::replica::notifier::HostReport;
@@ -40,6 +40,8 @@ struct HostJob {
     /// `None` until the host has been called.
     finished_tables: Option<usize>,
     captured: Option<Database>,
+    /// The database when a live scan began.
+    before_scan: Option<Database>,
     holds_workers: bool,
     has_ended: bool,
 }
@@ -59,6 +61,8 @@ pub struct Applier {
     queues: Vec<VecDeque<(WorkItem, LogIndex)>>,
     slots: Vec<Slot>,
     jobs: BTreeMap<Job, HostJob>,
+    /// The scans that have read writes from after their start.
+    blurred_scans: BTreeSet<Job>,
     store: SnapshotStore,
     tasks: VecDeque<StoreTask>,
     pub reports: Vec<Report>,
@@ -99,6 +103,7 @@ impl Applier {
             queues: vec![VecDeque::new(); partitions],
             slots: vec![Slot(0); partitions],
             jobs: BTreeMap::new(),
+            blurred_scans: BTreeSet::new(),
             store,
             tasks: VecDeque::new(),
             reports: Vec::new(),
@@ -208,16 +213,26 @@ impl Applier {
         !self.tasks.is_empty()
     }
 
-    pub fn run_store(&mut self, cx: &mut Context) {
-        let Some(event) = self.tasks.pop_front().and_then(|it| self.store.run(it)) else { return };
+    pub fn run_store(&mut self, cx: &mut Context) -> Checked {
+        let Some(event) = self.tasks.pop_front().and_then(|it| self.store.run(it)) else {
+            return Ok(());
+        };
         match &event {
             SnapshotEvent::Failed(job, _) => self.end_job(*job),
             SnapshotEvent::Stored(_, it) if it.start.complete_at > it.start.index => {
                 cx.coverage.count(Situation::DependentSnapshot);
             }
+            SnapshotEvent::Stored(job, it) if self.blurred_scans.contains(job) => {
+                let text = format!("p{}, entry {}", self.process, it.start.index);
+                return Violation::new(
+                    "a snapshot with later writes names the entries it needs",
+                    text,
+                );
+            }
             _ => {}
         }
         self.reports.push(Report::Snapshot(event));
+        Ok(())
     }
 
     // Saves, loads and digests.
@@ -227,6 +242,7 @@ impl Applier {
             operation,
             finished_tables: None,
             captured: None,
+            before_scan: None,
             holds_workers: true,
             has_ended: false,
         };
@@ -261,6 +277,13 @@ impl Applier {
             None => self.begin(job, &mut it, host, cx),
             Some(table) => {
                 it.finished_tables = Some(table + 1);
+                if it
+                    .before_scan
+                    .as_ref()
+                    .is_some_and(|it| it.save(table) != host.database().save(table))
+                {
+                    self.blurred_scans.insert(job);
+                }
                 let event = self.work_on_table(job, &it, table, host, cx).unwrap_or_else(|why| {
                     it.has_ended = true;
                     self.store.run(StoreTask::End(job, why.clone()));
@@ -286,6 +309,7 @@ impl Applier {
         if let Operation::Save(mode @ (SaveMode::Captured | SaveMode::LiveScan)) = it.operation {
             assert!(!host.is_executing(), "{NO_OVERLAP}");
             it.captured = (mode == SaveMode::Captured).then(|| host.database().clone());
+            it.before_scan = (mode == SaveMode::LiveScan).then(|| host.database().clone());
             it.holds_workers = false;
             self.reports.push(Report::Snapshot(SnapshotEvent::Returned(job)));
         }

@@ -252,7 +252,7 @@ impl Process {
                 self.needs_turn = true;
             }
             Thread::ApplyWorker(it) => self.applier.run_worker(it, &mut self.host, cx)?,
-            Thread::Store => self.applier.run_store(cx),
+            Thread::Store => self.applier.run_store(cx)?,
             Thread::Job(job) => self.applier.run_job(job, &mut self.host, cx),
         }
         self.schedule_threads(cx);
