@@ -135,6 +135,26 @@ fn the_operator_adopts_the_last_database_if_it_diverges() -> Checked {
     Ok(())
 }
 
+#[test]
+fn one_of_two_simultaneous_adoptions_gives_way() -> Checked {
+    let plan = Plan { voters: 2, durable: false, ..Plan::plain(0) };
+    let mut cluster = Cluster::new(plan, Detail::Nothing);
+    operator::bootstrap(&mut cluster)?;
+    cluster.cx.activities.fill(Activity::Idle);
+    cluster.run_us(1_000_000)?;
+    for id in [0, 1] {
+        cluster.ask(id, |replica| replica.log_refused(RefusalKind::Error));
+    }
+    cluster.run_us(1_000_000)?;
+    for id in [0, 1] {
+        assert_eq!(cluster.ask(id, |replica| replica.request_snapshot(true)), Some(Ok(())));
+    }
+    assert!(cluster.run_to(Situation::Adoption, 5_000)?.is_some(), "both are still waiting");
+    assert_eq!(cluster.cx.coverage.of(Situation::Save), 2);
+    cluster.cx.activities.fill(Activity::Busy);
+    operator::finish(&mut cluster)
+}
+
 /// The others can be rebuilt, and the last process upgraded, only if that leader saves.
 #[test]
 fn a_leader_whose_host_cannot_start_still_saves_for_the_others() -> Checked {

@@ -646,11 +646,16 @@ impl Snapshots {
             .is_some_and(|id| !is_committed(id))
             && self.policy(host).has_clean_peer(view);
         let Some(adoption) = &mut self.adoption else { return };
+        // Neither of two adopters would store the other's snapshot, so one must give way.
+        let gives_way = self.sources.adopter().is_some_and(|(rival, _)| {
+            adoption.is_logged() && (adoption.candidate().is_none() || rival < view.me)
+        });
         if !self.sender.is_idle() {
             adoption.note_transfer(view);
         }
         let failure =
             match adoption.poll(host.database(), &self.catalog, host.pause(), is_free, view) {
+                _ if gives_way => Some("another database is being adopted".to_owned()),
                 Step::Wait if is_obsolete && !adoption.resolves_difference() => {
                     Some("a clean database or a usable snapshot has returned".to_owned())
                 }
