@@ -104,7 +104,6 @@ impl World {
             registry: &self.registry,
             now: self.now,
             election_ms: self.config.timing.election_ms,
-            round_trip_ms: 0,
             is_leaving: false,
             exclusion: None,
             has_database: true,

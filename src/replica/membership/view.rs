@@ -26,8 +26,6 @@ pub struct View<'a> {
     pub registry: &'a Registry,
     pub now: Time,
     pub election_ms: u64,
-    /// To the most distant connected process.
-    pub round_trip_ms: u64,
     /// This process is shutting down.
     pub is_leaving: bool,
     pub exclusion: Option<Exclusion>,
@@ -90,7 +88,7 @@ impl<'a> View<'a> {
 
     /// `ms`, or this many round trips if they take longer.
     pub fn at_least_round_trips(&self, round_trips: u64, ms: u64) -> u64 {
-        ms.max(round_trips * self.round_trip_ms)
+        ms.max(round_trips * self.peers.round_trip_ms())
     }
 
     /// This process has been removed from the member table.

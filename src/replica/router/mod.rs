@@ -233,7 +233,6 @@ impl Replica {
             registry: &self.registry,
             now: self.now(),
             election_ms: self.election_timeout.ms(),
-            round_trip_ms: self.peers.round_trip_ms(),
             is_leaving: self.incarnation.is_shutting_down,
             exclusion: self.exclusion(),
             has_database: self.has_database(),
@@ -241,8 +240,7 @@ impl Replica {
     }
 
     fn with_view(&mut self) -> (View<'_>, Parts<'_>) {
-        let View { now, election_ms, round_trip_ms, is_leaving, exclusion, has_database, .. } =
-            self.view();
+        let View { now, election_ms, is_leaving, exclusion, has_database, .. } = self.view();
         let Self { config, peers, registry, phase, identity, quorum, reporter, rng, .. } = self;
         let (leading, dispatcher) = (self.leading.as_mut(), &self.dispatcher);
         let view = View {
@@ -252,7 +250,6 @@ impl Replica {
             registry,
             now,
             election_ms,
-            round_trip_ms,
             is_leaving,
             exclusion,
             has_database,
