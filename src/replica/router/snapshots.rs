@@ -394,7 +394,11 @@ impl Replica {
         let is_earlier = |it| self.peers.get(it).is_some_and(|peer| !peer.knows(Level::HOSTS));
         if !self.config.levels.know(Level::HOSTS) || leader.is_some_and(is_earlier) {
             EarlierReleases::Leader
-        } else if self.peers.connected().any(|(process, _)| is_earlier(process)) {
+        } else if self
+            .peers
+            .all()
+            .any(|(process, peer)| peer.levels.is_some() && is_earlier(process))
+        {
             EarlierReleases::Follower
         } else {
             EarlierReleases::None

@@ -18,7 +18,7 @@ const REPEAT_MS: u64 = 500;
 /// last advert has expired. The entry must then still arrive.
 const EARLIER_RELEASE_HOLD_MS: u64 = EXPIRY_MS + 2_000;
 
-/// Which of the connected processes are of a release without withdrawals.
+/// Which processes were last of a release without withdrawals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EarlierReleases {
     #[default]
@@ -44,6 +44,8 @@ enum Stage {
     Supported,
     Withdrawn(Withdrawal),
     Released,
+    /// A save or a fetch has begun to replace it. Even a cancelled one may complete in the store.
+    Forfeited,
 }
 
 /// This replica's part in the adoption of the snapshot that it has stored.
@@ -61,7 +63,14 @@ impl CandidateHold {
 
     /// No entry can adopt `id` on this replica's word.
     pub fn has_released(&self, id: SnapshotId) -> bool {
-        matches!(self.stage, Some((held, Stage::Released)) if held == id)
+        matches!(self.stage, Some((held, Stage::Released | Stage::Forfeited)) if held == id)
+    }
+
+    /// A save or a fetch is running, so a released candidate is never supported again.
+    pub fn note_replacement(&mut self) {
+        if let Some((_, stage @ Stage::Released)) = &mut self.stage {
+            *stage = Stage::Forfeited;
+        }
     }
 
     /// `stored` is the candidate in the store, and `offered` the one that an adopter asks for.
@@ -74,6 +83,7 @@ impl CandidateHold {
     ) {
         let Some(id) = stored else { return self.stage = None };
         let stage = match self.stage.take().filter(|(held, _)| *held == id) {
+            Some((_, Stage::Forfeited)) => Stage::Forfeited,
             _ if offered == stored => Stage::Supported,
             Some((_, Stage::Released)) => Stage::Released,
             Some((_, Stage::Withdrawn(withdrawal))) => withdrawal.poll(view, out),

@@ -623,8 +623,11 @@ impl Snapshots {
 
     fn poll_candidate(&mut self, host: &Host, view: &View) {
         let nominee = self.policy(host).nominee();
-        if nominee.is_some() || !self.policy(host).holds_candidate() {
+        if !self.policy(host).holds_candidate() {
             self.catalog.set_nominee(nominee);
+        }
+        if !self.saver.is_idle() || self.receiver.is_active() {
+            self.hold.note_replacement();
         }
         let offered = self.policy(host).pending_adoption();
         self.hold.poll(self.catalog.candidate(), offered, view, &mut self.out);

@@ -52,6 +52,21 @@ fn an_answer_from_before_the_adopter_returned_does_not_count() {
 }
 
 #[test]
+fn a_released_candidate_is_supported_again_unless_its_replacement_has_begun() {
+    for is_replaced in [false, true] {
+        let mut hold = CandidateHold::default();
+        poll(&mut hold, applied(0, 2, 100));
+        hold.confirmed(1, (Term(2), LogIndex(100)));
+        assert_eq!(poll(&mut hold, applied(1, 2, 100)), (0, true));
+        if is_replaced {
+            hold.note_replacement();
+        }
+        hold.poll(Some(ID), Some(ID), &applied(2, 2, 100), &mut Actions::default());
+        assert_eq!((hold.supports(ID), hold.has_released(ID)), (!is_replaced, is_replaced));
+    }
+}
+
+#[test]
 fn a_leader_of_an_earlier_release_is_not_asked_and_its_adverts_must_expire() {
     let mut hold = CandidateHold::default();
     let view = |ms| View { earlier_releases: EarlierReleases::Leader, ..applied(ms, 2, 100) };
