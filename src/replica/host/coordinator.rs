@@ -14,6 +14,7 @@ use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
 use crate::replica::log_start::Timestamps;
 use crate::replica::logs::dispatcher::{Dispatcher, Release};
+use crate::replica::logs::outbox::Outbox;
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
@@ -403,8 +404,10 @@ impl Host {
     }
 
     /// Ask after the gate has been updated, so that an announced host has lost no log.
-    pub fn needs_clean_stop(&self) -> bool {
-        self.gate.is_announced() && self.clean_stop.is_due(self.pause.awaits_clean_stop())
+    pub fn needs_clean_stop(&self, outbox: &Outbox) -> bool {
+        self.gate.is_announced()
+            && self.clean_stop.is_due(self.pause.awaits_clean_stop())
+            && outbox.is_queue_empty()
     }
 
     pub fn clean_stop_proposed(&mut self, index: LogIndex) {

@@ -163,8 +163,12 @@ impl Notifier {
         self.running
     }
 
-    /// The reports since the last time, in order.
+    /// The reports since the last time, in order. They wait for a resume callback, because a load
+    /// may follow a step-down at once, and a paused host does not expect one.
     pub fn take_reports(&mut self) -> Vec<HostReport> {
+        if self.running == Some(Call::Resume) {
+            return Vec::new();
+        }
         std::mem::take(&mut self.reports)
     }
 

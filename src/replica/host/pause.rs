@@ -44,6 +44,11 @@ impl Pause {
         matches!(self.stage, Stage::Paused | Stage::Violated)
     }
 
+    /// The callback of the pause `id` is due, and that pause has not been cancelled.
+    pub fn awaits(&self, id: PauseId) -> bool {
+        id == self.id && matches!(self.stage, Stage::Requested(_))
+    }
+
     pub fn is_active(&self) -> bool {
         self.stage != Stage::Running
     }

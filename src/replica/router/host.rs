@@ -28,6 +28,11 @@ impl Replica {
         self.poll_snapshots();
     }
 
+    /// Whether `report` would complete a pause, so that the host's last logs must arrive first.
+    pub fn completes_pause(&self, report: HostReport) -> bool {
+        matches!(report, HostReport::Paused(id) if self.host.pause().awaits(id))
+    }
+
     /// The watermark, and the logs that wait for it.
     pub fn watermark(&self) -> WatermarkStatus {
         let (timestamps, held) = (self.dispatcher.head().timestamps(), self.dispatcher.held());
@@ -178,7 +183,7 @@ impl Replica {
         if self.host.poll_clean_stop(self.dispatcher.head().applied()) {
             self.poll_snapshots();
         }
-        if self.host.needs_clean_stop() && self.outbox.is_queue_empty() {
+        if self.host.needs_clean_stop(&self.outbox) {
             if let Some(index) = self.propose_controls(&[Control::CleanStop]) {
                 self.host.clean_stop_proposed(index);
             }

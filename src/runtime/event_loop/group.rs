@@ -177,16 +177,19 @@ impl Group {
             self.replica.digest_finished(job, result);
         }
         for report in self.held_pause.take().into_iter().chain(reports) {
-            match report {
-                HostReport::Paused(_) if self.partitions.has_queued_logs() => {
-                    self.held_pause = Some(report);
-                }
-                _ => self.replica.host_reported(report),
+            if self.must_hold(report) {
+                self.held_pause = Some(report);
+            } else {
+                self.replica.host_reported(report);
             }
         }
         for event in events {
             self.replica.snapshot_event(event);
         }
+    }
+
+    fn must_hold(&self, report: HostReport) -> bool {
+        self.replica.completes_pause(report) && self.partitions.has_queued_logs()
     }
 
     // Outputs.
@@ -384,7 +387,7 @@ impl Group {
         self.snapshots.has_events()
             || self.state.digests().has_events()
             || self.state.host_reports().has_events()
-|| (self.held_pause.is_some() && !self.partitions.has_queued_logs())
+            || self.held_pause.is_some_and(|report| !self.must_hold(report))
             || self.disk.as_ref().is_some_and(Disk::has_progress)
             || self.partitions.has_wanted_logs(&self.replica)
             // If progress has become interesting, the next wait has to ask to be woken for it.

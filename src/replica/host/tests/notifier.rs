@@ -58,6 +58,19 @@ fn a_start_lies_above_the_promises_that_were_accepted_since_the_directive() {
 }
 
 #[test]
+fn the_step_down_of_a_paused_host_is_reported_after_its_resume_callback() {
+    let mut notifier = Notifier::new(false);
+    calls(&mut notifier, 1, Some(1));
+    notifier.take_reports();
+    notifier.direct(Directive::after_changes(2, None));
+    assert_eq!(notifier.begin_call(|| 0), Some(LOST));
+    notifier.end_call(Outcome::Returned);
+    assert_eq!((notifier.begin_call(|| 0), notifier.take_reports()), (Some(Call::Resume), vec![]));
+    notifier.end_call(Outcome::Returned);
+    assert_eq!(notifier.take_reports(), [SteppedDown]);
+}
+
+#[test]
 fn a_paused_host_steps_down_before_it_is_resumed_and_a_follower_is_never_paused() {
     let mut notifier = Notifier::new(false);
     assert_eq!(calls(&mut notifier, 1, Some(1)), [GAINED, Call::Pause]);
