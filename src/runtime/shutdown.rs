@@ -130,6 +130,10 @@ impl Shutdown {
         let deadline = Instant::now() + timeout;
         self.notifier.mute_for_exit();
         self.stop_notifier();
+        for partition in &self.partitions {
+            partition.group_state().jobs().excuse_this_thread();
+            partition.group_state().digests().excuse_this_thread();
+        }
         self.stop_apply_workers();
         for line in self.describe(roster.join_callers_of_host(deadline)) {
             log::warn!(

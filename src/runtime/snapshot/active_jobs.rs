@@ -70,6 +70,13 @@ impl ActiveJobs {
         }
     }
 
+    /// After [`ActiveJobs::stop`] during `exit()`, whose caller may be a save callback.
+    pub fn excuse_this_thread(&self) {
+        if let Some(save) = &locked(&self.0).last_save {
+            save.job().excuse_this_thread();
+        }
+    }
+
     /// After [`ActiveJobs::stop`]: waits for the callbacks of the save that it has cancelled.
     pub fn wait_for_last_save_callbacks(&self) {
         let save = locked(&self.0).last_save.clone();

@@ -103,6 +103,13 @@ impl DigestJobs {
         }
     }
 
+    /// During `exit()`, whose caller may be a digest callback.
+    pub fn excuse_this_thread(&self) {
+        if let Some(job) = &locked(&self.state).job {
+            job.excuse_this_thread();
+        }
+    }
+
     /// Fails the current job and all later ones.
     pub fn stop(&self) {
         let mut state = locked(&self.state);

@@ -3,6 +3,7 @@
 //! The callbacks start once the store is ready and every worker has arrived. From then on all of
 //! them are called, even if the job fails, because a host's callbacks may wait for one another.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -17,6 +18,12 @@ use super::Inbox;
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A longer wait for a cancelled job is logged.
 const SLOW_END: Duration = Duration::from_secs(1);
+
+// It has no destructor, so it can be read during `exit()`.
+thread_local! {
+    /// The address of the job whose callback runs on this thread.
+    static RUNNING_JOB: Cell<*const HostJob> = const { Cell::new(std::ptr::null()) };
+}
 
 /// One save or load. Reports `Returned` exactly once, and at most one failure.
 pub(super) struct HostJob {
@@ -39,6 +46,8 @@ struct State {
     /// The writers that the host has not given back.
     writers: usize,
     is_stopping: bool,
+    /// One of the callbacks has called `exit()`, and will not return.
+    has_exited: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -56,6 +65,10 @@ impl State {
         self.phase == Phase::Returned && self.writers == 0
     }
 
+    fn has_running_callbacks(&self) -> bool {
+        self.phase != Phase::Returned && !(self.has_exited && self.phase == Phase::Running(1))
+    }
+
     fn is_waiting(&self) -> bool {
         matches!(self.phase, Phase::WaitingForStore | Phase::WaitingForWorkers)
     }
@@ -66,12 +79,18 @@ struct RunningCallback<'a>(&'a HostJob);
 
 impl Drop for RunningCallback<'_> {
     fn drop(&mut self) {
+        RUNNING_JOB.set(std::ptr::null());
         if std::thread::panicking() {
             self.0.fail("a callback has panicked");
         }
         let mut state = locked(&self.0.state);
         match state.phase {
-            Phase::Running(left @ 2..) => state.phase = Phase::Running(left - 1),
+            Phase::Running(left @ 2..) => {
+                state.phase = Phase::Running(left - 1);
+                if state.has_exited {
+                    self.0.changed.notify_all();
+                }
+            }
             _ => self.0.set_returned(&mut state),
         }
     }
@@ -126,6 +145,7 @@ impl HostJob {
             return;
         }
         let running = RunningCallback(self);
+        RUNNING_JOB.set(self);
         callback();
         drop(running);
         let state = locked(&self.state);
@@ -184,7 +204,15 @@ impl HostJob {
 
     /// Returns once the callbacks of a job that has ended have returned.
     pub(super) fn wait_for_callbacks(&self) {
-        self.wait_while(|state| state.phase != Phase::Returned);
+        self.wait_while(|state| state.has_running_callbacks());
+    }
+
+    /// Called during `exit()`. If it was called by a callback of this job, nobody waits for that one.
+    pub(super) fn excuse_this_thread(&self) {
+        if std::ptr::eq(RUNNING_JOB.get(), self) {
+            locked(&self.state).has_exited = true;
+            self.changed.notify_all();
+        }
     }
 
     /// Returns once no thread of the host works on this save in the background.
@@ -234,5 +262,27 @@ impl HostJob {
     pub(super) fn release_workers(&self) {
         locked(&self.state).is_stopping = true;
         self.changed.notify_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::threads::wakeup::Wakeup;
+
+    #[test]
+    fn only_the_callback_that_calls_exit_is_not_waited_for() {
+        let poll = mio::Poll::new().unwrap();
+        let wakeup = Arc::new(Wakeup::new(poll.registry(), mio::Token(0)).unwrap());
+        let job = HostJob::new(Job::default(), 1, Arc::new(Inbox::new(wakeup)));
+        let is_awaited = || locked(&job.state).has_running_callbacks();
+        job.set_store_ready();
+        job.run(|| {
+            std::thread::scope(|scope| scope.spawn(|| job.excuse_this_thread()).join().unwrap());
+            assert!(is_awaited(), "another thread has called exit()");
+            job.excuse_this_thread();
+            assert!(!is_awaited());
+        });
+        assert!(job.has_returned());
     }
 }
