@@ -155,6 +155,17 @@ fn one_of_two_simultaneous_adoptions_gives_way() -> Checked {
     operator::finish(&mut cluster)
 }
 
+#[test]
+fn a_sole_voter_that_has_lost_a_log_reloads_beside_a_learner() -> Checked {
+    let plan = Plan { voters: 1, has_learner: true, ..Plan::plain(0) };
+    let mut cluster = Cluster::new(plan, Detail::Nothing);
+    operator::bootstrap(&mut cluster)?;
+    cluster.run_us(3_000_000)?;
+    cluster.with(0, |process, _| process.executor.intakes.refuse_next());
+    assert_eq!(cluster.run_to(Situation::SoleVoterReloads, 30_000)?, Some(0));
+    operator::finish(&mut cluster)
+}
+
 /// The others can be rebuilt, and the last process upgraded, only if that leader saves.
 #[test]
 fn a_leader_whose_host_cannot_start_still_saves_for_the_others() -> Checked {
