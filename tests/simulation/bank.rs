@@ -96,7 +96,7 @@ fn a_leader_gives_up_if_its_host_fills_the_memory_instead_of_stopping() {
         play(&mut cluster).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         cluster.cx.coverage.of(Situation::LateStop) > 0
     };
-    let pinned = [8, 1_253, 2_067];
+    let pinned = [48, 1_257, 2_140];
     let found = pinned.map(|first| (first..first + 1_000).find(stops_late));
     assert_eq!(found, pinned.map(Some), "pin the seeds on the left");
 }

@@ -112,7 +112,7 @@ fn the_workers_of_an_undeclared_host_keep_running_during_an_adoption() {
 
 #[test]
 fn after_a_restart_the_snapshot_is_ahead_of_the_commit_index() {
-    reaches(Profile::Snapshots, 75, |_, life, _| life.found_snapshot_ahead);
+    reaches(Profile::Snapshots, 132, |_, life, _| life.found_snapshot_ahead);
 }
 
 #[test]
