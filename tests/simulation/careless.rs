@@ -115,6 +115,24 @@ fn a_shard_is_not_reduced_to_a_voter_that_is_listed_at_another_machine() {
     cleanup::run(&mut fleet).unwrap();
 }
 
+/// The leader has heard the two within an election timeout, so it accepts the command.
+#[test]
+fn a_removal_waits_for_voters_that_fell_silent_just_before_it() {
+    let mut fleet = serving(5);
+    (3..5).for_each(|machine| fleet.set_frozen(machine, true));
+    let change = MemberChange::Remove("p1".to_owned());
+    let request = MemberRequest { id: 1, change: change.clone() };
+    fleet.machines[LEADER].awake_mut().unwrap().replica.change_members(request);
+    fleet.run_ms(3_000).unwrap();
+    let leader = process(&fleet, LEADER);
+    assert!(leader.table.named("p1").is_some_and(|member| member.is_leaving));
+    assert_eq!((leader.status.voter_members.len(), leader.accepts_logs()), (5, true));
+
+    (3..5).for_each(|machine| fleet.set_frozen(machine, false));
+    assert_eq!(command(&mut fleet, change), Verdict::Done);
+    cleanup::run(&mut fleet).unwrap();
+}
+
 /// The shard's only voter accepts connections but does not answer, so the upgraded process must not
 /// support a second bootstrap.
 #[test]

@@ -78,7 +78,9 @@ fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -
             && peer.heard.is_some_and(|heard| view.ms_since(heard) < view.election_ms)
             && !peer.is_leaving(),
         address: peer.standing.as_ref().and_then(|standing| standing.address()),
-        keeps_up: matched.is_some_and(|matched| leader.has_the_end(matched)),
+        keeps_up: matched.is_some_and(|matched| {
+            leader.has_the_end(matched) && view.registry.is_covered_by(LogIndex(matched))
+        }),
         is_witness: peer.report.is_some_and(|it| it.is_witness),
         // A process that this one has never met is refused later if it lacks the level.
         supports_table: node.level() >= Level::MEMBERS

@@ -121,6 +121,11 @@ impl Registry {
         self.logged.as_ref().map(|(table, _)| table.clone())
     }
 
+    /// A member that has acknowledged `matched` has the last committed table in its log.
+    pub fn is_covered_by(&self, matched: LogIndex) -> bool {
+        self.logged.as_ref().is_none_or(|(_, index)| matched >= *index)
+    }
+
     pub fn is_leaving(&self, process: ProcessId) -> bool {
         self.table().and_then(|table| table.get(process)).is_some_and(|member| member.is_leaving)
     }

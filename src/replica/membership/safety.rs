@@ -21,7 +21,8 @@ pub struct MemberHealth {
     pub address: Option<u64>,
     /// That voter or learner has been heard within an election timeout.
     pub is_reachable: bool,
-    /// It has the end of the log.
+    /// It has the end of the log. That includes the last table, so it was still alive after the
+    /// command, which `is_reachable` does not show.
     pub keeps_up: bool,
     /// Its database lacks logs.
     pub is_witness: bool,
