@@ -1,6 +1,6 @@
 //! The bank under failovers, and proof that its checks find the mistakes they are meant for.
 
-use mako_raft::ids::{Level, ProcessId};
+use mako_raft::ids::{Level, ProcessId, Term};
 use mako_raft::replica::output::Role;
 use mako_raft::types::digest::{CheckVerdict, Comparison};
 use mako_raft::types::snapshot::RefusalKind;
@@ -164,6 +164,28 @@ fn a_sole_voter_that_has_lost_a_log_reloads_beside_a_learner() -> Checked {
     cluster.with(0, |process, _| process.executor.intakes.refuse_next());
     assert_eq!(cluster.run_to(Situation::SoleVoterReloads, 30_000)?, Some(0));
     operator::finish(&mut cluster)
+}
+
+/// Its fragments stay open on the learner, which cannot save until a new term discards them.
+#[test]
+fn a_sole_voter_that_drops_a_partly_proposed_log_begins_a_new_term() -> Checked {
+    let mut reached = 0;
+    for seed in 0..8 {
+        let mut plan = Plan { voters: 1, has_learner: true, durable: false, ..Plan::plain(seed) };
+        (plan.partitions, plan.batch, plan.long_permille) = (3, 1, 1_000);
+        (plan.spill_bytes, plan.without_spill) = (1 << 30, Some(0));
+        (plan.limits.log_memory_bytes, plan.limits.message_bytes) = (16 << 10, 256);
+        let mut cluster = Cluster::new(plan, Detail::Nothing);
+        operator::bootstrap(&mut cluster)?;
+        cluster.run_us(2_000_000)?;
+        cluster.cx.activities[0] = Activity::Stalled;
+        cluster.run_us(10_000_000)?;
+        cluster.cx.activities[0] = Activity::Busy;
+        reached += cluster.running().filter(|it| it.replica.status().term > Term(1)).count();
+        operator::finish(&mut cluster)?;
+    }
+    assert!(reached > 0, "no log was dropped between two of its fragments");
+    Ok(())
 }
 
 /// The others can be rebuilt, and the last process upgraded, only if that leader saves.

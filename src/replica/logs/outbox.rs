@@ -86,6 +86,8 @@ pub struct Outbox {
     spare: Vec<Decided>,
     /// No fragmented log is started until all open ones are complete.
     is_closing_logs: bool,
+    /// The last term in which the rest of a partly proposed log was lost.
+    abandoned_in: Option<Term>,
 }
 
 impl Outbox {
@@ -100,6 +102,7 @@ impl Outbox {
             next: PartitionId(0),
             spare: Vec::new(),
             is_closing_logs: false,
+            abandoned_in: None,
         }
     }
 
@@ -157,6 +160,11 @@ impl Outbox {
     /// Logs queued or proposed.
     pub fn undecided_logs(&self) -> u64 {
         self.queued_logs + self.in_flight_logs
+    }
+
+    /// A fragmented log was begun in `term`, and will never be completed.
+    pub fn has_abandoned_log(&self, term: Term) -> bool {
+        self.abandoned_in == Some(term)
     }
 
     /// Nothing waits to be proposed.
@@ -313,6 +321,9 @@ impl Outbox {
     /// Everything not proposed yet is lost. Its bytes are released at once; the loss is told in its place.
     pub fn lose_queued(&mut self, decided: &mut Vec<Decided>) {
         for (&partition, queue) in &mut self.queues {
+            if !queue.begun.is_empty() {
+                self.abandoned_in = self.abandoned_in.max(Some(queue.begun_in));
+            }
             queue.begun.clear();
             queue.bytes = 0;
             let chunks = std::mem::take(&mut queue.chunks);

@@ -61,6 +61,17 @@ impl Replica {
         }
     }
 
+    /// No replica can save while a fragmented log is open, and only a new term discards one.
+    pub(super) fn check_abandoned_log(&mut self) {
+        let is_open = self.node().is_some_and(|node| self.outbox.has_abandoned_log(node.term()));
+        let is_leaving = self.transfer.is_active() || self.incarnation.is_shutting_down;
+        if is_open && self.leads() && !is_leaving {
+            let text = "stepping down to discard the fragments of a log that was lost";
+            self.log(Severity::Info, text.to_owned());
+            self.step_down();
+        }
+    }
+
     // The disk.
 
     pub(super) fn has_stalled_disk(&self) -> bool {

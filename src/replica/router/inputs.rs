@@ -114,6 +114,7 @@ impl Replica {
         self.tick_log();
         self.check_disk_writes();
         self.check_links(elapsed_ms);
+        self.check_abandoned_log();
         self.tick_snapshots();
         self.tick_checks();
         self.check_disk_reads();
