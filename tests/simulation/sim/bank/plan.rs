@@ -34,13 +34,22 @@ impl Software {
         !self.has_watermark || self.max_level < Level::WATERMARK
     }
 
-    /// An old host of 0.3.0 is left out, because nothing can protect a shard from it.
-    fn choose(random: &mut Random) -> Self {
+    /// Old hosts never meet a process at level 7. Like 0.3.0, it neither reports nor learns the kind
+    /// of host, so the manual has the library upgraded everywhere before the first new host.
+    fn choose(processes: u16, random: &mut Random) -> Vec<Self> {
         let at = |max_level, has_watermark| Self { max_level, has_watermark };
         let (current, old_host) = (Self::CURRENT, Self::OLD_HOST);
         let earlier =
             [at(Level::WATERMARK, true), at(Level::MEMBERS, true), at(Level::MEMBERS, false)];
-        random.pick(&[&[current, current, current, old_host, old_host][..], &earlier].concat())
+        let choices = [&[current, current, current, old_host, old_host][..], &earlier].concat();
+        let mut chosen: Vec<Self> = (0..processes).map(|_| random.pick(&choices)).collect();
+        if chosen.iter().any(|it| !it.has_watermark && it.max_level >= Level::WATERMARK) {
+            chosen
+                .iter_mut()
+                .filter(|it| it.max_level == Level::WATERMARK)
+                .for_each(|it| *it = current);
+        }
+        chosen
     }
 }
 
@@ -87,11 +96,7 @@ impl Plan {
         match random.below(10) {
             0 => Self { voters: 1, has_learner: true, ..plan },
             1 | 2 => Self { changes_members: true, ..plan },
-            3 | 4 => {
-                let software =
-                    (0..plan.processes()).map(|_| Software::choose(&mut random)).collect();
-                Self { software, ..plan }
-            }
+            3 | 4 => Self { software: Software::choose(plan.processes(), &mut random), ..plan },
             _ => plan,
         }
     }
