@@ -101,6 +101,19 @@ impl History {
         }
     }
 
+    /// Whether `table` has existed before. A forced lineage may have committed what its ancestor had
+    /// only proposed, and the ancestor's leader may then make the same table again by itself.
+    pub fn is_known_to(&self, process: &Process, table: &Arc<MemberTable>) -> bool {
+        let is_repeated = process.status.leader == Some(process.id)
+            && table.owner() == process.lineage.map(|id| id as u32)
+            && self.of(process).is_some_and(|lineage| !lineage.tables.contains(table))
+            && self
+                .lineages()
+                .filter(|it| it.tables.contains(table))
+                .all(|it| process.lineage.is_some_and(|id| it.ancestors.contains(&id)));
+        self.tables.contains(table) && !is_repeated
+    }
+
     pub fn tables(&self) -> &[Arc<MemberTable>] {
         &self.tables
     }
@@ -201,10 +214,12 @@ impl History {
 
     /// A table belongs to the lineage of the first process that uses it.
     pub fn adopted(&mut self, process: &Process, table: &Arc<MemberTable>) {
-        if self.tables.contains(table) {
+        if self.is_known_to(process, table) {
             return;
         }
-        self.tables.push(table.clone());
+        if !self.tables.contains(table) {
+            self.tables.push(table.clone());
+        }
         let Some(lineage) = self.of_mut(process) else { return };
         // A forced lineage also commits the changes that its ancestor had only proposed.
         let is_own = table.owner() == process.lineage.map(|id| id as u32);

@@ -131,7 +131,7 @@ pub fn check_table(scene: Scene, machine: MachineId, table: &Arc<MemberTable>) -
     if has_left || process.is_earlier_release() || lineage.has_had_earlier_leader {
         return Ok(());
     }
-    if history.tables().contains(table) {
+    if history.is_known_to(process, table) {
         check_owner(scene, machine, lineage, table)?;
     } else if table.version.epoch == lineage.table().version.epoch {
         for changed in lineage.changed_by(table) {
