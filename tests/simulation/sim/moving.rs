@@ -206,9 +206,14 @@ impl World {
 
     /// After the faults: the operator goes on until all have the new files.
     pub(super) fn finish_moves(&mut self) -> Checked {
-        let until_us = self.now() + MOVE_US_MAX;
-        while self.moving.is_some() && self.now() < until_us {
-            self.run_until(self.now() + LOOK_US)?;
+        self.wait_for_move()?;
+        // Without spilling, the entries that arrive during a load may never fit, as the warning says.
+        let cannot_spill = self.plan.hosts_save && self.plan.host.spill_bytes == 0;
+        let lacks_database = self.moving.is_some() && !self.all_have_databases();
+        if cannot_spill && lacks_database && !self.is_stuck_in_a_move() {
+            self.load_on = false;
+            self.wait_for_move()?;
+            self.load_on = true;
         }
         match &self.moving {
             Some(moving) if !self.is_stuck_in_a_move() => {
@@ -220,6 +225,14 @@ impl World {
             }
             _ => Ok(()),
         }
+    }
+
+    fn wait_for_move(&mut self) -> Checked {
+        let until_us = self.now() + MOVE_US_MAX;
+        while self.moving.is_some() && self.now() < until_us {
+            self.run_until(self.now() + LOOK_US)?;
+        }
+        Ok(())
     }
 
     /// Who votes by the files of `process`.
