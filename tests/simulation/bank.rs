@@ -168,23 +168,23 @@ fn a_sole_voter_that_has_lost_a_log_reloads_beside_a_learner() -> Checked {
 
 /// Its fragments stay open on the learner, which cannot save until a new term discards them.
 #[test]
-fn a_sole_voter_that_drops_a_partly_proposed_log_begins_a_new_term() -> Checked {
+fn a_sole_voter_that_loses_a_partly_proposed_log_begins_a_new_term() -> Checked {
     let mut reached = 0;
     for seed in 0..8 {
-        let mut plan = Plan { voters: 1, has_learner: true, durable: false, ..Plan::plain(seed) };
+        let mut plan = Plan { voters: 1, has_learner: true, durable: true, ..Plan::plain(seed) };
         (plan.partitions, plan.batch, plan.long_permille) = (3, 1, 1_000);
-        (plan.spill_bytes, plan.without_spill) = (1 << 30, Some(0));
+        // The outbox is rarely empty behind such a disk.
+        (plan.disk_us, plan.spill_bytes, plan.without_spill) = (20_000, 1 << 30, None);
         (plan.limits.log_memory_bytes, plan.limits.message_bytes) = (16 << 10, 256);
         let mut cluster = Cluster::new(plan, Detail::Nothing);
         operator::bootstrap(&mut cluster)?;
         cluster.run_us(2_000_000)?;
-        cluster.cx.activities[0] = Activity::Stalled;
-        cluster.run_us(10_000_000)?;
-        cluster.cx.activities[0] = Activity::Busy;
+        cluster.ask(0, |replica| replica.log_refused(RefusalKind::Error));
+        cluster.run_us(2_000_000)?;
         reached += cluster.running().filter(|it| it.replica.status().term > Term(1)).count();
         operator::finish(&mut cluster)?;
     }
-    assert!(reached > 0, "no log was dropped between two of its fragments");
+    assert!(reached > 0, "no log was lost between two of its fragments");
     Ok(())
 }
 
