@@ -102,7 +102,7 @@ impl Transfer {
         }
         // A witness has accepted no logs, and inherited entries may not commit while it leads.
         // Nor can a leader propose its host's early logs before that host is announced.
-        let is_stranded = view.reason_to_yield.is_some() && !view.is_announced && view.is_settled;
+        let is_stranded = view.is_held_up_by_host && !view.is_announced && view.is_settled;
         let is_decided = !view.has_database
             || view.commit == view.last_index && (view.is_drained || is_stranded);
         let is_settled = matched == Some(view.last_index) && is_decided;
