@@ -45,7 +45,7 @@ fn a_promise_before_the_start_callback_does_not_acknowledge_a_lost_transaction()
     a.shard.status().unwrap();
     assert_eq!(a.shard.watermark(), 1, "the host still waits for transaction 2");
     a.host.hold(None);
-    eventually(|| (a.shard.watermark() == 9).then_some(()).ok_or("it stands still"));
+    eventually(|| (a.shard.watermark() == 9).then_some(()).ok_or("it is not 9 yet"));
     stop(replicas);
 }
 
