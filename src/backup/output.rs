@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::temporary::Destination;
 use crate::storage::disk::{FileSystem, RealFiles};
+use crate::sys::descriptors;
 
 /// One large sync at the end would hold up the syncs of a replica on the same file system.
 const SYNC_BYTES: u64 = 16 << 20;
@@ -103,5 +104,5 @@ impl Write for BackupFile {
 
 /// Makes the name of `path` durable.
 pub fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
+    descriptors::open_file(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
 }

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 
 use crate::helper::status::request::Asked;
 use crate::helper::status::{endpoint, Protocol};
+use crate::sys::descriptors;
 use crate::types::members::HostAddress;
 
 /// A running endpoint. Dropping it joins its thread and frees its port.
@@ -23,7 +24,8 @@ impl StatusEndpoint {
         report: impl Fn() -> String + Send + 'static,
     ) -> io::Result<Self> {
         // Configuration files may write an IPv6 address in brackets; the resolver rejects them.
-        let listener = TcpListener::bind(&*HostAddress::parse(host).look_up(port)?)?;
+        let listener =
+            descriptors::open(|| TcpListener::bind(&*HostAddress::parse(host).look_up(port)?))?;
         listener.set_nonblocking(true)?;
         let ports = vec![mio::net::TcpListener::from_std(listener)];
         let answer = move |_: Asked| report().into_bytes();

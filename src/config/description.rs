@@ -15,6 +15,7 @@ use super::sections::Sections;
 use super::settings::ControlPlace;
 use super::yaml::Value;
 use super::{builder, Arguments, ConfigError, Configuration, Place};
+use crate::sys::descriptors;
 use crate::types::tls::{path_for_process, StatusTls};
 
 /// The request for a description at the control socket.
@@ -71,7 +72,7 @@ pub(crate) fn store(configuration: &Configuration, data_dir: &Path) -> io::Resul
         return if path.exists() { fs::remove_file(path) } else { Ok(()) };
     }
     let text = render(configuration);
-    if fs::read_to_string(&path).is_ok_and(|stored| stored == text) {
+    if descriptors::read_to_string(&path).is_ok_and(|stored| stored == text) {
         return Ok(());
     }
     members::replace_file(&path, &text)
@@ -80,7 +81,7 @@ pub(crate) fn store(configuration: &Configuration, data_dir: &Path) -> io::Resul
 /// The shard according to a data directory. `arguments.process` is the directory's replica.
 pub fn of_directory(data_dir: &str) -> Result<Configuration, ConfigError> {
     let path = Path::new(data_dir).join(MemberTable::DESCRIPTION_FILE_NAME);
-    let text = fs::read_to_string(&path).map_err(|error| {
+    let text = descriptors::read_to_string(&path).map_err(|error| {
         let expected =
             "the data directory of a replica that was configured in code; for any other \
                         replica, give its files or its control socket";

@@ -8,6 +8,7 @@ use super::threads::roster::Roster;
 use super::threads::wakeup::Wakeup;
 use super::tls_threads::TlsThreads;
 use crate::memory::{Prefaulter, Slabs};
+use crate::sys::descriptors;
 use crate::transport::{CompressionWorkers, Offload};
 use crate::types::link::Compression;
 
@@ -61,7 +62,7 @@ impl OffloadThreads {
         self.tls.iter().try_for_each(|tls| tls.start(roster, failure))?;
         let prefaulter = self.prefaulter.clone();
         roster.spawn("mako-raft-mem".into(), move || prefaulter.run())?;
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let cores = descriptors::cores().get();
         for index in 0..(cores / 2).clamp(1, COMPRESSION_THREADS_MAX) {
             let (workers, wakeup) = (self.compression.clone(), wakeup.clone());
             roster.spawn(format!("mako-raft-zip{index}"), move || workers.run(|| wakeup.wake()))?;

@@ -9,6 +9,7 @@ use parking_lot::{Condvar, Mutex};
 use super::threads::failure::Failure;
 use super::threads::roster::Roster;
 use super::threads::wakeup::Wakeup;
+use crate::sys::descriptors;
 use crate::tls::Tls;
 use crate::transport::{Encryption, Transport};
 use crate::types::tls::TlsMode;
@@ -45,7 +46,7 @@ impl TlsThreads {
     ) -> io::Result<Self> {
         let mut encryption = None;
         if config.mode != TlsMode::Off {
-            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let cores = descriptors::cores().get();
             let threads = (cores / 2).clamp(IO_THREADS.0, IO_THREADS.1);
             let (tls, wakeup) = (config.certificates.clone(), wakeup.clone());
             let (is_required, wake) = (config.mode == TlsMode::Required, move || wakeup.wake());

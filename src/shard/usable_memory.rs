@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{getrlimit, Resource};
 
+use crate::sys::descriptors;
+
 /// The least limit, and what sets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct UsableMemory {
@@ -15,7 +17,7 @@ pub(super) struct UsableMemory {
 /// `None` where the system says nothing of it.
 pub(super) fn usable_memory() -> Option<UsableMemory> {
     let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
-    least(&|path| std::fs::read_to_string(path).ok(), limits)
+    least(&|path| descriptors::read_to_string(path).ok(), limits)
 }
 
 /// Whether this limit is a `ulimit`, which counts a whole stack however little of it is used.

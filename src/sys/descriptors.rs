@@ -6,9 +6,12 @@
 //! So while something is opened, placeholders have the free ones of the three numbers. They refuse reads and writes as a
 //! closed descriptor does. To move a file afterwards would not do alone: a line printed before the move would be in it.
 
+use std::fs::{self, File, ReadDir};
 use std::io;
 use std::net::SocketAddr;
+use std::num::NonZeroUsize;
 use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd, RawFd};
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use mio::net::{TcpListener, TcpStream};
@@ -38,6 +41,35 @@ pub fn open<T: From<OwnedFd> + Into<OwnedFd>>(
     }
     // The host has closed one of the three in this very moment.
     Ok(rustix::io::fcntl_dupfd_cloexec(&opened, FIRST_OF_OURS)?.into())
+}
+
+/// Opens a file or a directory for reading.
+///
+/// # Errors
+/// As [`open`].
+pub fn open_file(path: impl AsRef<Path>) -> io::Result<File> {
+    open(|| File::open(path))
+}
+
+/// Reads a whole text file.
+///
+/// # Errors
+/// As [`open`], or that of the read.
+pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
+    io::read_to_string(open_file(path)?)
+}
+
+/// Lists a directory.
+///
+/// # Errors
+/// As [`open`].
+pub fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
+    with_standard_taken(|| fs::read_dir(path))
+}
+
+/// The number of cores that the process may use. The standard library reads it from cgroup files.
+pub fn cores() -> NonZeroUsize {
+    with_standard_taken(std::thread::available_parallelism).unwrap_or(NonZeroUsize::MIN)
 }
 
 /// Accepts a connection.

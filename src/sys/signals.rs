@@ -116,7 +116,7 @@ pub(crate) fn without_sigpipe(write: impl FnOnce()) {
 /// This thread's mask as the kernel reports it, one bit per signal from 1.
 #[cfg(test)]
 pub(crate) fn mask() -> u64 {
-    let status = std::fs::read_to_string("/proc/thread-self/status").expect("Linux has it");
+    let status = super::descriptors::read_to_string("/proc/thread-self/status").expect("Linux has it");
     let line = status.lines().find_map(|line| line.strip_prefix("SigBlk:")).expect("a mask");
     u64::from_str_radix(line.trim(), 16).expect("hexadecimal")
 }

@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{channel, Receiver, Sender};
 use std::time::Duration;
 
+use crate::sys::descriptors;
 use crate::types::members::HostAddress;
 
 /// What a look-up brought: addresses, or why there are none.
@@ -69,7 +70,7 @@ pub fn literal(host: &str) -> Option<IpAddr> {
 
 /// Blocks until the system's resolver has answered.
 pub fn look_up(host: &str, port: u16) -> Resolved {
-    HostAddress::parse(host).look_up(port).map_err(|error| error.to_string())
+    descriptors::with_standard_taken(|| HostAddress::parse(host).look_up(port)).map_err(|error| error.to_string())
 }
 
 /// What is found of any of them; where nothing is, why the first has none.

@@ -8,6 +8,7 @@ use crate::replica::output::{Gate, WorkItem};
 use crate::replica::Replica;
 use crate::runtime::host::RuntimeHost;
 use crate::runtime::partition::{Partition, WakeChain};
+use crate::sys::descriptors;
 
 struct Entry {
     partition: Arc<Partition>,
@@ -44,7 +45,7 @@ impl Partitions {
             gate: Gate::Closed { leader: None },
             chain,
             to_wake: Vec::new(),
-            cores: std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
+            cores: descriptors::cores(),
         }
     }
 

@@ -48,7 +48,9 @@ pub fn path(configuration: &Configuration, process: ProcessId) -> Option<PathBuf
 /// # Errors
 /// The system's; `WouldBlock` after the timeout.
 pub fn connect(path: &Path, timeout: Duration) -> io::Result<std::os::unix::net::UnixStream> {
-    let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    let socket: OwnedFd = descriptors::open(|| {
+        Ok(socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?)
+    })?;
     // Set first, because connecting blocks while the backlog of a frozen replica is full.
     set_socket_timeout(&socket, Timeout::Send, Some(timeout))?;
     set_socket_timeout(&socket, Timeout::Recv, Some(timeout))?;

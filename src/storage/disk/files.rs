@@ -186,7 +186,7 @@ pub(super) fn parent_of(path: &Path) -> &Path {
 
 /// A lock file that can't be read costs at most the number in the message.
 fn held(path: &Path) -> LockError {
-    let noted = std::fs::read_to_string(path).unwrap_or_default().trim().parse().ok();
+    let noted = descriptors::read_to_string(path).unwrap_or_default().trim().parse().ok();
     let files: Vec<FileIdentity> = [parent_of(path), path].into_iter().filter_map(holder::identity).collect();
     LockError::Held { pid: holder::find(&files, noted) }
 }

@@ -10,6 +10,7 @@ use std::os::fd::AsFd;
 use rustix::net::sockopt::{set_tcp_congestion, tcp_congestion};
 use rustix::net::{socket_with, AddressFamily, SocketFlags, SocketType};
 
+use crate::sys::descriptors;
 use crate::sys::tcp::TcpState;
 
 /// Cubic takes over at this window, so that larger socket buffers do not mean a larger overshoot.
@@ -41,10 +42,12 @@ impl SlowStart {
 }
 
 /// Choosing cubic may need a privilege if it comes from the route and is not the system's default.
-fn try_switching_back() -> rustix::io::Result<()> {
-    let socket = socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+fn try_switching_back() -> std::io::Result<()> {
+    let socket = descriptors::open(|| {
+        Ok(socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)?)
+    })?;
     set_tcp_congestion(&socket, "reno")?;
-    set_tcp_congestion(&socket, "cubic")
+    Ok(set_tcp_congestion(&socket, "cubic")?)
 }
 
 #[cfg(test)]

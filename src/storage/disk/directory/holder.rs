@@ -7,20 +7,21 @@ use std::fs;
 use std::path::Path;
 
 use crate::storage::disk::files::FileIdentity;
+use crate::sys::descriptors;
 
 /// The holder of a lock on one of `files`. Where /proc shows none (it may run in another container, or for another user),
 /// it is who `noted` its number.
 pub(in crate::storage::disk) fn find(files: &[FileIdentity], noted: Option<u32>) -> Option<u32> {
-    let all = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let all = descriptors::read_dir("/proc").into_iter().flatten().flatten();
     let all = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     noted.into_iter().chain(all).find(|&pid| holds(pid, files)).or(noted)
 }
 
 fn holds(pid: u32, files: &[FileIdentity]) -> bool {
-    let open = fs::read_dir(format!("/proc/{pid}/fdinfo")).into_iter().flatten().flatten();
+    let open = descriptors::read_dir(format!("/proc/{pid}/fdinfo")).into_iter().flatten().flatten();
     open.filter_map(|entry| entry.file_name().into_string().ok()).any(|descriptor| {
-        let lines =
-            fs::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}")).unwrap_or_default();
+        let lines = descriptors::read_to_string(format!("/proc/{pid}/fdinfo/{descriptor}"))
+            .unwrap_or_default();
         // Only then the file itself is looked at: one on a network that is down would not answer.
         lines.lines().any(|line| line.starts_with("lock:") && line.contains("FLOCK"))
             && identity(Path::new(&format!("/proc/{pid}/fd/{descriptor}")))
