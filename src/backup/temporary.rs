@@ -61,11 +61,28 @@ impl Destination {
             // The link count is part of the file, not of its directory.
             return file.sync_all();
         };
-        match renameat_with(CWD, partial, CWD, &self.path, RenameFlags::NOREPLACE) {
+        rename_without_replacing(partial, &self.path, |from, to| {
             // NFS does not know the flag.
-            Err(rustix::io::Errno::INVAL) => fs::hard_link(partial, &self.path),
-            renamed => Ok(renamed?),
-        }
+            renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE)
+                .or_else(|_| fs::hard_link(from, to))
+        })
+    }
+}
+
+/// `atomically` fails if `to` exists. Some FUSE file systems support no such operation, and answer
+/// with any error. A plain rename then follows a check for the name.
+fn rename_without_replacing(
+    from: &Path,
+    to: &Path,
+    atomically: impl FnOnce(&Path, &Path) -> io::Result<()>,
+) -> io::Result<()> {
+    match atomically(from, to) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => match to.symlink_metadata() {
+            Ok(_) => Err(ErrorKind::AlreadyExists.into()),
+            Err(error) if error.kind() == ErrorKind::NotFound => fs::rename(from, to),
+            Err(error) => Err(error),
+        },
+        result => result,
     }
 }
 
@@ -117,12 +134,12 @@ fn is_partial_of(path: &Path, candidate: &Path) -> bool {
 
 /// Removes what killed backups to `path` have left. A failure does not affect the new backup.
 fn remove_abandoned(path: &Path) {
-    let Some(Ok(entries)) = path.parent().map(fs::read_dir) else { return };
+    let Some(Ok(entries)) = path.parent().map(descriptors::read_dir) else { return };
     for entry in entries.flatten() {
         let candidate = entry.path();
         if is_partial_of(path, &candidate)
             && entry.file_type().is_ok_and(|kind| kind.is_file())
-            && File::open(&candidate).is_ok_and(|file| file.try_lock_shared().is_ok())
+            && descriptors::open_file(&candidate).is_ok_and(|file| file.try_lock_shared().is_ok())
         {
             let _ = fs::remove_file(candidate);
         }

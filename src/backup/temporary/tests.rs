@@ -88,3 +88,17 @@ fn an_impossible_name_is_refused_before_anything_is_written() {
         assert!(Destination::create(&directory.path().join(name), |_| ()).is_err(), "{name}");
     }
 }
+
+/// The closure stands in for a file system such as rclone's.
+#[test]
+fn a_backup_gets_its_name_without_hard_links_or_an_exclusive_rename() {
+    let directory = tempfile::tempdir().unwrap();
+    let [partial, complete] = ["partial", "complete"].map(|name| directory.path().join(name));
+    let rename =
+        || rename_without_replacing(&partial, &complete, |_, _| Err(rustix::io::Errno::IO.into()));
+    fs::write(&partial, "first").unwrap();
+    rename().unwrap();
+    fs::write(&partial, "second").unwrap();
+    assert_eq!(rename().unwrap_err().kind(), ErrorKind::AlreadyExists);
+    assert_eq!(fs::read_to_string(&complete).unwrap(), "first");
+}
