@@ -13,6 +13,7 @@ use rustix::process::geteuid;
 use crate::config::Configuration;
 use crate::ids::ProcessId;
 use crate::shard::status::identity::Identity;
+use crate::sys::descriptors;
 
 /// The default directories for this user and environment, the preferred one first.
 pub(crate) fn directories() -> Vec<PathBuf> {
@@ -67,10 +68,13 @@ pub fn candidates(
     for directory in directories() {
         paths.extend(names.iter().map(|name| directory.join(name)));
     }
-    let table = fs::read("/proc/net/unix").unwrap_or_default();
-    let mut bound = bound_paths(&String::from_utf8_lossy(&table), &names);
+    let table = descriptors::with_standard_taken(|| fs::read("/proc/net/unix")).ok();
+    let mut bound =
+        bound_paths(&String::from_utf8_lossy(table.as_deref().unwrap_or_default()), &names);
+    // The table covers only this network namespace. A live socket that it lacks belongs to another
+    // shard with the same addresses.
+    paths.retain(|path| path.exists() && (table.is_none() || bound.contains(path)));
     bound.retain(|path| !paths.contains(path));
-    paths.retain(|path| path.exists());
     let with_owner = |path: PathBuf| (fs::symlink_metadata(&path).ok().map(|it| it.uid()), path);
     trusted(paths.into_iter().chain(bound).map(with_owner).collect(), geteuid().as_raw())
 }
