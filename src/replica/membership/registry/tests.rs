@@ -165,6 +165,16 @@ fn an_earlier_release_blocks_changes_except_its_own_replacement() {
 }
 
 #[test]
+fn an_earlier_release_is_removed_only_if_the_others_are_a_majority_with_its_seat() {
+    let (mut registry, mut view) = shard(4);
+    view.members[3].supports_table = false;
+    (view.members[2].is_reachable, view.members[3].is_reachable) = (false, false);
+    assert_refused(&registry, &remove("p3"), &view, "2 of 4 voters");
+    view.members[2].is_reachable = true;
+    commit(&mut registry, &remove("p3"), &view);
+}
+
+#[test]
 fn a_removal_waits_for_the_others_and_ends_after_the_raft_change() {
     let (mut registry, mut view) = shard(3);
     view.members[1].keeps_up = false;
