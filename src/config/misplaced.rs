@@ -3,7 +3,7 @@
 //! Such a key is valid YAML, and ignoring `data_dir` would silently keep the log in memory only.
 
 use super::sections::Sections;
-use super::settings::KEYS;
+use super::settings::{BootstrapMode, KEYS};
 use super::topology::Topology;
 use super::yaml::Value;
 use super::{ConfigError, Place};
@@ -26,6 +26,26 @@ fn remedy(key: &str) -> &'static str {
 pub(super) fn warning(place: &Place, prefix: &str, key: &str) -> Option<String> {
     is_setting(key)
         .then(|| format!("{place}: {prefix}{key} is ignored; it belongs {}", remedy(key)))
+}
+
+/// Ignoring this would let empty replicas bootstrap a second shard, which the operator has forbidden.
+pub(super) fn is_manual_bootstrap(key: &str, value: &Value) -> bool {
+    matches!(value, Value::Scalar(mode) if key == "bootstrap" && mode.eq_ignore_ascii_case("manual"))
+}
+
+/// Refuses `bootstrap: manual` outside the `raft` section, unless that mode is in effect anyway.
+pub(super) fn check_bootstrap(sections: &Sections, mode: BootstrapMode) -> Result<(), ConfigError> {
+    let in_mode =
+        sections.mode.iter().find(|(key, given)| is_manual_bootstrap(key, &given.node.value));
+    match sections.misplaced_bootstrap.clone().or(in_mode.map(|(_, given)| given.place())) {
+        Some(place) if mode != BootstrapMode::Manual => Err(ConfigError::new(
+            place,
+            "bootstrap",
+            "outside the raft section",
+            "it indented below raft",
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Refuses a setting under `host` or `process`, unless a site or a process has that name.

@@ -159,6 +159,7 @@ fn configure(
     }
     let (settings, odd) = Settings::read(&sections.raft, environment, &arguments, &topology)?;
     warnings.extend(odd);
+    misplaced::check_bootstrap(&sections, settings.bootstrap)?;
     if let Some(replication) = arguments.replication.as_deref().filter(|name| !name.eq_ignore_ascii_case("raft")) {
         let replication = error::quoted(replication);
         warnings.push(format!("command line: --replication: {replication} is ignored; this library replicates over raft"));

@@ -1,10 +1,10 @@
 //! The files' sections, merged in order, each value still knowing its file and line.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::io::Read;
 use std::rc::Rc;
 
+use crate::sys::descriptors;
 use super::error::quoted;
 use super::misplaced;
 use super::nearest::nearest;
@@ -65,6 +65,8 @@ pub(super) struct Sections {
     pub(super) membership: Table,
     /// What is odd and ignored.
     pub(super) warnings: Vec<String>,
+    /// Where `bootstrap: manual` stands in a place that is ignored.
+    pub(super) misplaced_bootstrap: Option<Place>,
 }
 
 impl Sections {
@@ -86,6 +88,7 @@ impl Sections {
     fn add(&mut self, name: &str, entries: Vec<Entry>) -> Result<(), ConfigError> {
         let file: Rc<str> = Rc::from(name);
         for entry in entries {
+            self.note_misplaced_bootstrap(&file, &entry);
             match entry.key.as_str() {
                 "site" => self.site(&file, &entry)?,
                 "process" => merge(&mut self.process, &file, &entry)?,
@@ -128,6 +131,17 @@ impl Sections {
             node: Rc::clone(row),
         }));
         Ok(())
+    }
+
+    /// Looks at a top-level entry, and at its keys unless it is a section that may have that key.
+    fn note_misplaced_bootstrap(&mut self, file: &str, section: &Entry) {
+        let inner = match &section.value.value {
+            Value::Mapping(entries) if !["raft", "mode"].contains(&section.key.as_str()) => &entries[..],
+            _ => &[],
+        };
+        if let Some(entry) = inner.iter().chain([section]).find(|it| misplaced::is_manual_bootstrap(&it.key, &it.value.value)) {
+            self.misplaced_bootstrap = Some(Place::line(file, entry.line));
+        }
     }
 
     fn ignored(&mut self, file: &str, section: &Entry) {
@@ -246,7 +260,7 @@ fn read(file: &str) -> Result<Vec<u8>, ConfigError> {
         return Err(refused("not a regular file".to_owned(), "a readable file"));
     }
     let mut bytes = Vec::new();
-    File::open(file).and_then(|f| f.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(unreadable)?;
+    descriptors::open_file(file).and_then(|f| f.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(unreadable)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(refused(format!("more than {FILE_BYTES_MAX} bytes"), "a smaller file"));
     }
