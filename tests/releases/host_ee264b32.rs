@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{mpsc, Arc};
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use mako_raft::config::settings::{BootstrapMode, ControlPlace};
 use mako_raft::config::topology::Process;
@@ -244,7 +244,12 @@ fn the_global_functions_serve_a_host_with_a_watermark() {
     helper::submit(&[7], 1).unwrap();
     helper::promise(0, 7).unwrap();
     assert_eq!(next_call(), "apply 1 1 [7] true Some(7) None");
-    assert_eq!(helper::watermark(), 7);
+    // The watermark moves once the start callback has returned.
+    let deadline = Instant::now() + TIMEOUT;
+    while helper::watermark() != 7 {
+        assert!(Instant::now() < deadline, "the watermark is {}", helper::watermark());
+        std::thread::yield_now();
+    }
     helper::shutdown().unwrap();
     assert_eq!(next_call(), "stop");
 }
