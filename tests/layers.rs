@@ -11,7 +11,7 @@ const LAYERS: [(&str, &[&str]); 14] = [
     ("storage", &["types", "sys", "compat"]),
     ("tls", &["types", "sys"]),
     ("transport", &["types", "sys", "memory", "tls"]),
-    ("config", &["types", "compat"]),
+    ("config", &["types", "sys", "compat"]),
     ("backup", &["types", "sys", "storage", "config"]),
     ("replica", &["types", "storage", "compat"]),
     ("runtime", &["types", "sys", "memory", "tls", "storage", "transport", "replica", "compat"]),
@@ -34,7 +34,10 @@ const LAYERS: [(&str, &[&str]); 14] = [
     ("helper", &["types", "sys", "transport", "replica", "runtime", "config", "shard", "compat"]),
     ("ffi", &["types", "sys", "config", "shard", "helper", "compat"]),
     // Deprecated aliases. The folders above import them only to re-export them at their old paths.
-    ("compat", &["types", "config", "runtime", "storage", "replica", "shard", "helper", "ffi"]),
+    (
+        "compat",
+        &["types", "sys", "config", "runtime", "storage", "replica", "shard", "helper", "ffi"],
+    ),
 ];
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {
@@ -250,4 +253,76 @@ fn the_transport_the_replica_the_runtime_and_its_hosts_have_no_import_cycle() {
     }
     cycles.retain(|_, imports| !imports.is_empty());
     assert!(cycles.is_empty(), "{cycles:?}");
+}
+
+/// A host may close its standard error and keep printing. See `src/sys/descriptors.rs`.
+#[test]
+fn every_descriptor_is_opened_through_the_guard_for_the_standard_ones() {
+    let opens = [
+        " File::open(",
+        "::File::open(",
+        "(File::open(",
+        "&File::open(",
+        " File::create(",
+        "::File::create(",
+        "(File::create(",
+        "File::options(",
+        "OpenOptions::new(",
+        "fs::read(",
+        "fs::read_to_string(",
+        "fs::read_dir",
+        "fs::write(",
+        "fs::copy(",
+        "fs::open(",
+        "openat(",
+        "socket_with(",
+        "TcpListener::bind(",
+        "UnixListener::bind(",
+        "Stream::connect(",
+        "Poll::new(",
+        "Waker::new(",
+        "available_parallelism",
+        ".look_up(port)",
+        "Dir::read_from(",
+        "eventfd(",
+        " pipe(",
+        "::pipe(",
+    ];
+    // The callers of these functions hold the guard.
+    let guarded = [
+        ("sys/descriptors.rs", ""),
+        ("storage/disk/directory/ownership.rs", ""),
+        ("storage/disk/files.rs", "let open = || rustix::fs::openat("),
+        ("storage/snapshot/temporary.rs", "retry_on_intr(|| rustix::fs::openat("),
+    ];
+    let mut unguarded = Vec::new();
+    for file in rust_files(&source()).into_iter().filter(|file| !is_of_tests(file)) {
+        let code = without_guarded_calls(&code_of(&file));
+        for line in code.lines().filter(|line| opens.iter().any(|call| line.contains(call))) {
+            if !guarded.iter().any(|(name, text)| file.ends_with(name) && line.contains(text)) {
+                unguarded.push(format!("{}: {}", file.display(), line.trim()));
+            }
+        }
+    }
+    assert!(unguarded.is_empty(), "{unguarded:#?}");
+}
+
+/// Removes the arguments of every call into `descriptors`.
+fn without_guarded_calls(code: &str) -> String {
+    let (mut kept, mut depth) = (String::new(), 0);
+    for character in code.chars() {
+        match character {
+            '(' if depth > 0 => depth += 1,
+            ')' if depth > 0 => depth -= 1,
+            _ if depth > 0 => {}
+            '(' if ["descriptors::open", "with_standard_taken"]
+                .iter()
+                .any(|it| kept.ends_with(it)) =>
+            {
+                depth = 1;
+            }
+            _ => kept.push(character),
+        }
+    }
+    kept
 }

@@ -13,6 +13,7 @@ pub mod network_client;
 pub mod payload;
 pub mod room;
 pub mod status;
+pub mod synced;
 #[cfg(feature = "tls")]
 pub mod tls_record;
 pub mod wire;
@@ -36,6 +37,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("payload", payload::run),
     ("room", room::run),
     ("status", status::run),
+    ("synced", synced::run),
     #[cfg(feature = "tls")]
     ("tls_record", tls_record::run),
     ("wire", wire::run),

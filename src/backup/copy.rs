@@ -59,7 +59,12 @@ pub fn copy(
         .into());
     }
     holdings.commit = holdings.commit.max(base);
-    let mut writer = Writer::new(output, &holdings, source.has_timed_entries());
+    // The findings concern only the old shard, and earlier releases could not read them.
+    let mut header = holdings.clone();
+    if let Some(manifest) = &mut header.snapshot {
+        (manifest.start.checks, manifest.start.origin) = Default::default();
+    }
+    let mut writer = Writer::new(output, &header, source.has_timed_entries());
     let snapshot = holdings.snapshot.as_ref();
     let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
     while writer.last() < holdings.commit {

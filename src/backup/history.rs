@@ -11,7 +11,6 @@ use crate::storage::disk::survey::Survey;
 use crate::storage::snapshot::GapFile;
 use crate::types::backup::BATCH_BYTES;
 use crate::types::control::Control;
-use crate::types::digest;
 use crate::types::payload::{needs_watermark_level, Payload};
 use crate::types::snapshot::{Epoch, GapSpan, Manifest, Provenance};
 
@@ -80,7 +79,7 @@ impl History {
     /// Checks that the entries continue the stored `snapshot`, or else begin with the first.
     pub fn examine(&self, snapshot: Option<&Manifest>) -> Result<Finding, String> {
         let unusable = snapshot.map(|it| self.objection(it)).transpose()?.flatten();
-        if let Some(entry) = snapshot.map(|it| self.outvoting_after(it)).transpose()?.flatten() {
+        if let Some(entry) = snapshot.map(|it| self.discredited_by(it)).transpose()?.flatten() {
             let reason = format!(
                 "the check at entry {entry} found a wrong database, from which the stored \
                  snapshot may stem"
@@ -120,18 +119,27 @@ impl History {
         Ok(found?.is_some())
     }
 
-    /// The entry of a later check that has outvoted a replica, which may have saved `snapshot`.
-    fn outvoting_after(&self, snapshot: &Manifest) -> Result<Option<LogIndex>, String> {
-        self.find_at_level_7(snapshot.start.index, |entry| match control(entry) {
-            Ok(Some(Control::Finding(digest::Finding::Outvoted(index, _)))) => Some(index),
-            _ => None,
-        })
+    /// The entry of a check that has confirmed other databases than the one in `snapshot`.
+    fn discredited_by(&self, snapshot: &Manifest) -> Result<Option<LogIndex>, String> {
+        let mut history = snapshot.start.checks;
+        self.find_at_level_7(snapshot.start.index, |entry| {
+            match control(entry).ok()?? {
+                Control::Finding(finding) => history.apply(finding),
+                Control::Adopt(_) | Control::AdoptSnapshot(_) => {
+                    history.adopted(LogIndex(entry.index))
+                }
+                _ => {}
+            }
+            None::<()>
+        })?;
+        let confirmed = snapshot.start.database_origin().confirmed;
+        Ok(history.discredits(confirmed).then(|| history.differed()))
     }
 
     fn find_at_level_7<T>(
         &self,
         after: LogIndex,
-        pick: impl Fn(&Entry) -> Option<T>,
+        mut pick: impl FnMut(&Entry) -> Option<T>,
     ) -> Result<Option<T>, String> {
         let mut after = self.entries_after().max(after);
         while self.survey.is_at_watermark_level && after < self.commit() {

@@ -71,6 +71,8 @@ pub fn restored_log_start(old: &LogStart, me: Member) -> LogStart {
         table: None,
         epoch: Default::default(),
         provenance: Default::default(),
+        checks: Default::default(),
+        origin: None,
         ..old.clone()
     }
 }

@@ -44,6 +44,8 @@ fn source() -> Mock {
         provenance: Default::default(),
         timestamps: Default::default(),
         complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
     };
     let checksum = twox_hash::XxHash3_64::oneshot(b"database");
     let parts = vec![Part { partition: PART, length: 8, checksum }];

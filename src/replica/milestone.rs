@@ -23,6 +23,8 @@ pub enum Milestone {
     Adopted,
     /// A check has found different digests.
     DigestsDiffer,
+    /// That finding has been committed.
+    DifferenceRecorded,
     /// This leader has proposed to remove a member that is no longer in the files.
     UnlistedMemberRemoved,
 }

@@ -251,6 +251,7 @@ impl LogWriter {
         // Not under the lock: the loop may be about to write, and a name takes the system longer than a handle.
         let Some(presence) = locked(&self.disk).as_ref().map(DiskLog::presence).transpose()? else { return Ok(()) };
         presence.check()?;
+        locked(&self.disk).iter_mut().for_each(DiskLog::mark_synced);
         let rights = presence.check_rights();
         if let (Err(error), true) = (&rights, *had_rights) {
             let room_bytes = self.room_bytes.load(Ordering::Relaxed);

@@ -3,7 +3,6 @@
 //! It makes the same requests as `mako-raft backup`, without the control socket in between.
 
 use std::cell::RefCell;
-use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -14,6 +13,7 @@ use super::{Error, Instance};
 use crate::backup::{self, BackupError, DirectorySource, Output, RunningReplica};
 use crate::ids::LogIndex;
 use crate::replica::output::Status;
+use crate::sys::descriptors;
 
 /// Writes and commits a backup of the replica that has this `status`. Returns its last entry.
 pub(super) fn write(
@@ -64,7 +64,7 @@ impl RunningReplica for Local<'_> {
 
 /// A backup keeps every segment open, and a replica that cannot open its next one stops.
 fn check_descriptors(data_dir: &Path, limit: u64) -> Result<(), String> {
-    let entries = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
+    let entries = |path: &Path| descriptors::read_dir(path).into_iter().flatten().flatten();
     let needed = entries(data_dir).flat_map(|group| entries(&group.path())).count() as u64;
     let free = limit.saturating_sub(entries(Path::new("/proc/self/fd")).count() as u64);
     if needed > free / 2 {
@@ -83,9 +83,9 @@ mod tests {
     #[test]
     fn a_backup_leaves_half_of_the_descriptors_to_the_replica() {
         let data_dir = tempfile::tempdir().unwrap();
-        fs::create_dir(data_dir.path().join("group-0")).unwrap();
+        std::fs::create_dir(data_dir.path().join("group-0")).unwrap();
         for number in 0..100 {
-            fs::write(data_dir.path().join(format!("group-0/{number}")), "").unwrap();
+            std::fs::write(data_dir.path().join(format!("group-0/{number}")), "").unwrap();
         }
         assert!(check_descriptors(data_dir.path(), 199).unwrap_err().contains("ulimit -n"));
         assert_eq!(check_descriptors(data_dir.path(), 1 << 20), Ok(()));

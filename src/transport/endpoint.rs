@@ -405,6 +405,10 @@ impl Transport {
 
     fn on_handshake_failed(&mut self, failed: &FailedHandshake) {
         failed.log(&mut self.events, &self.local.context(&self.peers, &self.links));
+        if let Some(process) = failed.stranger(self.local.context(&self.peers, &self.links).policy)
+        {
+            self.inquiries.stranger_refused(process);
+        }
         if let Some(Dial { peer, purpose: Purpose::Link { .. }, .. }) = failed.dial {
             self.dialler.failed(peer, &failed.failure, self.local.now);
         }

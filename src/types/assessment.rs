@@ -51,12 +51,14 @@ pub struct VoterFacts {
     pub votes: bool,
     /// How it follows the log.
     pub replication: Replication,
-    /// Its host has yet to reach the logs that were committed when it joined this leader.
+    /// Its host is too far behind to take over within seconds.
     pub is_replaying: bool,
     /// It has stepped down, or is about to, and its host must then reload the database.
     pub awaits_reload: bool,
     /// The leader's host has a watermark and this one has none, so a takeover would stop it.
     pub lacks_watermark: bool,
+    /// Its last save failed, and the shard has too few other snapshot sources.
+    pub cannot_save: bool,
     /// Its last report.
     pub health: Health,
 }
@@ -86,6 +88,8 @@ pub enum Shortfall {
     AwaitsReload,
     /// See [`VoterFacts::lacks_watermark`].
     NoWatermark,
+    /// See [`VoterFacts::cannot_save`].
+    CannotSave,
 }
 
 impl fmt::Display for Shortfall {
@@ -104,6 +108,7 @@ impl fmt::Display for Shortfall {
             Self::NotRecoverable => "cannot rebuild its database from its data directory",
             Self::AwaitsReload => "must reload its database after a change of leader",
             Self::NoWatermark => "runs a host without a watermark",
+            Self::CannotSave => "has failed to save a snapshot, and too few other replicas can",
         })
     }
 }
@@ -125,6 +130,7 @@ impl VoterFacts {
             _ if self.is_replaying => Shortfall::Replaying,
             _ if is_unrecoverable => Shortfall::NotRecoverable,
             _ if self.awaits_reload => Shortfall::AwaitsReload,
+            _ if self.cannot_save => Shortfall::CannotSave,
             Replication::Current => return None,
         })
     }
@@ -144,10 +150,10 @@ pub struct Voter {
 impl Voter {
     /// It helps to commit, even if its database does not count.
     fn holds_log(&self) -> bool {
-        use Shortfall::{AwaitsReload, Database, NotRecoverable, Replaying};
+        use Shortfall::{AwaitsReload, CannotSave, Database, NotRecoverable, Replaying};
         matches!(
             self.shortfall,
-            None | Some(Database(_) | Replaying | NotRecoverable | AwaitsReload)
+            None | Some(Database(_) | Replaying | NotRecoverable | AwaitsReload | CannotSave)
         )
     }
 }
@@ -245,6 +251,7 @@ mod tests {
             is_replaying: false,
             awaits_reload: false,
             lacks_watermark: false,
+            cannot_save: false,
             health: Health { database: DatabaseState::Speculative, ..Health::default() },
         }
     }

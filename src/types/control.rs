@@ -85,6 +85,7 @@ impl Control {
             Control::Adopt(_) => Level::ADOPTION,
             Control::Members(_) => Level::MEMBERS,
             Control::AdoptSnapshot(_) => Level::EPOCHS,
+            Control::Finding(Finding::Confirmed(..)) => Level::ORIGINS,
             Control::Takeover | Control::CleanStop | Control::Check(_) | Control::Finding(_) => Level::WATERMARK,
         }
     }

@@ -36,16 +36,19 @@ pub struct Write {
 }
 
 impl Write {
-    /// Whether it shows that the shard is at level 7, or is moving to it.
-    pub fn reaches_watermark_level(&self) -> bool {
-        let level = Control::encode_level(Level::WATERMARK);
+    /// Whether it shows that the shard is at `level` or above, or is moving there.
+    pub fn reaches_level(&self, level: Level) -> bool {
+        let is_enough =
+            |body: &[u8]| matches!(Control::decode(body), Ok(Control::Level(it)) if it >= level);
         let raises_level = |entry: &Entry| {
-            entry.data.len() == HEADER_BYTES + level.len()
-                && matches!(Payload::parse(&entry.data), Ok(Payload::Control(body)) if *body == level)
+            entry.data.len() == HEADER_BYTES + Control::encode_level(level).len()
+                && matches!(Payload::parse(&entry.data), Ok(Payload::Control(body)) if is_enough(&body))
         };
+        let is_timed =
+            |entry: &Entry| level <= Level::WATERMARK && needs_watermark_level(&entry.data);
         let mut entries = self.entries.iter().filter(|it| it.entry_type == EntryType::EntryNormal);
-        self.start.iter().chain(&self.checkpoint).any(|start| start.level >= Level::WATERMARK)
-            || entries.any(|entry| needs_watermark_level(&entry.data) || raises_level(entry))
+        self.start.iter().chain(&self.checkpoint).any(|start| start.level >= level)
+            || entries.any(|entry| is_timed(entry) || raises_level(entry))
     }
 }
 

@@ -67,6 +67,8 @@ impl Level {
     pub const WATERMARK: Level = Level(7);
     /// The kind of host in a standing, and the withdrawal from an adoption. Both concern single links.
     pub const HOSTS: Level = Level(8);
+    /// The origins of databases in snapshots, adverts and checks, and the findings in log starts.
+    pub const ORIGINS: Level = Level::HOSTS;
 }
 
 /// The levels that a process speaks, both ends included.

@@ -11,6 +11,7 @@
 //! preference: process u16 | count u32 | count x (origin, number u64)
 //! version 3:  provenance u8 | adopted u8, if adopted: entry u64, index u64, digest u64 | table u8
 //! version 4:  as version 3, then complete at u64 | timed u8, if timed: highest u64, a timestamp u64 for each stream
+//! version 5:  as version 4, then the findings (26 bytes) | origin u8, if it has one: 24 bytes
 //! version 2, and later versions with a table: the member table, to the end
 //! ```
 //!
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use raft::eraftpb::{ConfState, Snapshot};
 
+use super::digest::{CheckHistory, DatabaseOrigin};
 use super::ids::{
     Level, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, MEMBER_ID_MAX,
 };
@@ -40,6 +42,7 @@ const VERSION: u8 = 1;
 const VERSION_WITH_TABLE: u8 = 2;
 const VERSION_WITH_EPOCH: u8 = 3;
 const VERSION_WITH_WATERMARK: u8 = 4;
+const VERSION_WITH_ORIGIN: u8 = 5;
 const NOBODY: u16 = u16::MAX;
 /// No log reaches so far; a receiver must be able to count on from here.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -75,6 +78,10 @@ pub struct LogStart {
     pub timestamps: Timestamps,
     /// In a snapshot's manifest: the snapshot is usable only with the entries up to here. 0 if it needs none.
     pub complete_at: LogIndex,
+    /// What the checks have found. It is recorded from level 8 on.
+    pub checks: CheckHistory,
+    /// In a snapshot's manifest, from level 8 on: the origin of the database that was saved.
+    pub origin: Option<DatabaseOrigin>,
 }
 
 /// Where one partition's stream goes on.
@@ -118,12 +125,19 @@ impl LogStart {
         self.index.max(self.complete_at)
     }
 
+    /// The origin of the database in the snapshot with this log start.
+    pub fn database_origin(&self) -> DatabaseOrigin {
+        self.origin.unwrap_or(DatabaseOrigin::unrecorded(self.index))
+    }
+
     /// The layout above.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(256);
         let has_epoch = self.epoch.adopted.is_some() || self.provenance != Provenance::Clean;
-        let has_watermark = self.needs_watermark_level();
+        let has_origin = self.origin.is_some() || self.checks != CheckHistory::default();
+        let has_watermark = self.needs_watermark_level() || has_origin;
         out.put_u8(match self.table {
+            _ if has_origin => VERSION_WITH_ORIGIN,
             _ if has_watermark => VERSION_WITH_WATERMARK,
             _ if has_epoch => VERSION_WITH_EPOCH,
             Some(_) => VERSION_WITH_TABLE,
@@ -181,6 +195,13 @@ impl LogStart {
                 out.put_u64_le(self.timestamps.of(stream.partition));
             }
         }
+        if has_origin {
+            self.checks.encode(&mut out);
+            out.put_u8(self.origin.is_some().into());
+        }
+        if let Some(origin) = self.origin {
+            origin.encode(&mut out);
+        }
         self.table.iter().for_each(|table| out.put_slice(&table.encode()));
         out.freeze()
     }
@@ -198,7 +219,7 @@ impl LogStart {
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut rest = Reader::new(bytes);
         let version = rest.u8()?;
-        if !(VERSION..=VERSION_WITH_WATERMARK).contains(&version) {
+        if !(VERSION..=VERSION_WITH_ORIGIN).contains(&version) {
             return Err("a log start of another version");
         }
         let (index, term, level) = (rest.u64()?, rest.u64()?, Level(rest.u16()?));
@@ -231,13 +252,17 @@ impl LogStart {
             return Err("a log start with an empty epoch");
         }
         let (complete_at, timestamps) = match version {
-            VERSION_WITH_WATERMARK => (LogIndex(rest.u64()?), rest.timestamps(&streams)?),
+            VERSION_WITH_WATERMARK.. => (LogIndex(rest.u64()?), rest.timestamps(&streams)?),
             _ => Default::default(),
         };
         if version == VERSION_WITH_WATERMARK && complete_at == LogIndex(0) && timestamps.is_empty()
         {
             return Err("a log start with an empty watermark");
         }
+        let (checks, origin) = match version {
+            VERSION_WITH_ORIGIN => rest.checks_and_origin()?,
+            _ => Default::default(),
+        };
         let table = if has_table {
             Some(Arc::new(MemberTable::decode(rest.bytes(rest.rest().len())?)?))
         } else {
@@ -262,6 +287,8 @@ impl LogStart {
             provenance,
             timestamps,
             complete_at,
+            checks,
+            origin,
         };
         start.check().map(|()| start)
     }
@@ -336,6 +363,15 @@ impl Reader {
         is_valid.then_some(timestamps).ok_or("a log start with impossible timestamps")
     }
 
+    fn checks_and_origin(&mut self) -> Result<(CheckHistory, Option<DatabaseOrigin>), Malformed> {
+        let checks = CheckHistory::decode(self)?;
+        let origin = self.flag()?.then(|| DatabaseOrigin::decode(self)).transpose()?;
+        if (checks, origin) == Default::default() {
+            return Err("a log start with an empty origin");
+        }
+        Ok((checks, origin))
+    }
+
     fn open_log(&mut self) -> Result<OpenLogStart, Malformed> {
         Ok(OpenLogStart { origin: self.origin()?, total: self.u64()?, length: self.u64()? })
     }
@@ -389,6 +425,8 @@ pub(crate) mod tests {
             provenance: Default::default(),
             timestamps: Default::default(),
             complete_at: LogIndex(0),
+            checks: Default::default(),
+            origin: None,
         }
     }
 
@@ -422,6 +460,21 @@ pub(crate) mod tests {
             assert_eq!(
                 (bytes[0], LogStart::decode(bytes.clone())),
                 (VERSION_WITH_EPOCH, Ok(start))
+            );
+            assert!((0..bytes.len()).all(|end| LogStart::decode(bytes.slice(..end)).is_err()));
+        }
+    }
+
+    #[test]
+    fn findings_and_an_origin_use_a_version_that_earlier_releases_refuse() {
+        let mut checked = sample(20, 3);
+        checked.checks.apply(crate::types::digest::Finding::Different(LogIndex(9), None));
+        let origin = Some(DatabaseOrigin { replay: 1, parent: 2, confirmed: LogIndex(3) });
+        for start in [LogStart { origin, ..sample(20, 3) }, checked] {
+            let bytes = start.encode();
+            assert_eq!(
+                (bytes[0], LogStart::decode(bytes.clone())),
+                (VERSION_WITH_ORIGIN, Ok(start))
             );
             assert!((0..bytes.len()).all(|end| LogStart::decode(bytes.slice(..end)).is_err()));
         }

@@ -78,7 +78,6 @@ finds! {
     a_full_follower_that_takes_nothing_any_more_is_found: ForgetFullFollower, Memory, 13..300;
     a_former_run_that_is_believed_is_found: BelieveFormerRun, OldCopy, 11..80;
     a_newcomer_that_votes_unchecked_is_found: PromoteUnchecked, Replaced, 5..200;
-    a_log_that_is_cut_behind_the_last_database_is_found: CutLastDatabase, Replaced, 120..500;
     who_gives_way_for_ever_is_found: GiveWayForEver, Replaced, 35..300;
     a_leader_that_saves_what_is_not_committed_is_found: SaveAsLeader, Snapshots, 0..500;
     partitions_that_are_saved_at_different_entries_are_found: SaveApart, Snapshots, 0..500;
@@ -120,4 +119,25 @@ fn a_second_vote_in_a_term_is_found() {
         let tells = ["one leader per term", "a member votes once in a term"];
         assert!(tells.iter().any(|check| text.contains(check)), "{text}");
     }
+}
+
+/// Random runs rarely leave a slow follower with the last database for that long.
+#[test]
+fn a_log_that_is_cut_behind_the_last_database_is_found() {
+    let scenario = "> shard log-memory=6000 preferred=none\n\
+                    > start p0 p1 p2\n\
+                    > wait until p0 leads\n\
+                    > submit p0 10 logs of 1000 bytes\n\
+                    > run 500 ms\n\
+                    > crash p2\n\
+                    > run 3000 ms\n\
+                    > block callback of p1\n\
+                    > submit p0 30 logs of 1000 bytes\n\
+                    > run 8000 ms\n";
+    crate::sim::transcript::play(scenario).expect("it passes without the bug");
+    plant(Some(Bug::CutLastDatabase));
+    let result = crate::sim::transcript::play(scenario);
+    plant(None);
+    let error = result.expect_err("the bug is not found").to_string();
+    assert!(error.contains("the last database beside the leader's is waited for"), "{error}");
 }

@@ -5,13 +5,18 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::fd::{FromRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
+use mako_raft::config::members::{parse_address, verify_directory};
+use mako_raft::config::Builder;
 use mako_raft::helper::status::endpoint::StatusEndpoint;
 use mako_raft::ids::GroupId;
+use mako_raft::shard::MemberChange;
 use mako_raft::storage::disk::{group_directory, RealFiles};
 
 use super::alone;
+use crate::harness::address::own_address;
 use crate::harness::cluster::{Node, Shard};
 use crate::harness::library::STATUS_PORT;
+use crate::harness::SOON;
 
 const SEGMENT_BYTES: u64 = 256 << 10;
 const LOG_BYTES: usize = 32 << 10;
@@ -70,6 +75,46 @@ fn nothing_that_the_library_opens_takes_the_numbers_of_the_standard_descriptors(
             assert_eq!(descriptor(number), None, "they are the host's again");
         }
     });
+}
+
+#[test]
+fn what_a_host_prints_to_a_closed_standard_error_reaches_no_file() {
+    alone(|data| {
+        let address = |port: u16| format!("{}:{port}", own_address());
+        let builder = Builder::new("a").member("a", &address(7001)).data_dir(data);
+        let host = std::sync::Arc::new(IgnoresLogs);
+        // SAFETY: nothing of this process uses it afterwards.
+        drop(unsafe { OwnedFd::from_raw_fd(2) });
+        std::thread::spawn(|| loop {
+            // SAFETY: the text outlives the call.
+            unsafe { libc::write(2, b"[printed".as_ptr().cast(), 8) };
+        });
+        let shard = mako_raft::Shard::start(builder.build().unwrap(), host).unwrap();
+        shard.wait_until(SOON, |state| state.is_leader).unwrap();
+        for number in 0..5 {
+            let learner = parse_address(&address(7002 + number)).unwrap();
+            let change = MemberChange::Add(format!("learner{number}"), learner);
+            shard.change_members(change, SOON).unwrap();
+        }
+        shard.shutdown().unwrap();
+        verify_directory(data).unwrap();
+    });
+}
+
+struct IgnoresLogs;
+
+impl mako_raft::Host for IgnoresLogs {
+    fn apply(&self, _: mako_raft::Log<'_>) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn save(&self, _: u32, _: &mut dyn std::io::Write) -> std::io::Result<()> {
+        Ok(())
+    }
+
+    fn load(&self, _: u32, _: &mut dyn Read) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 /// The client of this test is none of the library's.

@@ -97,6 +97,8 @@ fn a_received_log_start_after_an_adoption_does_not_prove_that_the_files_were_rep
         provenance: Provenance::Clean,
         timestamps: Default::default(),
         complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
     };
     let cases =
         [([3, 2], vec![], false), ([3, 3], vec![], true), ([3, 2], vec![start.index], true)];

@@ -389,6 +389,8 @@ fn a_witness_that_starts_again_knows_at_once_the_shards_level_and_that_it_never_
         provenance: Default::default(),
         timestamps: Default::default(),
         complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
     };
     let recovered = Recovered {
         lineage,

@@ -114,3 +114,55 @@ fn a_wiped_founder_with_manual_bootstrap_waits_and_joins() {
     assert!(matches!(a.shard.init(SOON), Err(Error::Refused(_))));
     shut_down([&a.shard, &b.shard, &c.shard]);
 }
+
+#[test]
+fn empty_founders_do_not_bootstrap_while_a_later_member_dials_them() {
+    let layout = Layout::new();
+    let original = |name| {
+        builder(&layout, name).member("a", &layout.address(0)).member("b", &layout.address(1))
+    };
+    let founders = ["a", "b"].map(|name| start(&original(name)));
+    let change = MemberChange::Add("c".into(), parse_address(&layout.address(2)).unwrap());
+    eventually(|| founders[0].write(0, "real"));
+    eventually(|| founders[0].shard.change_members(change.clone(), SOON));
+    let added = builder(&layout, "c").members(&founders[0].shard.members());
+    let c = start(&added);
+    wait_for_voters(&c.shard, &NAMES);
+    assert_eq!(c.read(0), ["real"]);
+    shut_down(founders.iter().map(|it| &it.shard));
+    eventually(|| c.shard.force_new_cluster(SOON));
+    let empty = ["a", "b"].map(|name| {
+        std::fs::remove_dir_all(layout.directory.path().join(name)).unwrap();
+        let replica = start(&original(name));
+        // The survivor dials again within a second, and may introduce itself only after that.
+        eventually(|| {
+            (replica.shard.report().network.unwrap().refused_handshakes > 0
+                || replica.shard.status().unwrap().leader.is_some())
+            .then_some(())
+            .ok_or("not dialled")
+        });
+        replica
+    });
+    for replica in &empty {
+        assert_eq!(replica.read(0), ["real"]);
+    }
+    shut_down(empty.iter().chain([&c]).map(|it| &it.shard));
+}
+
+#[test]
+fn a_shard_with_raft_restore_and_no_data_does_not_bootstrap() {
+    let layout = Layout::new();
+    let order =
+        |name| layout.builder(name).set("restore", "b:0123456789abcdef").set("form_wait_ms", "50");
+    let replicas = NAMES.map(|name| start(&order(name)));
+    for replica in &replicas {
+        eventually(|| {
+            let advice =
+                replica.shard.report().replica.and_then(|it| it.advice).unwrap_or_default();
+            let is_waiting =
+                advice.contains("3 of 3") && advice.contains("raft.restore names process b");
+            is_waiting.then_some(()).ok_or(advice)
+        });
+    }
+    shut_down(replicas.iter().map(|it| &it.shard));
+}

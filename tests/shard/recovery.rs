@@ -88,3 +88,48 @@ fn a_survivor_leads_when_force_new_cluster_returns_and_rebuilds_the_others() {
     assert_eq!(rebuilt.read(0), ["before", "after"]);
     shut_down_all(&[survivor, rebuilt]);
 }
+
+#[test]
+fn a_spill_directory_that_was_removed_is_created_again() {
+    let layout = Layout::new();
+    let spill = layout.directory.path().join("spill");
+    fs::create_dir(&spill).unwrap();
+    let replica = alone(&layout, ("spill_dir", spill.to_str().unwrap()));
+    replica.write(0, "log").unwrap();
+    fs::remove_dir(&spill).unwrap();
+    replica.shard.snapshot(SOON).unwrap();
+    assert!(spill.is_dir());
+}
+
+#[test]
+fn a_replica_whose_committed_entries_contradict_the_leader_says_so() {
+    let layout = Layout::new();
+    let builder = |name| layout.builder(name).election_timeout(Duration::from_secs(1));
+    let start = |name| Replica::start(&builder(name), Execution::AfterCommit);
+    let data = |name| layout.directory.path().join(name);
+    let first = layout.start(Execution::AfterCommit);
+    shut_down_all(&first);
+    assert!(std::process::Command::new("cp")
+        .arg("-a")
+        .args([data("b"), data("old")])
+        .status()
+        .unwrap()
+        .success());
+    let holders = ["a", "b"].map(start);
+    for _ in 0..10 {
+        eventually(|| holders[0].write(0, "acknowledged"));
+    }
+    shut_down_all(&holders);
+    fs::remove_dir_all(data("b")).unwrap();
+    fs::rename(data("old"), data("b")).unwrap();
+    let stale = ["b", "c"].map(start);
+    // A later term keeps the replica that has the logs from winning an election.
+    for name in ["b", "c", "b", "c"] {
+        eventually(|| stale[0].shard.transfer_leadership(name, SOON));
+    }
+    let witness = start("a");
+    let conflict = || witness.shard.report().snapshot.and_then(|it| it.conflict_index);
+    eventually(|| conflict().ok_or("no conflict"));
+    assert_eq!(witness.shard.report().database_state, mako_raft::shard::DatabaseState::Diverged);
+    crate::fixture::shut_down(stale.iter().chain([&witness]).map(|it| &it.shard));
+}

@@ -12,6 +12,7 @@ use crate::sim::bank::context::Activity;
 use crate::sim::bank::coverage::Situation;
 use crate::sim::bank::host::ReplayBug;
 use crate::sim::bank::plan::{Plan, Software};
+use crate::sim::bank::process::Process;
 use crate::sim::bank::{operator, play};
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::plan::{Profile, Request};
@@ -96,7 +97,7 @@ fn a_leader_gives_up_if_its_host_fills_the_memory_instead_of_stopping() {
         play(&mut cluster).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         cluster.cx.coverage.of(Situation::LateStop) > 0
     };
-    let pinned = [48, 1_257, 2_140];
+    let pinned = [98, 1_287, 2_140];
     let found = pinned.map(|first| (first..first + 1_000).find(stops_late));
     assert_eq!(found, pinned.map(Some), "pin the seeds on the left");
 }
@@ -112,7 +113,7 @@ fn shard_in_memory(log_memory_bytes: usize, log_tail_bytes: usize) -> Result<Clu
 }
 
 #[test]
-fn a_diverged_survivor_is_adopted_only_if_the_log_cannot_rebuild_the_shard() -> Checked {
+fn a_diverged_survivor_needs_the_operator_only_if_the_log_cannot_rebuild_the_shard() -> Checked {
     for (limit, tail, adoptions) in [(16 << 10, 1 << 20, 1), (1 << 20, 1 << 20, 0), (1 << 20, 0, 1)]
     {
         let mut cluster = shard_in_memory(limit, tail)?;
@@ -120,24 +121,27 @@ fn a_diverged_survivor_is_adopted_only_if_the_log_cannot_rebuild_the_shard() -> 
         operator::force_new_cluster(&mut cluster, 0)?;
         operator::finish(&mut cluster)?;
         let situations = [Situation::ForcedCluster, Situation::Adoption, Situation::LastSourceLost];
-        assert_eq!(situations.map(|it| cluster.cx.coverage.of(it)), [1, adoptions, 0]);
+        assert_eq!(situations.map(|it| cluster.cx.coverage.of(it)), [1, adoptions, adoptions]);
     }
     Ok(())
 }
 
 #[test]
-fn the_operator_adopts_the_last_database_if_it_diverges() -> Checked {
+fn a_clean_survivor_saves_before_it_executes_and_so_outlives_a_refusal() -> Checked {
     let mut cluster = shard_in_memory(16 << 10, 1 << 20)?;
     operator::force_new_cluster(&mut cluster, 1)?;
+    cluster.expect("the survivor executes", |it| it.executing() == Some(1))?;
     cluster.ask(1, |replica| replica.log_refused(RefusalKind::Error));
     operator::finish(&mut cluster)?;
-    assert_eq!(cluster.cx.coverage.of(Situation::LastSourceLost), 1);
+    assert_eq!(cluster.cx.coverage.of(Situation::Adoption), 0);
     Ok(())
 }
 
 #[test]
 fn one_of_two_simultaneous_adoptions_gives_way() -> Checked {
-    let plan = Plan { voters: 2, durable: false, ..Plan::plain(0) };
+    let mut plan = Plan { voters: 2, durable: false, ..Plan::plain(0) };
+    // A shard that trims would have saved a snapshot by now.
+    (plan.limits.log_memory_bytes, plan.limits.log_tail_bytes) = (1 << 20, 1 << 20);
     let mut cluster = Cluster::new(plan, Detail::Nothing);
     operator::bootstrap(&mut cluster)?;
     cluster.cx.activities.fill(Activity::Idle);
@@ -147,7 +151,7 @@ fn one_of_two_simultaneous_adoptions_gives_way() -> Checked {
     }
     cluster.run_us(1_000_000)?;
     for id in [0, 1] {
-        assert_eq!(cluster.ask(id, |replica| replica.request_snapshot(true)), Some(Ok(())));
+        assert_eq!(cluster.with(id, Process::adopt), Some(true));
     }
     assert!(cluster.run_to(Situation::Adoption, 5_000)?.is_some(), "both are still waiting");
     assert_eq!(cluster.cx.coverage.of(Situation::Save), 2);
@@ -242,7 +246,8 @@ fn nobody_is_rebuilt_if_both_followers_have_the_replay_bug() -> Checked {
         assert_eq!(comparison.outvoted(), []);
         cluster.run_us(10_000_000)?;
         assert_eq!(cluster.cx.coverage.of(Situation::Load), 0, "seed {seed}");
-        assert_eq!(cluster.executing(), Some(0));
+        // It may be paused to save its own snapshot.
+        assert!(cluster.poll(2_000, |it| it.executing() == Some(0))?, "seed {seed}");
         let status = cluster.process(0).expect("it runs").replica.status();
         assert!(status.check.is_some_and(|it| it.difference.is_some()), "the operator is told");
     }

@@ -6,6 +6,7 @@ mod dropped_links;
 mod long_ways;
 mod loaded_links;
 mod pinned;
+mod promises;
 mod recoveries;
 mod regressions;
 mod sim;

@@ -105,7 +105,7 @@ fn a_last_resort_save_is_needed_beside_a_peer_of_level_2() {
 
 #[test]
 fn the_workers_of_an_undeclared_host_keep_running_during_an_adoption() {
-    reaches(Profile::Snapshots, 90, |_, life, status| {
+    reaches(Profile::Snapshots, 120, |_, life, status| {
         life.snapshots.may_adopt(status) && life.host.as_ref().is_some_and(|it| it.runs_late())
     });
 }
@@ -132,7 +132,7 @@ fn a_former_leader_needs_a_reload_beside_a_process_of_level_0() {
 
 #[test]
 fn a_database_that_awaits_a_reload_follows_a_witness() {
-    reaches(Profile::Snapshots, 4_709, |world, life, status| {
+    reaches(Profile::Snapshots, 5_685, |world, life, status| {
         let follows_a_witness =
             || others(world, life).any(|it| it.role == "leader" && it.is_witness);
         world.plan.host.promise() == OnStepDown::Reload
@@ -178,7 +178,7 @@ fn a_successor_is_sought_while_a_link_that_drops_large_packets_is_a_few_entries_
 
 #[test]
 fn a_member_joins_while_a_survivor_with_a_gap_file_adopts_its_database() {
-    reaches(Profile::Rescue, 12_330_195, |world, life, status| {
+    reaches(Profile::Rescue, 12_330_216, |world, life, status| {
         status.role == "leader"
             && !life.account.announced
             && status.snapshot.stored.is_some_and(|it| it.index.0 < life.holdings.start)
@@ -365,7 +365,7 @@ fn has_trimmed(world: &World, life: &Life, status: &Status) -> bool {
 
 #[test]
 fn a_follower_that_has_trimmed_its_log_in_memory_is_elected() {
-    reaches(Profile::Snapshots, 331, |world, life, status| {
+    reaches(Profile::Snapshots, 544, |world, life, status| {
         let is_elected = status.role == "leader" && life.account.announcements == 0;
         !world.plan.durable && is_elected && has_trimmed(world, life, status)
     });
@@ -373,7 +373,7 @@ fn a_follower_that_has_trimmed_its_log_in_memory_is_elected() {
 
 #[test]
 fn a_replica_loads_a_snapshot_while_the_leader_trims_its_log_in_memory() {
-    reaches(Profile::Snapshots, 136, |world, life, status| {
+    reaches(Profile::Snapshots, 138, |world, life, status| {
         !world.plan.durable
             && status.role == "leader"
             && has_trimmed(world, life, status)

@@ -10,7 +10,7 @@ use mako_raft::replica::output::Status;
 use mako_raft::runtime::{Bound, Runtime, RuntimeConfig, Storage};
 use mako_raft::storage::disk::simulated::SimulatedFiles;
 use mako_raft::storage::disk::FileSystem;
-use mako_raft::types::snapshot::{OnStepDown, RequestState};
+use mako_raft::types::snapshot::{OnStepDown, RequestState, StoredSnapshot};
 
 use crate::harness::cluster::Shard;
 use crate::harness::SOON;
@@ -97,9 +97,25 @@ impl Cluster {
     /// The same, after which the last process is killed and the log is compacted without it.
     pub fn compacted_without_last(options: Options) -> Self {
         let mut cluster = Self::new(options);
+        if !options.is_durable {
+            cluster.compact();
+            cluster.work_until(|| cluster.is_past_snapshots());
+        }
         cluster.kill(options.processes - 1);
         cluster.compact();
         cluster
+    }
+
+    /// A shard in memory saves once before it compacts. That snapshot can no longer rebuild anybody.
+    fn is_past_snapshots(&self) -> bool {
+        let all: Vec<_> = self.running.keys().map(|&process| self.status(process)).collect();
+        let is_useless = |stored: StoredSnapshot| {
+            all.iter().all(|it| {
+                stored.index.0 + 1 < it.first_in_memory.0 && it.snapshot.spilled_bytes == 0
+            })
+        };
+        all.iter()
+            .all(|it| it.snapshot.progress.is_empty() && it.snapshot.stored.is_none_or(is_useless))
     }
 
     pub fn start(&mut self, process: u16) {

@@ -19,6 +19,8 @@ pub use render::{rewrite, Rewritten};
 pub(super) use resolve::{drop_removed_preference, embedded, resolve};
 #[doc(hidden)]
 pub use saved::save;
+#[doc(hidden)]
+pub use saved::verify_directory;
 pub(crate) use saved::{read_lineage, remove_others, replace_file};
 
 #[doc(inline)]

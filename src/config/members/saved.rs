@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use super::{embedded, render};
 use crate::config::sections::Sections;
 use crate::config::{ConfigError, Settings};
+use crate::sys::descriptors;
 use crate::types::introduction::LineageRecord;
 use crate::types::members::MemberTable;
 
@@ -63,7 +64,7 @@ impl Location {
             Self::StateDir(directory) => (directory, SUFFIX, format!("{fingerprint:016x}-")),
         };
         let mut tables = Vec::new();
-        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        for entry in descriptors::read_dir(directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             match name.ends_with(suffix).then(|| read(&entry.path())) {
                 Some(Ok(table)) => tables.push((entry.path(), table)),
@@ -117,7 +118,7 @@ pub fn remove_others(path: &Path, table: &MemberTable) -> io::Result<()> {
 /// The record in a data directory. Earlier releases have written none.
 pub fn read_lineage(data_dir: &Path) -> Result<Option<LineageRecord>, String> {
     let path = data_dir.join(LineageRecord::FILE_NAME);
-    let record = match fs::read_to_string(&path) {
+    let record = match descriptors::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         text => text.map_err(|error| error.to_string()).and_then(|text| text.parse()),
     };
@@ -129,16 +130,27 @@ pub fn read_lineage(data_dir: &Path) -> Result<Option<LineageRecord>, String> {
     })
 }
 
+/// Reads the member table and the record of the lineage in `data_dir`, as a start does.
+///
+/// # Errors
+/// Why a start would fail.
+pub fn verify_directory(data_dir: &Path) -> Result<(), String> {
+    Location::DataDir(data_dir.to_owned()).tables(0).map_err(|error| error.to_string())?;
+    read_lineage(data_dir).map(drop)
+}
+
 pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     let temporary = path.with_extension("new");
     let _ = fs::remove_file(&temporary);
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    let mut file = descriptors::open(|| {
+        File::options().write(true).create_new(true).mode(0o600).open(&temporary)
+    })?;
     // A host that starts as root and drops its privileges must still be able to read it.
     let owner = fs::metadata(directory)?;
     let _ = std::os::unix::fs::fchown(&file, Some(owner.uid()), None);
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;
-    File::open(directory)?.sync_all()
+    descriptors::open_file(directory)?.sync_all()
 }

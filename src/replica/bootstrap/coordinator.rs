@@ -30,6 +30,9 @@ const INIT_MS: u64 = 2_000;
 /// After `mako-raft init`, the others wait this long for a connected designated process.
 const INIT_PATIENCE_MS: u64 = 1_500;
 
+/// A process that has dialled this one, and is not in its files, introduces itself within this time.
+const STRANGER_MS: u64 = 5_000;
+
 /// When a `mako-raft init` that is given now lapses.
 pub fn init_end(now: Time) -> Time {
     now.plus_millis(INIT_MS)
@@ -64,7 +67,7 @@ pub enum Obstacle {
     Survivor(ProcessId),
     /// `raft.bootstrap` is `manual`.
     Init,
-    /// A member table proves that the shard has existed.
+    /// A member table, or a process that was added by one, proves that the shard has existed.
     Table,
     /// This voter may be running, and has not reported its lineage.
     Unanswered(ProcessId),
@@ -95,6 +98,8 @@ pub struct Bootstrap {
     init: Option<(Time, Time)>,
     /// When the same command to another process lapses.
     peers_init_end: Option<Time>,
+    /// When a process of this shard that the files lack last dialled this one.
+    stranger_seen: Option<Time>,
     last_write: u64,
 }
 
@@ -117,6 +122,7 @@ impl Bootstrap {
             designated_seen: None,
             init: None,
             peers_init_end: None,
+            stranger_seen: None,
             last_write,
         }
     }
@@ -192,6 +198,11 @@ impl Bootstrap {
 
     fn is_commanded(&self, now: Time) -> bool {
         self.has_init(now) || self.peers_init_end.is_some_and(|end| now < end)
+    }
+
+    /// A process of this shard that the files lack has dialled this one, so it was added to a lineage.
+    pub fn stranger_dialled(&mut self, now: Time) {
+        self.stranger_seen = Some(now);
     }
 
     /// The connection to `peer` has come up or gone down.
@@ -280,15 +291,18 @@ impl Bootstrap {
             _ if self.is_commanded(view.now) => &[Presence::Silent],
             BootstrapMode::Manual => return Some(Obstacle::Init),
             _ if view.registry.has_seen_table() && !begins_empty => return Some(Obstacle::Table),
+            _ if self.stranger_seen.is_some_and(|at| view.ms_since(at) < STRANGER_MS) => {
+                return Some(Obstacle::Table)
+            }
             BootstrapMode::Auto => &[],
         };
         evidence::unanswered_voter(view, overridden).map(Obstacle::Unanswered)
     }
 
-    /// A lineage that may hold logs has been met or named, and not every voter has denied having one.
+    /// `raft.restore` names a lineage, or one has been met and not every voter has denied having it.
     fn knows_of_a_lineage(&self, unformed: &Unformed) -> bool {
         let is_named = self.survivor.is_some();
-        (is_named || !self.members_met.is_empty()) && !self.paxos.all_unformed(unformed)
+        is_named || !self.members_met.is_empty() && !self.paxos.all_unformed(unformed)
     }
 
     fn may_propose(&self, unformed: &Unformed, view: &View) -> bool {

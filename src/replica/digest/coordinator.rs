@@ -2,7 +2,7 @@
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::types::digest::{
-    CheckMessage, CheckProgress, CheckStatus, DigestResult, Finding, RoundId,
+    CheckHistory, CheckMessage, CheckProgress, CheckStatus, DigestResult, Finding, RoundId,
 };
 use crate::types::snapshot::Job;
 
@@ -48,20 +48,36 @@ impl Checks {
     }
 
     pub fn has_difference(&self) -> bool {
-        self.findings.difference().is_some()
+        self.history().difference().is_some()
     }
 
-    pub fn status(&self, now: Time) -> CheckStatus {
+    pub fn history(&self) -> CheckHistory {
+        self.findings.history()
+    }
+
+    /// A transfer back to the preferred leader would cancel the operator's check.
+    pub fn delays_transfer(&self) -> bool {
+        self.scheduler.delays_transfer()
+    }
+
+    /// The operator wants a leadership transfer, even at the cost of a running check.
+    pub fn transfer_requested(&mut self) {
+        self.scheduler.transfer_requested();
+    }
+
+    /// `is_in_doubt` concerns the local database.
+    pub fn status(&self, is_in_doubt: bool, now: Time) -> CheckStatus {
         CheckStatus {
-            difference: self.findings.difference(),
-            resolved: self.findings.resolved(),
+            difference: self.history().difference(),
+            resolved: self.history().resolved(),
+            is_in_doubt: is_in_doubt && !self.has_difference(),
             hashing_ms: self.participant.hashing_ms(now),
             counters: self.scheduler.counters(),
         }
     }
 
     pub fn request(&mut self, id: u64, view: &View) -> CheckProgress {
-        self.requests.repeat(id, view, &mut self.out)
+        self.requests.repeat(id, self.participant.is_active(), view, &mut self.out)
     }
 
     pub fn receive(&mut self, from: ProcessId, message: CheckMessage, view: &View) {
@@ -106,15 +122,16 @@ impl Checks {
     }
 
     pub fn adoption_applied(&mut self, index: LogIndex) {
-        self.findings.resolve(index);
+        self.findings.adopted(index);
     }
 
     pub fn database_replaced(&mut self) {
         self.participant.database_replaced();
+        self.findings.database_replaced();
     }
 
-    pub fn log_restarted(&mut self) {
-        self.findings.forget();
+    pub fn log_restarted(&mut self, history: CheckHistory) {
+        self.findings.restart(history);
         self.participant.give_up("it has fallen too far behind the leader");
     }
 
@@ -138,7 +155,7 @@ impl Checks {
         let mut actions = Vec::new();
         loop {
             self.participant.poll(view, &mut self.out);
-            self.scheduler.poll(view, &mut self.out);
+            self.scheduler.poll(&mut self.findings, view, &mut self.out);
             self.findings.poll(view, &mut self.out);
             if self.out.is_empty() {
                 return actions;

@@ -1,72 +1,142 @@
-//! Follows the findings in the Raft log, and knows whether a difference is unresolved.
+//! Follows the findings in the Raft log, and decides what a comparison adds to them.
 
-use crate::ids::{LogIndex, ProcessId, Time};
-use crate::types::digest::Finding;
+use crate::ids::{LogIndex, ProcessId, Term, Time};
+use crate::types::digest::{
+    CheckHistory, CheckVerdict, Compared, Comparison, DatabaseOrigin, Finding,
+};
 
 use super::context::{Action, View};
 
-/// The leader records an unresolved difference again at this interval, so that it outlasts
-/// compaction and reaches replicas whose Raft log starts later.
+/// Below level 8 a log start has no findings. The leader then records an open difference again at
+/// this interval, so that it outlasts compaction and reaches replicas whose Raft log starts later.
 const RECORD_AGAIN_MS: u64 = 5_000;
 
-#[derive(Clone, Copy, Debug)]
-struct Difference {
-    index: LogIndex,
-    /// A leader that had no part in it, and so is not needed to resolve it.
-    exempt: Option<ProcessId>,
-    recorded_at: Time,
-}
+/// The origin of each compared database. A replica below level 8 reports none.
+pub type Origins<'a> = &'a dyn Fn(ProcessId) -> Option<DatabaseOrigin>;
 
 #[derive(Debug, Default)]
 pub struct Findings {
-    difference: Option<Difference>,
-    resolved: LogIndex,
+    history: CheckHistory,
+    recorded_at: Time,
+    /// In this term, the leader's database was entitled to outvote when it was compared.
+    reference: Option<Term>,
 }
 
 impl Findings {
-    pub fn difference(&self) -> Option<LogIndex> {
-        self.difference.map(|it| it.index)
-    }
-
-    pub fn resolved(&self) -> LogIndex {
-        self.resolved
+    pub fn history(&self) -> CheckHistory {
+        self.history
     }
 
     pub fn apply(&mut self, finding: Finding, now: Time) {
-        match (finding, self.difference) {
-            (Finding::Equal(index, None), _) => self.resolve(index),
-            // Followers that agree with each other may still differ from their leader.
-            (Finding::Equal(index, exempt), Some(open)) if open.exempt == exempt => {
-                self.resolve(index);
-            }
-            (Finding::Different(index, exempt), open) if index > self.resolved => {
-                self.difference = Some(Difference {
-                    index: open.map_or(index, |open| open.index.max(index)),
-                    exempt: exempt.filter(|_| open.is_none_or(|open| open.exempt == exempt)),
-                    recorded_at: now,
-                });
-            }
-            _ => {}
+        self.history.apply(finding);
+        if let Finding::Different(..) = finding {
+            self.recorded_at = now;
         }
     }
 
-    /// The databases were equal at `index`, or an adoption there has replaced them.
-    pub fn resolve(&mut self, index: LogIndex) {
-        self.resolved = self.resolved.max(index);
-        self.difference.take_if(|it| it.index <= index);
+    pub fn adopted(&mut self, entry: LogIndex) {
+        self.history.adopted(entry);
     }
 
-    /// The entries that a log start skips may have resolved the difference.
-    pub fn forget(&mut self) {
-        self.difference = None;
+    /// A log start has replaced the entries so far.
+    pub fn restart(&mut self, history: CheckHistory) {
+        self.history = history;
+    }
+
+    pub fn database_replaced(&mut self) {
+        self.reference = None;
     }
 
     pub fn poll(&mut self, view: &View, out: &mut Vec<Action>) {
-        let Some(difference) = &mut self.difference else { return };
-        if view.is_established && view.ms_since(difference.recorded_at) >= RECORD_AGAIN_MS {
-            difference.recorded_at = view.now;
-            let finding = Finding::Different(difference.index, difference.exempt);
+        let Some(index) = self.history.difference().filter(|_| !view.records_origins) else {
+            return;
+        };
+        if view.is_established && view.ms_since(self.recorded_at) >= RECORD_AGAIN_MS {
+            self.recorded_at = view.now;
+            let finding = Finding::Different(index, self.history.exempt());
             out.push(Action::ProposeFindings(vec![finding]));
         }
     }
+
+    /// Returns the findings to record, and marks the comparison if it proves nothing.
+    ///
+    /// Once a leader has been part of a difference, only its own database may decide it. Under
+    /// another leader, followers that share a defect in their replay would outvote the right one.
+    pub fn judge(
+        &mut self,
+        comparison: &mut Comparison,
+        origins: Origins,
+        view: &View,
+    ) -> Vec<Finding> {
+        let (history, index, exempt) =
+            (self.history, comparison.index, comparison.unchecked_leader());
+        let is_trusted = |process| match origins(process) {
+            Some(origin) => !history.doubts(origin.confirmed),
+            None => history.difference().is_none(),
+        };
+        let reference = comparison
+            .leader_digest()
+            .or_else(|| comparison.voters().find_map(|it| it.digest.as_ref().ok().copied()));
+        let agreeing: Vec<&Compared> = comparison
+            .replicas
+            .iter()
+            .filter(|it| it.digest.as_ref().ok() == reference.as_ref())
+            .collect();
+        let is_majority = |dissenter| {
+            view.records_origins
+                && 2 * votes(&agreeing, dissenter, origins) > comparison.voters().count()
+        };
+        let is_reference = exempt.is_none()
+            && (is_trusted(comparison.leader) || self.reference == Some(view.term));
+        let may_decide = is_reference || history.exempt().is_some();
+        let confirmations = |is_needed: &dyn Fn(ProcessId) -> bool| {
+            let processes = agreeing.iter().map(|it| it.process).filter(|_| view.records_origins);
+            processes.filter(|&it| is_needed(it)).map(|it| Finding::Confirmed(index, it)).collect()
+        };
+        let (mut findings, mut is_in_doubt): (Vec<Finding>, _) = (Vec::new(), false);
+        match comparison.verdict_without(exempt) {
+            CheckVerdict::Incomplete => return findings,
+            CheckVerdict::Equal => {
+                is_in_doubt = view.local.has_snapshots
+                    && !(agreeing.iter().any(|it| is_trusted(it.process))
+                        || may_decide && is_majority(None));
+                if !is_in_doubt {
+                    findings = confirmations(&|it| !is_trusted(it));
+                    findings.push(Finding::Equal(index, exempt));
+                }
+            }
+            CheckVerdict::Different => {
+                let dissenters = comparison.outvoted();
+                findings.push(Finding::Different(index, exempt));
+                if !dissenters.is_empty() {
+                    is_in_doubt =
+                        !(may_decide && dissenters.iter().all(|&it| is_majority(origins(it))));
+                }
+                if !dissenters.is_empty() && !is_in_doubt {
+                    findings.extend(dissenters.iter().map(|&it| Finding::Outvoted(index, it)));
+                    findings.append(&mut confirmations(&|_| true));
+                }
+            }
+        }
+        if may_decide && exempt.is_none() {
+            self.reference = Some(view.term);
+        }
+        comparison.is_in_doubt = is_in_doubt;
+        findings
+    }
+}
+
+/// The number of voters among `agreeing` whose databases are independent of each other.
+fn votes(agreeing: &[&Compared], dissenter: Option<DatabaseOrigin>, origins: Origins) -> usize {
+    let mut known: Vec<_> =
+        agreeing.iter().filter(|it| it.is_voter).filter_map(|it| origins(it.process)).collect();
+    // A database of unknown descent could be a copy of any other, so it is considered last.
+    known.sort_by_key(|origin| origin.replay == 0);
+    let mut counted: Vec<DatabaseOrigin> = Vec::new();
+    for origin in known {
+        if counted.iter().all(|other| origin.is_independent_of(*other, dissenter)) {
+            counted.push(origin);
+        }
+    }
+    counted.len()
 }

@@ -9,21 +9,16 @@
 //! - `scheduler.rs`: when the leader starts a round, and for which requests
 //! - `round.rs`: one attempt at a check, on the leader
 //! - `participant.rs`, `readiness.rs`: one replica's part in a round, and whether it can take it
-//! - `findings.rs`: whether a difference is unresolved
+//! - `findings.rs`: what a comparison proves, and whether a difference is open
 //!
 //! # Design
 //!
 //! - Requests and invitations lapse unless they are repeated. Neither an interrupted command nor a
 //!   lost leader leaves a replica hashing.
-//! - Findings are entries, so a difference outlasts elections and restarts. The leader repeats an
-//!   unresolved one every five seconds, which carries it past compaction without a new log start
-//!   format.
-//! - An outvoted follower makes all earlier snapshots suspect, because replicas store each other's
-//!   snapshots. A suspect snapshot is no longer served, but stays until its replacement is durable.
-//!   If the outvoted process restarts from one, it reaches the finding again and is diverged again.
-//!   Any other database that was loaded from one and not compared is suspect: it saves only if it
-//!   leads or the leader cannot, and is reloaded once another replica's new snapshot is stored. It
-//!   is not marked as diverged, because a shard in which all are suspect must still start.
+//! - Findings are entries, and log starts carry their sum, so a difference outlasts elections,
+//!   restarts and compaction. `types/digest/origin.rs` says which databases they cast doubt on.
+//! - A database in doubt is not marked as diverged, because a shard in which all are in doubt must
+//!   still start. It is reloaded once a confirmed snapshot is stored.
 //! - A snapshot that is adopted after a difference is valid by itself. It replaces snapshots that
 //!   the voters need for a restart. An ordinary candidate is void until its adoption commits, so a
 //!   crash at that moment would leave a majority unrecoverable.

@@ -5,7 +5,8 @@
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::types::digest::{
-    Answer, CheckMessage, DatabaseDigest, DigestResult, DigestTask, Invitation, RoundId,
+    Answer, CheckMessage, DatabaseDigest, DatabaseOrigin, DigestResult, DigestTask, Invitation,
+    RoundId,
 };
 use crate::types::snapshot::Job;
 
@@ -23,7 +24,7 @@ enum Stage {
     Marked(LogIndex, Time),
     Hashing,
     Missed,
-    Done(Result<DatabaseDigest, String>),
+    Done(Result<(DatabaseDigest, DatabaseOrigin), String>),
 }
 
 #[derive(Debug)]
@@ -148,7 +149,9 @@ impl Participant {
         }
         if let Some(part) = self.part.as_mut().filter(|part| part.stage == Stage::Hashing) {
             part.stage = Stage::Done(result.and_then(|parts| {
-                DatabaseDigest::combine(parts).ok_or("its host has no digest callback".to_owned())
+                let digest =
+                    DatabaseDigest::combine(parts).ok_or("its host has no digest callback")?;
+                Ok((digest, view.local.origin))
             }));
         }
     }
@@ -207,7 +210,8 @@ impl Participant {
             },
             Stage::Marked(..) | Stage::Hashing => Answer::Hashing,
             Stage::Missed => Answer::Missed,
-            Stage::Done(digest) => Answer::Done(digest.clone()),
+            &Stage::Done(Ok((digest, origin))) => Answer::Hashed(digest, origin),
+            Stage::Done(Err(reason)) => Answer::Done(Err(reason.clone())),
         };
         if part.answered.as_ref() != Some(&answer) {
             part.answered = Some(answer.clone());

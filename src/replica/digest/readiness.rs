@@ -3,6 +3,7 @@
 use crate::ids::{Level, ProcessId};
 use crate::replica::membership;
 use crate::replica::snapshot::{self, Policy};
+use crate::types::digest::DatabaseOrigin;
 use crate::types::snapshot::DatabaseState;
 
 /// A configured process.
@@ -49,6 +50,9 @@ pub struct Local {
     pub is_still: bool,
     /// The host executes transactions unless it is paused.
     pub needs_pause: bool,
+    /// Without snapshots, no database is a copy of another, and none can be adopted.
+    pub has_snapshots: bool,
+    pub origin: DatabaseOrigin,
 }
 
 impl Local {
@@ -56,10 +60,13 @@ impl Local {
         let (database, pause) = (policy.database, policy.pause);
         let (state, expects_load) = (policy.database_state(view), policy.expects_load(view));
         let needs_pause = database.is_leading() && !database.applies_after_commit();
+        let is_irreparable = database.is_outvoted() && !policy.doubt().has_confirmed_source(view);
         let obstacle = match state {
             _ if !database.has_digest() => Some("its host has no digest callback"),
             _ if !view.has_all_partitions => Some("it replicates only some partitions"),
             _ if view.is_stuck => Some("a log callback or its disk is stuck"),
+            _ if database.conflict().is_some() => Some("its log contradicts the leader's"),
+            _ if is_irreparable => Some("it is outvoted, and no confirmed database is left"),
             _ if expects_load => None,
             DatabaseState::Missing => Some("it has no complete database"),
             DatabaseState::Diverged => Some("its database has already diverged"),
@@ -91,6 +98,14 @@ impl Local {
             _ if !is_idle && !needs_pause => Some("it is stepping down"),
             _ => None,
         };
-        Self { obstacle, delay, is_still: is_idle && !expects_load, needs_pause }
+        let origin = database.trust().origin();
+        Self {
+            obstacle,
+            delay,
+            is_still: is_idle && !expects_load,
+            needs_pause,
+            has_snapshots: database.has_snapshots(),
+            origin,
+        }
     }
 }

@@ -17,6 +17,8 @@ const KEPT_MS: u64 = 60_000;
 struct Request {
     /// The leadership under which it began.
     leader: (ProcessId, Term),
+    /// This replica has been invited to a round since then.
+    has_begun: bool,
     progress: CheckProgress,
     sent_at: Option<Time>,
 }
@@ -25,13 +27,30 @@ struct Request {
 pub struct Requests(BTreeMap<u64, Request>);
 
 impl Requests {
-    /// Starts or repeats the request `id`.
-    pub fn repeat(&mut self, id: u64, view: &View, out: &mut Vec<Action>) -> CheckProgress {
+    /// Starts or repeats the request `id`. `is_invited`: this replica takes part in a round.
+    pub fn repeat(
+        &mut self,
+        id: u64,
+        is_invited: bool,
+        view: &View,
+        out: &mut Vec<Action>,
+    ) -> CheckProgress {
         self.0.retain(|_, it| it.sent_at.is_some_and(|at| view.ms_since(at) < KEPT_MS));
         let leader = view.leader.map(|leader| (leader, view.term));
+        // A request that was still waiting for its round moves on to the next leader.
+        let is_waiting =
+            |it: &Request| !it.has_begun && matches!(it.progress, CheckProgress::Pending(_));
+        if self.0.get(&id).is_some_and(|it| is_waiting(it) && Some(it.leader) != leader) {
+            self.0.remove(&id);
+        }
         if let Some(leader) = leader.filter(|_| view.refusal.is_none()) {
             let progress = CheckProgress::Pending("the leader's answer".to_owned());
-            self.0.entry(id).or_insert(Request { leader, progress, sent_at: None });
+            self.0.entry(id).or_insert(Request {
+                leader,
+                has_begun: false,
+                progress,
+                sent_at: None,
+            });
         }
         let Some(request) = self.0.get_mut(&id) else {
             return match view.refusal {
@@ -39,6 +58,7 @@ impl Requests {
                 None => CheckProgress::Pending("a leader".to_owned()),
             };
         };
+        request.has_begun |= is_invited;
         if let CheckProgress::Pending(_) = request.progress {
             if leader != Some(request.leader) {
                 let reason = view.refusal.unwrap_or("the leader has changed");

@@ -2,10 +2,11 @@
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::types::digest::{
-    Answer, CheckMessage, CheckVerdict, Compared, Comparison, Finding, Invitation, RoundId,
+    Answer, CheckMessage, Compared, Comparison, Finding, Invitation, RoundId,
 };
 
 use super::context::{Action, View, LAPSE_MS, REPEAT_MS};
+use super::findings::Findings;
 use super::readiness::Member;
 
 /// A replica that saves, loads or catches up for longer than this is left out.
@@ -52,7 +53,7 @@ struct Invitee {
 
 impl Invitee {
     fn is_done(&self) -> bool {
-        matches!(self.answer, Answer::Done(_))
+        matches!(self.answer, Answer::Done(_) | Answer::Hashed(..))
     }
 }
 
@@ -153,7 +154,12 @@ impl Round {
         }
     }
 
-    pub fn poll(&mut self, view: &View, out: &mut Vec<Action>) -> Option<Outcome> {
+    pub fn poll(
+        &mut self,
+        findings: &mut Findings,
+        view: &View,
+        out: &mut Vec<Action>,
+    ) -> Option<Outcome> {
         self.drop_absentees(view, out);
         if self.awaited().any(|it| it.answer == Answer::Missed) {
             return Some(Outcome::Repeat);
@@ -162,7 +168,7 @@ impl Round {
             self.prepare(view, out);
         }
         if let (&Stage::Hashing(index), 0) = (&self.stage, self.awaited().count()) {
-            self.record(self.comparison(index), out);
+            self.record(self.comparison(index), findings, view, out);
         }
         if let Stage::Done(comparison) = &self.stage {
             return Some(Outcome::Done(comparison.clone()));
@@ -217,22 +223,28 @@ impl Round {
             is_voter: it.is_voter,
             digest: match &it.answer {
                 Answer::Done(digest) => digest.clone(),
+                Answer::Hashed(digest, _) => Ok(*digest),
                 _ => Err("no other replica can be compared with it".to_owned()),
             },
         };
         let replicas = self.invitees.iter().map(compared).collect();
-        Comparison { index, leader: self.leader, replicas }
+        Comparison { index, leader: self.leader, replicas, is_in_doubt: false }
     }
 
-    fn record(&mut self, comparison: Comparison, out: &mut Vec<Action>) {
-        let (index, exempt) = (comparison.index, comparison.unchecked_leader());
-        let mut findings = match comparison.verdict_without(exempt) {
-            CheckVerdict::Equal => vec![Finding::Equal(index, exempt)],
-            CheckVerdict::Different => vec![Finding::Different(index, exempt)],
-            CheckVerdict::Incomplete => return self.stage = Stage::Done(comparison),
+    fn record(
+        &mut self,
+        mut comparison: Comparison,
+        findings: &mut Findings,
+        view: &View,
+        out: &mut Vec<Action>,
+    ) {
+        let origin = |process| match self.invitees.iter().find(|it| it.process == process)?.answer {
+            Answer::Hashed(_, origin) => Some(origin),
+            _ => None,
         };
-        findings.extend(comparison.outvoted().into_iter().map(|it| Finding::Outvoted(index, it)));
-        self.stage = Stage::Recording(comparison, findings[findings.len() - 1]);
+        let findings = findings.judge(&mut comparison, &origin, view);
+        let Some(&last) = findings.last() else { return self.stage = Stage::Done(comparison) };
+        self.stage = Stage::Recording(comparison, last);
         out.push(Action::ProposeFindings(findings));
     }
 

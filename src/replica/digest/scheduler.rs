@@ -9,6 +9,7 @@ use crate::types::digest::{
 };
 
 use super::context::{Action, View, LAPSE_MS};
+use super::findings::Findings;
 use super::round::{Kind, Outcome, Round};
 
 #[derive(Debug, PartialEq)]
@@ -33,6 +34,8 @@ pub struct Scheduler {
     idle_since: Option<Time>,
     requests: BTreeMap<(ProcessId, u64), Request>,
     round: Option<Round>,
+    /// The operator asked for the round, and has not asked for a leadership transfer since.
+    delays_transfer: bool,
     last_number: u32,
     counters: CheckCounters,
 }
@@ -54,6 +57,14 @@ impl Scheduler {
         self.round.as_mut()
     }
 
+    pub fn delays_transfer(&self) -> bool {
+        self.delays_transfer && self.round.is_some()
+    }
+
+    pub fn transfer_requested(&mut self) {
+        self.delays_transfer = false;
+    }
+
     pub fn counters(&self) -> CheckCounters {
         self.counters
     }
@@ -73,7 +84,7 @@ impl Scheduler {
         }
     }
 
-    pub fn poll(&mut self, view: &View, out: &mut Vec<Action>) {
+    pub fn poll(&mut self, findings: &mut Findings, view: &View, out: &mut Vec<Action>) {
         self.requests.retain(|_, it| view.ms_since(it.repeated_at) < LAPSE_MS);
         if let Some(reason) = self.reason_to_cancel(view) {
             self.cancel(reason, view, out);
@@ -92,7 +103,7 @@ impl Scheduler {
                 request.stage = Stage::Joined;
             }
         }
-        match round.poll(view, out) {
+        match round.poll(findings, view, out) {
             Some(Outcome::Repeat) => {
                 round.end(out);
                 *round = round.next_attempt(next_id(&mut self.last_number, view), view);
@@ -126,6 +137,8 @@ impl Scheduler {
         let kind = match view.refusal {
             None if self.has(&Stage::Queued) => Kind::Requested,
             _ if self.interval_ms == 0 || idle_ms < self.interval_ms => return,
+            // Back-to-back checks would otherwise keep every follower from saving.
+            None if view.is_save_due => return,
             None => Kind::Periodic,
             Some(reason) => {
                 self.idle_since = Some(view.now);
@@ -134,6 +147,7 @@ impl Scheduler {
                 return out.push(Action::Log(Severity::Warning, text));
             }
         };
+        self.delays_transfer = kind == Kind::Requested;
         self.round = Some(Round::new(next_id(&mut self.last_number, view), kind, view));
     }
 
@@ -169,7 +183,11 @@ impl Scheduler {
                 (&mut counters.incomplete, Severity::Warning, "the check is incomplete".to_owned())
             }
             CheckVerdict::Different => {
-                let event = format!("the databases differ at entry {index}");
+                let event = if comparison.is_in_doubt {
+                    format!("the check at entry {index} cannot tell which database is right")
+                } else {
+                    format!("the databases differ at entry {index}")
+                };
                 (&mut counters.different, Severity::Error, event)
             }
         };

@@ -39,7 +39,12 @@ impl Shard {
                 members: processes
                     .map(|process| Member { process, is_voter: true, absence: None })
                     .into(),
-                local: Local { is_still: true, needs_pause: me == LEADER, ..Local::default() },
+                local: Local {
+                    is_still: true,
+                    needs_pause: me == LEADER,
+                    has_snapshots: true,
+                    ..Local::default()
+                },
                 ..View::default()
             },
             tasks: Vec::new(),
@@ -185,6 +190,7 @@ fn an_abandoned_request_is_cancelled_and_the_pause_lasts_until_the_callback_retu
 #[test]
 fn each_replica_cancels_by_itself_in_a_new_term_even_under_the_same_leader() {
     let mut shard = Shard::hashing();
+    shard.ask();
     for replica in &mut shard.replicas {
         (replica.view.term, replica.is_frozen) = (Term(1), true);
     }

@@ -18,6 +18,8 @@ pub trait PeerDatabases {
 pub struct OwnTerm {
     pub first_index: LogIndex,
     pub led_ms: u64,
+    /// The last entry that the apply workers had processed at the election.
+    pub processed_at_election: LogIndex,
 }
 
 /// A read-only view of the replica.
@@ -50,6 +52,8 @@ pub struct Claims {
     /// A save or a digest relies on the host being paused, even if it no longer leads.
     pub holds_pause: bool,
     pub adoption: Option<AdoptionClaim>,
+    /// Nothing else could rebuild a database, so this one must be saved before the host executes.
+    pub is_last_database: bool,
 }
 
 /// What the adoption of this database needs.

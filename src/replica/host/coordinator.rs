@@ -2,23 +2,24 @@
 
 use super::clean_stop::CleanStop;
 use super::context::{AdoptionClaim, View};
-use super::database::{Database, Trust};
+use super::database::Database;
 use super::gate::{Conditions, RaftView, SubmissionGate};
 use super::held_logs::{self, Overflow};
 use super::impediments::{Impediment, Impediments};
 use super::notifier::{Changes, Directive, HostReport};
 use super::pause::Pause;
 use super::tenure::Tenures;
+use super::trust::Trust;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
-use crate::replica::log_start::Timestamps;
+use crate::replica::log_start::{LogStart, Timestamps};
 use crate::replica::logs::dispatcher::{Dispatcher, Release};
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
-use crate::types::snapshot::{HostProfile, Provenance, RefusalKind};
+use crate::types::snapshot::{HostProfile, RefusalKind, SnapshotId};
 
 const STALE_LOGS: &str = "committing logs that were submitted before this host was announced as \
     leader, although it has since received logs of others; if it had executed them, they may \
@@ -62,7 +63,7 @@ impl Host {
     pub fn new(config: &ReplicaConfig) -> Self {
         Self {
             me: config.me,
-            database: Database::default(),
+            database: Database::new(config.run),
             gate: SubmissionGate::new(config.designated == Some(config.me)),
             pause: Pause::new(config.timing.pause_timeout_ms),
             tenures: Tenures::default(),
@@ -198,6 +199,7 @@ impl Host {
                 events.push(Event::Milestone(Milestone::StaleLogsKept));
             }
             self.begin_leadership(committed);
+            self.database.set_executed_in(Some(term));
         }
         GateOutcome { loses_queued, has_stepped_down }
     }
@@ -274,24 +276,23 @@ impl Host {
 
     // The database.
 
-    /// The host continues with the database in its own files.
-    pub fn database_resumed(&mut self) {
-        self.database.set_resumed();
-    }
-
     /// Delivery has stopped until the host has loaded a snapshot.
     pub fn database_dropped(&mut self) {
         self.gate.end_early_logs();
         self.tenures.end();
     }
 
-    pub fn database_loaded(&mut self, provenance: Provenance) {
-        self.database.loaded(provenance);
+    pub fn database_loaded(&mut self, snapshot: SnapshotId, start: &LogStart) {
+        self.database.loaded(start.provenance);
+        self.database.set_executed_in(None);
+        self.trust_mut().loaded(snapshot, start.database_origin());
     }
 
-    /// The database has been declared the truth.
-    pub fn database_adopted(&mut self) {
+    /// The database has been declared the truth, as it is in this snapshot.
+    pub fn database_adopted(&mut self, snapshot: SnapshotId) {
         self.database.adopted();
+        let origin = self.database.trust().origin();
+        self.trust_mut().loaded(snapshot, origin);
     }
 
     /// The snapshot from which the database descends has been declared the truth.
@@ -299,8 +300,13 @@ impl Host {
         self.database.base_adopted();
     }
 
-    pub fn set_trust(&mut self, trust: Trust) {
-        self.database.set_trust(trust);
+    pub fn trust_mut(&mut self) -> &mut Trust {
+        self.database.trust_mut()
+    }
+
+    /// The leader's log contradicts the committed entry `conflict`, or no longer does.
+    pub fn set_conflict(&mut self, conflict: Option<LogIndex>) {
+        self.database.set_conflict(conflict);
     }
 
     // Pauses.

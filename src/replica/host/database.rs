@@ -3,7 +3,8 @@
 //! Events are recorded as facts and interpreted by the host's declaration only when the state is
 //! read, because the host may register its callbacks at any time.
 
-use crate::ids::{LogIndex, PartitionId};
+use super::trust::Trust;
+use crate::ids::{LogIndex, PartitionId, RunId, Term};
 use crate::types::snapshot::{
     DatabaseState, HostKind, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
     SaveMode,
@@ -28,19 +29,6 @@ enum Taint {
     Lost,
 }
 
-/// What checks have shown about the database.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Trust {
-    #[default]
-    Full,
-    /// It was not compared, and descends from a snapshot that an outvoted replica may have saved.
-    Suspect,
-    /// The same, and a better snapshot is stored.
-    Replaceable,
-    /// The leader and a majority have agreed against it, as recorded at this entry.
-    Outvoted(LogIndex),
-}
-
 /// What is known about the contents of a database that has all delivered logs.
 #[derive(Debug, Default)]
 pub struct Database {
@@ -54,11 +42,17 @@ pub struct Database {
     /// It descends from a snapshot that is marked as speculative.
     is_inherited_speculative: bool,
     trust: Trust,
-    /// An earlier incarnation has left it in the host's own files.
-    is_resumed: bool,
+    /// The committed entry at which the leader's log contradicts the local one.
+    conflict: Option<LogIndex>,
+    /// The last term in which the host was announced as leader on this database.
+    executed_in: Option<Term>,
 }
 
 impl Database {
+    pub fn new(run: RunId) -> Self {
+        Self { trust: Trust::new(run), ..Self::default() }
+    }
+
     pub fn set_host(&mut self, host: HostProfile) {
         self.host = host;
     }
@@ -173,29 +167,37 @@ impl Database {
         self.taint = self.taint.max(Taint::Stale);
     }
 
-    pub fn set_resumed(&mut self) {
-        self.is_resumed = true;
+    pub fn trust(&self) -> &Trust {
+        &self.trust
     }
 
-    pub fn is_resumed(&self) -> bool {
-        self.is_resumed
+    pub fn trust_mut(&mut self) -> &mut Trust {
+        &mut self.trust
     }
 
-    pub fn trust(&self) -> Trust {
-        self.trust
-    }
-
-    pub fn set_trust(&mut self, trust: Trust) {
-        self.trust = trust;
-    }
-
-    /// Because of a check, a later snapshot must replace the database.
+    /// Because of a check, a confirmed snapshot must replace the database.
     pub fn needs_repair(&self) -> bool {
-        self.is_outvoted() || self.trust == Trust::Replaceable
+        self.trust.needs_repair()
     }
 
     pub fn is_outvoted(&self) -> bool {
-        matches!(self.trust, Trust::Outvoted(_))
+        self.trust.outvoted_at().is_some()
+    }
+
+    pub fn conflict(&self) -> Option<LogIndex> {
+        self.conflict
+    }
+
+    pub fn set_conflict(&mut self, conflict: Option<LogIndex>) {
+        self.conflict = conflict;
+    }
+
+    pub fn executed_in(&self) -> Option<Term> {
+        self.executed_in
+    }
+
+    pub fn set_executed_in(&mut self, term: Option<Term>) {
+        self.executed_in = term;
     }
 
     pub fn log_lost(&mut self) {
@@ -204,7 +206,6 @@ impl Database {
 
     /// A snapshot has replaced the database. The workers of an undeclared host may still run.
     pub fn loaded(&mut self, provenance: Provenance) {
-        (self.trust, self.is_resumed) = (Trust::Full, false);
         self.is_inherited_speculative = provenance == Provenance::Speculative;
         let is_undeclared = self.policy() == OnStepDown::Unknown;
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
@@ -224,7 +225,7 @@ impl Database {
     fn state_at_rest(&self) -> DatabaseState {
         use {DatabaseState::*, OnStepDown::*};
         let state = match (self.policy(), self.taint) {
-            _ if self.is_outvoted() => Diverged,
+            _ if self.is_outvoted() || self.conflict.is_some() => Diverged,
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
             (_, Taint::Lost | Taint::Dropped) => Diverged,

@@ -12,6 +12,12 @@ use crate::replica::node::Node;
 use crate::types::assessment::Health;
 use crate::types::snapshot::DatabaseState;
 
+/// A leadership transfer and the takeover after it take about this long, or this many round trips.
+const TRANSFER_MS: u64 = 500;
+const TRANSFER_ROUND_TRIPS: u64 = 8;
+/// A new leader measures its rate of delivery for at least this long.
+const RATE_SAMPLE_MS: u64 = 200;
+
 /// Why this process does not lead, whoever asks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NeverLeads {
@@ -189,6 +195,14 @@ impediments! {
     AwaitsSubstitute { announcement: Announcement::Delayed, leader: Leader::Yields, reason: NOT_CLEAN }
     /// Its database is being declared the truth.
     Adopting { announcement: Announcement::Withdrawn }
+    /// One refused log would leave the shard without any clean database.
+    LastDatabase {
+        announcement: Announcement::Blocked,
+        obstacle: Some(
+            "the host cannot execute until it has saved a snapshot, because no other replica has a \
+             clean database or a snapshot"
+        ),
+    }
     /// The host's transactions would get into a snapshot.
     Saving { announcement: Announcement::Delayed }
     /// The same, and the save runs on the host's own threads.
@@ -255,6 +269,7 @@ impl<'a> Impediments<'a> {
                 .claims
                 .adoption
                 .is_some_and(|it| it == AdoptionClaim::NoLeadership || !database.is_leading()),
+            LastDatabase => view.claims.is_last_database && self.unannounced_ms().is_some(),
             Saving => view.claims.is_saving && !database.can_execute_during_save(),
             Scanning => view.claims.is_scanning && self.has(Saving),
             Backlog => view.dispatcher.backlog().is_active(),
@@ -327,6 +342,22 @@ impl<'a> Impediments<'a> {
         view.callback_stall_ms.min(unannounced_ms)
             >= timing.unannounced_stuck_ms(view.shard.election_ms)
             || is_behind && unannounced_ms >= timing.stuck_ms()
+            || self.is_slower_than_transfer()
+    }
+
+    /// At its rate since the election, this leader needs longer to deliver the logs of earlier terms
+    /// than a leadership transfer takes. A transfer would lose the host's early logs.
+    fn is_slower_than_transfer(&self) -> bool {
+        let Some(leading) = self.view.leading.filter(|_| self.view.outbox.is_queue_empty()) else {
+            return false;
+        };
+        let processed = self.view.dispatcher.processed_index().0;
+        let done = processed.saturating_sub(leading.processed_at_election.0);
+        let left = leading.first_index.0.saturating_sub(processed);
+        let transfer_ms = self.view.shard.at_least_round_trips(TRANSFER_ROUND_TRIPS, TRANSFER_MS);
+        leading.led_ms >= RATE_SAMPLE_MS
+            && done > 0
+            && left.saturating_mul(leading.led_ms) > done.saturating_mul(transfer_ms)
     }
 
     /// The effects of the impediments that apply, among those with a relevant effect.

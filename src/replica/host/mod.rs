@@ -14,6 +14,7 @@
 //! - `pause.rs`: stops a leader's host for a transfer, a save or a digest
 //! - `notifier.rs`: turns what the host should be doing into the calls that it gets
 //! - `database.rs`: whether the database is clean, speculative or diverged
+//! - `trust.rs`: its origin, and whether a check has cast doubt on it
 //! - `tenure.rs`, `clean_stop.rs`, `held_logs.rs`: the rules for a host with a watermark
 
 mod clean_stop;
@@ -28,12 +29,14 @@ mod pause;
 mod tenure;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 pub(super) use context::{AdoptionClaim, Claims, OwnTerm, PeerDatabases, View};
 pub(super) use coordinator::Host;
-pub(super) use database::{Database, Trust};
+pub(super) use database::Database;
 pub(super) use gate::{RaftView, SubmissionGate};
 pub(super) use held_logs::Overflow;
 pub use impediments::NeverLeads;
 pub(super) use impediments::{Candidacy, Impediment, Impediments};
 pub(super) use pause::Pause;
+pub(super) use trust::Participation;

@@ -24,6 +24,10 @@ pub struct Followers<'a> {
     pub leading: &'a Leading,
     /// What they have advertised about their snapshots.
     pub sources: &'a Sources,
+    /// The leader's own.
+    pub has_failed_save: bool,
+    /// The replicas that could provide a snapshot, if a lost replica would need one.
+    pub snapshot_sources: Option<usize>,
     /// See [`crate::replica::logs::retention::Retention::droppable`].
     pub droppable: LogIndex,
     /// The leader's own.
@@ -90,6 +94,8 @@ impl Followers<'_> {
                 && votes
                 && report.is_some()
                 && !is_witness
+                // An advert arrives at once, and the next report only with a heartbeat.
+                && advert.is_none_or(|its| its.database != DatabaseState::Loading)
                 && matched > LogIndex(0),
             is_close_behind: fastest.is_some_and(|it| peer.flow.is_close_behind(it, self.view.now)),
         })
@@ -165,7 +171,40 @@ impl Followers<'_> {
         processes.sort_unstable();
         processes.dedup();
         let quorum = majority_of(conf.voters.len().max(conf.voters_outgoing.len()));
-        Assessment::new(processes.into_iter().map(|process| self.facts(process)), quorum)
+        let mut facts: Vec<_> = processes.into_iter().map(|process| self.facts(process)).collect();
+        let tolerated = facts.len().saturating_sub(quorum);
+        if tolerated > 0 {
+            self.judge_promptness(&mut facts, tolerated);
+            self.judge_sources(&mut facts, tolerated);
+        }
+        Assessment::new(facts, quorum)
+    }
+
+    /// A follower that lags does not count. One that is saving, as each must in turn, counts while a
+    /// prompt follower would remain after the `tolerated` losses.
+    fn judge_promptness(&self, facts: &mut [VoterFacts], tolerated: usize) {
+        let lag = |it: &VoterFacts| Some(self.view.peers.get(it.process)?.progress.delivery());
+        let is_prompt = |it: &&VoterFacts| {
+            it.shortfall().is_none() && lag(it).is_some_and(|lag| !lag.is_lagging())
+        };
+        let has_enough = facts.iter().filter(is_prompt).count() >= tolerated;
+        for voter in facts {
+            voter.is_replaying |= lag(voter).is_some_and(|lag| {
+                lag.is_lagging() && !(has_enough && lag.is_excused(self.view.now))
+            });
+        }
+    }
+
+    /// A snapshot source must remain after the `tolerated` losses.
+    fn judge_sources(&self, facts: &mut [VoterFacts], tolerated: usize) {
+        if self.snapshot_sources.is_some_and(|sources| sources <= tolerated) {
+            for voter in facts {
+                voter.cannot_save = match self.sources.get(voter.process) {
+                    Some(advert) => advert.has_failed_save,
+                    None => voter.process == self.view.config.me && self.has_failed_save,
+                };
+            }
+        }
     }
 
     /// A transfer starts by itself once the preferred leader counts, which is just when an operator
@@ -201,6 +240,7 @@ impl Followers<'_> {
                 Replication::Current
             },
             is_replaying: false,
+            cannot_save: false,
             awaits_reload: false,
             lacks_watermark: self.database.uses_watermark()
                 && view.has_watermark(process) == Some(false),

@@ -11,6 +11,7 @@ use crate::replica::membership::View;
 use crate::replica::node::Node;
 use crate::replica::reads::Confirmation;
 use crate::replica::snapshot::Sources;
+use crate::replica::timing::delivery_lag::Sample;
 use crate::replica::timing::follower_progress::Observation;
 use crate::replica::transfer::Resignation;
 
@@ -23,6 +24,7 @@ pub struct Leading {
     term: Term,
     first_index: LogIndex,
     elected_at: Time,
+    processed_at_election: LogIndex,
     /// The ticks of this term, in millionths of the election timeout that applied to each.
     ticked: u64,
     /// The window that a majority needs, in bytes.
@@ -44,11 +46,12 @@ pub struct Leading {
 }
 
 impl Leading {
-    pub fn new(term: Term, first_index: LogIndex, elected_at: Time) -> Self {
+    pub fn new(term: Term, first_index: LogIndex, processed: LogIndex, elected_at: Time) -> Self {
         Self {
             term,
             first_index,
             elected_at,
+            processed_at_election: processed,
             ticked: 0,
             window: 0,
             proposed: None,
@@ -74,6 +77,11 @@ impl Leading {
         self.first_index
     }
 
+    /// The last entry that the apply workers had processed when the term began.
+    pub fn processed_at_election(&self) -> LogIndex {
+        self.processed_at_election
+    }
+
     pub fn led_ms(&self, now: Time) -> u64 {
         now.millis_since(self.elected_at)
     }
@@ -97,7 +105,7 @@ impl Leading {
     }
 
     /// Records how each follower has progressed. Called on each tick.
-    pub fn observe_followers(&self, node: &Node, peers: &mut Peers, now: Time) {
+    pub fn observe_followers(&self, node: &Node, peers: &mut Peers, sources: &Sources, now: Time) {
         let (lineage, last, commit) = (node.lineage().id, node.last_index(), node.commit_index());
         for member in node.configured_members() {
             let Some(peer) = peers.get_mut(member.process) else { continue };
@@ -108,6 +116,12 @@ impl Leading {
                 let delivered = peer.report.map(|report| report.delivered);
                 peer.progress
                     .observe(Observation { matched, last, commit, keeps_up, delivered }, now);
+                if let Some(delivered) = delivered {
+                    let keeps_up = self.keeps_up(delivered);
+                    let sample =
+                        Sample::new(commit, delivered, keeps_up, sources.get(member.process));
+                    peer.progress.observe_delivery(sample, now);
+                }
             }
         }
     }

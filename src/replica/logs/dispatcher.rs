@@ -148,7 +148,9 @@ impl Dispatcher {
 
     /// The same, but logs that wait for the watermark count as applied, because they show no lag.
     pub fn processed_index(&self) -> LogIndex {
-        self.lags_since.into_iter().fold(self.streams.processed_index(), Ord::min)
+        let processed = self.lags_since.into_iter().fold(self.streams.processed_index(), Ord::min);
+        // That stands still while a slow host works through logs that were released together.
+        processed.max(self.delivered_index())
     }
 
     /// Panics unless the indexes are in order and the held logs belong to a complete database.

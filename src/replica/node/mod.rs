@@ -498,6 +498,20 @@ impl Node {
         heartbeat
     }
 
+    /// The first committed entry for which an append from a current leader has another term.
+    pub fn contradiction(&self, message: &Message) -> Option<LogIndex> {
+        validation::contradiction(&self.raw.raft, message).map(LogIndex)
+    }
+
+    /// Whether an append from a current leader shows that its log equals this one up to `index`.
+    pub fn is_confirmed_through(&self, index: LogIndex, message: &Message) -> bool {
+        let raft = &self.raw.raft;
+        message.get_msg_type() == MessageType::MsgAppend
+            && message.term >= raft.term
+            && message.index >= index.0
+            && raft.raft_log.match_term(message.index, message.log_term)
+    }
+
     /// Feeds a message from another member. A message that raft-rs would panic on is refused with the reason.
     pub fn step(&mut self, message: Message) -> Result<(), &'static str> {
         validation::raft_message(&self.raw.raft, &message)?;

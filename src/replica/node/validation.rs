@@ -228,8 +228,25 @@ fn log_start(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     }
 }
 
-fn append(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
+/// The first committed entry for which an append from a current leader has another term. raft-rs
+/// would panic on it, or acknowledge it without a comparison.
+pub(super) fn contradiction(raft: &Raft<MemoryLog>, message: &Message) -> Option<u64> {
     let log = &raft.raft_log;
+    if message.get_msg_type() != MessageType::MsgAppend || message.term < raft.term {
+        return None;
+    }
+    let previous = (message.index, message.log_term);
+    let entries = message.entries.iter().map(|entry| (entry.index, entry.term));
+    // Compacted entries cannot be compared, and an unreadable term proves nothing.
+    let differs = |&(index, term): &(u64, u64)| {
+        index >= log.first_index() && term > 0 && log.term(index).is_ok_and(|own| own != term)
+    };
+    let mut committed =
+        [previous].into_iter().chain(entries).take_while(|it| it.0 <= log.committed);
+    committed.find(differs).map(|(index, _)| index)
+}
+
+fn append(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
     if message.term == raft.term && raft.state == StateRole::Leader {
         return Err("an append from a second leader of the same term");
     }
@@ -248,11 +265,7 @@ fn append(raft: &Raft<MemoryLog>, message: &Message) -> Validity {
         }
         term = entry.term;
     }
-    let starts_here = log.match_term(message.index, message.log_term);
-    // What left memory can't be compared. raft-rs does not look at it either: it is committed.
-    let known = entries.iter().skip_while(|e| e.index < log.first_index());
-    let mut committed = known.take_while(|e| e.index <= log.committed);
-    if starts_here && committed.any(|e| !log.match_term(e.index, e.term)) {
+    if contradiction(raft, message).is_some() {
         return Err("an append that contradicts committed entries");
     }
     Ok(())

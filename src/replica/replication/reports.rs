@@ -134,6 +134,16 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
             (advert.candidate, advert.is_snapshot_speculative) = (None, false);
         }
     }
+    match message {
+        _ if levels.is_some_and(|it| it.know(Level::ORIGINS)) => {}
+        PeerMessage::Snapshot(_, message) => {
+            if let SnapshotMessage::Advert(advert) = &mut **message {
+                *advert = advert.below_level_8();
+            }
+        }
+        PeerMessage::Check(_, message) => message.remove_origins(),
+        _ => {}
+    }
     if let PeerMessage::Standing(standing) = message {
         standing.details.take_if(|_| !levels.is_some_and(|it| it.know(Level::DETAILS)));
         standing.has_watermark &= levels.is_some_and(|it| it.know(Level::HOSTS));

@@ -4,12 +4,13 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::digest::{self, Action, Checks, Local, View};
+use crate::replica::host::Participation;
 use crate::replica::logs::dispatcher::Pass;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
 use crate::replica::milestone::Milestone;
 use crate::replica::node::Node;
-use crate::replica::output::{Event, WorkItem};
+use crate::replica::output::{Event, Severity, WorkItem};
 use crate::replica::snapshot::CheckView;
 use crate::types::digest::{
     CheckMessage, CheckProgress, CheckStatus, DigestResult, DigestTask, Finding, RoundId,
@@ -32,15 +33,29 @@ impl Replica {
     /// `None` for a host without digests, unless other replicas have found a difference.
     pub(super) fn check_status(&self) -> Option<CheckStatus> {
         let is_relevant = self.host.database().has_digest() || self.checks.has_difference();
-        is_relevant.then(|| self.checks.status(self.clock.moment()))
+        is_relevant.then(|| self.checks.status(self.is_database_in_doubt(), self.clock.moment()))
     }
 
     /// What the snapshot components must know.
     pub(super) fn check_effects(&self) -> CheckView {
         CheckView {
             occupies_host: self.checks.participant().occupies_host(),
-            has_difference: self.checks.has_difference(),
+            has_difference: self.checks.has_difference() || self.is_database_in_doubt(),
         }
+    }
+
+    fn is_database_in_doubt(&self) -> bool {
+        self.host.database().trust().is_in_doubt() && self.has_database()
+    }
+
+    /// Whether the shard is at the level at which snapshots and log starts carry the findings.
+    pub(super) fn records_origins(&self) -> bool {
+        self.node().is_some_and(|node| node.level() >= Level::ORIGINS)
+    }
+
+    /// Call this after anything that may have changed the sum of the findings.
+    pub(super) fn follow_findings(&mut self) {
+        self.host.trust_mut().set_history(self.checks.history());
     }
 
     fn check_view(&self) -> View {
@@ -57,6 +72,8 @@ impl Replica {
                 && !self.transfer.is_active()
                 && !is_adopting,
             refusal: self.check_refusal(leader),
+            records_origins: self.records_origins(),
+            is_save_due: snapshots.is_leader() && policy.is_save_due(&snapshots),
             applied: snapshots.applied,
             // The release of held logs must not look like a lag, which would cancel the pause.
             delivered: snapshots.processed,
@@ -129,10 +146,13 @@ impl Replica {
                 }
             }
             Action::ProposeCheck(number) => {
-                self.propose_for_check(&[Control::Check(number)]);
+                let may_raise = !self.records_origins() && self.all_support(Level::ORIGINS);
+                let raise = may_raise.then_some(Control::Level(Level::ORIGINS));
+                let controls: Vec<_> = raise.into_iter().chain([Control::Check(number)]).collect();
+                self.propose_for_check(&controls);
             }
             Action::ProposeFindings(findings) => {
-                if findings.iter().any(|it| !matches!(it, Finding::Equal(..))) {
+                if findings.iter().any(|it| matches!(it, Finding::Different(..))) {
                     self.reach(Milestone::DigestsDiffer);
                 }
                 self.propose_for_check(
@@ -175,25 +195,48 @@ impl Replica {
         self.with_checks(|checks, view| checks.entry_reached(index, view));
     }
 
-    /// It counts in the replay after a load too, since the snapshot may be of the outvoted database.
+    /// It counts in the replay after a load too, since it may concern the database in the snapshot.
     pub(super) fn apply_finding(&mut self, finding: Finding, entry: LogIndex, pass: Pass) {
+        let differed = self.checks.history().differed();
+        let has_hashed = self.checks.participant().has_hashed(finding.index());
+        let finding = match finding {
+            // A leader of version 0.3.0 outvotes although snapshots record no origin. Any that was
+            // saved before this entry may be of the wrong database.
+            Finding::Outvoted(_, process) if !self.records_origins() => {
+                if pass == Pass::Commit {
+                    let difference = Finding::Different(entry, self.checks.history().exempt());
+                    self.checks.finding_applied(difference, self.clock.moment());
+                }
+                Finding::Outvoted(entry, process)
+            }
+            finding => finding,
+        };
         if pass == Pass::Commit {
             self.checks.finding_applied(finding, self.clock.moment());
+            self.follow_findings();
         }
-        let (participant, me) = (self.checks.participant(), self.config.me);
-        match finding {
-            Finding::Outvoted(index, process) => {
-                let has_hashed = participant.has_hashed(index);
-                self.with_snapshots(|it, host, view| {
-                    it.outvoted(host, process, entry, has_hashed, view)
-                });
-            }
-            // A learner may have been absent.
-            Finding::Equal(index, None) if self.config.voters.contains(&me) => {
-                let has_hashed = participant.has_hashed(index);
-                self.with_snapshots(|it, host, _| it.confirmed(host, has_hashed));
-            }
-            Finding::Equal(..) | Finding::Different(..) => {}
+        let was_outvoted = self.host.database().is_outvoted();
+        if self.dispatcher.streams().is_complete() {
+            let me = self.config.me;
+            let part = Participation {
+                me,
+                is_voter: self.config.voters.contains(&me),
+                has_hashed,
+                names_confirmed: self.records_origins(),
+            };
+            self.host.trust_mut().apply(finding, entry, part);
+        }
+        if self.host.database().is_outvoted() && !was_outvoted {
+            let text = format!(
+                "the database has diverged: its digest differs from that of the leader and a \
+                 majority; {}",
+                self.host.database().remedy()
+            );
+            self.log(Severity::Error, text);
+        }
+        if self.checks.history().differed() > differed {
+            self.reach(Milestone::DifferenceRecorded);
+            self.with_snapshots(|snapshots, host, view| snapshots.difference_found(host, view));
         }
     }
 }

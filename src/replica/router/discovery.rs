@@ -48,6 +48,16 @@ impl Replica {
         self.contacts.inquiry_ended(peer, presence, self.now());
     }
 
+    /// The transport has refused a process of this shard because the member table here lacks it.
+    pub fn stranger_dialled(&mut self, process: ProcessId) {
+        // A lower id belongs to a removed process, and a higher one was given out by a later table.
+        let is_newer = self.registry.current().is_none_or(|table| process.0 >= table.next_process);
+        let now = self.now();
+        if let Some(bootstrap) = self.phase.bootstrap_mut().filter(|_| is_newer) {
+            bootstrap.stranger_dialled(now);
+        }
+    }
+
     pub(super) fn tick_inquiries(&mut self) {
         let (view, bootstrap) = (self.view(), self.phase.bootstrap());
         // A link below level 6 cannot announce the operator's command.

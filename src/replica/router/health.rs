@@ -11,6 +11,11 @@ impl Replica {
         self.compactor.set_free_bytes(bytes);
     }
 
+    /// Reports whether the background verification has found damage in the log on disk.
+    pub fn set_log_damaged(&mut self, is_damaged: bool) {
+        self.compactor.set_log_damaged(is_damaged);
+    }
+
     /// What this replica reports about itself.
     pub(super) fn health(&self) -> Health {
         let (policy, view) = (self.policy(), self.snapshot_view());

@@ -19,6 +19,9 @@ const WARN_AFTER_MS: u64 = 5_000;
 impl Replica {
     /// Sets the host's callbacks and declarations.
     pub fn set_host_profile(&mut self, profile: HostProfile) {
+        if profile.has_digest && profile.partitions.is_empty() {
+            self.host.trust_mut().rule_out_copies();
+        }
         self.host.set_profile(profile);
     }
 
@@ -76,10 +79,11 @@ impl Replica {
         View {
             shard: self.view(),
             node: self.node(),
-            leading: self
-                .leading
-                .as_ref()
-                .map(|it| OwnTerm { first_index: it.first_index(), led_ms: it.led_ms(self.now()) }),
+            leading: self.leading.as_ref().map(|it| OwnTerm {
+                first_index: it.first_index(),
+                led_ms: it.led_ms(self.now()),
+                processed_at_election: it.processed_at_election(),
+            }),
             dispatcher: &self.dispatcher,
             outbox: &self.outbox,
             peer_databases: self.snapshots.sources(),

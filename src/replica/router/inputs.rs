@@ -106,7 +106,12 @@ impl Replica {
             leading.tick(node, logs_wait, &view);
         }
         if let (Some(node), Some(leading)) = (self.phase.node(), &self.leading) {
-            leading.observe_followers(node, &mut self.peers, self.clock.last_tick());
+            leading.observe_followers(
+                node,
+                &mut self.peers,
+                self.snapshots.sources(),
+                self.clock.last_tick(),
+            );
         }
         self.election.tick();
         self.send_transfer_request();
@@ -282,6 +287,9 @@ impl Replica {
             return;
         }
         self.check_acknowledged(from, lineage, &message);
+        if self.is_contradicted_by(from, &message) {
+            return self.refuse_message(from, "an append that contradicts committed entries");
+        }
         let is_dropped = match message.get_msg_type() {
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote => {
                 !self.on_vote_request(&message)
@@ -305,6 +313,29 @@ impl Replica {
             self.refuse_message(from, why);
         }
         self.observe_role();
+    }
+
+    /// Notices a leader whose log lacks entries that are committed here. This replica has then
+    /// delivered logs that the others never will.
+    fn is_contradicted_by(&mut self, leader: ProcessId, message: &Message) -> bool {
+        let Some(node) = self.node() else { return false };
+        let known = self.host.database().conflict();
+        let Some(index) = node.contradiction(message) else {
+            if known.is_some_and(|index| node.is_confirmed_through(index, message)) {
+                self.host.set_conflict(None);
+            }
+            return false;
+        };
+        self.host.set_conflict(Some(known.map_or(index, |known| known.min(index))));
+        if known.is_none() {
+            let text = format!(
+                "the database has diverged: the log of the leader {leader} contradicts entry \
+                 {index}, which is committed here. A replica was started from an old copy of its \
+                 data directory, or has lost synced writes; see `mako-raft status`"
+            );
+            self.log(Severity::Error, text);
+        }
+        true
     }
 
     /// Notices a follower that has restarted without entries that it had acknowledged.

@@ -65,7 +65,12 @@ impl Replica {
                     self.retention.begin_leadership();
                     self.host.elected();
                     // Nothing has been proposed yet, so the last entry is the first of the term.
-                    Leading::new(node.term(), node.last_index(), now)
+                    Leading::new(
+                        node.term(),
+                        node.last_index(),
+                        self.dispatcher.processed_index(),
+                        now,
+                    )
                 });
                 RaftView::Leading { since: leading.first_index() }
             }
@@ -234,7 +239,7 @@ impl Replica {
             now: view.now,
             election_ms: view.election_ms,
             me: self.config.me,
-            preferred: self.preferred(),
+            preferred: self.preferred().filter(|_| !self.checks.delays_transfer()),
             term: node.term(),
             log_start: node.log().start(),
             commit: node.commit_index(),
@@ -328,6 +333,7 @@ impl Replica {
         let applied = self.transfer_requests.apply(request);
         if applied != Applied::Void {
             self.transfer.request_committed();
+            self.checks.transfer_requested();
         }
         if applied == Applied::Changes {
             let leader = request.preferred.map_or("nobody".to_owned(), |it| it.to_string());

@@ -34,7 +34,9 @@ impl Replica {
         snapshot.iter().for_each(|it| self.snapshots.found_on_disk(it, node.lineage()));
         host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
         if !host_has.is_empty() {
-            self.host.database_resumed();
+            let (index, checks) =
+                start.as_ref().map(|it| (it.index, it.checks)).unwrap_or_default();
+            self.host.trust_mut().resumed(index, checks);
         }
         self.compactor.set_host_claim(host_has);
         if let Some(start) = &start {

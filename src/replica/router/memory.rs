@@ -89,6 +89,18 @@ impl Replica {
         }
     }
 
+    /// Without a data directory: the log has lost entries, or is long enough to lose some soon.
+    pub(super) fn will_drop_entries(&self) -> bool {
+        let Some(log) = self.node().map(|node| node.log()).filter(|_| !self.config.durable) else {
+            return false;
+        };
+        let limits = &self.config.limits;
+        let can_trim = self.host.database().can_save_as_leader();
+        log.first_in_memory() > 1
+            || log.bytes() >= limits.log_memory_bytes / 2
+            || can_trim && log.bytes() >= limits.log_tail_bytes
+    }
+
     /// Drops the entries that nobody needs, however much memory is left.
     fn trim_log(&mut self) {
         for (through, target) in self.trim_steps().into_iter().flatten() {

@@ -271,11 +271,18 @@ impl Replica {
             (self.node().filter(|node| node.is_leader())?, self.leading.as_ref()?);
         let (sources, droppable) = (self.snapshots.sources(), self.retention.droppable());
         let (health, has_stalled_disk) = (self.health(), self.has_stalled_disk());
+        let has_failed_save = self.policy().saver.has_failed();
+        // The number matters only after a failure, and is costly to count.
+        let snapshot_sources = (has_failed_save || sources.any(|its| its.has_failed_save))
+            .then(|| self.policy().sources_for_rebuild(&self.snapshot_view()))
+            .flatten();
         Some(Followers {
             view: self.view(),
             node,
             leading,
             sources,
+            has_failed_save,
+            snapshot_sources,
             droppable,
             health,
             has_stalled_disk,
@@ -300,6 +307,7 @@ impl Replica {
             is_loading: self.is_loading(),
             is_transferring: self.transfer.is_active(),
             has_lost_quorum: self.quorum.is_lost(),
+            quorum_lost_ms: self.quorum.lost_ms(self.now()),
             has_forced_new_cluster: self.incarnation.has_forced_new_cluster,
             has_stalled_disk: self.has_stalled_disk(),
             is_recoverable: self.is_recoverable(),

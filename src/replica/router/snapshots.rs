@@ -70,13 +70,16 @@ impl Replica {
 
     /// What a backup can read here. `None` until the replica is a member of a shard.
     pub fn holdings(&self) -> Option<Holdings> {
+        let policy = self.policy();
+        let stored =
+            policy.catalog.current().filter(|_| !policy.doubt().has_discredited_snapshot());
         Some(Holdings {
             lineage: self.lineage_id()?,
             partitions: self.config.partitions.clone(),
             entries_after: self.entries_after(),
             // Raft's commit index may be ahead of the entries that have reached the log.
             commit: self.dispatcher.head().applied(),
-            snapshot: self.policy().catalog.trusted().map(|it| it.manifest.clone()),
+            snapshot: stored.map(|it| it.manifest.clone()),
         })
     }
 
@@ -203,11 +206,13 @@ impl Replica {
             is_host_ahead: streams.host_is_ahead().any(|is_ahead| is_ahead),
             // A fragmented log is counted only when its last fragment has left the intake.
             has_undecided_logs: self.undecided_logs() > 0 || self.outbox.has_queued_logs(),
+            awaits_watermark: self.dispatcher.held().has_save() && !self.dispatcher.lags(),
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
             check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),
+            will_drop_entries: self.will_drop_entries(),
         }
     }
 
@@ -446,6 +451,7 @@ impl Replica {
     pub(super) fn enter_epoch(&mut self, epoch: Epoch) {
         if epoch > self.policy().catalog.epoch() {
             self.checks.adoption_applied(epoch.entry);
+            self.follow_findings();
             // Delivery stops at an adoption, so a partition with later logs has been loaded since.
             let streams = self.dispatcher.streams();
             let has_files = self.compactor.has_host_files() && streams.is_complete();
@@ -477,6 +483,8 @@ impl Replica {
             provenance: Provenance::Clean,
             timestamps: head.timestamps().clone(),
             complete_at: LogIndex(0),
+            checks: if self.records_origins() { self.checks.history() } else { Default::default() },
+            origin: None,
             configuration: node.log().conf_state().clone(),
         })
     }

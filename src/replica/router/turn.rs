@@ -282,7 +282,9 @@ impl Replica {
         self.note_loss(has_lost);
         self.host.end_tenure();
         self.history.keep_after(None);
-        self.checks.log_restarted();
+        self.checks.log_restarted(start.checks);
+        self.follow_findings();
+        self.host.set_conflict(None);
         self.compactor.restart(start, self.node().map_or(0, Node::last_write));
         self.transfer_requests.restart(start);
         self.prefer_designated();

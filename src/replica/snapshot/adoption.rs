@@ -143,6 +143,12 @@ impl Adoption {
         match self.stage {
             Stage::Verifying if catalog.is_verifying() => {}
             Stage::Verifying if catalog.is_usable(view) => return Step::Unnecessary,
+            // It may lack acknowledged transactions that its own lost ones have hidden.
+            Stage::Verifying | Stage::Draining | Stage::SteppingDown
+                if !self.is_logged && database.is_diverged() =>
+            {
+                return Step::Fail("it has diverged, so only the operator may adopt it");
+            }
             Stage::Verifying => (self.stage, self.since) = (Stage::Draining, view.now),
             Stage::Pausing
                 if pause.has_returned() || !(database.can_pause() && database.is_leading()) =>

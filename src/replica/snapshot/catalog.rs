@@ -42,8 +42,7 @@ pub struct Catalog {
     damaged: u64,
     /// That of the last applied entry. It decides whether the stored snapshot may be used.
     epoch: Epoch,
-    /// Earlier snapshots may have been saved from a database that a check has outvoted.
-    trusted_from: LogIndex,
+    has_ever_stored: bool,
     /// The snapshot whose adoption is being prepared, if it is also valid without that.
     nominee: Option<SnapshotId>,
 }
@@ -72,22 +71,9 @@ impl Catalog {
         })
     }
 
-    /// The current snapshot, if it may be passed on.
-    pub fn trusted(&self) -> Option<&Stored> {
-        self.current().filter(|_| !self.is_suspect())
-    }
-
-    /// The current snapshot is kept only until another replaces it.
-    pub fn is_suspect(&self) -> bool {
-        self.index().is_some_and(|index| index < self.trusted_from)
-    }
-
-    pub fn trusted_from(&self) -> LogIndex {
-        self.trusted_from
-    }
-
-    pub fn distrust_before(&mut self, index: LogIndex) {
-        self.trusted_from = self.trusted_from.max(index);
+    /// Some snapshot has been stored since this process started.
+    pub fn has_ever_stored(&self) -> bool {
+        self.has_ever_stored
     }
 
     pub fn set_nominee(&mut self, nominee: Option<SnapshotId>) {
@@ -199,7 +185,7 @@ impl Catalog {
 
     pub fn replace(&mut self, manifest: Manifest, source: ProcessId, view: &View) {
         self.stored = Some(Stored { id: manifest.id(), manifest, source, since: view.now });
-        self.verification = Verification::None;
+        (self.verification, self.has_ever_stored) = (Verification::None, true);
         (self.verified_at, self.used_at) = (view.now, view.now);
     }
 

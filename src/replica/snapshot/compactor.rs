@@ -6,13 +6,11 @@ use crate::replica::config::ReplicaConfig;
 use crate::replica::log_start::{LogStart, StreamStart};
 use crate::replica::node::Node;
 use crate::replica::output::Write;
-use crate::types::snapshot::Epoch;
 
 use super::compaction::Compaction;
 use super::context::View;
 use super::host_files::HostFiles;
 use super::policy::Policy;
-use crate::replica::host::Trust;
 
 /// The log is kept for a member that has stopped until it is this many checkpoints behind.
 const CHECKPOINTS_FOR_STOPPED: usize = 3;
@@ -38,6 +36,7 @@ pub struct Compactor {
     /// The least distance between checkpoints.
     log_disk_bytes: u64,
     free_bytes: Option<u64>,
+    is_log_damaged: bool,
 }
 
 impl Compactor {
@@ -50,6 +49,7 @@ impl Compactor {
             is_durable: config.durable,
             log_disk_bytes: config.limits.log_disk_bytes,
             free_bytes: None,
+            is_log_damaged: false,
         }
     }
 
@@ -68,13 +68,18 @@ impl Compactor {
         self.free_bytes = bytes;
     }
 
+    pub fn set_log_damaged(&mut self, is_damaged: bool) {
+        self.is_log_damaged = is_damaged;
+    }
+
     /// Whether the data directory alone rebuilds the database. `None` without a data directory.
     pub fn is_recoverable(&self, policy: Policy<'_>, view: &View) -> Option<bool> {
-        let is_log_whole =
-            view.entries_after == LogIndex(0) && policy.catalog.epoch() == Epoch::default();
-        let is_recoverable = is_log_whole
+        let is_recoverable = policy.is_log_whole(view)
             || policy.has_restart_point(view)
             || self.host_files.reach_log(&self.own_partitions);
+        // A restart would load a discredited snapshot, unless the host's own files are newer.
+        let is_wrong = policy.doubt().has_discredited_snapshot() && !self.host_files.exist();
+        let is_recoverable = is_recoverable && !is_wrong && !self.is_log_damaged;
         self.is_durable.then_some(is_recoverable)
     }
 
@@ -193,9 +198,9 @@ impl Compactor {
         } else {
             policy.catalog.completed_index(view).unwrap_or_default()
         };
-        let covered = match policy.database.trust() {
+        let covered = match policy.database.trust().outvoted_at() {
             // The wrong database outlasts a restart, so the finding against it must too.
-            Trust::Outvoted(entry) if self.host_files.exist() => covered.min(LogIndex(entry.0 - 1)),
+            Some(entry) if self.host_files.exist() => covered.min(LogIndex(entry.0 - 1)),
             _ => covered,
         };
         policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))

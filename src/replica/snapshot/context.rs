@@ -66,6 +66,8 @@ pub struct View {
     pub is_host_ahead: bool,
     /// Some accepted logs have no outcome yet.
     pub has_undecided_logs: bool,
+    /// A save waits for held logs that the watermark has not passed.
+    pub awaits_watermark: bool,
     /// The apply workers have delivered everything that they were given.
     pub workers_are_idle: bool,
     /// A log callback or the disk has stood still for `raft.slow_member_ms`. The replica then offers
@@ -76,6 +78,8 @@ pub struct View {
     pub compacts_by_snapshot: bool,
     /// Compaction needs a snapshot with at least this index.
     pub compaction_need: Option<LogIndex>,
+    /// The log in memory is about to lose entries, so a replica may soon need a snapshot.
+    pub will_drop_entries: bool,
 }
 
 /// How the comparison of digests affects snapshots.
@@ -83,7 +87,7 @@ pub struct View {
 pub struct CheckView {
     /// The database is being hashed, or is about to be.
     pub occupies_host: bool,
-    /// The databases differ, so a clean one is not necessarily right.
+    /// The databases differ, or this one is in doubt, so a clean one is not necessarily right.
     pub has_difference: bool,
 }
 

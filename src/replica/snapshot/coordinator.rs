@@ -2,9 +2,9 @@
 
 use raft::eraftpb::Entry;
 
-use crate::ids::{LogIndex, ProcessId, Time};
+use crate::ids::{Level, LogIndex, ProcessId, Time};
 use crate::replica::config::{Limits, Timing};
-use crate::replica::host::{Host, Trust};
+use crate::replica::host::Host;
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
@@ -12,7 +12,7 @@ use crate::replica::milestone::Milestone;
 use crate::replica::output::{KeptState, Severity};
 use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::{
-    DatabaseState, Draft, Epoch, Job, Manifest, RefusalKind, RequestState, SaveAbility,
+    DatabaseState, Draft, Epoch, Job, Manifest, Need, RefusalKind, RequestState, SaveAbility,
     SnapshotEvent, SnapshotId, SnapshotMessage,
 };
 
@@ -63,6 +63,8 @@ pub struct Snapshots {
     successor: Option<ProcessId>,
     advice_since: Option<Time>,
     may_raise_level: bool,
+    /// See [`Policy::must_save_first`].
+    is_last_database: bool,
     out: Actions,
 }
 
@@ -88,6 +90,7 @@ impl Snapshots {
             successor: None,
             advice_since: None,
             may_raise_level: false,
+            is_last_database: false,
             out: Actions::default(),
         }
     }
@@ -110,6 +113,7 @@ impl Snapshots {
             adoption: self.adoption.as_ref(),
             hold: &self.hold,
             request: &self.request,
+            is_last_database: self.is_last_database,
         }
     }
 
@@ -217,7 +221,7 @@ impl Snapshots {
     /// This replica's database has become the shard's state.
     fn complete_adoption(&mut self, host: &mut Host, id: SnapshotId) {
         if self.adoption.take().is_some_and(|adoption| adoption.is_undisturbed()) {
-            host.database_adopted();
+            host.database_adopted(id);
         }
         self.recovery.set_base(id);
         self.request.complete(&self.catalog);
@@ -304,9 +308,7 @@ impl Snapshots {
             }
             SnapshotMessage::Save(..) => {}
             SnapshotMessage::Fetch(number, id, offsets) => {
-                let Some(stored) =
-                    self.catalog.held().filter(|it| it.id == id && !self.catalog.is_suspect())
-                else {
+                let Some(stored) = self.catalog.held().filter(|it| it.id == id) else {
                     let reason = "it no longer has that snapshot".to_owned();
                     return out.send_step(from, number, StateMessage::Refused(reason));
                 };
@@ -394,6 +396,7 @@ impl Snapshots {
     /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
     pub fn start_save(&mut self, host: &Host, mut start: LogStart, view: &View) {
         start.provenance = self.policy(host).provenance(&start);
+        start.origin = (start.level >= Level::ORIGINS).then(|| host.database().trust().origin());
         let partitions = host.database().partitions().to_vec();
         let (lineage, expected_bytes) = (view.lineage, self.catalog.bytes());
         let draft = Draft { lineage, start, partitions, expected_bytes, expected_id: None };
@@ -450,54 +453,10 @@ impl Snapshots {
         }
     }
 
-    /// The leader and a majority have agreed against `process`, as recorded at `entry`. Snapshots do not
-    /// say who saved them, so all earlier ones are suspect. `has_hashed`: this database took part.
-    pub fn outvoted(
-        &mut self,
-        host: &mut Host,
-        process: ProcessId,
-        entry: LogIndex,
-        has_hashed: bool,
-        view: &View,
-    ) {
-        let reason = "a check has found a wrong database, from which the snapshot may stem";
-        self.catalog.distrust_before(entry);
-        if self.saver.draft().is_some_and(|draft| draft.start.index < entry) {
-            self.saver.cancel(reason, &mut self.out);
-        }
-        if self.receiver.index().is_some_and(|index| index < entry) {
-            self.receiver.cancel(reason, &mut self.out);
-        }
-        if view.has_gap || host.database().is_outvoted() {
-            return;
-        }
-        let is_older = self.recovery.base().is_some_and(|base| base.index < entry);
-        let was_compared = has_hashed || host.database().is_resumed();
-        if process != view.me && is_older && !was_compared {
-            host.set_trust(Trust::Suspect);
-            self.saver.cancel(reason, &mut self.out);
-            let text = format!(
-                "this database was loaded from a snapshot that {process} may have saved, and a \
-                 check has found that replica wrong; it is reloaded if another replica can save"
-            );
-            self.out.push(Action::Log(Severity::Warning, text));
-        } else if process == view.me && (is_older || was_compared) {
-            host.set_trust(Trust::Outvoted(entry));
-            let text = format!(
-                "the database has diverged: its digest differs from that of the leader and a \
-                 majority; {}",
-                host.database().remedy()
-            );
-            self.out.push(Action::Log(Severity::Error, text));
-        }
-    }
-
-    /// A check that included this process has found all digests equal. After a restart from the
-    /// host's own files, only this shows that they have been repaired since they were outvoted.
-    pub fn confirmed(&mut self, host: &mut Host, has_hashed: bool) {
-        if host.database().trust() != Trust::Full && (has_hashed || host.database().is_resumed()) {
-            host.set_trust(Trust::Full);
-            self.out.info("a later check has found this database equal to the others".to_owned());
+    /// A check has found a new difference, so the snapshot on its way here may be a wrong one.
+    pub fn difference_found(&mut self, host: &Host, view: &View) {
+        if !self.policy(host).expects_load(view) && self.policy(host).pending_adoption().is_none() {
+            self.receiver.cancel("a check has found that the databases differ", &mut self.out);
         }
     }
 
@@ -576,6 +535,7 @@ impl Snapshots {
 
     /// Starts and times out operations. Called after every input and on every tick.
     pub fn poll(&mut self, host: &mut Host, view: &View) {
+        self.update_last_database(host, view);
         if view.is_retired {
             self.retire();
         } else if host.database().has_snapshots() {
@@ -599,6 +559,17 @@ impl Snapshots {
         if host.database().uses_backlog() {
             self.sources.advertise(self.policy(host).advert(view), view, &mut self.out);
         }
+    }
+
+    fn update_last_database(&mut self, host: &Host, view: &View) {
+        if self.is_last_database && view.is_leader() && self.saver.is_stalled(view.now) {
+            self.saver.fail(
+                "it makes no progress, and the shard waits for it",
+                view,
+                &mut self.out,
+            );
+        }
+        self.is_last_database = self.policy(host).must_save_first(view);
     }
 
     /// Logs advice that outlasts the transient states around elections and restarts.
@@ -671,7 +642,7 @@ impl Snapshots {
             self.adoption = None;
             self.request.fail(&reason);
             let text = format!(
-                "cannot adopt this database: {reason}; fix the cause and run \
+                "cannot adopt this database: {reason}; see `mako-raft status`, and run \
                  `mako-raft snapshot --adopt`"
             );
             self.out.push(Action::Log(Severity::Warning, text));
@@ -686,7 +657,9 @@ impl Snapshots {
             self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
         }
         self.recovery.note_time(view);
-        host.set_trust(self.policy(host).trust(view));
+        // A database in doubt is never given up while it leads.
+        let has_replacement = self.policy(host).doubt().has_replacement() && !view.is_leader();
+        host.trust_mut().set_replacement(has_replacement);
         if self.policy(host).may_start_load(view) {
             if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
                 self.catalog.verify();
@@ -702,8 +675,8 @@ impl Snapshots {
         {
             self.loader.cancel("an adopted snapshot supersedes it", &mut self.out);
         }
-        if let Some((id, provenance)) = self.loader.poll(view, &mut self.out) {
-            host.database_loaded(provenance);
+        if let Some((id, start)) = self.loader.poll(view, &mut self.out) {
+            host.database_loaded(id, &start);
             self.recovery.set_base(id);
         }
         if self.recovery.base().is_some_and(|base| self.catalog.epoch().adopted == Some(base)) {
@@ -767,7 +740,10 @@ impl Snapshots {
     }
 
     fn poll_scheduler(&mut self, host: &Host, view: &View) {
-        let (adverts, needs) = self.policy(host).schedule_input(self.successor, view);
+        let (adverts, mut needs) = self.policy(host).schedule_input(self.successor, view);
+        let is_trial =
+            needs.is_empty() && view.is_leader() && self.policy(host).needs_trial_save(view);
+        needs.extend(is_trial.then_some(Need { index: view.applied, is_urgent: false }));
         let has_level2_source = self.level2.followers(view).next().is_some();
         let shard = Shard { adverts: &adverts, has_level2_source };
         // A save would replace the candidate of an adoption.
@@ -776,6 +752,8 @@ impl Snapshots {
             view.is_transferring || host.pause().is_active() || adoption.is_some();
         let view = &View { is_transferring, ..*view };
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
+            // A trial is not worth a pause.
+            Some((_, ability)) if is_trial && ability != SaveAbility::Now => {}
             Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
                 self.out.push(Action::RaiseLevel)
             }
@@ -786,6 +764,11 @@ impl Snapshots {
                 self.out.send(view, to, SnapshotMessage::Save(view.applied, ability));
             }
             None => {}
+        }
+        if let Some((index, ability)) =
+            self.policy(host).own_save(view).filter(|_| !is_transferring)
+        {
+            self.request_save(host, index, ability, view);
         }
         for (_, advert) in adverts.iter().filter(|_| view.is_leader()) {
             if advert.saving.is_some_and(|save| save.index.is_none()) {

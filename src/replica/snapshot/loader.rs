@@ -1,11 +1,10 @@
 //! Replaces the host's database with the stored snapshot, and follows the replay after it.
 
 use crate::ids::{LogIndex, PartitionId, Time};
+use crate::replica::log_start::LogStart;
 use crate::replica::output::WorkItem;
 use crate::replica::timing::backoff::{Backoff, Cost};
-use crate::types::snapshot::{
-    Activity, Job, Progress, Provenance, SnapshotCounters, SnapshotId, SnapshotTask,
-};
+use crate::types::snapshot::{Activity, Job, Progress, SnapshotCounters, SnapshotId, SnapshotTask};
 
 use super::catalog::Stored;
 use super::context::{Action, Actions, View};
@@ -101,7 +100,7 @@ impl Loader {
     }
 
     /// Returns the snapshot at the moment when it becomes the database.
-    pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<(SnapshotId, Provenance)> {
+    pub fn poll(&mut self, view: &View, out: &mut Actions) -> Option<(SnapshotId, LogStart)> {
         self.backoff.poll(view.applied, view.now);
         let load = self.load.as_mut()?;
         let start = &load.snapshot.manifest.start;
@@ -127,7 +126,7 @@ impl Loader {
                 out.task(SnapshotTask::Loaded(slots.collect()));
                 out.push(Action::DeliverFrom(Box::new(start.clone())));
                 load.stage = Stage::Replaying;
-                return Some((load.snapshot.id, start.provenance));
+                return Some((load.snapshot.id, start.clone()));
             }
             Stage::Replaying if !view.has_gap && view.cursor.is_none() && is_consistent => {
                 let took_ms = view.ms_since(load.since);

@@ -11,6 +11,7 @@
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
 //! - `recovery.rs`: which snapshots may replace the database
+//! - `doubt.rs`: which may be passed on after a check has found a difference
 //! - `loader.rs`: the load, and the replay after it
 //! - `backfill.rs`: stores the entries between the snapshot and a Raft log that starts later
 //! - `compactor.rs`: compacts the log on disk, up to a checkpoint (`compaction.rs`) that a snapshot
@@ -45,6 +46,7 @@ mod compaction;
 mod compactor;
 mod context;
 mod coordinator;
+mod doubt;
 mod host_files;
 mod loader;
 mod policy;

@@ -1,11 +1,11 @@
 //! The decisions that depend on several snapshot components. Nothing here changes any state.
 
 use crate::ids::{Level, LogIndex, ProcessId};
-use crate::replica::host::{Claims, Database, Pause, Trust};
+use crate::replica::host::{Claims, Database, Pause};
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::history::Retained;
 use crate::types::snapshot::{
-    Advert, Candidate, DatabaseState, Need, OnStepDown, Provenance, SaveAbility, SaveMode,
+    Advert, Candidate, DatabaseState, Epoch, Need, OnStepDown, Provenance, SaveAbility, SaveMode,
     SnapshotId,
 };
 
@@ -14,11 +14,12 @@ use super::backfill::Backfill;
 use super::candidate::CandidateHold;
 use super::catalog::Catalog;
 use super::context::View;
+use super::doubt::Doubt;
 use super::loader::Loader;
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
-use super::sources::{can_provide, can_save, serves_snapshot, Sources};
+use super::sources::{can_save, serves_snapshot, Sources};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::{Receiver, Wanted};
 use super::transfer::sender::Sender;
@@ -47,6 +48,8 @@ pub struct Policy<'a> {
     pub adoption: Option<&'a Adoption>,
     pub hold: &'a CandidateHold,
     pub request: &'a Request,
+    /// The result of [`Policy::must_save_first`] at the last poll.
+    pub is_last_database: bool,
 }
 
 fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {
@@ -54,6 +57,10 @@ fn lowest<const N: usize>(indexes: [Option<LogIndex>; N]) -> Option<LogIndex> {
 }
 
 impl Policy<'_> {
+    pub fn doubt(&self) -> Doubt<'_> {
+        Doubt { database: self.database, catalog: self.catalog, sources: self.sources }
+    }
+
     pub fn database_state(&self, view: &View) -> DatabaseState {
         let is_installing = || {
             self.receiver.is_receiving()
@@ -83,12 +90,17 @@ impl Policy<'_> {
         let gap_after = self.catalog.index().filter(|_| offers_gap);
         // No entry records this adoption, so a peer that loaded the older snapshot would keep it.
         let may_be_superseded = self.adoption.is_some_and(|it| !it.is_logged());
+        let is_withheld = may_be_superseded || self.doubt().withholds_snapshot(view);
+        let offered = self.catalog.current().filter(|_| !is_withheld);
         Advert {
             database,
             ability: self.ability(view),
             saving: self.saver.advert(),
             last_save_ms: self.saver.last_duration_ms(),
-            snapshot: self.catalog.trusted().filter(|_| !may_be_superseded).map(|stored| stored.id),
+            snapshot: offered.map(|stored| stored.id),
+            snapshot_confirmed: offered.and_then(|it| Some(it.manifest.start.origin?.confirmed)),
+            is_in_doubt: self.doubt().has_database_in_doubt(),
+            has_failed_save: self.saver.has_failed(),
             entries_after: gap_after.into_iter().fold(view.entries_after, Ord::min),
             need: self.need(view),
             pin: needed_after.filter(|&index| index < view.entries_after && !view.is_stuck),
@@ -177,7 +189,7 @@ impl Policy<'_> {
             || view.is_stuck
             || !view.has_all_partitions
             || !self.database.has_snapshots()
-            || self.withholds_suspect_database(view)
+            || self.doubt().withholds_database(view)
         {
             return Unable;
         }
@@ -202,20 +214,77 @@ impl Policy<'_> {
         }
     }
 
-    /// Its snapshot would count as trusted. The leader may be suspect too, but somebody has to save.
-    fn withholds_suspect_database(&self, view: &View) -> bool {
-        let leader = || view.leader.and_then(|leader| self.sources.get(leader));
-        self.database.trust() != Trust::Full && !view.is_leader() && leader().is_none_or(can_save)
+    /// No save is known to have succeeded, although the log will soon be unable to rebuild a replica.
+    pub fn needs_trial_save(&self, view: &View) -> bool {
+        !self.has_seen_save()
+            && view.peers > 0
+            && (view.will_drop_entries || !view.is_durable && self.has_compacted_peer())
     }
 
-    /// A suspect database is given up only for a stored snapshot, and never while it leads.
-    pub fn trust(&self, view: &View) -> Trust {
-        match (self.database.trust(), self.catalog.trusted()) {
-            (settled @ (Trust::Full | Trust::Outvoted(_)), _) => settled,
-            (_, Some(stored)) if stored.source == view.me => Trust::Full,
-            (_, Some(_)) if !view.is_leader() => Trust::Replaceable,
-            _ => Trust::Suspect,
+    /// If that peer leads next, it cannot rebuild a replica from its Raft log.
+    fn has_compacted_peer(&self) -> bool {
+        self.sources.any(|its| its.entries_after > LogIndex(0))
+    }
+
+    fn has_seen_save(&self) -> bool {
+        self.catalog.has_ever_stored() || self.sources.has_seen_save()
+    }
+
+    /// The lowest index of a save that this replica begins without being asked.
+    pub fn own_save(&self, view: &View) -> Option<(LogIndex, SaveAbility)> {
+        let own_need = || self.shortage(view).filter(|need| need.index <= view.applied);
+        if let Some(need) = self.saves_alone(view).then(own_need).flatten() {
+            return Some((need.index, SaveAbility::WithPause));
         }
+        // Until a save has succeeded again, this replica does not count as a source.
+        let is_due = self.saver.is_retry_due(view.now)
+            && view.leader.is_some()
+            && !self.sources.any(|its| its.saving.is_some());
+        is_due.then_some((view.applied, SaveAbility::Now))
+    }
+
+    fn saves_alone(&self, view: &View) -> bool {
+        self.doubt().saves_alone(view) && !self.is_recovering(view)
+    }
+
+    /// Some replica needs a snapshot, and no save has begun for it yet.
+    pub fn is_save_due(&self, view: &View) -> bool {
+        let is_saving = !self.saver.is_idle() || self.sources.any(|its| its.saving.is_some());
+        let newest = self.sources.snapshots().map(|id| id.index).max().max(self.catalog.index());
+        let is_unmet = |need: Option<Need>| need.is_some_and(|it| Some(it.index) > newest);
+        let can_try = |its: &Advert| its.ability != SaveAbility::Unable && !its.has_failed_save;
+        !is_saving
+            && self.sources.any(can_try)
+            && (self.needs_trial_save(view)
+                || is_unmet(self.need(view))
+                || self.sources.any(|its| is_unmet(its.need)))
+    }
+
+    /// The host cannot undo, and its database is the last one from which any could be rebuilt. It is
+    /// therefore saved before the host executes on it, for as long as a save can succeed.
+    pub fn must_save_first(&self, view: &View) -> bool {
+        // A leader that has paused for a transfer is speculative until it has stepped down.
+        let is_source = |its: &Advert| {
+            its.database == DatabaseState::Clean
+                || its.database == DatabaseState::Speculative && its.need.is_none()
+                || its.snapshot.is_some_and(|id| id.index >= self.sources.entries_after(view))
+        };
+        // A whole Raft log rebuilds a process that starts, but not one that has diverged.
+        let has_diverged_peer = self.sources.any(|its| its.database == DatabaseState::Diverged);
+        self.database.reloads_after_step_down()
+            && (has_diverged_peer || !self.is_log_whole(view))
+            && !self.catalog.is_usable(view)
+            && !self.sources.any(is_source)
+            && self.level2.followers(view).next().is_none()
+            && self.adoption.is_none()
+            && self.database_state(view) == DatabaseState::Clean
+            && self.ability(view) != SaveAbility::Unable
+            && self.saver.backoff().failures() < PERSISTENT_FAILURES
+    }
+
+    /// The Raft log alone can rebuild a database.
+    pub fn is_log_whole(&self, view: &View) -> bool {
+        view.entries_after == LogIndex(0) && self.catalog.epoch() == Epoch::default()
     }
 
     /// Some connected replica, possibly this one, is saving or may be able to.
@@ -262,9 +331,10 @@ impl Policy<'_> {
         let adverts: Vec<_> = self.sources.for_scheduling(view).chain([(view.me, own)]).collect();
         let needs = match view.leader {
             Some(leader) if leader == view.me => {
-                let is_last = successor.is_some_and(|to| self.is_last_source(to, view));
-                let for_transfer = is_last.then_some(Need { index: view.applied, is_urgent: true });
-                adverts.iter().filter_map(|(_, advert)| advert.need).chain(for_transfer).collect()
+                let is_last = self.is_last_database
+                    || successor.is_some_and(|to| self.is_last_source(to, view));
+                let own_need = is_last.then_some(Need { index: view.applied, is_urgent: true });
+                adverts.iter().filter_map(|(_, advert)| advert.need).chain(own_need).collect()
             }
             Some(leader) if self.sources.get(leader).is_none() => own.need.into_iter().collect(),
             _ => Vec::new(),
@@ -300,6 +370,7 @@ impl Policy<'_> {
             is_scanning: self.saver.is_scanning(),
             holds_pause: self.saver.wants_pause(),
             adoption: self.adoption.map(Adoption::claim),
+            is_last_database: self.is_last_database,
         }
     }
 
@@ -373,21 +444,22 @@ impl Policy<'_> {
     }
 
     fn oldest_allowed(&self) -> LogIndex {
-        let allowed = self.recovery.oldest_allowed(self.database, self.catalog.epoch());
-        let trusted = self.catalog.trusted_from();
-        let has_better = |its: &Advert| can_provide(its, trusted);
-        // A suspect snapshot is better than none, but it cannot repair an outvoted database.
-        if trusted > allowed && (self.database.needs_repair() || self.sources.any(has_better)) {
-            trusted
-        } else {
-            allowed
-        }
+        self.recovery.oldest_allowed(self.database, self.catalog.epoch())
+    }
+
+    /// The snapshots of peers that may replace the stored one.
+    fn offers(&self, view: &View) -> impl Iterator<Item = SnapshotId> + '_ {
+        let doubt = self.doubt();
+        doubt.offers(self.lacks_usable_snapshot(view) && !doubt.requires_confirmed(view))
     }
 
     fn usable_stored(&self, view: &View) -> Option<LogIndex> {
-        let allowed = self.oldest_allowed();
+        let (allowed, doubt) = (self.oldest_allowed(), self.doubt());
+        let is_shunned = doubt.has_snapshot_in_doubt() && doubt.requires_confirmed(view);
         self.catalog.index().filter(|&index| {
-            index >= allowed && self.backfill.reach(index) >= self.oldest_usable(view)
+            !is_shunned
+                && index >= allowed
+                && self.backfill.reach(index) >= self.oldest_usable(view)
         })
     }
 
@@ -440,7 +512,7 @@ impl Policy<'_> {
         let is_usable = |index: &LogIndex| *index >= oldest;
         self.usable_stored(view)
             .or(self.receiver.index().filter(is_usable))
-            .or(self.sources.snapshots().map(|id| id.index).filter(is_usable).max())
+            .or_else(|| self.offers(view).map(|id| id.index).filter(is_usable).max())
             .or(self.sources.saves().filter(is_usable).min())
     }
 
@@ -460,22 +532,25 @@ impl Policy<'_> {
         let requested = self.request.need().filter(|&index| self.catalog.index() < Some(index));
         let urgent = for_recovery.or(requested);
         let is_damaged = view.compacts_by_snapshot && self.catalog.needs_replacement();
-        let replacement = (is_damaged || self.catalog.is_suspect()).then_some(LogIndex(1));
+        let replacement = match () {
+            _ if self.doubt().withholds_snapshot(view) => Some(view.entries_after),
+            _ => is_damaged.then_some(LogIndex(1)),
+        };
         let index = urgent
             .or(view.compaction_need)
             .or(replacement)?
             .max(self.catalog.epoch().first_index())
-            .max(self.catalog.trusted_from())
+            .max(self.doubt().since())
             .max(self.oldest_obtainable(view));
         Some(Need { index, is_urgent: urgent.is_some() })
     }
 
     fn need(&self, view: &View) -> Option<Need> {
         let oldest = || self.oldest_usable(view).max(self.oldest_obtainable(view));
-        let is_offered = || self.sources.snapshots().any(|id| id.index >= oldest());
+        let is_offered = || self.offers(view).any(|id| id.index >= oldest());
         let is_met =
             self.receiver.is_receiving() || self.lacks_usable_snapshot(view) && is_offered();
-        self.shortage(view).filter(|_| !is_met && !view.is_stuck)
+        self.shortage(view).filter(|_| !is_met && !view.is_stuck && !self.saves_alone(view))
     }
 
     /// The stored snapshot and the entries after it can rebuild the database after a restart.
@@ -513,8 +588,7 @@ impl Policy<'_> {
         };
         // An adopted snapshot that is already stored becomes usable when the log reaches its adoption.
         let is_new = |id: &SnapshotId| self.catalog.candidate() != Some(*id);
-        let offered =
-            self.sources.snapshots().filter(|id| useful.contains(&id.index) && is_new(id));
+        let offered = self.offers(view).filter(|id| useful.contains(&id.index) && is_new(id));
         let attempt = self.receiver.attempts();
         let resumable = self.receiver.resumable().filter(|_| self.receiver.withheld().is_none());
         if let Some(id) = offered.max_by_key(|&id| (Some(id) == resumable, id)) {
@@ -536,7 +610,11 @@ impl Policy<'_> {
             _ if view.is_leader() => view.peers == 0 || self.sources.any(can_save),
             leader => leader.and_then(|it| self.sources.get(it)).is_some_and(can_save),
         };
+        // After a difference, the adoption of a follower's database needs the entries since its save.
+        let must_wait =
+            view.check.has_difference || view.is_leader() && self.needs_trial_save(view);
         has_second_source
+            && !must_wait
             && self.database.can_save_as_leader()
             && !view.has_gap
             && !self.loader.is_active()
@@ -563,12 +641,15 @@ impl Policy<'_> {
         let reserved = offered.filter(|&index| {
             will_reload && self.recovery.is_reserved(index) && index >= view.entries_after
         });
+        let may_be_adopted =
+            |&index: &LogIndex| view.check.has_difference && index >= view.entries_after;
         let desired = lowest([
             required,
             reserved.max(),
             requested,
             self.recovery.waiting_from(),
             self.pending_adoption().map(|id| id.index).filter(|&i| i >= view.entries_after),
+            self.sources.saves().filter(may_be_adopted).min(),
             self.sources.lowest_pin(view),
             self.saver.draft().map(|draft| draft.start.index).filter(|&i| i >= view.entries_after),
             // A host with its own files compacts by those alone.
@@ -581,11 +662,22 @@ impl Policy<'_> {
 
     /// The connected replicas, including this one, that can save or serve a trustworthy snapshot.
     pub fn source_count(&self, view: &View) -> usize {
+        self.count_sources(view, |advert| can_save(advert) || advert.saving.is_some())
+    }
+
+    /// The number of replicas from which a lost one could be rebuilt, if that needs a snapshot.
+    pub fn sources_for_rebuild(&self, view: &View) -> Option<usize> {
+        let can_save = |its: &Advert| self.has_seen_save() && its.ability != SaveAbility::Unable;
+        let is_compacted = !self.is_log_whole(view) || self.has_compacted_peer();
+        let is_needed = self.database.has_snapshots() && is_compacted;
+        is_needed.then(|| self.count_sources(view, can_save))
+    }
+
+    fn count_sources(&self, view: &View, can_save: impl Fn(&Advert) -> bool) -> usize {
         let own = self.advert(view);
         let adverts = self.sources.all().map(|(_, advert)| advert).chain([&own]);
-        let is_source = |advert: &&Advert| {
-            can_save(advert) || serves_snapshot(advert) || advert.saving.is_some()
-        };
+        let is_source =
+            |its: &&Advert| serves_snapshot(its) || can_save(its) && !its.has_failed_save;
         adverts.filter(is_source).count() + self.level2.followers(view).count()
     }
 

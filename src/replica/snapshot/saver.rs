@@ -19,6 +19,10 @@ use super::scheduler::{STALLED_SAVE_MS, STALLS_BEFORE_FALLBACK};
 /// The time to reach the requested entry and the end of the open logs, besides the pause.
 const PENDING_MS: u64 = 5_000;
 
+/// A save that nobody needs is retried after this many times the duration of the failed attempt.
+const RETRY_RATIO: u64 = 10;
+const RETRY_MS_MIN: u64 = 1_000;
+
 /// Why the database may be saved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
@@ -78,6 +82,7 @@ pub struct Saver {
     background: Option<Background>,
     last_progress: Time,
     backoff: Backoff,
+    retry_at: Time,
     /// The reason of the last failure, until it is taken.
     failure: Option<String>,
     completed: u64,
@@ -96,6 +101,25 @@ impl Saver {
 
     pub fn backoff(&self) -> &Backoff {
         &self.backoff
+    }
+
+    /// The last save that came to an end has failed.
+    pub fn has_failed(&self) -> bool {
+        self.backoff.failures() > 0
+    }
+
+    /// The failed save should be repeated now, even if nobody needs it.
+    pub fn is_retry_due(&self, now: Time) -> bool {
+        self.has_failed() && now >= self.retry_at
+    }
+
+    /// The running save has shown no progress for longer than a save should.
+    pub fn is_stalled(&self, now: Time) -> bool {
+        self.running().is_some() && now.millis_since(self.last_progress) >= self.patience_ms()
+    }
+
+    fn patience_ms(&self) -> u64 {
+        STALLED_SAVE_MS.max(2 * self.last_duration_ms)
     }
 
     /// The save callbacks hold up delivery.
@@ -119,7 +143,7 @@ impl Saver {
 
     /// The host has shown no progress for as long as the scheduler waits for it.
     pub fn is_hung(&self, now: Time) -> bool {
-        let patience_ms = STALLED_SAVE_MS.max(2 * self.last_duration_ms) * STALLS_BEFORE_FALLBACK;
+        let patience_ms = self.patience_ms() * STALLS_BEFORE_FALLBACK;
         self.reads_database() && now.millis_since(self.last_progress) >= patience_ms
     }
 
@@ -183,7 +207,12 @@ impl Saver {
         if view.ms_since(since) >= PENDING_MS + pause_ms {
             let reason = match () {
                 _ if view.applied < index => "this replica is too far behind the leader",
+                _ if view.awaits_watermark => {
+                    "the watermark does not advance; find out why the partition that `mako-raft \
+                     status` names submits nothing"
+                }
                 _ if view.has_undecided_logs => "the accepted logs were not committed in time",
+                _ if view.cursor.is_some() => "this replica is still replaying its backlog",
                 _ => "logs longer than raft.fragment_bytes overlapped the whole time",
             };
             self.fail(reason, view, out);
@@ -283,7 +312,7 @@ impl Saver {
     pub fn stored(&mut self, index: LogIndex, bytes: u64, view: &View, out: &mut Actions) {
         let Some(save) = self.save.take() else { return };
         let took_ms = view.ms_since(save.since);
-        (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms);
+        (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms.max(1));
         self.backoff.reset();
         out.info(format!("saved a snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
     }
@@ -305,9 +334,10 @@ impl Saver {
     }
 
     pub fn fail_with_cost(&mut self, reason: &str, cost: Cost, view: &View, out: &mut Actions) {
-        if self.save.is_none() {
+        let Some(took_ms) = self.save.as_ref().map(|save| view.ms_since(save.since)) else {
             return;
-        }
+        };
+        self.retry_at = view.now.plus_millis(RETRY_MS_MIN.max(RETRY_RATIO * took_ms));
         self.cancel(reason, out);
         self.failed += 1;
         let delay_ms = self.backoff.fail(view.now, cost);

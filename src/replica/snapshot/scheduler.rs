@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, ProcessId, Time};
 use crate::replica::config::Timing;
-use crate::types::snapshot::{Advert, Need, SaveAbility, SaveProgress};
+use crate::types::snapshot::{Advert, DatabaseState, Need, SaveAbility, SaveProgress};
 
 use super::context::View;
 
@@ -36,6 +36,7 @@ pub struct Shard<'a> {
 struct Work {
     save: Option<SaveProgress>,
     backlog_after: Option<LogIndex>,
+    is_rebuild: bool,
 }
 
 /// Starts one save at a time.
@@ -50,6 +51,8 @@ pub struct Scheduler {
     busy: BTreeMap<ProcessId, (Work, Time)>,
     /// The last time that a replica was saving or replaying.
     last_work: Time,
+    /// Since when a replica has been loading, or replaying after a load, without any save.
+    rebuilding_since: Option<Time>,
     /// Since when a snapshot has been needed and no clean replica could save it.
     starved_since: Option<Time>,
 }
@@ -64,6 +67,7 @@ impl Scheduler {
             requested: BTreeMap::new(),
             busy: BTreeMap::new(),
             last_work: Time(0),
+            rebuilding_since: None,
             starved_since: None,
         }
     }
@@ -91,8 +95,11 @@ impl Scheduler {
         let is_recent = |since: Time, limit_ms: u64| view.ms_since(since) < limit_ms;
         let answer_ms = ANSWER_MS + 2 * view.round_trip_ms;
         // Compaction also waits for the replay, so that one follower is always ready to lead.
+        // Not for a long rebuild, or the next one would begin with an even older snapshot.
+        let is_rebuild_long = self.rebuilding_since.is_some_and(|at| !is_recent(at, patience_ms));
         let blocks = |&(work, since): &(Work, Time)| {
-            (work.save.is_some() || work.backlog_after.is_some() && !is_urgent)
+            let is_awaited = !(is_urgent || work.is_rebuild && is_rebuild_long);
+            (work.save.is_some() || work.backlog_after.is_some() && is_awaited)
                 && is_recent(since, patience_ms)
         };
         if self.busy.values().any(blocks) {
@@ -132,11 +139,18 @@ impl Scheduler {
         let before = std::mem::take(&mut self.busy);
         for (process, advert) in shard.adverts {
             if advert.saving.is_some() || advert.ability == SaveAbility::Later {
-                let work = Work { save: advert.saving, backlog_after: advert.backlog_after };
+                let work = Work {
+                    save: advert.saving,
+                    backlog_after: advert.backlog_after,
+                    is_rebuild: advert.database == DatabaseState::Loading,
+                };
                 let unchanged = before.get(process).filter(|(old, _)| *old == work);
                 self.busy.insert(*process, unchanged.copied().unwrap_or((work, view.now)));
             }
         }
+        let work = || self.busy.values().map(|(work, _)| work);
+        let is_rebuilding = work().any(|it| it.is_rebuild) && work().all(|it| it.save.is_none());
+        self.rebuilding_since = self.rebuilding_since.or(Some(view.now)).filter(|_| is_rebuilding);
     }
 
     /// Followers take turns, and the leader comes last.

@@ -45,6 +45,7 @@ pub struct Sources {
     outrun: Vec<ProcessId>,
     stalled: Vec<ProcessId>,
     epoch: Epoch,
+    has_seen_save: bool,
 }
 
 /// Whether the replica has a snapshot together with the entries after it.
@@ -149,6 +150,7 @@ impl Sources {
     }
 
     pub fn record(&mut self, from: ProcessId, mut advert: Advert, view: &View) {
+        self.has_seen_save |= advert.snapshot.is_some() || advert.last_save_ms > 0;
         advert.snapshot.take_if(|id| !self.epoch.includes(*id));
         let old = self.pins.remove(&from).filter(|old| view.ms_since(old.renewed) < PIN_ABSENCE_MS);
         if let Some(index) = advert.pin {
@@ -156,6 +158,11 @@ impl Sources {
             self.pins.insert(from, Pin { index, since, renewed: view.now });
         }
         self.received.insert(from, Received { advert, at: view.now });
+    }
+
+    /// Some peer has shown that the host's saves can succeed.
+    pub fn has_seen_save(&self) -> bool {
+        self.has_seen_save
     }
 
     /// The peer no longer vouches for a candidate, even if the advert that says so is lost.

@@ -33,6 +33,8 @@ pub fn report(
             .map_or(0, |cursor| view.applied.0.saturating_sub(cursor.0)),
         spilled_bytes,
         sources: policy.source_count(view),
+        executed_in: policy.database.executed_in(),
+        conflict: policy.database.conflict(),
         request: policy.request.state().clone(),
         counters,
     };
@@ -54,6 +56,11 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     let is_any_clean = is_clean(&own) || policy.sources.any(is_clean);
     Some(match own.database {
         _ if view.is_retired => return None,
+        _ if database.conflict().is_some() => {
+            "this replica has committed entries that contradict the leader's, so another replica was \
+             started from an old copy or has lost synced writes. Back up this one if its logs \
+             matter, and restart it with an empty data directory"
+        }
         _ if is_stuck && policy.source_count(view) == 0 && !is_any_clean => {
             "no snapshot source remains: start a replica with a clean database, or make one \
              database authoritative with `mako-raft snapshot --adopt`"

@@ -20,6 +20,14 @@ const CATCHING_UP_MS: u64 = 10_000;
 /// Processes that are stopped together shut down within this time of each other.
 const SHUTDOWN_MS: u64 = 10_000;
 
+/// A majority that is missing for less than this is probably just restarting.
+const RESTART_MS: u64 = 10_000;
+
+/// The majority has been missing for so long that it may be lost for good.
+pub fn may_have_lost_majority(view: &View) -> bool {
+    view.quorum_lost_ms >= RESTART_MS
+}
+
 /// How long a wait may last before it is logged. `None` if other messages cover it.
 pub fn patience_ms(view: &View, what: WaitsFor) -> Option<u64> {
     let timing = &view.shard.config.timing;
@@ -265,7 +273,7 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
             let processes = list(processes.into_iter());
             let whom =
                 format!("no leader: waiting for a majority of the members ({processes}){away}");
-            if !view.shard.may_vote() {
+            if !view.shard.may_vote() || !may_have_lost_majority(view) {
                 return whom;
             }
             if !view.shard.has_database {

@@ -28,6 +28,7 @@ pub struct View<'a> {
     pub is_transferring: bool,
     pub is_recoverable: Option<bool>,
     pub has_lost_quorum: bool,
+    pub quorum_lost_ms: u64,
     pub has_forced_new_cluster: bool,
     /// A write has held it up for an election timeout.
     pub has_stalled_disk: bool,

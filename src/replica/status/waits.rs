@@ -8,7 +8,7 @@ use crate::replica::output::{Severity, WaitsFor};
 use crate::replica::phase::Phase;
 use crate::types::rate_limiter::Reminders;
 
-use super::explanations::{explain, patience_ms};
+use super::explanations::{explain, may_have_lost_majority, patience_ms};
 use super::view::View;
 
 pub fn waits_for(view: &View) -> WaitsFor {
@@ -34,12 +34,14 @@ pub fn waits_for(view: &View) -> WaitsFor {
     }
 }
 
-/// If this process is outside the serving shard: what it waits for, and what the operator can do.
+/// If this process is outside the serving shard, or has lost its majority: what it waits for, and
+/// what the operator can do.
 pub fn advice(view: &View) -> Option<String> {
     let what = waits_for(view);
     let is_outside =
         view.phase.bootstrap().is_some() || matches!(what, WaitsFor::Restart | WaitsFor::Shutdown);
-    is_outside.then(|| explain(view, what, 0))
+    let is_stranded = what == WaitsFor::Majority && may_have_lost_majority(view);
+    (is_outside || is_stranded).then(|| explain(view, what, 0))
 }
 
 fn member_waits_for(node: &Node, view: &View) -> WaitsFor {
@@ -91,7 +93,9 @@ impl WaitLog {
         let ended = self.observe(what, now).map(|text| (Severity::Info, text));
         // A process that is shutting down expects to lose its peers.
         let patience_ms = patience_ms(view, what).filter(|_| !view.shard.is_leaving);
-        let lasted_ms = patience_ms.and_then(|patience_ms| self.due_warning(patience_ms, now));
+        // The message then names a remedy, so it is not a repetition.
+        let subject = if may_have_lost_majority(view) { "lasting wait" } else { "wait" };
+        let lasted_ms = patience_ms.and_then(|ms| self.due_warning(subject, ms, now));
         let warning = lasted_ms.map(|ms| (Severity::Warning, explain(view, what, ms)));
         ended.into_iter().chain(warning).collect()
     }
@@ -118,10 +122,10 @@ impl WaitLog {
     }
 
     /// If a warning is due, returns how long the wait has lasted.
-    fn due_warning(&mut self, patience_ms: u64, now: Time) -> Option<u64> {
+    fn due_warning(&mut self, subject: &'static str, patience_ms: u64, now: Time) -> Option<u64> {
         let lasted_ms = now.millis_since(self.since);
         let is_due =
-            lasted_ms >= patience_ms && self.reminders.admit("wait", self.what.to_string(), now);
+            lasted_ms >= patience_ms && self.reminders.admit(subject, self.what.to_string(), now);
         self.is_logged |= is_due;
         is_due.then_some(lasted_ms)
     }
@@ -135,9 +139,9 @@ mod tests {
     fn only_a_wait_that_was_logged_has_its_end_logged() {
         let (mut log, at) = (WaitLog::default(), |ms| Time(0).plus_millis(ms));
         log.observe(WaitsFor::Election, at(0));
-        assert_eq!(log.due_warning(100, at(99)), None);
+        assert_eq!(log.due_warning("wait", 100, at(99)), None);
         assert_eq!(log.observe(WaitsFor::Majority, at(99)), None);
-        assert_eq!([199, 200].map(|ms| log.due_warning(100, at(ms))), [Some(100), None]);
+        assert_eq!([199, 200].map(|ms| log.due_warning("wait", 100, at(ms))), [Some(100), None]);
         let ended = log.observe(WaitsFor::Nothing, at(599)).unwrap();
         assert!(ended.ends_with("a majority of the members, after 500 ms"), "{ended}");
     }

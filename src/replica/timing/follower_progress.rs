@@ -1,5 +1,6 @@
 //! A follower's progress over time, as its leader sees it. Answering heartbeats is not progress.
 
+use super::delivery_lag::{DeliveryLag, Sample};
 use crate::ids::{LogIndex, Time};
 use crate::types::assessment::Replication;
 
@@ -29,6 +30,7 @@ pub struct FollowerProgress {
     /// The commit index at the first observation.
     replay_target: Option<LogIndex>,
     has_replayed: bool,
+    delivery: DeliveryLag,
 }
 
 impl FollowerProgress {
@@ -41,6 +43,14 @@ impl FollowerProgress {
         }
         let target = *self.replay_target.get_or_insert(seen.commit);
         self.has_replayed |= seen.delivered >= Some(target);
+    }
+
+    pub fn observe_delivery(&mut self, sample: Sample, now: Time) {
+        self.delivery.observe(sample, now);
+    }
+
+    pub fn delivery(&self) -> &DeliveryLag {
+        &self.delivery
     }
 
     /// It is given a log start, so its host has to reach `index` before it counts again.
@@ -68,7 +78,7 @@ impl FollowerProgress {
         self.kept_up_at.is_none()
     }
 
-    /// Its host has reached the log once. From then on it may lag, as long as it makes progress.
+    /// Its host has reached what was committed when it joined this leader.
     pub fn has_replayed(&self) -> bool {
         self.has_replayed
     }

@@ -5,11 +5,13 @@
 //! - `disk_monitor.rs`, `callback_monitor.rs`, `link_monitor.rs`: this replica's disk, callbacks
 //!   or entries make no progress
 //! - `follower_progress.rs`: the same for a follower, as its leader sees it
+//! - `delivery_lag.rs`: whether a follower's host could take over soon
 //! - `backoff.rs`: the delay before an operation that has failed is tried again
 
 pub(super) mod backoff;
 pub(super) mod callback_monitor;
 pub(super) mod clock;
+pub(super) mod delivery_lag;
 pub(super) mod disk_monitor;
 pub(super) mod follower_progress;
 pub(super) mod link_monitor;

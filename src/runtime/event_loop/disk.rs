@@ -67,5 +67,6 @@ impl Disk {
         }
         replica.set_log_on_disk(self.writer.log_bytes());
         replica.set_free_disk_bytes(self.writer.room_left().bytes());
+        replica.set_log_damaged(self.writer.room_left().is_damaged());
     }
 }

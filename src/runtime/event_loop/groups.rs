@@ -154,6 +154,9 @@ impl Groups {
                         was_unreadable = true;
                     }
                 },
+                InquiryEvent::Stranger(process) => {
+                    self.each(|group| group.replica_mut().stranger_dialled(process));
+                }
                 // An inquiry ends right after its introduction. If that was unreadable, the
                 // inquiry must not count as answered, and is repeated.
                 InquiryEvent::Ended(..) if was_unreadable => was_unreadable = false,

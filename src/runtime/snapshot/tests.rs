@@ -114,6 +114,8 @@ fn draft(job: Job) -> Box<Draft> {
         provenance: Default::default(),
         timestamps: Default::default(),
         complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
     };
     Box::new(Draft {
         lineage: 1,
@@ -191,8 +193,8 @@ fn a_dropped_writer_fails_the_save_and_the_next_one_works() {
 
 #[test]
 fn the_host_is_not_called_without_a_draft_or_after_the_end() {
-    let parent = tempfile::tempdir().unwrap();
-    let mut fixture = Fixture::new(SnapshotStore::temporary(Some(parent.path().join("missing"))));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut fixture = Fixture::new(SnapshotStore::temporary(Some(file.path().into())));
     fixture.executor.save(Job(1), draft(Job(1)), SaveMode::Blocking);
     fixture.run_workers(Job(1));
     assert!(matches!([fixture.event(), fixture.event()], [Failed(Job(1), _), Returned(Job(1))]));

@@ -56,12 +56,14 @@ pub enum VoterProblem {
     DatabaseLoading,
     /// It has no complete database.
     DatabaseMissing,
-    /// It has not delivered the logs that were committed when it joined this leader.
+    /// Its host is too far behind to take over within seconds.
     Replaying,
     /// Its data directory could not rebuild its database.
     NotRecoverable,
     /// The leader's host has a watermark, and this voter's has none.
     NoWatermark,
+    /// Its last save failed, and the shard has too few other snapshot sources.
+    CannotSave,
 }
 
 words!(VoterProblem {
@@ -77,6 +79,7 @@ words!(VoterProblem {
     Replaying => "replaying",
     NotRecoverable => "not_recoverable",
     NoWatermark => "no_watermark",
+    CannotSave => "cannot_save",
 });
 
 /// A replica that keeps the leader from committing.

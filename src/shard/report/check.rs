@@ -20,6 +20,9 @@ pub struct Comparison {
     pub leader: String,
     /// Every configured process.
     pub replicas: Vec<Compared>,
+    /// The databases that agree may all stem from one wrong database. Nobody is outvoted then, and
+    /// the verdict is `different` even if all digests are equal.
+    pub in_doubt: bool,
 }
 
 /// One replica in a [`Comparison`].
@@ -62,6 +65,7 @@ impl Comparison {
             index: comparison.index.0,
             leader: topology.name_of(comparison.leader).to_owned(),
             replicas: comparison.replicas.iter().map(replica).collect(),
+            in_doubt: comparison.is_in_doubt,
         }
     }
 
@@ -79,6 +83,8 @@ pub struct Checks {
     pub difference_index: Option<u64>,
     /// Every difference up to this entry is resolved.
     pub resolved_index: u64,
+    /// No difference is open, but this replica's database may stem from one that was found wrong.
+    pub in_doubt: bool,
     /// For how long the digest callbacks have been running here.
     pub hashing_seconds: Option<f64>,
     /// The checks that this process has led and that found no difference.
@@ -94,6 +100,7 @@ impl Checks {
         Self {
             difference_index: status.difference.map(|index| index.0),
             resolved_index: status.resolved.0,
+            in_doubt: status.is_in_doubt,
             hashing_seconds: status.hashing_ms.map(|ms| ms as f64 / 1e3),
             equal: status.counters.equal,
             different: status.counters.different,
@@ -103,8 +110,14 @@ impl Checks {
 
     /// Sentences for the operator, if a difference is unresolved. Their wording may change.
     pub fn problem(&self) -> Option<String> {
+        if self.in_doubt {
+            let text =
+                "A database may stem from one that a check has found wrong, and has not been \
+                        confirmed since. Run `mako-raft check`, which says what to do.";
+            return Some(text.to_owned());
+        }
         Some(format!(
-            "The databases differed at entry {}, and no later check has found them equal. Run \
+            "The databases differed at entry {}, and no later check has resolved that. Run \
              `mako-raft check`, which says what to do.",
             self.difference_index?
         ))

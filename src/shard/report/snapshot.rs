@@ -22,6 +22,12 @@ pub struct Snapshot {
     pub spilled_bytes: u64,
     /// The connected replicas, including this one, that can save or serve a snapshot.
     pub sources: usize,
+    /// The last term in which its host executed as the leader, unless it has loaded a snapshot since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub executed_in_term: Option<u64>,
+    /// The committed entry at which the leader's log contradicts this replica's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conflict_index: Option<u64>,
     /// The last request for a snapshot.
     pub request: Request,
     /// The totals since the start of the replica.

@@ -28,6 +28,7 @@ fn problem(shortfall: Shortfall) -> VoterProblem {
         Shortfall::Replaying => VoterProblem::Replaying,
         Shortfall::NotRecoverable => VoterProblem::NotRecoverable,
         Shortfall::NoWatermark => VoterProblem::NoWatermark,
+        Shortfall::CannotSave => VoterProblem::CannotSave,
     }
 }
 
@@ -38,16 +39,17 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::StuckCallbacks => "Find out what blocks its host, or restart it",
         Shortfall::NoProgress => "Check its disk, and the network path to it, including the MTU",
         Shortfall::NoWatermark => "Restart it with the same host as the leader",
+        Shortfall::CannotSave => "Fix the cause that its log gives; the save is retried by itself",
         Shortfall::NotVoting => "Wait until it has caught up",
         Shortfall::Behind => "Wait; if this persists, check its disk and its network",
         Shortfall::Database(DatabaseState::Diverged) => "Restart it, unless it reloads by itself",
-        Shortfall::Database(DatabaseState::Loading) | Shortfall::Replaying => {
-            "Wait until it has finished"
-        }
+        Shortfall::Database(DatabaseState::Loading) => "Wait until it has finished",
+        Shortfall::Replaying => "Wait until it has caught up; if it does not, check its callbacks",
         Shortfall::AwaitsReload => "Wait until it has loaded a snapshot",
         Shortfall::Database(_) => "Wait until it has loaded a snapshot, if the host supports them",
         Shortfall::NotRecoverable => {
-            "Wait until it has stored what it lacks, and keep the other data directories until then"
+            "Wait until it has stored what it lacks, or follow the advice in its log. Keep the other \
+             data directories until then"
         }
     }
 }

@@ -11,6 +11,7 @@ use super::error::DiskError;
 use super::files::{FileSystem, LockError, LockGuard, LogFile, OpenMode};
 use super::growth::{self, SegmentLengths};
 use super::index::LogIndex;
+use super::integrity::Mark;
 use super::directory::meta::{self, Meta};
 use super::prepare::{Preparer, Workshop};
 use super::directory::presence::Presence;
@@ -22,7 +23,7 @@ use super::room::RoomLeft;
 use super::recovery::{self, Checkpoint, Found};
 use super::segment::{self, Segment, RECORDS_START};
 use super::{DiskOptions, Durability, Prepare};
-use crate::ids::MemberId;
+use crate::ids::{Level, MemberId};
 use crate::types::durable::Recovered;
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
@@ -66,6 +67,8 @@ pub struct DiskLog {
     offset: u64,
     /// Everything before this is known to be synced.
     synced: Position,
+    /// The last position that was given to the file `SYNCED`.
+    marked: Position,
     /// Written to the segment and not synced, in bytes.
     unsynced_bytes: u64,
     /// The system was told that it need not keep the segment in memory up to here.
@@ -163,6 +166,7 @@ impl DiskLog {
             options,
             offset: found.end,
             synced: Position { segment: found.segment.number, offset: found.end as u32 },
+            marked: Position::default(),
             segment: found.segment,
             unsynced_bytes: 0,
             forgotten: page_start(found.end),
@@ -207,6 +211,23 @@ impl DiskLog {
         if end.saturating_sub(self.forgotten) >= FORGET_BYTES {
             self.segment.file.forget(self.forgotten..end);
             self.forgotten = end;
+        }
+    }
+
+    /// Records outside the log how far it is synced, so that a later loss of its end is noticed. Call it about once a second.
+    /// It does not wait for the disk.
+    pub fn mark_synced(&mut self) {
+        if self.poisoned.is_none() {
+            self.write_synced(false);
+        }
+    }
+
+    fn write_synced(&mut self, waits: bool) {
+        // A segment that was extended for a large record may not have that length on the disk yet.
+        let is_synced = self.synced == Position { segment: self.segment.number, offset: self.offset as u32 };
+        let segment_bytes = if is_synced { self.segment.length().unwrap_or(0) } else { 0 };
+        if self.ordinal > 0 && self.synced > self.marked && self.preparer.mark(Mark { synced: self.synced, segment_bytes }, waits) {
+            self.marked = self.synced;
         }
     }
 
@@ -263,7 +284,9 @@ impl DiskLog {
             log.write_mark(Kind::Closed)?;
             log.closed = true;
             log.sync_if(sync)
-        })
+        })?;
+        self.write_synced(true);
+        Ok(())
     }
 
     #[cfg(test)]
@@ -293,7 +316,10 @@ impl DiskLog {
         for write in writes {
             self.check(write)?;
         }
-        if self.meta.format < meta::FORMAT_WITH_WATERMARK && writes.iter().any(Write::reaches_watermark_level) {
+        let reaches = |level| writes.iter().any(|write| write.reaches_level(level));
+        if self.meta.format < meta::FORMAT_WITH_ORIGINS && reaches(Level::ORIGINS) {
+            self.announce(meta::FORMAT_WITH_ORIGINS)?;
+        } else if self.meta.format < meta::FORMAT_WITH_WATERMARK && reaches(Level::WATERMARK) {
             self.announce(meta::FORMAT_WITH_WATERMARK)?;
         } else if writes.iter().any(|write| write.checkpoint.is_some()) {
             self.announce(meta::FORMAT_WITH_CHECKPOINTS)?;
@@ -637,8 +663,8 @@ fn meta_and_log(
         let path = &directory.path;
         files.sync_parents(path).map_err(|e| DiskError::io("sync the parent directories of", path, e))?;
     }
-    // The recovery does not look into entries, and a shard never leaves level 7.
-    let kept = meta.as_ref().map(|meta| meta.format).filter(|&format| format == meta::FORMAT_WITH_WATERMARK);
+    // The recovery does not look into entries, and a shard never lowers its level.
+    let kept = meta.as_ref().map(|meta| meta.format).filter(|&format| format >= meta::FORMAT_WITH_WATERMARK);
     let format = found.as_ref().map_or(expected.format, |found| kept.unwrap_or(found.format()));
     let opened = Meta { format, incarnation, ..expected.clone() };
     let written = if found.is_some() { &opened } else { &expected };

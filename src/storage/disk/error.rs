@@ -180,12 +180,24 @@ impl DiskError {
     }
 }
 
+/// The system reports this with the same error as a lack of space. File systems that allocate inodes on demand count none.
+fn lacks_inodes(path: &Path) -> bool {
+    let system = path.ancestors().find_map(|path| rustix::fs::statvfs(path).ok());
+    system.is_some_and(|system| system.f_files > 0 && system.f_favail == 0)
+}
+
 impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io { operation, path, source } => {
                 write!(f, "durable log: {operation} {}: {source}", path.display())
             }
+            Self::Full { operation, path, source } if lacks_inodes(path) => write!(
+                f,
+                "durable log: {operation} {}: the file system has no inodes left ({source}); see df -i, delete unneeded files \
+                 other than those of the log, and restart",
+                path.display()
+            ),
             Self::Full { operation, path, source } => write!(
                 f,
                 "durable log: {operation} {}: the disk is full ({source}); free some space without deleting any file of the \

@@ -7,11 +7,12 @@
 //!
 //! ```text
 //! LOCK                      the process number of who has the directory open and locked
-//! META                      format (1; 2 where the log begins with a log start; 3 with checkpoints), fingerprints of the shard,
+//! META                      format (1; 2 where the log begins with a log start; 3 with checkpoints; 4 and 5 at levels 7 and 8), fingerprints of the shard,
 //!                           process, group, its partitions, how often it was opened: 0 until there is a segment
 //! segment-0000000001.log    records from byte 4096 on, up to `segment_bytes`; a larger record has a
 //! segment-0000000002.log    segment of its own, longer than the others
 //! spare.log                 is to become the next segment
+//! SYNCED                    how far the log is known to be synced (`integrity/mark.rs`)
 //! STATE, state-*            the snapshot (`../snapshot/durable.rs`)
 //! ```
 //!
@@ -23,9 +24,8 @@
 //! removed (`beginning.rs`). A checkpoint is a log start as well, in the middle of the log: what is before it is removed when the
 //! replica says so.
 //!
-//! One damage can't be told from a crash: of the very last synced append of a process that was killed,
-//! as long as nothing was written after it. [`DiskLog::close`] leaves a mark, so that a log closed in good
-//! order has no such blind spot.
+//! One kind of damage cannot be told from a crash: the loss of what a killed process had synced since it last wrote `SYNCED`,
+//! which it does every second. With [`Durability::Fsync`], a log that was closed with [`DiskLog::close`] has no such blind spot.
 
 mod append;
 mod beginning;
@@ -35,6 +35,7 @@ pub mod files;
 mod growth;
 mod in_place;
 mod index;
+mod integrity;
 mod prepare;
 mod progress;
 mod reader;

@@ -9,6 +9,8 @@
 //! With each segment, and every few seconds, it looks how many more there is room for. While nothing is asked of it, it removes segments that a log
 //! start has made void: a long log has thousands.
 //!
+//! It also writes the mark of what is synced, and verifies the full segments (`integrity/`), so that neither delays a commit.
+//!
 //! The same thread syncs segments that are full where the log itself does not sync
 //! ([`Durability::Os`](super::Durability::Os)), so that damage to old segments is recognised there too. Where that fails,
 //! the system may drop what was written before it has it on the disk, so it stops the log as a failed write does.
@@ -27,6 +29,7 @@ use super::beginning::Obsolete;
 use super::directory::Directory;
 use super::error::DiskError;
 use super::files::{LogFile, OpenMode};
+use super::integrity::{Mark, MarkFile, Scrubber};
 use super::room::{Room, RoomLeft};
 use super::segment::{self, Segment};
 use super::Prepare;
@@ -64,6 +67,8 @@ enum Request {
     Sync(Segment),
     /// Remove the segments before this one.
     RemoveBefore(u32),
+    /// Record how far the log is synced.
+    Mark(Mark),
 }
 
 /// What is known of the full segments that a log left to be synced.
@@ -103,6 +108,8 @@ pub(super) struct Preparer {
     room_left: Arc<RoomLeft>,
     /// Bytes written in small synced pieces that no fill was asked for yet.
     credit: u64,
+    /// Used only if there is no thread.
+    mark_file: MarkFile,
 }
 
 struct Thread {
@@ -115,7 +122,7 @@ impl Preparer {
     /// Starts the thread when `mode` has one, on the segment `next`.
     pub fn start(workshop: Workshop, mode: Prepare, next: u32) -> Result<Self, DiskError> {
         let room_left = Arc::new(RoomLeft::new(workshop.segment_bytes));
-        let mut preparer = Self { workshop, thread: None, sealing: Arc::default(), room_left, credit: 0 };
+        let mut preparer = Self { workshop, thread: None, sealing: Arc::default(), room_left, credit: 0, mark_file: MarkFile::default() };
         if mode == Prepare::InBackground {
             preparer.thread = Some(preparer.spawn()?);
             preparer.begin(next);
@@ -129,7 +136,8 @@ impl Preparer {
         let (answers, ready) = sync_channel(1);
         let (workshop, sealing, room) = (self.workshop.clone(), self.sealing.clone(), Room::default());
         let (obsolete, room_left) = (Obsolete::default(), self.room_left.clone());
-        let worker = Worker { workshop, current: None, sealing, room, room_left, room_looked_at: Instant::now(), obsolete };
+        let (room_looked_at, mark_file, scrubber) = (Instant::now(), MarkFile::default(), Scrubber::new(Instant::now()));
+        let worker = Worker { workshop, current: None, sealing, room, room_left, room_looked_at, obsolete, mark_file, scrubber };
         let handle = std::thread::Builder::new()
             .name("mako-raft-disk".into())
             .spawn(move || {
@@ -192,6 +200,16 @@ impl Preparer {
             Some(_) => self.request(Request::Sync(full)),
             None => Sealing::sync(&self.sealing, &full),
         }
+    }
+
+    /// Writes the mark, in the background if there is a thread. Returns false if that thread is busy and `waits` is not set.
+    pub fn mark(&mut self, mark: Mark, waits: bool) -> bool {
+        match self.thread.as_ref().and_then(|thread| thread.requests.as_ref()) {
+            Some(requests) if !waits => return requests.try_send(Request::Mark(mark)).is_ok(),
+            Some(_) => self.request(Request::Mark(mark)),
+            None => self.mark_file.write(&self.workshop.directory, mark),
+        }
+        true
     }
 
     /// How much is left for the log.
@@ -302,6 +320,8 @@ struct Worker {
     room_left: Arc<RoomLeft>,
     room_looked_at: Instant,
     obsolete: Obsolete,
+    mark_file: MarkFile,
+    scrubber: Scrubber,
 }
 
 /// The segment that is being made.
@@ -353,6 +373,11 @@ impl Worker {
                 Request::Sync(full) => Sealing::sync(&self.sealing, &full),
                 Request::RemoveBefore(first) => {
                     self.obsolete = Obsolete::before(&self.workshop.directory, first);
+                    self.scrubber.set_first(first);
+                }
+                Request::Mark(mark) => {
+                    self.mark_file.write(&self.workshop.directory, mark);
+                    self.scrubber.set_open(mark.synced.segment);
                 }
             }
         }
@@ -368,12 +393,19 @@ impl Worker {
                 Ok(request) => return Some(request),
                 Err(TryRecvError::Disconnected) => return None,
                 Err(TryRecvError::Empty) if self.obsolete.remove_one(&self.workshop.directory) => {}
-                Err(TryRecvError::Empty) => match inbox.recv_timeout(FREE_SPACE_INTERVAL.saturating_sub(self.room_looked_at.elapsed())) {
+                Err(TryRecvError::Empty) => match inbox.recv_timeout(self.scrub()) {
                     Err(RecvTimeoutError::Timeout) => {}
                     request => return request.ok(),
                 },
             }
         }
+    }
+
+    /// Verifies a little more of the log if that is due, and returns the time until there is work again.
+    fn scrub(&mut self) -> Duration {
+        self.scrubber.poll(&self.workshop.directory, Instant::now());
+        self.room_left.set_damaged(self.scrubber.has_found_damage());
+        self.scrubber.due().min(self.room_looked_at + FREE_SPACE_INTERVAL).saturating_duration_since(Instant::now())
     }
 
     /// A file system that does not tell has none to warn of.

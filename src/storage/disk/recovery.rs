@@ -21,6 +21,7 @@ use super::beginning;
 use super::directory::{meta, Directory};
 use super::error::DiskError;
 use super::index::LogIndex;
+use super::integrity::Mark;
 use super::prepare::SPARE_NAME;
 use super::progress::{Progress, Teller};
 use super::record::{Header, Kind, Position, Sections};
@@ -98,6 +99,7 @@ pub(super) fn recover_telling(directory: &Directory, teller: Teller<'_>) -> Resu
         // By its first record, a log start, it was chosen.
         return Err(found.gone(&found.segment, found.end));
     }
+    found.check_mark(directory, Mark::read(directory)?)?;
     found.settle_end(directory, later)?;
     found.write_again(directory)?;
     Ok(Some(found))
@@ -229,6 +231,12 @@ impl Found {
             elsewhere += check_behind(&segment, RECORDS_START, &self.segment, end)?;
         }
         Ok((here, elsewhere))
+    }
+
+    /// Fails if the log ends before the place up to which it is known to have been synced.
+    pub(super) fn check_mark(&self, directory: &Directory, mark: Option<Mark>) -> Result<(), DiskError> {
+        let end = Position { segment: self.segment.number, offset: self.end as u32 };
+        mark.map_or(Ok(()), |mark| mark.check(directory, &self.segment, end))
     }
 
     /// The log ends in this segment at `self.end`, unless what lies behind shows that more of it was

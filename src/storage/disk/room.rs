@@ -22,12 +22,13 @@ pub struct RoomLeft {
     log_bytes: AtomicU64,
     rate: Mutex<WriteRate>,
     is_cut: AtomicBool,
+    is_damaged: AtomicBool,
 }
 
 impl RoomLeft {
     pub(super) fn new(segment_bytes: u64) -> Self {
         let rate = Mutex::new(WriteRate::new(segment_bytes));
-        Self { bytes: AtomicU64::new(UNKNOWN), log_bytes: AtomicU64::new(0), rate, is_cut: AtomicBool::new(false) }
+        Self { bytes: AtomicU64::new(UNKNOWN), log_bytes: AtomicU64::new(0), rate, is_cut: AtomicBool::new(false), is_damaged: AtomicBool::new(false) }
     }
 
     /// The free space of the file system, at most a few seconds old.
@@ -54,6 +55,15 @@ impl RoomLeft {
     /// Whether the host lets the log be compacted.
     pub fn is_cut(&self) -> bool {
         self.is_cut.load(Ordering::Relaxed)
+    }
+
+    /// Whether the background verification has found a damaged segment that is still part of the log.
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_damaged(&self, is_damaged: bool) {
+        self.is_damaged.store(is_damaged, Ordering::Relaxed);
     }
 
     pub(super) fn set_free_bytes(&self, bytes: u64) {

@@ -17,6 +17,7 @@ use super::files::{
     list, real_file, FileIdentity, FileSystem, LockError, LockGuard, LogFile, OpenDirectory,
     RealFiles,
 };
+use super::integrity::Mark;
 use super::progress::{Progress, Teller};
 use super::reader::Shared;
 use super::recovery::{self, Found};
@@ -86,7 +87,8 @@ impl Survey {
     pub fn of_log(group_directory: &Path) -> Result<Survey, DiskError> {
         let mut before: Option<String> = None;
         loop {
-            let survey = Directory::open(&ReadOnly, group_directory).and_then(Self::once);
+            let survey = Directory::open(&ReadOnly, group_directory)
+                .and_then(|directory| Self::once(Mark::read(&directory)?, directory));
             // Its replica may have written a record or removed a segment meanwhile. Real damage is found twice.
             let damage = survey.as_ref().map_or_else(Some, |survey| survey.damage.as_ref());
             let damage = damage.map(ToString::to_string);
@@ -104,7 +106,8 @@ impl Survey {
     /// # Errors
     /// There is no log, or it cannot be read.
     pub fn pinned(group_directory: &Path) -> Result<Survey, DiskError> {
-        Self::once(Directory::open(&ReadOnly, group_directory)?.pinned()?)
+        let directory = Directory::open(&ReadOnly, group_directory)?;
+        Self::once(Mark::read(&directory)?, directory.pinned()?)
     }
 
     /// The stored snapshot, if there is one.
@@ -124,7 +127,7 @@ impl Survey {
         GapFile::open(&self.entries.directory)
     }
 
-    fn once(directory: Directory) -> Result<Survey, DiskError> {
+    fn once(mark: Option<Mark>, directory: Directory) -> Result<Survey, DiskError> {
         let missing = || io::Error::new(io::ErrorKind::NotFound, "no mako-raft log was found");
         let meta = Meta::read(&directory)?;
         let meta =
@@ -134,7 +137,9 @@ impl Survey {
             *numbers.first().ok_or_else(|| DiskError::io("read", &directory.path, missing()))?;
         let mut found = Found::nothing(Segment::open(&directory, first)?);
         let mut segments = Vec::with_capacity(numbers.len());
-        let damage = read_log(&directory, &numbers, &mut found, &mut segments).err();
+        let damage = read_log(&directory, &numbers, &mut found, &mut segments)
+            .and_then(|()| found.check_mark(&directory, mark))
+            .err();
         Ok(Survey {
             process: ProcessId(meta.process as u16),
             group: GroupId(meta.group as u16),

@@ -39,7 +39,7 @@ impl Location {
         match self {
             Self::DataDirectory { files, .. } => files.create_part(index, partition),
             Self::SpillDirectory(path) => {
-                Ok(PartFile::temporary(temporary::unlinked_file(path)?, path.join(name)))
+                Ok(PartFile::temporary(temporary::spill_file(path)?, path.join(name)))
             }
             Self::Memory => Ok(PartFile::temporary(Arc::new(MemoryFile::default()), name.into())),
         }

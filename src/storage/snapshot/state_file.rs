@@ -56,6 +56,8 @@ impl StateFile {
             provenance: Default::default(),
             timestamps: Default::default(),
             complete_at: LogIndex(0),
+            checks: Default::default(),
+            origin: None,
         };
         let summary = summarize(&Manifest { lineage: 0, start, parts: Vec::new() });
         Self { summary, manifest: None }

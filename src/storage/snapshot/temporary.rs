@@ -1,9 +1,11 @@
 //! Unlinked files and memory, for a replica without a data directory.
 
+use std::fs::DirBuilder;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -70,6 +72,22 @@ pub(super) fn unlinked_file(directory: &Path) -> Result<Arc<dyn LogFile>, DiskEr
     let open = || create(directory, OFlags::TMPFILE).or_else(|_| create_and_unlink(directory));
     let file = descriptors::open(open).map_err(|e| DiskError::io("create a file in", directory, e));
     file.map(real_file)
+}
+
+/// The same in a directory that was usable at the start. It always looks empty, so a cleaner of
+/// temporary files may have removed it since.
+pub(super) fn spill_file(directory: &Path) -> Result<Arc<dyn LogFile>, DiskError> {
+    unlinked_file(directory).or_else(|error| {
+        let created = || DirBuilder::new().mode(0o700).recursive(true).create(directory).is_ok();
+        if !directory.exists() && created() {
+            log::warn!(
+                "the spill directory {} was missing, and has been created again",
+                directory.display()
+            );
+            return unlinked_file(directory);
+        }
+        Err(error)
+    })
 }
 
 /// For file systems without `O_TMPFILE`.

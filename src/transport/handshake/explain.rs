@@ -126,8 +126,8 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
             ours.me
         ),
         Refusal::UnknownProcess => format!(
-            "its topology has no {}; mako-raft member list shows whether this process has been \
-             removed",
+            "its topology has no {}, so this process was removed, or was added again under a new id; \
+             start it with the output of mako-raft member list --yaml if that lists its name",
             ours.me
         ),
         Refusal::WrongReceiver => {

@@ -5,7 +5,10 @@ use std::net::SocketAddr;
 use super::driver::Context;
 use super::explain::explain_failure;
 use super::failure::Failure;
-use super::policy::{Dial, Purpose};
+use super::greeting::Refusal;
+use super::policy::{Dial, Policy, Purpose};
+use super::rules::compare_files;
+use crate::ids::{Files, ProcessId};
 use crate::transport::events::NoticeLevel::{Info, Warning};
 use crate::transport::events::{EventQueue, Topic};
 
@@ -18,6 +21,13 @@ pub struct FailedHandshake {
 }
 
 impl FailedHandshake {
+    /// The process that has dialled with this shard's files, if it was refused as unknown.
+    pub fn stranger(&self, policy: &Policy) -> Option<ProcessId> {
+        let Failure::Refused(refused, Some(hello)) = &self.failure else { return None };
+        let is_ours = compare_files(hello, policy.identity) == Some(Files::Same);
+        (refused.reason == Refusal::UnknownProcess && is_ours).then_some(hello.sender)
+    }
+
     pub fn log(&self, events: &mut EventQueue, context: &Context) {
         let Some(cause) = explain_failure(&self.failure, context.policy) else { return };
         match self.dial {

@@ -25,6 +25,8 @@ const INCOMING_MAX: usize = 32;
 pub(super) struct Inquiries {
     outgoing: BTreeMap<ProcessId, Outgoing>,
     incoming: VecDeque<Call>,
+    /// The highest unknown process that has asked for a link since the last poll.
+    stranger: Option<ProcessId>,
     is_due: bool,
 }
 
@@ -60,13 +62,18 @@ impl Inquiries {
         self.wake();
     }
 
+    /// A process with this shard's files was refused a link, because it is not a peer.
+    pub fn stranger_refused(&mut self, process: ProcessId) {
+        self.stranger = self.stranger.max(Some(process));
+    }
+
     /// A socket is ready, or time has passed.
     pub fn wake(&mut self) {
         self.is_due = !self.outgoing.is_empty() || !self.incoming.is_empty();
     }
 
     pub fn poll(&mut self, context: &Context, ours: &dyn Fn() -> Bytes) -> Vec<InquiryEvent> {
-        let mut events = Vec::new();
+        let mut events = Vec::from_iter(self.stranger.take().map(InquiryEvent::Stranger));
         if !std::mem::take(&mut self.is_due) {
             return events;
         }

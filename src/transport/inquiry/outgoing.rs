@@ -20,6 +20,8 @@ pub enum InquiryEvent {
     Introduced(ProcessId, Bytes),
     /// The inquiry at this peer is over. An introduction comes before this event.
     Ended(ProcessId, Presence),
+    /// A process with this shard's files has asked for a link, and was refused because it is not a peer.
+    Stranger(ProcessId),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

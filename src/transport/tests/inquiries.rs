@@ -25,6 +25,7 @@ fn result(nodes: &mut [&mut Node]) -> Presence {
                         assert!(from != me && body == introduction(from));
                         introduced += 1;
                     }
+                    InquiryEvent::Stranger(_) => {}
                 }
             }
         }

@@ -63,7 +63,7 @@ pub enum CheckVerdict {
     Equal,
     /// No two digests differ, but a voter has no digest or one of another version.
     Incomplete,
-    /// Two digests of the same version differ.
+    /// Two digests of the same version differ, or an earlier difference cannot be resolved.
     Different,
 }
 
@@ -82,6 +82,8 @@ pub struct Comparison {
     pub leader: ProcessId,
     /// Every configured process.
     pub replicas: Vec<Compared>,
+    /// The databases that agree may all have inherited one error, so their agreement proves nothing.
+    pub is_in_doubt: bool,
 }
 
 impl Comparison {
@@ -99,7 +101,13 @@ impl Comparison {
         let mut required =
             self.voters().filter(|it| Some(it.process) != exempt).map(|it| &it.digest);
         match required.next() {
-            Some(first @ Ok(_)) if required.all(|other| other == first) => CheckVerdict::Equal,
+            Some(first @ Ok(_)) if required.all(|other| other == first) => {
+                if self.is_in_doubt {
+                    CheckVerdict::Different
+                } else {
+                    CheckVerdict::Equal
+                }
+            }
             _ => CheckVerdict::Incomplete,
         }
     }
@@ -107,7 +115,9 @@ impl Comparison {
     /// The followers against which the leader and a majority of the voters agree. A majority without
     /// the leader proves nothing, because followers share their replay code.
     pub fn outvoted(&self) -> Vec<ProcessId> {
-        let Some(reference) = self.leader_digest() else { return Vec::new() };
+        let Some(reference) = self.leader_digest().filter(|_| !self.is_in_doubt) else {
+            return Vec::new();
+        };
         let agreeing = self.voters().filter(|it| it.digest == Ok(reference)).count();
         if 2 * agreeing <= self.voters().count() {
             return Vec::new();
@@ -121,11 +131,13 @@ impl Comparison {
         self.leader_digest().is_none().then_some(self.leader)
     }
 
-    fn leader_digest(&self) -> Option<DatabaseDigest> {
+    /// The digest of the leader, if it has one.
+    pub fn leader_digest(&self) -> Option<DatabaseDigest> {
         self.replicas.iter().find(|it| it.process == self.leader)?.digest.as_ref().ok().copied()
     }
 
-    fn voters(&self) -> impl Iterator<Item = &Compared> {
+    /// The replicas that are configured as voters.
+    pub fn voters(&self) -> impl Iterator<Item = &Compared> {
         self.replicas.iter().filter(|it| it.is_voter)
     }
 }
@@ -149,7 +161,7 @@ mod tests {
             Compared { process: ProcessId(process), is_voter: !word.ends_with('?'), digest }
         };
         let replicas = (0..).zip(words.split(' ')).map(replica).collect();
-        Comparison { index: LogIndex(9), leader: ProcessId(0), replicas }
+        Comparison { index: LogIndex(9), leader: ProcessId(0), replicas, is_in_doubt: false }
     }
 
     #[test]

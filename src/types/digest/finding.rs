@@ -13,11 +13,21 @@ pub enum Finding {
     Different(LogIndex, Option<ProcessId>),
     /// The leader and a majority agreed against this follower.
     Outvoted(LogIndex, ProcessId),
+    /// This replica's database was right. It needs level 8.
+    Confirmed(LogIndex, ProcessId),
 }
 
 impl Finding {
     /// The length of the encoding, which no other control entry has.
     pub const BYTES: usize = 11;
+
+    /// The entry at which the databases were hashed.
+    pub fn index(self) -> LogIndex {
+        match self {
+            Self::Equal(index, _) | Self::Different(index, _) => index,
+            Self::Outvoted(index, _) | Self::Confirmed(index, _) => index,
+        }
+    }
 
     /// `kind u8 | process u16 | index u64`, little-endian.
     pub fn encode(self) -> [u8; Self::BYTES] {
@@ -25,6 +35,7 @@ impl Finding {
             Self::Equal(index, process) => (0, index, process),
             Self::Different(index, process) => (1, index, process),
             Self::Outvoted(index, process) => (2, index, Some(process)),
+            Self::Confirmed(index, process) => (3, index, Some(process)),
         };
         let mut out = [kind; Self::BYTES];
         out[1..3].copy_from_slice(&process.map_or(NOBODY, |it| it.0).to_le_bytes());
@@ -40,6 +51,7 @@ impl Finding {
             0 => Some(Self::Equal(index, process)),
             1 => Some(Self::Different(index, process)),
             2 => Some(Self::Outvoted(index, process?)),
+            3 => Some(Self::Confirmed(index, process?)),
             _ => None,
         }
     }

@@ -6,6 +6,7 @@ use crate::types::ids::{LogIndex, ProcessId, Term};
 use crate::types::reader::{Malformed, Reader};
 
 use super::comparison::{Compared, Comparison, DatabaseDigest};
+use super::origin::DatabaseOrigin;
 
 /// A host's error message is cut to this length.
 const TEXT_CHARS_MAX: usize = 500;
@@ -43,8 +44,10 @@ pub enum Answer {
     Hashing,
     /// It was not ready at the entry, but may be at another.
     Missed,
-    /// Its digest, or the reason why it will have none.
+    /// The reason why it will have no digest. Below level 8, also its digest.
     Done(Result<DatabaseDigest, String>),
+    /// Its digest, and the origin of the database.
+    Hashed(DatabaseDigest, DatabaseOrigin),
 }
 
 /// How far a requested check has come.
@@ -74,6 +77,21 @@ pub enum CheckMessage {
 }
 
 impl CheckMessage {
+    /// Removes what a process below level 8 cannot decode. It would misjudge a comparison in doubt.
+    pub fn remove_origins(&mut self) {
+        match self {
+            Self::Answer(round, Answer::Hashed(digest, _)) => {
+                *self = Self::Answer(*round, Answer::Done(Ok(*digest)));
+            }
+            Self::Progress(id, CheckProgress::Done(comparison)) if comparison.is_in_doubt => {
+                let reason = "the databases have differed, and the check cannot tell which one is \
+                              right; run it on the leader's machine for details";
+                *self = Self::Progress(*id, CheckProgress::Failed(reason.to_owned()));
+            }
+            _ => {}
+        }
+    }
+
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Request(id) => {
@@ -166,6 +184,11 @@ fn put_answer(out: &mut BytesMut, answer: &Answer) {
             out.put_u8(4);
             put_digest(out, digest);
         }
+        Answer::Hashed(digest, origin) => {
+            out.put_u8(5);
+            put_digest(out, &Ok(*digest));
+            origin.encode(out);
+        }
     }
 }
 
@@ -176,6 +199,10 @@ fn answer(input: &mut Reader) -> Result<Answer, Malformed> {
         2 => Answer::Hashing,
         3 => Answer::Missed,
         4 => Answer::Done(digest(input)?),
+        5 => {
+            let digest = digest(input)?.map_err(|_| "an origin without a digest")?;
+            Answer::Hashed(digest, DatabaseOrigin::decode(input)?)
+        }
         _ => return Err("an unknown answer to a check"),
     })
 }
@@ -185,7 +212,7 @@ fn put_progress(out: &mut BytesMut, progress: &CheckProgress) {
         CheckProgress::Pending(what) => put_text(out, 0, what),
         CheckProgress::Failed(reason) => put_text(out, 1, reason),
         CheckProgress::Done(comparison) => {
-            out.put_u8(2);
+            out.put_u8(2 + u8::from(comparison.is_in_doubt));
             out.put_u64_le(comparison.index.0);
             out.put_u16_le(comparison.leader.0);
             out.put_u32_le(comparison.replicas.len() as u32);
@@ -202,7 +229,8 @@ fn progress(input: &mut Reader) -> Result<CheckProgress, Malformed> {
     Ok(match input.u8()? {
         0 => CheckProgress::Pending(text(input)?),
         1 => CheckProgress::Failed(text(input)?),
-        2 => CheckProgress::Done(Comparison {
+        tag @ (2 | 3) => CheckProgress::Done(Comparison {
+            is_in_doubt: tag == 3,
             index: LogIndex(input.u64()?),
             leader: ProcessId(input.u16()?),
             replicas: input.list(COMPARED_BYTES_MIN, |input| {
@@ -223,17 +251,23 @@ mod tests {
         let round = RoundId { term: Term(3), number: 4 };
         let digests = [Ok(DatabaseDigest { value: 5, version: 6, scheme: 7 }), Err("é".into())];
         let compared = |digest| Compared { process: ProcessId(2), is_voter: true, digest };
-        let replicas = digests.clone().map(compared).into();
+        let comparison = |is_in_doubt| {
+            let replicas = digests.clone().map(compared).into();
+            Comparison { index: LogIndex(8), leader: ProcessId(1), replicas, is_in_doubt }
+        };
         let progress = [
             CheckProgress::Pending("a".into()),
             CheckProgress::Failed("b".into()),
-            CheckProgress::Done(Comparison { index: LogIndex(8), leader: ProcessId(1), replicas }),
+            CheckProgress::Done(comparison(false)),
+            CheckProgress::Done(comparison(true)),
         ];
         let answers = [Answer::Busy("c".into()), Answer::Ready, Answer::Hashing, Answer::Missed];
+        let origin = DatabaseOrigin { replay: 1, parent: 2, confirmed: LogIndex(3) };
         let mut messages = vec![
             CheckMessage::Request(9),
             CheckMessage::Invite(Invitation { round, after: LogIndex(2), is_closed: true }),
             CheckMessage::End(round),
+            CheckMessage::Answer(round, Answer::Hashed(digests[0].clone().unwrap(), origin)),
         ];
         messages.extend(progress.map(|it| CheckMessage::Progress(9, it)));
         messages.extend(answers.map(|it| CheckMessage::Answer(round, it)));

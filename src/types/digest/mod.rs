@@ -2,15 +2,18 @@
 //!
 //! - `comparison.rs`: the digests of one check, and what follows from them. Read this first
 //! - `finding.rs`: the entry that records the result in the Raft log
+//! - `origin.rs`: where a database comes from, and whether the findings cast doubt on it
 //! - `message.rs`: the messages of a check
 
 mod comparison;
 mod finding;
 mod message;
+mod origin;
 
 pub use comparison::{CheckVerdict, Compared, Comparison, DatabaseDigest, Digest};
 pub use finding::Finding;
 pub use message::{Answer, CheckMessage, CheckProgress, Invitation, RoundId};
+pub use origin::{CheckHistory, DatabaseOrigin};
 
 use super::ids::{LogIndex, PartitionId};
 use super::snapshot::Job;
@@ -35,6 +38,8 @@ pub struct CheckStatus {
     pub difference: Option<LogIndex>,
     /// A later check or an adoption has resolved every difference up to this entry.
     pub resolved: LogIndex,
+    /// No difference is open, but this database may stem from one that a check found wrong.
+    pub is_in_doubt: bool,
     /// For how long the digest callbacks have been running here.
     pub hashing_ms: Option<u64>,
     /// The checks that this process has led.

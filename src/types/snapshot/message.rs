@@ -80,9 +80,20 @@ pub struct Advert {
     pub candidate: Option<Candidate>,
     /// To peers of level 6: `snapshot` is marked as not clean.
     pub is_snapshot_speculative: bool,
+    /// To peers of level 8: the last check that confirmed `snapshot`, if its origin is recorded.
+    pub snapshot_confirmed: Option<LogIndex>,
+    /// To peers of level 8: a check has cast doubt on its database.
+    pub is_in_doubt: bool,
+    /// To peers of level 8: its last save failed.
+    pub has_failed_save: bool,
 }
 
 impl Advert {
+    /// The part that a peer below level 8 can decode.
+    pub fn below_level_8(self) -> Self {
+        Self { snapshot_confirmed: None, is_in_doubt: false, has_failed_save: false, ..self }
+    }
+
     /// Delivery is behind, because of a save, a load or the replay after them.
     pub fn holds_backlog(&self) -> bool {
         self.backlog_after.is_some()
@@ -91,6 +102,7 @@ impl Advert {
 
 /// A message between replicas of the same lineage.
 #[derive(Clone, Debug, PartialEq)]
+#[allow(clippy::large_enum_variant, reason = "a peer message holds it in a box")]
 pub enum SnapshotMessage {
     /// The sender's present state.
     Advert(Advert),
@@ -116,6 +128,7 @@ const FETCH_ENTRIES: u8 = 5;
 const ADVERT_WITH_MARKS: u8 = 6;
 const WITHDRAW: u8 = 7;
 const WITHDRAWN: u8 = 8;
+const ADVERT_OF_LEVEL_8: u8 = 9;
 
 /// No log is this long, so arithmetic on a peer's index cannot overflow.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -123,16 +136,15 @@ const INDEX_MAX: u64 = u64::MAX / 2;
 impl SnapshotMessage {
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         match self {
-            Self::Advert(advert)
-                if advert.candidate.is_some() || advert.is_snapshot_speculative =>
-            {
+            Self::Advert(advert) if *advert != advert.below_level_8() => {
+                out.put_u8(ADVERT_OF_LEVEL_8);
+                put_advert_with_marks(out, advert);
+                put_option(out, advert.snapshot_confirmed, put_index);
+                out.put_slice(&[advert.is_in_doubt, advert.has_failed_save].map(u8::from));
+            }
+            Self::Advert(advert) if has_marks(advert) => {
                 out.put_u8(ADVERT_WITH_MARKS);
-                put_advert(out, advert);
-                put_option(out, advert.candidate, |out, candidate| {
-                    put_id(out, candidate.id);
-                    out.put_u8(candidate.is_own.into());
-                });
-                out.put_u8(advert.is_snapshot_speculative.into());
+                put_advert_with_marks(out, advert);
             }
             Self::Advert(advert) => {
                 out.put_u8(ADVERT);
@@ -179,7 +191,11 @@ impl SnapshotMessage {
         let offset = |rest: &mut Reader| Ok((PartitionId(rest.u32()?), rest.u64()?));
         Ok(match rest.u8()? {
             ADVERT => Self::Advert(advert(rest)?),
-            ADVERT_WITH_MARKS => Self::Advert(advert_with_marks(rest)?),
+            ADVERT_WITH_MARKS => {
+                let advert = Some(advert_with_marks(rest)?).filter(has_marks);
+                Self::Advert(advert.ok_or("an advert with empty marks")?)
+            }
+            ADVERT_OF_LEVEL_8 => Self::Advert(advert_of_level_8(rest)?),
             SAVE => Self::Save(index(rest)?, ability(rest)?),
             FETCH => Self::Fetch(rest.u64()?, id(rest)?, rest.list(12, offset)?),
             MANIFEST => {
@@ -231,14 +247,34 @@ fn advert(rest: &mut Reader) -> Result<Advert, Malformed> {
     })
 }
 
+fn has_marks(advert: &Advert) -> bool {
+    advert.candidate.is_some() || advert.is_snapshot_speculative
+}
+
+fn put_advert_with_marks(out: &mut BytesMut, advert: &Advert) {
+    put_advert(out, advert);
+    put_option(out, advert.candidate, |out, candidate| {
+        put_id(out, candidate.id);
+        out.put_u8(candidate.is_own.into());
+    });
+    out.put_u8(advert.is_snapshot_speculative.into());
+}
+
 fn advert_with_marks(rest: &mut Reader) -> Result<Advert, Malformed> {
     let advert = advert(rest)?;
     let candidate = option(rest, |rest| Ok(Candidate { id: id(rest)?, is_own: rest.flag()? }))?;
-    let is_snapshot_speculative = rest.flag()?;
-    if candidate.is_none() && !is_snapshot_speculative {
-        return Err("an advert with empty marks");
-    }
-    Ok(Advert { candidate, is_snapshot_speculative, ..advert })
+    Ok(Advert { candidate, is_snapshot_speculative: rest.flag()?, ..advert })
+}
+
+fn advert_of_level_8(rest: &mut Reader) -> Result<Advert, Malformed> {
+    let earlier = advert_with_marks(rest)?;
+    let advert = Advert {
+        snapshot_confirmed: option(rest, index)?,
+        is_in_doubt: rest.flag()?,
+        has_failed_save: rest.flag()?,
+        ..earlier
+    };
+    (advert != earlier).then_some(advert).ok_or("an advert with empty marks")
 }
 
 fn ability(rest: &mut Reader) -> Result<SaveAbility, Malformed> {

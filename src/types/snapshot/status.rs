@@ -1,6 +1,6 @@
 //! The snapshot figures of the status and the metrics.
 
-use crate::types::ids::{LogIndex, ProcessId};
+use crate::types::ids::{LogIndex, ProcessId, Term};
 use crate::types::status::words;
 
 use super::DatabaseState;
@@ -22,6 +22,10 @@ pub struct SnapshotStatus {
     pub spilled_bytes: u64,
     /// The connected replicas, including this one, that can save a snapshot or serve a usable one.
     pub sources: usize,
+    /// The last term in which the host executed on this database.
+    pub executed_in: Option<Term>,
+    /// The committed entry at which the leader's log contradicts this replica's.
+    pub conflict: Option<LogIndex>,
     /// The state of the operator's last snapshot command.
     pub request: RequestState,
     /// Totals since the start of the process.

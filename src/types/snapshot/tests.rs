@@ -49,6 +49,9 @@ fn advert(random: &mut SmallRng) -> Advert {
         adopted: maybe(random, index),
         candidate: maybe(random, |r| super::Candidate { id: id(r), is_own: r.gen() }),
         is_snapshot_speculative: random.gen(),
+        snapshot_confirmed: maybe(random, index),
+        is_in_doubt: random.gen(),
+        has_failed_save: random.gen(),
     }
 }
 

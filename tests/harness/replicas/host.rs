@@ -10,6 +10,7 @@ use mako_raft::replica::output::{
 };
 use mako_raft::replica::payload::{fragments, Chunk, ChunkWriter, Origin};
 use mako_raft::replica::{Recovered, Replica, ReplicaConfig};
+use mako_raft::types::snapshot::{Manifest, Part, SnapshotEvent, SnapshotTask, StoreTask};
 
 use super::P0;
 
@@ -40,6 +41,7 @@ pub struct Host {
     /// Whose logs were delivered, one after the other.
     pub order: Vec<PartitionId>,
     pub lost: u32,
+    draft: Option<Manifest>,
 }
 
 impl Host {
@@ -57,6 +59,7 @@ impl Host {
             delivered: BTreeMap::new(),
             order: Vec::new(),
             lost: 0,
+            draft: None,
         }
     }
 
@@ -69,7 +72,8 @@ impl Host {
             match item {
                 WorkItem::Lost { logs, .. } | WorkItem::Unknown { logs, .. } => self.lost += logs,
                 WorkItem::Deliver(delivery) => self.worker.push_back(delivery),
-                WorkItem::Save { .. } | WorkItem::Load { .. } | WorkItem::Digest { .. } => {
+                WorkItem::Save { .. } => {}
+                WorkItem::Load { .. } | WorkItem::Digest { .. } => {
                     panic!("this host has no callbacks for that")
                 }
             }
@@ -84,11 +88,29 @@ impl Host {
                     }
                 }
                 Event::Notice(severity, text) => self.notices.push((severity, text)),
+                Event::Snapshot(task) => self.save(task),
                 Event::Fatal(reason) => panic!("{}: {reason}", self.origin.process),
                 _ => {}
             }
         }
         out.messages
+    }
+
+    /// Saves an empty snapshot at once, which is enough to show that the host can save.
+    fn save(&mut self, task: SnapshotTask) {
+        let event = match task {
+            SnapshotTask::Save(job, draft) => {
+                let empty = |&partition| Part { partition, length: 0, checksum: 0 };
+                let parts = draft.partitions.iter().map(empty).collect();
+                self.draft = Some(Manifest { lineage: draft.lineage, start: draft.start, parts });
+                SnapshotEvent::Returned(job)
+            }
+            SnapshotTask::Store(StoreTask::Commit(job)) => {
+                SnapshotEvent::Stored(job, Box::new(self.draft.take().unwrap()))
+            }
+            _ => return,
+        };
+        self.replica.snapshot_event(event);
     }
 
     fn pass(&mut self, gate: Gate) {

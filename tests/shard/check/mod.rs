@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use mako_raft::shard::report::CheckVerdict;
+use mako_raft::shard::report::VoterProblem;
 use mako_raft::shard::{DatabaseState, OnStepDown};
 use mako_raft::{Error, Execution, SaveMode};
 
@@ -144,7 +145,7 @@ fn an_election_cancels_the_callbacks_and_a_replayed_entry_calls_none() {
 }
 
 #[test]
-fn slow_followers_spill_their_backlog_and_stay_healthy_while_the_leader_commits() {
+fn slow_followers_spill_their_backlog_and_are_not_stuck_while_the_leader_commits() {
     let settings = &[("log_memory_bytes", "4MiB"), ("slow_member_ms", "1000")];
     let plan = Plan::new(Execution::BeforeSubmitWithPause);
     let plan = Plan { settings, is_durable: false, lacks_snapshots: true, ..plan };
@@ -163,9 +164,13 @@ fn slow_followers_spill_their_backlog_and_stay_healthy_while_the_leader_commits(
         }
         wait_for("a spill", || b.shard.report().snapshot.unwrap().spilled_bytes > 10_000_000);
         wait_for("more than raft.slow_member_ms", || b.checks().hashing_seconds > Some(1.3));
-        a.wait_until_healthy();
+        wait_for("both to lag, and neither to be stuck", || {
+            let voters = a.shard.report().assessment.unwrap().voters;
+            voters[1..].iter().all(|it| it.reason == VoterProblem::Replaying)
+        });
         set_slow([&b, &c], false);
     });
+    a.wait_until_healthy();
     a.assert_equal();
     shut_down([&a, &b, &c]);
 }

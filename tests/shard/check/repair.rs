@@ -8,7 +8,7 @@ use mako_raft::Execution;
 
 use super::host::{Member, Plan};
 use super::{shut_down, wait_for, KINDS};
-use crate::fixture::NAMES;
+use crate::fixture::{eventually, NAMES};
 use crate::harness::SOON;
 
 /// Runs a check that finds a difference, and returns the outvoted processes.
@@ -121,6 +121,20 @@ fn a_replica_that_had_to_load_the_suspect_snapshot_reloads_when_there_is_a_bette
 }
 
 #[test]
+fn without_snapshots_a_new_replay_on_which_all_agree_resolves_the_difference() {
+    let plan = Plan { lacks_snapshots: true, ..Plan::new(Execution::AfterCommit) };
+    let old = plan.start();
+    old[0].host.corrupt();
+    assert!(outvoted(&old[0]).is_empty());
+    shut_down(old.each_ref());
+    let members = NAMES.map(|name| plan.member(name));
+    wait_for("the finding", || members.iter().all(|it| it.checks().difference_index.is_some()));
+    members[0].assert_equal();
+    members[0].wait_until_healthy();
+    shut_down(members.each_ref());
+}
+
+#[test]
 fn a_database_in_the_hosts_own_files_stays_diverged_until_they_are_replaced() {
     let plan = Plan { has_files: true, lacks_snapshots: true, ..Plan::new(Execution::AfterCommit) };
     let [a, b, c] = plan.start();
@@ -193,6 +207,7 @@ fn a_follower_can_be_adopted_and_the_difference_outlasts_a_change_of_leader() {
         assert!(outvoted(&b).is_empty());
         b.shard.transfer_leadership("b", SOON).unwrap();
         assert!(b.checks().difference_index.is_some());
+        assert!(outvoted(&b).is_empty(), "another leader must not decide the difference");
         let right = c.host.contents();
         plan.adopt(&c).unwrap();
         wait_for("the loads", || [&a, &b].iter().all(|it| it.host.loads.load(SeqCst) == 1));
@@ -200,4 +215,61 @@ fn a_follower_can_be_adopted_and_the_difference_outlasts_a_change_of_leader() {
         assert_eq!(a.checks().difference_index, None);
         shut_down([&a, &b, &c]);
     }
+}
+
+#[test]
+fn the_difference_stays_open_if_all_restart_from_the_outvoted_snapshot() {
+    let plan = Plan::new(Execution::AfterCommit);
+    let old = with_only_the_wrong_snapshot(&plan);
+    old[1].catch_up();
+    shut_down(old.each_ref());
+    let [a, b, c] = NAMES.map(|name| plan.member(name));
+    wait_for("the wrong database", || {
+        [&a, &b].iter().all(|it| it.host.contents() == old[2].host.contents())
+    });
+    write_until_compacted(&plan, &a, &NAMES);
+    // New snapshots of the same databases must not repair the outvoted one.
+    a.shard.snapshot(SOON).unwrap();
+    shut_down([&c]);
+    let c = plan.member("c");
+    for _ in 0..2 {
+        assert!(!b.check().is_equal() && a.checks().difference_index.is_some());
+    }
+    eventually(|| plan.adopt(&a));
+    wait_for("the adopted database", || state(&c) == DatabaseState::Clean);
+    a.assert_equal();
+    a.wait_until_healthy();
+    shut_down([&a, &b, &c]);
+}
+
+#[test]
+fn a_copy_of_a_wrong_follower_does_not_outvote_the_right_one() {
+    let plan =
+        Plan { settings: &[("check_interval_ms", "50")], ..Plan::new(Execution::AfterCommit) };
+    let [a, b, c] = plan.start();
+    wait_for("agreement", || a.checks().equal > 0);
+    c.host.corrupt();
+    wait_for("the difference", || b.checks().difference_index.is_some());
+    // Each replica compacts with a snapshot of its own, and `a` is then rebuilt from that of `c`.
+    write_until_compacted(&plan, &a, &NAMES);
+    b.host.save_fails.store(true, SeqCst);
+    a.execute(8);
+    c.catch_up();
+    c.shard.snapshot(SOON).unwrap();
+    assert_eq!([&a, &b, &c].map(|it| it.shard.report().snapshot.unwrap().counters.fetches), [0; 3]);
+    shut_down([&a]);
+    std::fs::remove_dir_all(plan.layout.directory.path().join("a")).unwrap();
+    let a = plan.member("a");
+    wait_for("the wrong database", || a.host.contents() == c.host.contents());
+    eventually(|| a.shard.transfer_leadership("a", SOON));
+    for _ in 0..2 {
+        assert!(outvoted(&b).is_empty());
+    }
+    assert_eq!((state(&b), b.host.loads.load(SeqCst)), (DatabaseState::Clean, 0));
+    b.host.save_fails.store(false, SeqCst);
+    eventually(|| plan.adopt(&b));
+    wait_for("the right database", || {
+        [&a, &c].iter().all(|it| it.host.contents() == b.host.contents())
+    });
+    shut_down([&a, &b, &c]);
 }

@@ -36,6 +36,12 @@ impl Words {
         self.may_finish.store(true, SeqCst);
     }
 
+    /// Forgets the events so far, and makes the next save wait again.
+    pub fn hold_saves(&self) {
+        self.events.lock().clear();
+        self.may_finish.store(false, SeqCst);
+    }
+
     fn note(&self, event: &'static str) {
         self.events.lock().push(event);
     }

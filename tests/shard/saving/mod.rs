@@ -213,6 +213,17 @@ fn a_replica_in_memory_keeps_the_entries_of_a_peers_scan_for_its_backup() {
     let (leader, word, mut bytes) = (&replicas[0], "x".repeat(256 << 10), Vec::new());
     let overflow_memory = || (0..48).map(|_| leader.write(&word)).max().unwrap();
     overflow_memory();
+    // The shard has begun a save by itself, to show that it can. The log must move past it.
+    let first = &replicas[saver(&replicas)];
+    first.host.finish_saves();
+    let status = first.wait_for_status(|it| it["snapshot"]["stored"].is_object());
+    let index = status["snapshot"]["stored"]["index"].as_u64().unwrap();
+    eventually(|| {
+        leader.write(&word);
+        let oldest = leader.shard.report().replica.unwrap().first_in_memory;
+        (oldest > index + 1).then_some(()).ok_or(oldest)
+    });
+    first.host.hold_saves();
     let during = std::thread::scope(|scope| {
         scope.spawn(|| leader.shard.backup_to(&mut bytes, SOON).unwrap());
         let scanner = &replicas[saver(&replicas)];

@@ -263,6 +263,11 @@ impl Disk {
         self.pending.push(write);
     }
 
+    /// What the log writer does once a second.
+    pub fn mark_synced(&mut self) {
+        self.log.iter_mut().for_each(DiskLog::mark_synced);
+    }
+
     /// True when nothing waits to be written.
     pub fn is_idle(&self) -> bool {
         self.pending.is_empty()
@@ -395,6 +400,21 @@ impl Disk {
     pub fn damage(&mut self) {
         self.is_damaged = true;
         self.files.flip_bit(&Path::new(DIRECTORY).join("segment-0000000001.log"), 8 * DAMAGED_BYTE);
+    }
+
+    /// Cuts the newest segment short, or zeroes its end, somewhere among its records. Returns whether a start refuses the
+    /// directory as damaged, or `None` if that segment has no records.
+    pub fn lose_tail(&mut self, process: u16, random: &mut Random) -> Option<bool> {
+        let path = self.paths("segment-").into_iter().max()?;
+        let mut bytes = self.files.contents(&path)?;
+        let (length, end) = (bytes.len(), bytes.iter().rposition(|&byte| byte != 0).filter(|&end| end > 4096)?);
+        bytes.truncate(random.within(4096, end as u64) as usize);
+        if random.chance(500) {
+            bytes.resize(length, 0);
+        }
+        self.files.replace_contents(&path, bytes);
+        let opened = DiskLog::open(Path::new(DIRECTORY), self.options(process, 8 << 10, 1), Arc::new(self.files.fork()));
+        Some(matches!(opened, Err(mako_raft::storage::disk::DiskError::Corrupt { .. })))
     }
 
     /// Everything is gone.

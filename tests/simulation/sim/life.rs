@@ -172,6 +172,8 @@ pub struct Life {
     pub inbox: VecDeque<Input>,
     /// A turn is planned.
     pub turn_planned: bool,
+    /// The peers whose links went down in the last turn, after a tick that still saw them.
+    pub down_after_tick: Vec<u16>,
     /// A look at what waits for entries is planned.
     pub commit_due_planned: bool,
     /// Ticks that its loop has slept through since the last one.
@@ -333,8 +335,15 @@ impl Life {
             trace.minor(now_us, self.process, || format!("has refused a log: {refusal:?}"));
             self.replica.log_refused(refusal);
         }
+        let mut has_ticked = slept > 0;
+        self.down_after_tick.clear();
         for _ in 0..inputs {
             let Some(input) = self.inbox.pop_front() else { break };
+            match input {
+                Input::Tick => has_ticked = true,
+                Input::Down(process) if has_ticked => self.down_after_tick.push(process),
+                _ => {}
+            }
             self.feed(input, now_us, trace)?;
         }
         self.drain_intakes(false);

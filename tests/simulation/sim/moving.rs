@@ -193,8 +193,11 @@ impl World {
     /// The leader removes a member that its files no longer name.
     pub(super) fn check_removal(&self, leader: LifeId) -> Checked {
         let (life, connected) = (&self.lives[leader], self.status(leader).connected);
-        let is_away =
-            |&process: &u16| process != life.process && !connected.contains(&ProcessId(process));
+        let is_away = |&process: &u16| {
+            process != life.process
+                && !connected.contains(&ProcessId(process))
+                && !life.down_after_tick.contains(&process)
+        };
         match (0..self.files.0[life.edition]).find(is_away) {
             Some(away) => Violation::new(
                 "a member is removed only while all that remain are connected",

@@ -241,7 +241,9 @@ impl World {
         if leader.lineage == Some(rescue.parent) && voters.iter().filter(|&&it| runs(it)).count() <= voters.len() / 2 {
             return false;
         }
-        let is_known = status.leader == Some(ProcessId(leader.process)) && Some(leader.process) != rescue.comes_back;
+        // With a data directory that process was killed, so it leads only if another fault has started it again.
+        let is_cut_off = Some(leader.process) == rescue.comes_back && !self.plan.durable;
+        let is_known = status.leader == Some(ProcessId(leader.process)) && !is_cut_off;
         is_known && leader.replica.status().lineage == status.lineage
     }
 

@@ -261,10 +261,14 @@ pub enum Profile {
     Careless,
     /// A bank that uses the watermark goes through failovers. It has its own plan: see `bank/`.
     Bank,
+    /// One of the bank's replicas replays wrongly, while others crash and restart.
+    Doubt,
+    /// The bank loses a replica whenever its status is 0, and has hosts or disks with lasting defects.
+    Promise,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 16] = [
+pub const PROFILES: [(Profile, &str); 18] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -281,6 +285,8 @@ pub const PROFILES: [(Profile, &str); 16] = [
     (Profile::Adoption, "adoption"),
     (Profile::Careless, "careless"),
     (Profile::Bank, "bank"),
+    (Profile::Doubt, "doubt"),
+    (Profile::Promise, "promise"),
 ];
 
 impl Profile {
@@ -442,7 +448,8 @@ impl Plan {
         }
         let durable = match profile {
             Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
-            Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless | Profile::Bank => false,
+            Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless => false,
+            Profile::Bank | Profile::Doubt | Profile::Promise => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),

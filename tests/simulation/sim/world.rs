@@ -453,6 +453,7 @@ impl World {
             clock,
             inbox: Default::default(),
             turn_planned: false,
+            down_after_tick: Vec::new(),
             commit_due_planned: false,
             slept: 0,
             gate: Gate::Closed { leader: None },

@@ -89,6 +89,11 @@ fn conclusion(comparison: &Comparison) -> Result<String, Unfinished> {
         Some(CheckVerdict::Equal) => {
             Ok(format!("The databases of all voters are equal at entry {index}.\n"))
         }
+        Some(CheckVerdict::Different) if comparison.in_doubt => Err(Unfinished::Diverged(format!(
+            "The check at entry {index} cannot tell which database is right, because those that \
+             agree may all stem from a wrong one. No replica is rebuilt. Find out which database is \
+             right, and run `mako-raft snapshot --adopt -P PROCESS` on its machine, or restore a backup."
+        ))),
         Some(CheckVerdict::Different) if outvoted.is_empty() => Err(Unfinished::Diverged(format!(
             "The databases differ at entry {index}. No replica is rebuilt, because the leader and a \
              majority do not agree. Find out which database is right before you restart anything, \

@@ -1,6 +1,7 @@
 //! `mako-raft force-new-cluster`: one survivor goes on alone.
 
 use mako_raft::config::settings::BootstrapMode;
+use mako_raft::shard::DatabaseState;
 
 use crate::arguments::ForceNewCluster;
 use crate::replicas::Replicas;
@@ -11,6 +12,15 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let survivor = replicas.voter(&wish.process)?;
     let (socket, status) = replicas.control_socket(survivor)?;
     let name = &survivor.name;
+    let caveat = if status.database_state == DatabaseState::Diverged {
+        format!(
+            " The database of {name} has diverged: it has transactions that are not in the log, and \
+             may lack acknowledged ones. Unless it can be rebuilt from a snapshot, the shard then \
+             needs `mako-raft snapshot --adopt -P {name}` or a backup."
+        )
+    } else {
+        String::new()
+    };
     if !wish.yes {
         let connected = |name: &str| status.peer(name).is_some_and(|peer| peer.connected);
         let replicas = replicas.updated_by(&status);
@@ -19,7 +29,7 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
         let missing: Vec<&str> = missing.map(|process| process.name.as_str()).collect();
         return Err(Unfinished::NotYet(format!(
             "Nothing has been changed. {name} would begin a new generation of the shard from its \
-             own log, as the only voter. Its database is {}. Not connected to it: {}. Logs that \
+             own log, as the only voter. Its database is {}.{caveat} Not connected to it: {}. Logs that \
              only they had will be lost, and if they still run with their data, there will be two \
              shards. Confirm that they are permanently stopped, then repeat with --yes.",
             status.database,
@@ -30,7 +40,7 @@ pub fn run(wish: &ForceNewCluster) -> Result<String, Unfinished> {
     let mode = status.bootstrap.known().unwrap_or(BootstrapMode::Auto);
     Ok(format!(
         "{name} continues as the only voter. Start the others with their data directories moved \
-         away.\n\
+         away.{caveat}\n\
          {}",
         bootstrap::start_order(mode, name)
     ))

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use mako_raft::backup::{is_compacted_without_snapshot, Finding, History};
+use mako_raft::config::members::verify_directory;
 use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
 use mako_raft::replica::payload::Payload;
@@ -50,6 +51,9 @@ pub fn run(wish: &Log) -> Result<String, Unfinished> {
             *text += &snapshot_line(survey.snapshot.as_ref());
             if !damage(&survey).is_empty() {
                 return Ok(None);
+            }
+            if let Err(problem) = verify_directory(&log.join("..")) {
+                return Ok(Some(format!("Damaged: {problem}.")));
             }
             // A running replica may have changed its files meanwhile. A real problem is found twice.
             let again = || examine(log, Survey::pinned(log).map_err(|error| error.to_string())?);
@@ -264,6 +268,9 @@ fn content(entry: &Entry) -> String {
                 digest::Finding::Equal(index, _) => format!("the digests agree at entry {index}"),
                 digest::Finding::Different(index, _) => {
                     format!("the digests differ at entry {index}")
+                }
+                digest::Finding::Confirmed(index, process) => {
+                    format!("{process} is confirmed at entry {index}")
                 }
                 digest::Finding::Outvoted(index, process) => {
                     format!("{process} is outvoted at entry {index}")

@@ -182,6 +182,7 @@ fn a_converted_replica_has_all_logs_and_the_others_get_them_from_it() {
     // seconds.
     let segment = shard.path("localhost/group-0/segment-0000000001.log");
     std::fs::File::options().write(true).open(segment).unwrap().set_len(64 << 10).unwrap();
+    std::fs::remove_file(shard.path("localhost/group-0/SYNCED")).unwrap();
     let first = Replica::start(&shard.arguments("localhost", "localhost"));
     first.expect_all("localhost");
     let others = ["p1", "p2"]

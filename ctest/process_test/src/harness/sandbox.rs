@@ -82,6 +82,11 @@ impl SmallDisk {
         }
     }
 
+    /// Leaves room for this many files and directories, including its own.
+    pub fn limit_inodes(&self, count: u64) {
+        self.mount(&format!("remount,nr_inodes={count}")).unwrap();
+    }
+
     /// Restores its original size.
     pub fn free(&self) {
         self.mount(&format!("remount,size={}", self.bytes)).unwrap();

@@ -17,12 +17,20 @@ pub struct Deployment {
     rate: u64,
     /// The number of machines that were added after the start.
     new_machines: u16,
+    has_default_sockets: bool,
 }
 
 impl Deployment {
     pub(super) fn new(plan: Plan) -> Self {
         let directory = Scratch::create();
-        Self { replicas: plan.lay_out(&directory), plan, directory, rate: 0, new_machines: 0 }
+        Self {
+            replicas: plan.lay_out(&directory),
+            plan,
+            directory,
+            rate: 0,
+            new_machines: 0,
+            has_default_sockets: false,
+        }
     }
 
     pub fn storage(&self) -> Storage {
@@ -59,6 +67,11 @@ impl Deployment {
     pub fn set_knobs(&mut self, knobs: &str) {
         self.plan = self.plan.clone().knobs(knobs);
         self.tell_all(knobs);
+    }
+
+    /// From now on, the replicas and commands share one default directory for control sockets.
+    pub fn use_default_sockets(&mut self) {
+        self.has_default_sockets = true;
     }
 
     /// A file in the directory in which the replicas and the commands run.
@@ -104,7 +117,10 @@ impl Deployment {
     fn command(&self, program: &Path, i: usize) -> Command {
         let mut command = self[i].command(&std::path::absolute(program).unwrap());
         command.current_dir(&*self.directory);
-        command.env("MAKO_RAFT_CONTROL_SOCKET", self[i].control_socket());
+        match self.has_default_sockets {
+            true => command.env("XDG_RUNTIME_DIR", &*self.directory),
+            false => command.env("MAKO_RAFT_CONTROL_SOCKET", self[i].control_socket()),
+        };
         command.env("STATE_DIRECTORY", self[i].state_dir());
         command
     }

@@ -63,6 +63,9 @@ impl Plan {
     pub fn start_compacted(self) -> Shard {
         let shard = self.start();
         shard.await_compaction();
+        if shard.storage() == Storage::Memory && shard.all().len() > 2 {
+            shard.wait("the first snapshot to be outdated", || shard.is_past_its_snapshots());
+        }
         shard
     }
 }
@@ -203,6 +206,16 @@ impl Shard {
                         || replica.files("segment-").first() > segment.as_ref())
             });
         }
+    }
+
+    /// A shard in memory saves once before it compacts. A rebuild needs a new save after this.
+    fn is_past_its_snapshots(&self) -> bool {
+        let reports = || self.up().map(Replica::report);
+        let oldest = reports().filter_map(|it| Some(it.replica?.first_in_memory)).min();
+        reports().filter_map(|it| it.snapshot).all(|it| {
+            let is_outdated = it.stored.is_none_or(|stored| Some(stored.index + 1) < oldest);
+            is_outdated && it.progress.is_empty() && it.spilled_bytes == 0
+        })
     }
 
     /// Stops the load, and waits until every database that is up is complete, equals the others,

@@ -45,6 +45,8 @@ fn log_start(index: u64, slot: u64) -> LogStart {
         provenance: Default::default(),
         timestamps: Default::default(),
         complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
     }
 }
 

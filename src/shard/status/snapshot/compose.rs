@@ -23,6 +23,8 @@ pub fn snapshot<'a>(status: &SnapshotStatus, name: impl Fn(ProcessId) -> &'a str
         backlog_entries: status.backlog_entries,
         spilled_bytes: status.spilled_bytes,
         sources: status.sources,
+        executed_in_term: status.executed_in.map(|term| term.0),
+        conflict_index: status.conflict.map(|index| index.0),
         request: request(&status.request),
         counters: totals(&status.counters),
     }

@@ -100,7 +100,7 @@ fn checks(metrics: &mut Metrics, checks: &Checks) {
     metrics.one(
         "databases_differ",
         "1 from a check that finds a difference until one agrees or a database is adopted.",
-        Some(u8::from(checks.difference_index.is_some())),
+        Some(u8::from(checks.difference_index.is_some() || checks.in_doubt)),
     );
     let Checks { equal, different, incomplete, .. } = *checks;
     let results = [("equal", equal), ("different", different), ("incomplete", incomplete)];

@@ -38,6 +38,8 @@ fn busy_replica() -> Status {
     let snapshot = SnapshotStatus {
         database: DatabaseState::Diverged,
         advice: Some("restart this process"),
+        executed_in: None,
+        conflict: None,
         stored: Some(StoredSnapshot { index: LogIndex(1_234), bytes: 9_000, age_ms: 61_500 }),
         progress: vec![
             progress(Activity::Fetching, 1, Some(1_000_000_000)),

@@ -24,6 +24,8 @@ pub(in crate::storage::disk) const FORMAT_WITH_LOG_START: u64 = 2;
 pub(in crate::storage::disk) const FORMAT_WITH_CHECKPOINTS: u64 = 3;
 /// The shard has reached level 7, whose entries and snapshots earlier releases would take for damage.
 pub(in crate::storage::disk) const FORMAT_WITH_WATERMARK: u64 = 4;
+/// The shard has reached level 8, at which log starts and snapshots carry the findings of checks.
+pub(in crate::storage::disk) const FORMAT_WITH_ORIGINS: u64 = 5;
 pub(in crate::storage::disk) const NAME: &str = "META";
 /// Far above what this version writes for 4,096 partitions, no two of them neighbours.
 const META_MAX_BYTES: usize = 64 << 10;
@@ -149,8 +151,8 @@ fn parse(text: &str, path: &Path) -> Result<Meta, DiskError> {
         return Err(damaged("its checksum is wrong"));
     }
     let format = number("format", 10)?;
-    if !(FORMAT..=FORMAT_WITH_WATERMARK).contains(&format) {
-        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_WATERMARK });
+    if !(FORMAT..=FORMAT_WITH_ORIGINS).contains(&format) {
+        return Err(DiskError::Format { path: path.to_path_buf(), found: format, expected: FORMAT_WITH_ORIGINS });
     }
     Ok(Meta {
         format,

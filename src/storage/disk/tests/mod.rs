@@ -6,6 +6,6 @@ mod damage;
 mod failures;
 mod growth;
 mod log_starts;
-mod model;
+pub(super) mod model;
 mod real_files;
 mod round_trips;

@@ -14,7 +14,7 @@ use raft::eraftpb::Entry;
 use crate::storage::disk::files::LogFile;
 use crate::storage::disk::DiskError;
 use crate::storage::snapshot::error::describe;
-use crate::storage::snapshot::temporary::{free_bytes, unlinked_file};
+use crate::storage::snapshot::temporary::{free_bytes, spill_file};
 use crate::types::checksum::xxh3;
 
 /// A full spill has about this many files. More would free space sooner, but cost descriptors.
@@ -84,7 +84,7 @@ impl BlockFiles {
             return Err(format!("not enough free space in {path}: {reserve} MiB must stay free"));
         }
         if self.files.last().is_none_or(|&(_, end)| end >= self.file_bytes) {
-            self.files.push((unlinked_file(&self.directory).map_err(describe)?, 0));
+            self.files.push((spill_file(&self.directory).map_err(describe)?, 0));
         }
         let (file, end) = self.files.last_mut().expect("a file was just added if there was none");
         let offset = *end;

@@ -100,6 +100,7 @@ fn files_are_created_late_and_closed_as_entries_are_released() {
 fn a_write_error_loses_nothing_and_is_retried() {
     let place = tempfile::tempdir().unwrap();
     let directory = place.path().join("later");
+    std::fs::write(&directory, "not a directory").unwrap();
     let mut spill = SpillFile::new(directory.clone(), u64::MAX);
     let entries = [entry(1, BLOCK), entry(2, BLOCK)];
     spill.push(&entries[0]).unwrap();
@@ -107,7 +108,8 @@ fn a_write_error_loses_nothing_and_is_retried() {
     let refusal = spill.push(&entries[1]);
     assert!(matches!(refusal, Err(SpillError::Full(text)) if text.contains("raft.spill_dir")));
     assert!(spill.read(1, u64::MAX).unwrap() == entries[..1]);
-    std::fs::create_dir(directory).unwrap();
+    // The directory is then missing, and is created.
+    std::fs::remove_file(directory).unwrap();
     wait_until_written(&spill);
     spill.push(&entries[1]).unwrap();
     assert!(spill.read(1, u64::MAX).unwrap() == entries);

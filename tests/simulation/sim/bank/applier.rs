@@ -10,7 +10,7 @@ use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
 use mako_raft::types::digest::Digest;
 use mako_raft::types::snapshot::{Job, SaveMode, SnapshotEvent, SnapshotId, StoreTask};
 
-use super::context::Context;
+use super::context::{Context, Defect};
 use super::coverage::Situation;
 use super::database::{decode_log, Database};
 use super::host::Host;
@@ -136,6 +136,11 @@ impl Applier {
 
     pub fn has_met_cut(&self) -> bool {
         self.has_met_cut
+    }
+
+    /// The entries that wait for the slowest apply worker.
+    pub fn longest_queue(&self) -> usize {
+        self.queues.iter().map(VecDeque::len).max().unwrap_or(0)
     }
 
     pub fn can_apply(&self, partition: usize) -> bool {
@@ -272,8 +277,10 @@ impl Applier {
 
     pub fn run_job(&mut self, job: Job, host: &mut Host, cx: &mut Context) {
         let mut it = self.jobs.remove(&job).expect("the job is running");
+        let is_save = matches!(it.operation, Operation::Save(_));
         match it.finished_tables {
             _ if it.has_ended => {}
+            Some(_) if is_save && cx.has(self.process, Defect::SavesHang) => {}
             None => self.begin(job, &mut it, host, cx),
             Some(table) => {
                 it.finished_tables = Some(table + 1);
@@ -326,6 +333,9 @@ impl Applier {
         match it.operation {
             Operation::Hash => return Ok(None),
             _ if cx.host_fails(15) => return Err("the callback failed".into()),
+            Operation::Save(_) if cx.has(self.process, Defect::SavesFail) => {
+                return Err("the save callback always fails".into());
+            }
             Operation::Save(_) => {
                 let database = it.captured.as_ref().unwrap_or(host.database());
                 self.store.append(job, partition_id(table), &database.save(table))?;

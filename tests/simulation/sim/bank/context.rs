@@ -1,5 +1,7 @@
 //! What all processes of a run share.
 
+use std::collections::BTreeMap;
+
 use mako_raft::replica::milestone::Milestone;
 
 use super::audit::{Audit, DATABASES_ARE_EQUAL};
@@ -24,6 +26,15 @@ pub enum Activity {
     Untimed,
 }
 
+/// A fault of one process's host that outlasts restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    /// Its log callback takes up to this many microseconds.
+    SlowReplay(u64),
+    SavesFail,
+    SavesHang,
+}
+
 pub struct Context {
     pub plan: Plan,
     pub roster: Roster,
@@ -36,7 +47,10 @@ pub struct Context {
     pub activities: Vec<Activity>,
     /// Callbacks sometimes return late or fail.
     pub has_faulty_hosts: bool,
+    pub defects: BTreeMap<u16, Defect>,
     pub has_planted_bug: bool,
+    /// A check has recorded a difference, and the operator has not adopted one since.
+    pub has_seen_difference: bool,
     /// A host with a watermark has been announced, so the log may have timestamps.
     pub has_timestamps: bool,
     pub ticks: u64,
@@ -57,6 +71,8 @@ impl Context {
             coverage: Coverage::default(),
             activities: vec![Activity::Busy; plan.partitions],
             has_faulty_hosts: false,
+            defects: BTreeMap::new(),
+            has_seen_difference: false,
             has_planted_bug: plan.bug.is_some(),
             has_timestamps: false,
             ticks: 0,
@@ -77,6 +93,10 @@ impl Context {
         self.trace.minor(self.schedule.now, process, line);
     }
 
+    pub fn has(&self, process: u16, defect: Defect) -> bool {
+        self.defects.get(&process) == Some(&defect)
+    }
+
     pub fn host_fails(&mut self, permille: u64) -> bool {
         self.has_faulty_hosts && self.random.chance(permille)
     }
@@ -88,6 +108,7 @@ impl Context {
             Milestone::DigestsDiffer if !self.has_planted_bug => {
                 return violation(DATABASES_ARE_EQUAL)
             }
+            Milestone::DifferenceRecorded => self.has_seen_difference = true,
             Milestone::TimestampDidNotRise => {
                 return violation("a host is started above all timestamps")
             }

@@ -44,9 +44,16 @@ pub enum Situation {
     LateStop,
     Adoption,
     LastSourceLost,
+    Outvoting,
+    UndecidedCheck,
+    UnprovenAgreement,
+    PromiseTested,
+    LaggingLeader,
+    RetriedLog,
+    ShortLog,
 }
 
-const NAMES: [&str; 39] = [
+const NAMES: [&str; 46] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -86,6 +93,13 @@ const NAMES: [&str; 39] = [
     "leaderships given up for held logs",
     "adoptions",
     "losses of the last snapshot source",
+    "checks that outvoted a replica",
+    "checks that outvoted nobody",
+    "checks in which only wrong databases agreed",
+    "losses at exit status 0",
+    "elections of a lagging replica",
+    "retries of a refused log",
+    "logs that were cut short",
 ];
 
 /// How often each [`Situation`] has occurred.

@@ -13,6 +13,8 @@ use crate::sim::load::digest;
 
 const ACCOUNTS_PER_TABLE: usize = 4;
 const OPENING_BALANCE: i64 = 1_000_000;
+/// A row of the journal that no transaction has written.
+const WRONG_ROW: TransactionId = TransactionId::MAX;
 
 /// Numbers the transactions of a whole run, from 0.
 pub type TransactionId = u32;
@@ -114,7 +116,16 @@ impl Database {
     }
 
     pub fn journal(&self) -> impl Iterator<Item = TransactionId> + '_ {
-        self.tables.iter().flat_map(|table| &table.journal).copied()
+        self.tables.iter().flat_map(|table| &table.journal).copied().filter(|&id| id != WRONG_ROW)
+    }
+
+    /// A faulty replay writes a row that only a digest reveals. Snapshots pass it on.
+    pub fn corrupt(&mut self) {
+        self.tables[0].journal.insert(WRONG_ROW);
+    }
+
+    pub fn is_wrong(&self) -> bool {
+        self.tables[0].journal.contains(&WRONG_ROW)
     }
 
     /// The money that has been created, or destroyed if it is negative.

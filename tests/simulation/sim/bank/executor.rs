@@ -82,6 +82,10 @@ impl Executor {
         self.term > Term(0)
     }
 
+    pub fn has_lost_log(&self) -> bool {
+        self.has_lost_log
+    }
+
     pub fn set_lost_log(&mut self, has_lost_log: bool) {
         self.has_lost_log = has_lost_log;
     }

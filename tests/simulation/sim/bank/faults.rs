@@ -13,7 +13,7 @@ use super::plan::Software;
 use crate::sim::invariants::checks::Checked;
 
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub enum Fault {
     StrikeAny,
     StrikeLeader,
     DuringTakeover,
@@ -94,7 +94,7 @@ impl<'a> Injector<'a> {
         self.wait_up_to(1_000_000)
     }
 
-    fn inject(&mut self, fault: Fault) -> Checked {
+    pub fn inject(&mut self, fault: Fault) -> Checked {
         let any = self.cluster.any();
         let leader = self.cluster.executing().unwrap_or(any);
         self.cluster.cx.note(|| format!("{fault:?}, with p{any} or the leader p{leader}"));

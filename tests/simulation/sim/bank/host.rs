@@ -60,6 +60,10 @@ impl Host {
         self.bug = Some(bug);
     }
 
+    pub fn corrupt(&mut self) {
+        self.database.corrupt();
+    }
+
     pub fn is_executing(&self) -> bool {
         self.executing.is_some()
     }

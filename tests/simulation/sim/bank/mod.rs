@@ -8,6 +8,7 @@
 //! - `process.rs`: a replica with its threads, which are in `executor.rs` and `applier.rs`
 //! - `cluster.rs`, `roster.rs`: the processes and the loop over events
 //! - `faults.rs`, `operator.rs`, `maintenance.rs`, `backup.rs`: what happens to them
+//! - `doubt.rs`, `promise.rs`: two further profiles with the same processes
 
 mod applier;
 pub mod audit;
@@ -16,6 +17,7 @@ pub mod cluster;
 pub mod context;
 pub mod coverage;
 mod database;
+pub mod doubt;
 mod executor;
 mod faults;
 pub mod host;
@@ -24,12 +26,13 @@ pub mod maintenance;
 pub mod operator;
 pub mod plan;
 pub mod process;
+pub mod promise;
 mod roster;
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
 use super::invariants::checks::{Checked, Violation};
-use super::plan::Request;
+use super::plan::{Profile, Request};
 use super::run::{panic_text, Figures, Outcome};
 use super::trace::Detail;
 use cluster::Cluster;
@@ -39,7 +42,12 @@ use plan::Plan;
 
 /// Runs one seed.
 pub fn run(request: Request, detail: Detail) -> Outcome {
-    let mut cluster = Cluster::new(Plan::new(request.seed), detail);
+    let (plan, play): (_, fn(&mut Cluster) -> Checked) = match request.profile {
+        Profile::Doubt => (doubt::plan(request.seed), doubt::play),
+        Profile::Promise => (promise::plan(request.seed), promise::play),
+        _ => (Plan::new(request.seed), play),
+    };
+    let mut cluster = Cluster::new(plan, detail);
     let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster)));
     if let Ok(Err(_)) = result {
         for id in cluster.ids() {

@@ -131,6 +131,25 @@ pub fn is_healthy(cluster: &Cluster) -> bool {
         })
 }
 
+/// Whether `mako-raft status` would exit with 0. It judges only by what the replicas report.
+pub fn status_is_zero(cluster: &Cluster) -> bool {
+    let statuses: Vec<Status> =
+        cluster.running().filter(|it| !it.is_frozen).map(|it| it.replica.status()).collect();
+    let checks = || statuses.iter().filter_map(|it| it.check);
+    let resolved = checks().map(|it| it.resolved).max();
+    let leader = statuses.iter().filter(|it| it.role_kind == Role::Leader).max_by_key(|it| it.term);
+    let is_well = |it: &Status| {
+        matches!(it.snapshot.database, DatabaseState::Clean | DatabaseState::Speculative)
+            && it.is_recoverable != Some(false)
+            && leader.is_some_and(|leader| (it.term, it.leader) == (leader.term, leader.leader))
+    };
+    statuses.len() == cluster.ids().len()
+        && cluster.executing().is_some()
+        && statuses.iter().all(is_well)
+        && checks().all(|it| it.difference <= resolved && !it.is_in_doubt)
+        && leader.and_then(|it| it.assessment.as_ref()).is_some_and(|it| it.is_healthy())
+}
+
 /// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
 /// the command if any snapshot source remains. A shard on disk must recover by itself.
 fn adopt_last_database(cluster: &mut Cluster) {
@@ -138,9 +157,8 @@ fn adopt_last_database(cluster: &mut Cluster) {
         cluster.running().filter(|it| it.replica.database_state() == DatabaseState::Diverged);
     let last = diverged.max_by_key(|it| it.host.last_term()).map(|it| it.id);
     if let Some(id) = last.filter(|_| !cluster.cx.plan.durable) {
-        let answer = cluster.ask(id, |replica| replica.request_snapshot(true));
-        cluster.cx.story(id, || format!("is asked to adopt its database: {answer:?}"));
-        cluster.cx.coverage.count_if(answer == Some(Ok(())), Situation::LastSourceLost);
+        let is_accepted = cluster.with(id, Process::adopt) == Some(true);
+        cluster.cx.coverage.count_if(is_accepted, Situation::LastSourceLost);
     }
 }
 
@@ -167,12 +185,12 @@ pub fn finish(cluster: &mut Cluster) -> Checked {
         is_healthy(cluster) && pairs.all(|(a, b)| a.host.database() == b.host.database())
     })?;
     cluster.running().try_for_each(|it| cluster.cx.audit.check_end(it.id, it.host.database()))?;
-    // A transfer to the preferred leader may still cancel a check.
-    for _ in 0..3 {
+    // A callback that a fault has delayed may still make the first check incomplete.
+    for _ in 0..2 {
         if check_agrees(cluster, cluster.ids()[0], 30_000)? {
             return Ok(());
         }
         cluster.run_us(2_000_000)?;
     }
-    Violation::new("a check of a healthy shard completes", "three attempts have failed".into())
+    Violation::new("a check of a healthy shard completes", "two attempts have failed".into())
 }

@@ -17,7 +17,7 @@ use mako_raft::types::snapshot::{HostKind, HostProfile, Job, OnStepDown, Snapsho
 
 use super::applier::{digest_key, Applier, Operation, Report};
 use super::audit::Settled;
-use super::context::Context;
+use super::context::{Context, Defect};
 use super::coverage::Situation;
 use super::executor::Executor;
 use super::host::Host;
@@ -29,6 +29,8 @@ use crate::sim::snapshot::spill::MemorySpill;
 use crate::sim::turn::line;
 
 pub const HOSTS_ARE_NOT_MIXED: &str = "no host with a watermark relies on a voter without one";
+
+const ONLY_THE_OPERATOR_ADOPTS: &str = "only the operator adopts a diverged database";
 
 /// Each thread takes one step at a time, after a random delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +55,8 @@ pub struct Process {
     pub executor: Executor,
     pub applier: Applier,
     pub is_frozen: bool,
+    /// The operator has asked for the adoption of its database.
+    pub may_adopt: bool,
     /// The messages that the network has yet to take.
     pub outgoing: Vec<(ProcessId, PeerMessage)>,
     /// The connected voters that have an old host, and a library that has said so.
@@ -140,6 +144,7 @@ impl Process {
             executor: Executor::new(origin, software.has_watermark, plan.partitions),
             applier: Applier::new(id, software.has_watermark, plan.partitions, store),
             is_frozen: false,
+            may_adopt: false,
             outgoing: Vec::new(),
             old_hosts: BTreeSet::new(),
             table,
@@ -179,6 +184,14 @@ impl Process {
         self.reads.clear();
     }
 
+    /// `mako-raft snapshot --adopt`. Returns whether the replica has accepted the command.
+    pub fn adopt(&mut self, cx: &mut Context) -> bool {
+        let answer = self.input(cx, |replica| replica.request_snapshot(true));
+        cx.story(self.id, || format!("is asked to adopt its database: {answer:?}"));
+        self.may_adopt |= answer.is_ok();
+        answer.is_ok()
+    }
+
     /// A shutdown begins.
     pub fn retire(&mut self, cx: &mut Context) {
         self.executor.retire();
@@ -187,7 +200,7 @@ impl Process {
 
     /// Schedules the next step of every thread that has work.
     pub fn schedule_threads(&mut self, cx: &mut Context) {
-        let Context { plan, random, schedule, has_faulty_hosts, .. } = cx;
+        let Context { plan, random, schedule, has_faulty_hosts, defects, .. } = cx;
         let mut wake = |has_work: bool, thread, shortest_us, mut longest_us| {
             if has_work && !self.is_frozen && !self.scheduled.contains(&thread) {
                 let late_permille = match thread {
@@ -214,9 +227,13 @@ impl Process {
         let period_us = if self.host.is_executing() { 100_000 } else { 8_000 };
         wake(has_timer && self.executor.intakes.takes_promises(), Thread::Promises, 100, period_us);
         wake(self.applier.has_tasks(), Thread::Store, 20, 2 * plan.disk_us);
+        let apply_us = match defects.get(&self.id) {
+            Some(&Defect::SlowReplay(us)) if !self.host.is_executing() => us,
+            _ => plan.apply_us,
+        };
         for it in 0..plan.partitions {
             wake(self.host.is_executing(), Thread::Worker(it), 100, 160_000);
-            wake(self.applier.can_apply(it), Thread::ApplyWorker(it), 1, plan.apply_us);
+            wake(self.applier.can_apply(it), Thread::ApplyWorker(it), 1, apply_us);
         }
         for (job, is_long) in self.applier.ready_jobs() {
             wake(true, Thread::Job(job), 1, if is_long { plan.table_us } else { 1_000 });
@@ -235,6 +252,9 @@ impl Process {
                 disk.append(through, false, &mut cx.random)
                     .or_else(|error| Violation::new("the disk takes what it is given", error))?;
                 self.persisted = through;
+                if through.is_multiple_of(16) {
+                    disk.mark_synced();
+                }
                 self.input(cx, |replica| replica.persisted(through));
                 self.replica.set_log_on_disk(disk.log_bytes());
             }
@@ -369,6 +389,9 @@ impl Process {
             }
             Event::Milestone(milestone) => {
                 if milestone == Milestone::Adopted {
+                    if self.executor.has_lost_log() && !self.may_adopt {
+                        return Violation::new(ONLY_THE_OPERATOR_ADOPTS, format!("p{}", self.id));
+                    }
                     self.executor.set_lost_log(false);
                 }
                 cx.observe(self.id, milestone)?;

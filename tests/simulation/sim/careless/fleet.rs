@@ -390,6 +390,7 @@ impl Fleet {
             Event::Members(table) => {
                 invariants::check_table(self.scene(), machine, table)?;
                 self.history.adopted(process, table);
+                self.process_mut(machine).table_changed_at = Some(now);
             }
             Event::SaveMembers(table) => self.machines[machine].save_table(table),
             Event::SaveLineage(record) => self.machines[machine].storage.record = Some(*record),

@@ -13,6 +13,8 @@ use crate::sim::invariants::checks::{Checked, Violation};
 
 /// A voter counts as reachable once it has been so for this long.
 const REACHABLE_MS: u64 = 4_000;
+/// The time to ask a voter at a new address, and to tell the other founders.
+const WARNING_MS: u64 = 500;
 /// `mako-raft init` has no effect later than this after its last repetition.
 const INIT_MS: u64 = 5_000;
 /// The time within which an accidental lineage must be halted.
@@ -74,9 +76,11 @@ pub fn check_bootstrap(
     // The command overrides the silence of a frozen voter.
     let counts = |voter: &MachineId| !(has_command && scene.process(*voter).is_frozen);
     // A majority of an earlier release needs no help, and names every empty process as a founder.
+    // A founder that has only just learned the voter's address has had no time to warn the others.
     let is_responsible = |founder: &Process| {
-        !founder.is_earlier_release()
-            && (founder.has_backed_bootstrap || !scene.process(creator).is_earlier_release())
+        let could_warn = !scene.process(creator).is_earlier_release()
+            && founder.table_changed_at.is_none_or(|at| scene.now - at >= WARNING_MS);
+        !founder.is_earlier_release() && (founder.has_backed_bootstrap || could_warn)
     };
     let founders = scene.process(creator).founders();
     for (machine, founder) in scene.processes().filter(|(_, it)| founders.contains(&it.run)) {

@@ -10,6 +10,7 @@ use mako_raft::replica::message::PeerMessage;
 use mako_raft::types::link::LinkStatus;
 
 use super::machine::{Machine, MachineId};
+use super::process::Process;
 use crate::sim::random::Random;
 
 /// An incarnation that was heard within this time keeps a second one out.
@@ -141,6 +142,11 @@ impl Network {
             let is_dropped = !is_reachable || there.process.is_none() && there.drops_packets;
             let wait_ms = self.random.within(20, if is_dropped { CONNECT_TIMEOUT_MS } else { 250 });
             self.dials.insert(socket, now + wait_ms + handshake_ms);
+            let is_stranger =
+                |it: &&mut Process| is_reachable && it.peer_machine(remote.1).is_none();
+            if let Some(listener) = machines[target].awake_mut().filter(is_stranger) {
+                listener.replica.stranger_dialled(remote.1);
+            }
             return;
         };
         let sides = [(socket, remote, listener), (remote, socket, dialler)];

@@ -25,6 +25,7 @@ pub struct Process {
     pub is_frozen: bool,
     /// It has proposed a bootstrap, or supported the proposal of another process.
     pub has_backed_bootstrap: bool,
+    pub table_changed_at: Option<u64>,
     /// It has asked the voters to accept a lineage.
     pub has_proposed_lineage: bool,
     pub first_table: Arc<MemberTable>,
@@ -60,6 +61,7 @@ impl Process {
             clock_offset_ms,
             is_frozen: false,
             has_backed_bootstrap: false,
+            table_changed_at: None,
             has_proposed_lineage: false,
             first_table: table.clone(),
             table,

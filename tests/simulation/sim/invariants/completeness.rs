@@ -19,6 +19,9 @@ use crate::sim::life::Life;
 use crate::sim::schedule::LifeId;
 use crate::sim::world::{World, FIRST_PARTITION};
 
+/// No backlog of a simulated run exceeds this.
+const AMPLE_SPILL_BYTES: u64 = 1 << 30;
+
 /// The adoptions and log starts that leaders have sent.
 #[derive(Debug, Default)]
 pub struct Milestones {
@@ -116,6 +119,8 @@ pub struct Completeness {
     /// As of the previous turn: the commit index, and the number of logs given to the host.
     commit: u64,
     received: u64,
+    /// As of the previous turn: the first entry in memory.
+    first: u64,
 }
 
 impl Completeness {
@@ -182,7 +187,10 @@ impl World {
     pub(super) fn track_completeness(&mut self, id: LifeId, status: &Status) {
         let life = &self.lives[id];
         let epoch = self.checks.milestones.epoch(life.lineage, life.holdings.database.commit);
-        let has_caught_up = logs_in(life) >= self.logs_of_shard(life);
+        let logs = self.logs_of_shard(life);
+        let has_caught_up = logs_in(life) >= logs;
+        let may_lose_backlog =
+            !self.plan.has_disk(life.process) && self.plan.host.spill_bytes < AMPLE_SPILL_BYTES;
         let life = &mut self.lives[id];
         let (account, database) = (&life.account, &mut life.holdings.database);
         let [_, own, foreign, _] = account.totals();
@@ -191,8 +199,15 @@ impl World {
             // The replica already had the first fragments of the open log.
             Stage::Skipped if has_received => database.stage = Stage::Complete,
             Stage::Replaying(_) if has_caught_up => database.stage = Stage::Complete,
+            // The entries that it still had to replay may be among those that have left its memory.
+            Stage::Replaying(_)
+                if may_lose_backlog && status.first_in_memory.0 > database.first =>
+            {
+                database.stage = Stage::Replaying(logs);
+            }
             _ => {}
         }
+        database.first = status.first_in_memory.0;
         // An adopter that has withdrawn its candidate is superseded like the others.
         let is_adopted = |it: &SnapshotId| epoch.adopted == Some(*it) || epoch.entry == it.index;
         if has_received || account.announced {

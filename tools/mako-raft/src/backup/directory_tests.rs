@@ -42,6 +42,8 @@ fn snapshot(index: u64, provenance: Provenance) -> Manifest {
         epoch: Epoch::default(),
         timestamps: Default::default(),
         complete_at: LogIndex(0),
+        checks: Default::default(),
+        origin: None,
         provenance,
     };
     let checksum = twox_hash::XxHash3_64::oneshot(b"database");

@@ -146,6 +146,9 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
         reached(answers).filter(|(_, answer)| answer.database_state == DatabaseState::Diverged);
     let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
     check_service(answers)?;
+    if let Some(problem) = conflict(answers) {
+        return Err(Unfinished::Diverged(problem));
+    }
     if !diverged.is_empty() {
         return Err(Unfinished::Diverged(format!(
             "The database has diverged from the log on {}. Restart the process unless it reloads \
@@ -181,11 +184,31 @@ fn with_rejected_tls_files(answers: &Answers<'_>) -> Vec<String> {
     reached(answers).filter(|(_, answer)| has_error(answer)).map(|(name, _)| name).collect()
 }
 
+/// A replica whose committed entries contradict the leader's. A restart would not repair it.
+fn conflict(answers: &Answers<'_>) -> Option<String> {
+    let (name, index) = reached(answers)
+        .find_map(|(name, answer)| Some((name, answer.snapshot.as_ref()?.conflict_index?)))?;
+    Some(format!(
+        "The leader's log contradicts entry {index}, which {name} has committed, so acknowledged \
+         logs may be lost. Keep the data of {name}, and see docs/recovery.md."
+    ))
+}
+
+/// If the operator may have to adopt a database: the one that has the newest transactions.
+fn last_executor(answers: &Answers<'_>) -> Option<String> {
+    let has_choice = reached(answers).any(|(_, it)| it.database_state == DatabaseState::Diverged)
+        || difference(answers).is_some();
+    let terms = reached(answers)
+        .filter_map(|(name, answer)| Some((answer.snapshot.as_ref()?.executed_in_term?, name)));
+    let (term, name) = terms.max().filter(|_| has_choice)?;
+    Some(format!("Of these databases, that of {name} executed last, in term {term}.\n"))
+}
+
 /// A difference that some replica reports, unless another already knows that it is resolved.
 fn difference(answers: &Answers<'_>) -> Option<String> {
     let checks = || reached(answers).filter_map(|(_, answer)| answer.checks.as_ref());
     let resolved = checks().map(|it| it.resolved_index).max();
-    checks().find(|it| it.difference_index > resolved)?.problem()
+    checks().find(|it| it.difference_index > resolved || it.in_doubt)?.problem()
 }
 
 /// The processes of each lineage, if more than one lineage is active.
@@ -258,6 +281,7 @@ fn described(answers: &Answers<'_>) -> String {
 /// A line for each voter that does not count, stall, snapshot operation and piece of advice.
 fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
+    text.extend(last_executor(answers));
     if let Some(voters) = voters(answers) {
         text.extend(voters.problems().map(|problem| format!("{problem}\n")));
     }

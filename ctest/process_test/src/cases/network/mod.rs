@@ -11,12 +11,20 @@ mod faults;
 mod large_packets;
 mod lineages;
 mod long_links;
+mod machines;
 pub mod slow_scan;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [faults::CASES, large_packets::CASES, lineages::CASES, long_links::CASES, slow_scan::CASES]
-        .into_iter()
-        .flatten()
+    [
+        faults::CASES,
+        large_packets::CASES,
+        lineages::CASES,
+        long_links::CASES,
+        machines::CASES,
+        slow_scan::CASES,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 fn network() -> Network {

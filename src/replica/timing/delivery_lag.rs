@@ -1,0 +1,175 @@
+//! Whether a follower's host could deliver its backlog soon enough to take over, as its leader sees it.
+
+use crate::ids::{LogIndex, Time};
+use crate::types::snapshot::Advert;
+
+/// A follower lags once it would need longer than this for its backlog, at its recent rate.
+const LAGGING_MS: u64 = 3_000;
+/// It must then get below this, so that the status of a working shard does not flap.
+const RECOVERED_MS: u64 = 1_500;
+/// The rate is measured over one to two times this.
+const WINDOW_MS: u64 = 1_500;
+/// The time that a follower gets after a save to show that its backlog shrinks.
+const AFTER_SAVE_MS: u64 = 5_000;
+
+/// One tick's observation.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sample {
+    commit: LogIndex,
+    delivered: LogIndex,
+    /// It has delivered what was committed a moment ago.
+    keeps_up: bool,
+    /// A save, a load or a digest holds its delivery, or did so recently.
+    is_held: bool,
+    /// The bytes that its running save has written.
+    saved_bytes: Option<u64>,
+}
+
+impl Sample {
+    pub fn new(
+        commit: LogIndex,
+        delivered: LogIndex,
+        keeps_up: bool,
+        advert: Option<&Advert>,
+    ) -> Self {
+        let is_held = advert.is_some_and(Advert::holds_backlog);
+        let saved_bytes = advert.and_then(|it| Some(it.saving?.bytes));
+        Self { commit, delivered, keeps_up, is_held, saved_bytes }
+    }
+
+    fn backlog(&self) -> u64 {
+        self.commit.0.saturating_sub(self.delivered.0)
+    }
+}
+
+/// A follower lags until it has shown otherwise.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DeliveryLag {
+    /// The beginning of the measurement, and the sample that will replace it.
+    older: Option<(Sample, Time)>,
+    newer: Option<(Sample, Time)>,
+    last: Sample,
+    /// The last time that it was free to deliver, or delivered something.
+    moved_at: Time,
+    is_prompt: bool,
+    /// The save is then no excuse.
+    lagged_before_save: bool,
+    excused_until: Time,
+}
+
+impl DeliveryLag {
+    pub fn observe(&mut self, sample: Sample, now: Time) {
+        if !sample.is_held || sample.delivered != self.last.delivered {
+            self.moved_at = now;
+        }
+        self.follow_save(sample, now);
+        self.last = sample;
+        if sample.keeps_up {
+            (self.older, self.newer) = (None, Some((sample, now)));
+            // An idle shard gives a hung save or digest no backlog.
+            self.is_prompt = now.millis_since(self.moved_at) < LAGGING_MS;
+            return;
+        }
+        if self.newer.is_none_or(|(_, at)| now.millis_since(at) >= WINDOW_MS) {
+            self.older = self.newer.replace((sample, now));
+        }
+        let Some((older, since)) = self.older else { return };
+        let progress = sample.delivered.0.saturating_sub(older.delivered.0);
+        let limit_ms = if self.is_prompt { LAGGING_MS } else { RECOVERED_MS };
+        let is_quick = sample.backlog().saturating_mul(now.millis_since(since))
+            <= progress.saturating_mul(limit_ms);
+        // After a burst, the rate before it says nothing.
+        self.is_prompt = is_quick || self.is_prompt && sample.delivered >= older.commit;
+    }
+
+    fn follow_save(&mut self, sample: Sample, now: Time) {
+        let is_shrinking = self.older.is_some_and(|(older, _)| sample.backlog() < older.backlog());
+        if self.last.saved_bytes.is_none() {
+            self.lagged_before_save = !self.is_prompt && !self.is_excused(now);
+        }
+        let extension_ms = match (self.last.saved_bytes, sample.saved_bytes) {
+            _ if self.lagged_before_save => return,
+            (before, Some(bytes)) if before != Some(bytes) => LAGGING_MS,
+            (before, None) if self.is_excused(now) && (before.is_some() || is_shrinking) => {
+                AFTER_SAVE_MS
+            }
+            _ => return,
+        };
+        self.excused_until = now.plus_millis(extension_ms);
+    }
+
+    pub fn is_lagging(&self) -> bool {
+        !self.is_prompt
+    }
+
+    /// Any lag comes from a save that makes progress, or is shrinking after one.
+    pub fn is_excused(&self, now: Time) -> bool {
+        now < self.excused_until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A follower that is observed every 100 ms, in which the leader commits 100 entries.
+    #[derive(Default)]
+    struct Follower {
+        lag: DeliveryLag,
+        sample: Sample,
+        now: Time,
+    }
+
+    impl Follower {
+        /// Returns whether it lagged, at each observation.
+        fn run(&mut self, seconds: u64, delivers: u64, saves: Option<u64>) -> Vec<bool> {
+            let step = |_| {
+                let Sample { commit, delivered, saved_bytes, .. } = self.sample;
+                let commit = LogIndex(commit.0 + 100);
+                let delivered = commit.min(LogIndex(delivered.0 + delivers));
+                self.sample = Sample {
+                    commit,
+                    delivered,
+                    keeps_up: delivered.0 + 400 >= commit.0,
+                    is_held: saves.is_some(),
+                    saved_bytes: saves.map(|bytes| saved_bytes.unwrap_or(0) + bytes),
+                };
+                self.now = self.now.plus_millis(100);
+                self.lag.observe(self.sample, self.now);
+                self.lag.is_lagging()
+            };
+            (0..10 * seconds).map(step).collect()
+        }
+    }
+
+    #[test]
+    fn a_follower_that_barely_gains_counts_once_it_is_close_and_then_stays() {
+        let mut follower = Follower::default();
+        follower.sample.commit = LogIndex(5_000);
+        let lagged = follower.run(60, 110, None);
+        let first = lagged.iter().position(|it| !it).unwrap() as u64 + 1;
+        assert!((1_500..=1_650).contains(&(5_000 - 10 * first)), "{first}");
+        assert!(!lagged[first as usize..].contains(&true));
+    }
+
+    #[test]
+    fn a_short_stall_changes_nothing_and_a_replay_that_is_too_slow_does() {
+        let mut follower = Follower::default();
+        for (seconds, delivers) in [(5, 140), (1, 0), (10, 140), (5, 70)] {
+            assert!(!follower.run(seconds, delivers, None).contains(&true));
+        }
+        assert!(follower.run(5, 70, None).contains(&true));
+    }
+
+    #[test]
+    fn only_a_save_that_makes_progress_excuses_the_lag() {
+        let mut follower = Follower::default();
+        follower.run(1, 140, None);
+        for (seconds, delivers, saves) in [(30, 0, Some(1)), (60, 140, None)] {
+            follower.run(seconds, delivers, saves);
+            assert!(follower.lag.is_lagging() && follower.lag.is_excused(follower.now));
+        }
+        follower.run(AFTER_SAVE_MS / 1_000, 0, Some(0));
+        assert!(follower.lag.is_lagging() && !follower.lag.is_excused(follower.now));
+    }
+}

@@ -1,0 +1,200 @@
+//! Damages each file of a stopped replica in turn, while only one other replica has the newest logs.
+
+#[path = "../../../tests/harness/address.rs"]
+mod address;
+
+use std::fmt::Debug;
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use mako_raft::config::members::parse_address;
+use mako_raft::config::Builder;
+use mako_raft::shard::MemberChange;
+use mako_raft::{Error, Host, Log, Shard};
+
+const SOON: Duration = Duration::from_secs(30);
+const LOGS: u8 = 60;
+
+#[derive(Default)]
+struct Numbers(Mutex<Vec<u8>>);
+
+impl Host for Numbers {
+    fn apply(&self, log: Log<'_>) -> Vec<u8> {
+        self.0.lock().unwrap().push(log.bytes[0]);
+        Vec::new()
+    }
+
+    fn save(&self, _: u32, output: &mut dyn Write) -> io::Result<()> {
+        output.write_all(&self.0.lock().unwrap())
+    }
+
+    fn load(&self, _: u32, input: &mut dyn Read) -> io::Result<()> {
+        let mut numbers = Vec::new();
+        input.read_to_end(&mut numbers)?;
+        *self.0.lock().unwrap() = numbers;
+        Ok(())
+    }
+}
+
+fn eventually<T, E: Debug>(mut attempt: impl FnMut() -> Result<T, E>) -> T {
+    let deadline = Instant::now() + SOON;
+    loop {
+        match attempt() {
+            Ok(result) => return result,
+            Err(error) => assert!(Instant::now() < deadline, "{error:?}"),
+        }
+        thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// The shard begins with `a` and `b`, and `c` is added, so that each directory has a member table.
+struct Layout {
+    host: String,
+    place: tempfile::TempDir,
+}
+
+type Replica = (Shard, Arc<Numbers>);
+
+impl Layout {
+    fn data(&self, name: &str) -> PathBuf {
+        self.place.path().join(name)
+    }
+
+    fn address(&self, number: usize) -> String {
+        format!("{}:{}", self.host, 7001 + number)
+    }
+
+    fn builder(&self, name: &str) -> Builder {
+        Builder::new(name).data_dir(self.data(name)).set("control_socket", "off")
+    }
+
+    fn founder(&self, name: &str) -> Builder {
+        self.builder(name).member("a", &self.address(0)).member("b", &self.address(1))
+    }
+
+    fn restore(&self, name: &str) {
+        fs::remove_dir_all(self.data(name)).unwrap();
+        copy(&self.data(name).with_extension("intact"), &self.data(name));
+    }
+}
+
+fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+fn start(builder: &Builder) -> Result<Replica, String> {
+    let host = Arc::new(Numbers::default());
+    let configuration = builder.build().map_err(|error| error.to_string())?;
+    let shard = Shard::start(configuration, host.clone()).map_err(|error| error.to_string())?;
+    Ok((shard, host))
+}
+
+/// After a start, a replica would wait seconds for `a`, which stays down.
+fn without_the_founder(builder: Builder) -> Builder {
+    builder.set("form_wait_ms", "50")
+}
+
+fn shut_down(replicas: &[Replica]) {
+    thread::scope(|scope| {
+        for (shard, _) in replicas {
+            scope.spawn(|| shard.shutdown().unwrap());
+        }
+    });
+}
+
+/// Returns the configuration of `c`, which lacks the second half of the logs.
+fn prepare(layout: &Layout) -> Builder {
+    let holders = ["a", "b"].map(|name| start(&layout.founder(name)).unwrap());
+    let leader = &holders[0].0;
+    let write =
+        |number: u8| -> Result<_, Error> { leader.submit(0, &[number; 500])?.wait_timeout(SOON) };
+    let change = MemberChange::Add("c".into(), parse_address(&layout.address(2)).unwrap());
+    eventually(|| leader.change_members(change.clone(), SOON));
+    let third = layout.builder("c").members(&leader.members());
+    let behind = start(&third).unwrap();
+    eventually(|| {
+        leader.report().assessment.filter(|it| it.failure_tolerance == 1).ok_or("no third voter")
+    });
+    (0..LOGS / 2).for_each(|number| drop(write(number).unwrap()));
+    holders[1].0.snapshot(SOON).unwrap();
+    shut_down(&[behind]);
+    (LOGS / 2..LOGS).for_each(|number| drop(write(number).unwrap()));
+    shut_down(&holders);
+    for name in ["a", "b", "c"] {
+        copy(&layout.data(name), &layout.data(name).with_extension("intact"));
+    }
+    third
+}
+
+/// What becomes of a file with these contents. `None` deletes it.
+fn damages(intact: &[u8]) -> Vec<(String, Option<Vec<u8>>)> {
+    let used = intact.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
+    let mut damages = vec![("deleted".to_owned(), None)];
+    for at in [0, used / 2, used.saturating_sub(100), used.saturating_sub(1)] {
+        let (mut zeroed, mut flipped) = (intact.to_vec(), intact.to_vec());
+        zeroed[at..].fill(0);
+        flipped.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 4);
+        for (how, bytes) in
+            [("cut", intact[..at].to_vec()), ("zeroed", zeroed), ("flipped", flipped)]
+        {
+            if bytes != intact && damages.iter().all(|(_, known)| known.as_ref() != Some(&bytes)) {
+                damages.push((format!("{how} at {at}"), Some(bytes)));
+            }
+        }
+    }
+    damages
+}
+
+fn assert_has_all_logs(replicas: &[Replica], case: &str) {
+    for (shard, host) in replicas {
+        eventually(|| shard.read_barrier(SOON).wait());
+        assert_eq!(*host.0.lock().unwrap(), Vec::from_iter(0..LOGS), "{case}");
+    }
+}
+
+#[test]
+fn no_damage_loses_an_acknowledged_log_and_log_verify_agrees_with_the_start() {
+    let layout = Layout { host: address::own_address(), place: tempfile::tempdir().unwrap() };
+    let third = prepare(&layout);
+    let data = layout.data("b");
+    let folders = [data.clone(), data.join("group-0")].map(|it| fs::read_dir(it).unwrap());
+    let files = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
+    let files: Vec<PathBuf> = files.filter(|path| path.is_file()).collect();
+    for name in ["members.yml", "LINEAGE", "META", "SYNCED", "STATE", "segment-0000000001.log"] {
+        assert!(files.iter().any(|path| path.ends_with(name)), "{name} is not among {files:?}");
+    }
+    for file in files {
+        layout.restore("b");
+        let name = file.file_name().unwrap().to_str().unwrap();
+        for (how, contents) in damages(&fs::read(&file).unwrap()) {
+            let case = format!("{name}, {how}");
+            layout.restore("b");
+            contents.map_or_else(|| fs::remove_file(&file), |it| fs::write(&file, it)).unwrap();
+            let mut command = Command::new(env!("CARGO_BIN_EXE_mako-raft"));
+            let verified = command.args(["log", "verify"]).arg(&data).output().unwrap();
+            let started = start(&without_the_founder(layout.founder("b")));
+            // A replica starts without its damaged snapshot, and replaces it.
+            let is_snapshot = name.to_lowercase().starts_with("state");
+            assert!(
+                verified.status.success() == started.is_ok() || is_snapshot && started.is_ok(),
+                "{case}: {verified:?}, but the start: {:?}",
+                started.map(drop)
+            );
+            // These two are a majority, and the other holder of the newest logs is still down.
+            if let Ok(damaged) = started {
+                layout.restore("c");
+                let majority = [damaged, start(&without_the_founder(third.clone())).unwrap()];
+                assert_has_all_logs(&majority, &case);
+                shut_down(&majority);
+            }
+        }
+    }
+    layout.restore("c");
+    let rest = [third, layout.founder("a")].map(|builder| start(&builder).unwrap());
+    assert_has_all_logs(&rest, "without the damaged replica");
+    shut_down(&rest);
+}
