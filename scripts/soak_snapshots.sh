@@ -5,8 +5,10 @@
 #       A wiped follower recovers a 1 GB database under 50 MB/s. Needs 4 GB of memory, 40 GB in
 #       $TMPDIR and an otherwise idle machine.
 #   scripts/soak.sh --faults [disk|memory] [pause|reload] [MINUTES] [--seed N]
-#       Random kills, wipes, freezes, transfers and restarts of the whole shard, with fast and slow
-#       saves (default 30 minutes). The variants run side by side.
+#       Random kills, wipes, freezes, transfers and restarts of the whole shard, with fast, slow and failing
+#       saves and followers that are 70 % busy (default 30 minutes). The variants run side by side.
+#   scripts/soak.sh --busy [disk|memory] [MINUTES]
+#       The same load without faults. The shard must never be degraded.
 #   scripts/soak.sh --backups [disk|memory]
 #       Fifty backups under load and compaction, each restored and compared with the committed log.
 #   scripts/soak.sh --upgrade [disk|memory] [--from COMMIT|DIRECTORY]
@@ -29,7 +31,7 @@ set -euo pipefail
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
 releases=(6391976 d8e1c2c d6cc33e ee264b32) build_type=Release cargo_profile=release
 case $mode in
-  --recovery | --backups | --faults | --upgrade | --bank) shift ;;
+  --recovery | --backups | --faults | --busy | --upgrade | --bank) shift ;;
   --slow-scan) rtt=50 && shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
@@ -41,7 +43,7 @@ while [ $# -gt 0 ]; do
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
-    --faults:[0-9]* | --bank:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
+    --faults:[0-9]* | --busy:[0-9]* | --bank:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
     --faults:--seed | --bank:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
     --upgrade:--from)
       [ $# -gt 1 ] || wrong_line "--from needs a value"
@@ -135,6 +137,12 @@ case $mode in
   --slow-scan) drive slow-scan ;;
   --bank) bank || { echo "A run failed; its report is above." && exit 1; } ;;
   --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;
+  --busy)
+    for storage in "${storages[@]}"; do
+      echo "== $storage"
+      drive busy "$storage" "$minutes"
+    done
+    ;;
   --recovery | --backups)
     for storage in "${storages[@]}"; do
       echo "== $storage"

@@ -38,6 +38,7 @@ Usage: process-test list
        process-test recovery disk|memory
        process-test backups disk|memory
        process-test faults disk|memory pause|reload MINUTES SEED
+       process-test busy disk|memory MINUTES
        process-test bank disk|memory MINUTES SEED
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
@@ -45,7 +46,7 @@ Usage: process-test list
        process-test rebuild MEGABYTES
        process-test transfer MEGABYTES
        process-test kv PROGRAM
-       process-test --rtt MS recovery|faults|bank|upgrade ...";
+       process-test --rtt MS recovery|faults|busy|bank|upgrade ...";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -78,6 +79,10 @@ fn run(arguments: &[&str]) -> Option<()> {
             let plan = if kind == "pause" { plan.knobs("pause=1") } else { plan };
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
             soak::faults::run(plan.storage(storage(place)?), minutes, seed);
+        }
+        ["busy", place, minutes] => {
+            let plan = plan.knobs("pause=1").storage(storage(place)?);
+            soak::faults::run_without_faults(plan, minutes.parse().ok()?);
         }
         ["bank", place, minutes, seed] => {
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);

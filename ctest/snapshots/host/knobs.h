@@ -52,6 +52,7 @@ class Knobs {
       {"load_ms", 100},      // The duration of a load.
       {"history", 0},        // Remember each table after every log, for `recall_slot`.
       {"recall_partition", 0},
+      {"fail_saves", 0},  // This many saves throw.
       {"hold_apply", 0},  // The log callbacks block while this is set.
       {"hold_save", 0},   // A save blocks while this is set.
       {"hold_load", 0},   // A load blocks while this is set.

@@ -17,6 +17,7 @@
 #include <csignal>
 #include <iostream>
 #include <sstream>
+#include <stdexcept>
 
 #include "workers.h"
 
@@ -209,6 +210,10 @@ class Host {
 
   // Reads the database last, so that a transaction executed during the save is noticed.
   std::string save(uint32_t part, uint64_t slot) {
+    if (part == 0 && knobs_["fail_saves"] > 0) {
+      knobs_.set("fail_saves", knobs_["fail_saves"] - 1);
+      throw std::runtime_error("this save fails on request");
+    }
     ++saving_;
     saves_ += part == 0;
     knobs_.wait_until_zero("hold_save");

@@ -1,22 +1,32 @@
-//! Random kills, wipes, freezes, restarts of the whole shard and leadership transfers under load.
+//! Random kills, wipes, freezes, failed saves, restarts of the whole shard and leadership transfers,
+//! under a load that keeps the followers busy.
 //!
 //! A fault that destroys data waits only until `mako-raft status` exits with 0, as an operator would.
 
 use std::time::{Duration, Instant};
 
+use mako_raft::shard::report::{DatabaseState, Health};
+
 use crate::harness::injector::Injector;
 use crate::shard::{Plan, Shard, Storage, MIB};
 
-/// For one replica. The load writes this much in about two minutes.
-const DISK_BYTES: u64 = 128 * MIB;
+/// For one replica. The load writes this much in about four minutes, and a busy follower needs up
+/// to half of that to catch up after a rebuild.
+const DISK_BYTES: u64 = 256 * MIB;
 const FAULTS_PER_COMPARISON: usize = 8;
 /// The time to save each of the two parts of a snapshot. It changes after every comparison.
 const SAVE_MS: [u64; 4] = [2_500, 400, 10_000, 400];
+/// With 16 logs per second and partition, a follower is 70 % busy.
+const APPLY_MS: u64 = 44;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     Transfer,
     Freeze,
+    /// The next saves of one replica fail, whatever other faults come in between.
+    FailSaves,
+    /// The same on every replica.
+    FailAllSaves,
     /// In memory every kill is a wipe.
     Wipe,
     /// The second wipe interrupts the recovery from the first.
@@ -32,22 +42,44 @@ struct Soak {
     injector: Injector<Fault>,
 }
 
-pub fn run(plan: Plan, minutes: u64, seed: u64) {
-    println!("seed {seed}");
-    let shard = plan
-        .partitions(4)
+fn start(plan: Plan) -> Shard {
+    plan.partitions(4)
         .rate(16)
-        .knobs("parts=2 ballast=500000 save_ms=400 load_ms=800")
+        .knobs(&format!("parts=2 ballast=500000 save_ms=400 load_ms=800 apply_ms={APPLY_MS}"))
         .set("log_memory_bytes", "2MiB")
         .set("log_disk_bytes", "1MiB")
-        .patience(Duration::from_secs(120))
-        .start_compacted();
+        .patience(Duration::from_secs(240))
+        .start_compacted()
+}
+
+/// The same load without faults, with slow saves. The shard must never be degraded.
+pub fn run_without_faults(plan: Plan, minutes: u64) {
+    let mut shard = start(plan);
+    shard.set_knobs(&format!("save_ms={}", SAVE_MS[0]));
+    shard.await_status();
+    let (leader, end) = (shard.leader(), Instant::now() + Duration::from_secs(60 * minutes));
+    while Instant::now() < end {
+        shard.assert_stays("a healthy shard", || {
+            let report = shard[leader].report();
+            assert!(report.health == Health::Healthy, "{:?}", report.problems);
+            true
+        });
+    }
+    let saves = shard.total("saves");
+    println!("passed: never degraded, with {saves} saves and {} logs", shard.converge());
+}
+
+pub fn run(plan: Plan, minutes: u64, seed: u64) {
+    println!("seed {seed}");
+    let shard = start(plan);
     let mut soak = Soak { shard, injector: Injector::new(seed) };
     let end = Instant::now() + Duration::from_secs(60 * minutes);
     let (mut disk, mut memory) = (0, 0);
     for save_ms in SAVE_MS.into_iter().cycle() {
         soak.shard.say(&format!("a save takes {} ms", 2 * save_ms));
-        soak.shard.set_knobs(&format!("save_ms={save_ms}"));
+        // A busy follower would need almost a minute to catch up after each of the longest saves.
+        let apply_ms = if save_ms <= SAVE_MS[0] { APPLY_MS } else { 0 };
+        soak.shard.set_knobs(&format!("save_ms={save_ms} apply_ms={apply_ms}"));
         for _ in 0..FAULTS_PER_COMPARISON {
             soak.strike();
             for replica in soak.shard.up() {
@@ -74,6 +106,7 @@ impl Soak {
         use Fault::*;
         let storage = self.shard.storage();
         let mut faults = vec![(Transfer, 2), (Freeze, 1), (Wipe, 2), (WipeTwice, 1)];
+        faults.extend([(FailSaves, 2), (FailAllSaves, 1)]);
         if storage == Storage::Disk {
             faults.extend([(Kill, 2), (KillAll, 1), (KillAllAndLoseDisks, 2)]);
         }
@@ -86,7 +119,7 @@ impl Soak {
             Wipe | WipeTwice => true,
             Freeze => storage == Storage::Memory,
             KillAllAndLoseDisks => self.injector.chance(1, 2),
-            Transfer | Kill | KillAll => false,
+            Transfer | FailSaves | FailAllSaves | Kill | KillAll => false,
         };
         if needs_status {
             self.shard.await_status();
@@ -104,7 +137,8 @@ impl Soak {
             (logs > committed.max(inherited)).then_some(inherited)
         });
         // Under load the number of logs would soon hide a loss.
-        if matches!(fault, KillAll | KillAllAndLoseDisks) || hits_leader && fault != Freeze {
+        let is_fatal = matches!(fault, Wipe | WipeTwice | Kill);
+        if matches!(fault, KillAll | KillAllAndLoseDisks) || hits_leader && is_fatal {
             assert!(
                 inherited >= committed,
                 "the leader began with {inherited} of {committed} logs"
@@ -115,12 +149,21 @@ impl Soak {
 
     fn apply(&mut self, fault: Fault, victim: usize) {
         match fault {
-            Fault::Transfer => self.shard.transfer(victim),
+            Fault::Transfer => {
+                // The command refuses a former leader for as long as every save fails.
+                self.shard.wait("a snapshot for the target", || {
+                    let state = self.shard[victim].report().database_state;
+                    state != DatabaseState::Diverged && state != DatabaseState::Speculative
+                });
+                self.shard.transfer(victim);
+            }
             Fault::Freeze => {
                 self.shard[victim].set_frozen(true);
                 self.injector.idle(8_000);
                 self.shard[victim].set_frozen(false);
             }
+            Fault::FailSaves => drop(self.shard[victim].tell("fail_saves=8")),
+            Fault::FailAllSaves => self.shard.tell_all("fail_saves=6"),
             Fault::Wipe => {
                 self.shard[victim].wipe();
                 self.injector.idle(2_000);
