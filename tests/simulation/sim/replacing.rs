@@ -62,7 +62,7 @@ impl World {
         self.schedule.after(LOOK_US, Event::Replace);
     }
 
-    fn lose_memory(&mut self, life: LifeId, why: &str) {
+    pub(super) fn lose_memory(&mut self, life: LifeId, why: &str) {
         let process = self.lives[life].process;
         self.kill(life, why);
         self.processes[process as usize].disk.wipe();

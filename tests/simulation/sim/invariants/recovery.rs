@@ -114,11 +114,40 @@ impl World {
         }
         let Some(leader) = self.leader().filter(|_| is_needed(self)) else { return Ok(()) };
         self.ask(leader, Ask::Adopt);
-        self.wait_for("an adoption repairs the databases", SETTLE_TICKS_MAX, |world| {
-            match world.current_lives().find(|life| world.should_load(life)) {
+        let is_repaired =
+            |world: &World| match world.current_lives().find(|life| world.should_load(life)) {
                 Some(life) => Err(format!("p{} is {}", life.process, state(life))),
                 None => world.is_settled(),
-            }
-        })
+            };
+        let result =
+            self.wait_for("an adoption repairs the databases", SETTLE_TICKS_MAX, is_repaired);
+        let status = self.status(leader);
+        if result.is_ok()
+            || self.lives[leader].snapshots.may_adopt(&status)
+            || status.snapshot.sources == 0
+        {
+            return result;
+        }
+        // It was refused because a snapshot exists, which is too old for a host that must not see
+        // a slot twice. The status then advises a restart.
+        let waiting: Vec<LifeId> = self
+            .current_lives()
+            .filter(|life| self.should_load(life))
+            .map(|life| life.id)
+            .collect();
+        for life in waiting {
+            let process = self.lives[life].process;
+            self.lose_memory(life, "to load an older snapshot");
+            self.wait_for("a restart repairs the database", SETTLE_TICKS_MAX, |world| {
+                let is_back = |life: &Life| {
+                    life.process == process
+                        && world.has_complete_database(life)
+                        && state(life) == DatabaseState::Clean
+                        && world.has_seat(life.id)
+                };
+                world.current_lives().any(is_back).then_some(()).ok_or(format!("p{process}"))
+            })?;
+        }
+        self.wait_for("a restart repairs the database", SETTLE_TICKS_MAX, is_repaired)
     }
 }
