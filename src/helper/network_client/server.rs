@@ -158,7 +158,10 @@ impl Room {
 
     fn give_turn(&mut self, token: Token) -> Next {
         if token.0 <= self.listeners.len() {
-            return self.accept(token.0 - 1);
+            // As many as a client's reads. Otherwise connections could pile up behind a busy client,
+            // and then look more recent than its last request.
+            let mut accepts = (0..READS_PER_TURN).map(|_| self.accept(token.0 - 1));
+            return accepts.find(|&next| next != Next::AtOnce).unwrap_or(Next::AtOnce);
         }
         // It may have been dropped since.
         let Some(client) = self.clients.get_mut(&token) else { return Next::AtAnEvent };
