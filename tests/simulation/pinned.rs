@@ -132,7 +132,7 @@ fn a_former_leader_needs_a_reload_beside_a_process_of_level_0() {
 
 #[test]
 fn a_database_that_awaits_a_reload_follows_a_witness() {
-    reaches(Profile::Snapshots, 5_685, |world, life, status| {
+    reaches(Profile::Snapshots, 7_761, |world, life, status| {
         let follows_a_witness =
             || others(world, life).any(|it| it.role == "leader" && it.is_witness);
         world.plan.host.promise() == OnStepDown::Reload
@@ -327,7 +327,7 @@ fn both_clean_replicas_have_hung_disks() {
 
 #[test]
 fn a_successor_is_sought_while_an_outrun_replica_offers_its_snapshot() {
-    reaches(Profile::Sick, 12_280_689, |world, life, status| {
+    reaches(Profile::Sick, 12_280_693, |world, life, status| {
         let is_outrun = |it: Status| {
             !it.is_witness && it.snapshot.stored.is_some() && it.last.0 + 20 < status.commit.0
         };

@@ -624,7 +624,11 @@ impl Policy<'_> {
 
     pub fn retained(&self, view: &View) -> Retained {
         let required = lowest([view.cursor, self.recovery_target(view)]);
-        let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(can_save);
+        // A process that has just started is clean only because it has not seen the log start yet.
+        let is_source = |its: &Advert| {
+            can_save(its) && (its.entries_after > LogIndex(0) || view.entries_after == LogIndex(0))
+        };
+        let is_last_source = || !self.database.can_save_as_leader() && !self.sources.any(is_source);
         let is_dependent = self.catalog.complete_at() > LogIndex(0);
         let delay_ms = if is_dependent { DEPENDENT_PIN_DELAY_MS } else { PIN_DELAY_MS };
         // A backup in memory asks for a snapshot, and then needs the entries up to its `complete_at`.
