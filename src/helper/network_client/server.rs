@@ -158,8 +158,8 @@ impl Room {
 
     fn give_turn(&mut self, token: Token) -> Next {
         if token.0 <= self.listeners.len() {
-            // As many as a client's reads. Otherwise connections could pile up behind a busy client,
-            // and then look more recent than its last request.
+            // Accept as many connections per turn as a client gets reads. Otherwise they queue up
+            // behind a busy client, which then appears to be the most idle one.
             let mut accepts = (0..READS_PER_TURN).map(|_| self.accept(token.0 - 1));
             return accepts.find(|&next| next != Next::AtOnce).unwrap_or(Next::AtOnce);
         }

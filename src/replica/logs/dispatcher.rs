@@ -149,7 +149,7 @@ impl Dispatcher {
     /// The same, but logs that wait for the watermark count as applied, because they show no lag.
     pub fn processed_index(&self) -> LogIndex {
         let processed = self.lags_since.into_iter().fold(self.streams.processed_index(), Ord::min);
-        // That stands still while a slow host works through logs that were released together.
+        // That index does not advance while a slow host applies logs that were released together.
         processed.max(self.delivered_index())
     }
 

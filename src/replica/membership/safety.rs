@@ -101,7 +101,7 @@ pub fn check(
         MemberChange::Update(..) if health.iter().any(is_there) => Ok(()),
         MemberChange::Update(..) => check_absence(next, target, health, true, is_healthy),
         MemberChange::Remove(_) => {
-            // The new level shuts an earlier release out before its removal has been committed.
+            // Raising the level disconnects an earlier release before its removal has been committed.
             if health.iter().any(|it| it.process == target.id && !it.supports_table) {
                 check_absence(next, target, health, true, is_healthy)?;
             }

@@ -752,7 +752,7 @@ impl Snapshots {
             view.is_transferring || host.pause().is_active() || adoption.is_some();
         let view = &View { is_transferring, ..*view };
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
-            // A trial is not worth a pause.
+            // A trial save does not justify pausing the leader.
             Some((_, ability)) if is_trial && ability != SaveAbility::Now => {}
             Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
                 self.out.push(Action::RaiseLevel)

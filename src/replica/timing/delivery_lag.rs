@@ -52,7 +52,7 @@ pub struct DeliveryLag {
     /// The last time that it was free to deliver, or delivered something.
     moved_at: Time,
     is_prompt: bool,
-    /// The save is then no excuse.
+    /// It was already lagging when its save began, so the save does not explain the lag.
     lagged_before_save: bool,
     excused_until: Time,
 }
@@ -78,7 +78,7 @@ impl DeliveryLag {
         let limit_ms = if self.is_prompt { LAGGING_MS } else { RECOVERED_MS };
         let is_quick = sample.backlog().saturating_mul(now.millis_since(since))
             <= progress.saturating_mul(limit_ms);
-        // After a burst, the rate before it says nothing.
+        // The rate before a burst underestimates a follower that had nothing to deliver.
         self.is_prompt = is_quick || self.is_prompt && sample.delivered >= older.commit;
     }
 
