@@ -40,8 +40,9 @@ impl Write {
     pub fn reaches_level(&self, level: Level) -> bool {
         let is_enough =
             |body: &[u8]| matches!(Control::decode(body), Ok(Control::Level(it)) if it >= level);
+        let level_entry_bytes = HEADER_BYTES + Control::encode_level(level).len();
         let raises_level = |entry: &Entry| {
-            entry.data.len() == HEADER_BYTES + Control::encode_level(level).len()
+            entry.data.len() == level_entry_bytes
                 && matches!(Payload::parse(&entry.data), Ok(Payload::Control(body)) if is_enough(&body))
         };
         let is_timed =
