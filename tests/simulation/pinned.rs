@@ -63,6 +63,19 @@ fn the_leader_has_the_only_database_and_that_has_diverged() {
 }
 
 #[test]
+fn a_diverged_leader_serves_because_the_clean_follower_reaches_no_majority() {
+    reaches(Profile::Replaced, 1_168, |world, life, status| {
+        let is_cut_off = |other: &Life| {
+            let blocked = |to: &u16| world.network.is_blocked(other.process, *to);
+            other.replica.database_state() == DatabaseState::Clean
+                && !blocked(&life.process)
+                && (0..world.plan.voters).filter(blocked).count() >= 2
+        };
+        life.account.announced && is_diverged(status) && world.current_lives().any(is_cut_off)
+    });
+}
+
+#[test]
 fn a_new_leader_has_no_report_of_a_witness_yet() {
     reaches(Profile::Replaced, 0, |world, life, status| {
         let mut voters = status.assessment.iter().flat_map(|it| &it.voters);

@@ -5,6 +5,7 @@ use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::membership;
 use crate::replica::node::Node;
+use crate::replica::transfer::Transfer;
 use crate::types::snapshot::DatabaseState;
 
 /// What the peers have advertised about their databases.
@@ -39,7 +40,7 @@ pub struct View<'a> {
     pub has_faulty_link: bool,
     /// It has been restored, and may not lead yet.
     pub is_on_hold: bool,
-    pub is_transferring: bool,
+    pub transfer: &'a Transfer,
 }
 
 /// What the operations on the whole database need from the host.

@@ -91,7 +91,7 @@ impl Replica {
             callback_stall_ms: self.callbacks.stalled_ms(),
             has_faulty_link: self.links.is_suspected(),
             is_on_hold: self.hold.is_some(),
-            is_transferring: self.transfer.is_active(),
+            transfer: &self.transfer,
         }
     }
 

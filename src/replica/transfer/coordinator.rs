@@ -38,6 +38,12 @@ impl Transfer {
         self.stages.has_called()
     }
 
+    /// A recent transfer to `member` cost an election, which it did not win. It may not reach a
+    /// majority, although it reaches this replica.
+    pub fn has_lost_election(&self, member: MemberId, now: Time) -> bool {
+        self.stages.has_lost_election(member, now)
+    }
+
     pub fn set_round_trip_ms(&mut self, ms: u64) {
         self.stages.set_round_trip_ms(ms);
     }

@@ -66,6 +66,8 @@ pub struct Stages {
     stage: Stage,
     /// Keyed by member, so that a process that rejoins under a new id starts without a backoff.
     failed: BTreeMap<MemberId, Failed>,
+    /// The targets that were called to campaign and have not led since, and when.
+    unelected: BTreeMap<MemberId, Time>,
     given: Option<Given>,
     round_trip_ms: u64,
     /// How far the drain has come, and since when.
@@ -97,6 +99,11 @@ impl Stages {
     /// Whether the backoff for `member` is still running.
     pub fn must_wait(&self, member: MemberId, now: Time) -> bool {
         self.failed.get(&member).is_some_and(|failed| now < failed.not_before)
+    }
+
+    /// `member` was called to campaign a short while ago, and did not win.
+    pub fn has_lost_election(&self, member: MemberId, now: Time) -> bool {
+        self.unelected.get(&member).is_some_and(|&at| now.millis_since(at) < RETRY_MS_MAX)
     }
 
     /// Counts it as a failure if `member` was given leadership recently and did not keep it.
@@ -172,8 +179,10 @@ impl Stages {
                 self.given = Some(Given { member, at: now, failed: self.failed.remove(&member) });
             } else {
                 self.note_failure(member, now);
+                self.unelected.insert(member, now);
             }
         }
+        self.unelected.retain(|&it, at| Some(it) != leader && now.millis_since(*at) < RETRY_MS_MAX);
         self.stage = Stage::Idle;
     }
 

@@ -155,6 +155,19 @@ fn after_an_unanswered_call_a_leader_needs_a_new_term_unless_it_is_shutting_down
 }
 
 #[test]
+fn a_target_that_was_called_in_vain_is_remembered_until_it_leads_or_for_30_seconds() {
+    let (mut transfer, member) = (draining(), target(2).member);
+    transfer.advance(&view());
+    assert!(!transfer.has_lost_election(member, Time(0)));
+    transfer.end(None, Time(0));
+    transfer.end(Some(target(1).member), Time(0));
+    assert!(transfer.has_lost_election(member, Time(0).plus_millis(29_000)));
+    assert!(!transfer.has_lost_election(member, Time(0).plus_millis(30_000)));
+    transfer.end(Some(member), Time(0));
+    assert!(!transfer.has_lost_election(member, Time(0)));
+}
+
+#[test]
 fn a_leader_that_needs_a_reload_chooses_a_follower_without_a_backlog() {
     let mut view = View { reason_to_yield: Some("it must reload"), ..view() };
     assert_eq!(first_plan(&view), [Action::Prepare(Some(target(2)))]);
