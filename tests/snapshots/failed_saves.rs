@@ -1,6 +1,6 @@
-//! A snapshot that does not fit on the disk.
+//! Saves that fail, in the host or on a full disk.
 
-use crate::cluster::{files, Cluster, Options, ON_DISK};
+use crate::cluster::{files, Cluster, Options, IN_MEMORY, ON_DISK};
 use crate::harness::lines::{turn_with_lines, LINES};
 use crate::host::Call;
 
@@ -22,5 +22,23 @@ fn a_save_that_fills_the_disk_leaves_no_file_and_is_retried_without_new_logs() {
     cluster.wait_until(|| files(disk, "state-").is_empty());
     disk.set_capacity(None);
     cluster.wait_until(|| cluster.status(0).snapshot.stored.is_some());
+    cluster.finish();
+}
+
+#[test]
+fn the_last_clean_database_gets_no_leadership_while_its_saves_fail() {
+    let mut cluster = Cluster::compacted_without_last(IN_MEMORY);
+    let host = cluster.host(1).clone();
+    let before = host.calls().len();
+    let failing = host.clone();
+    host.on_next(Call::Save, move || {
+        failing.on_next(Call::Save, || Err("the second failure".into()));
+        Err("the first failure".into())
+    });
+    cluster.prefer(1);
+    cluster.wait_until(|| host.count(Call::Gained) == 1);
+    assert_eq!(host.calls()[before..], [Call::Save, Call::Save, Call::Save, Call::Gained]);
+    cluster.start(2);
+    cluster.assert_converges();
     cluster.finish();
 }

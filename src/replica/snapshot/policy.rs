@@ -19,7 +19,7 @@ use super::loader::Loader;
 use super::recovery::{self, Recovery};
 use super::request::Request;
 use super::saver::{Basis, Saver};
-use super::sources::{can_save, serves_snapshot, Sources};
+use super::sources::{can_save, may_save, serves_snapshot, Sources};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::{Receiver, Wanted};
 use super::transfer::sender::Sender;
@@ -408,7 +408,7 @@ impl Policy<'_> {
             // If the entries after it did not fit, they would not fit after another save either.
             || self.sources.snapshots().any(|id| self.recovery.is_reserved(id.index))
             || self.sources.reliable().any(|(p, its)| stays_source(p, its));
-        !source_remains && self.sources.get(to).is_some_and(can_save)
+        !source_remains && self.sources.get(to).is_some_and(may_save)
     }
 
     // Fetching and loading.

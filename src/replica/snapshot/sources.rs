@@ -59,6 +59,11 @@ pub fn can_save(advert: &Advert) -> bool {
         || advert.database == DatabaseState::Clean && advert.ability != SaveAbility::Unable
 }
 
+/// Whether the replica has such a database, even if its saves fail at present.
+pub fn may_save(advert: &Advert) -> bool {
+    can_save(advert) || advert.database == DatabaseState::Clean && advert.has_failed_save
+}
+
 /// Whether the replica has a snapshot at `index` or later, or can save a new one.
 pub fn can_provide(advert: &Advert, index: LogIndex) -> bool {
     can_save(advert) || advert.snapshot.is_some_and(|id| id.index >= index)
