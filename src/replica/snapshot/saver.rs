@@ -113,9 +113,12 @@ impl Saver {
         self.has_failed() && now >= self.retry_at
     }
 
-    /// The running save has shown no progress for longer than a save should.
+    /// The host's own threads have shown no progress for longer than a save should. Callbacks that
+    /// have not returned do not count, because cancelling the save would not free the database.
     pub fn is_stalled(&self, now: Time) -> bool {
-        self.running().is_some() && now.millis_since(self.last_progress) >= self.patience_ms()
+        self.running().is_some()
+            && !self.is_in_callbacks()
+            && now.millis_since(self.last_progress) >= self.patience_ms()
     }
 
     fn patience_ms(&self) -> u64 {

@@ -119,6 +119,16 @@ fn a_stalled_save_ends_once_a_peer_has_a_snapshot_that_is_as_new() {
 }
 
 #[test]
+fn a_silent_save_is_stalled_only_once_its_callbacks_have_returned() {
+    let mut out = Actions::default();
+    let mut saver = running_save(Basis::Clean, &mut out);
+    assert!(!saver.is_stalled(at(60_000).now));
+    saver.returned(Job(1), &at(0), &mut out);
+    assert!(!saver.is_stalled(at(24_000).now));
+    assert!(saver.is_stalled(at(25_000).now));
+}
+
+#[test]
 fn the_host_stays_paused_until_the_callbacks_of_a_failed_save_have_returned() {
     let mut out = Actions::default();
     let mut saver = running_save(Basis::Paused, &mut out);
