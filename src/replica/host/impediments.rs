@@ -326,10 +326,10 @@ impl<'a> Impediments<'a> {
             };
             let member = view.node.and_then(|node| peer.member_in(node.lineage().id));
             is_clean
-                && !member.is_some_and(|it| view.transfer.has_lost_election(it, shard.now))
                 && shard.config.voters.contains(&process)
                 && !peer.is_leaving()
                 && !report.and_then(|it| it.health).is_some_and(is_sick)
+                && !member.is_some_and(|it| view.transfer.has_lost_election(it, shard.now))
         };
         shard.peers.connected().any(is_substitute)
     }

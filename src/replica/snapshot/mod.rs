@@ -4,8 +4,8 @@
 //! transfer reads it, so each step can fail and be repeated on its own. Each component below owns
 //! its state, reads a [`View`] and emits [`Action`]s. None of them knows `Replica`.
 //!
-//! - `coordinator.rs`: routes events between the components. Read this first
-//! - `policy.rs`: the decisions that depend on several components
+//! - `coordinator/`: routes events between the components. Read this first
+//! - `policy/`: the decisions that depend on several components
 //! - `catalog.rs`: the stored snapshot and its verification
 //! - `sources.rs`: what the peers have advertised
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself

@@ -1,4 +1,6 @@
-//! Routes events to the snapshot components, and starts their operations.
+//! Routes events to the snapshot components. `poll.rs` starts their operations.
+
+mod poll;
 
 use raft::eraftpb::Entry;
 
@@ -12,12 +14,12 @@ use crate::replica::milestone::Milestone;
 use crate::replica::output::{KeptState, Severity};
 use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::{
-    DatabaseState, Draft, Epoch, Job, Manifest, Need, RefusalKind, RequestState, SaveAbility,
-    SnapshotEvent, SnapshotId, SnapshotMessage,
+    DatabaseState, Draft, Epoch, Job, Manifest, RefusalKind, RequestState, SnapshotEvent,
+    SnapshotId, SnapshotMessage,
 };
 
-use super::adoption::{Adoption, Step};
-use super::backfill::{Backfill, Demand};
+use super::adoption::Adoption;
+use super::backfill::Backfill;
 use super::candidate::CandidateHold;
 use super::catalog::Catalog;
 use super::context::{Action, Actions, View};
@@ -25,20 +27,13 @@ use super::loader::Loader;
 use super::policy::Policy;
 use super::recovery::Recovery;
 use super::request::Request;
-use super::saver::{Basis, Saver};
-use super::scheduler::{Scheduler, Shard};
-use super::sources::{can_save, Sources};
-use super::status;
+use super::saver::Saver;
+use super::scheduler::Scheduler;
+use super::sources::Sources;
 use super::transfer::entry_fetcher::EntryFetcher;
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::Receiver;
 use super::transfer::sender::Sender;
-
-/// A database is given up for a snapshot only if that was verified this recently.
-const RELOAD_VERIFIED_MS: u64 = 1_000;
-/// A snapshot that compaction does not depend on is kept this long after its last use.
-const UNUSED_MS: u64 = 30_000;
-const ADVICE_MS: u64 = 5_000;
 
 /// All snapshot state of one replica.
 #[derive(Debug)]
@@ -531,284 +526,5 @@ impl Snapshots {
             self.catalog.verify();
             self.adoption = Some(Adoption::after_force_new_cluster(view));
         }
-    }
-
-    /// Starts and times out operations. Called after every input and on every tick.
-    pub fn poll(&mut self, host: &mut Host, view: &View) {
-        self.update_last_database(host, view);
-        if view.is_retired {
-            self.retire();
-        } else if host.database().has_snapshots() {
-            self.poll_candidate(host, view);
-            self.poll_adoption(host, view);
-            self.poll_load(host, view);
-            self.poll_fetch(host, view);
-            self.poll_catalog(host, view);
-            self.poll_scheduler(host, view);
-            self.poll_saver(host, view);
-            self.request.poll(&self.catalog, self.policy(host).has_saver(view), view);
-            self.poll_advice(host, view);
-        }
-        self.successor.take_if(|_| !view.is_leader() || view.is_retired);
-        self.level2.poll((&self.saver, &self.catalog), &mut self.sender, view, &mut self.out);
-        self.sender.poll(view, &mut self.out);
-    }
-
-    /// Tells the peers what has changed. The view must reflect the actions of the last poll.
-    pub fn advertise(&mut self, host: &Host, view: &View) {
-        if host.database().uses_backlog() {
-            self.sources.advertise(self.policy(host).advert(view), view, &mut self.out);
-        }
-    }
-
-    fn update_last_database(&mut self, host: &Host, view: &View) {
-        if self.is_last_database && view.is_leader() && self.saver.is_stalled(view.now) {
-            self.saver.fail(
-                "it makes no progress, and the shard waits for it",
-                view,
-                &mut self.out,
-            );
-        }
-        self.is_last_database = self.policy(host).must_save_first(view);
-    }
-
-    /// Logs advice that outlasts the transient states around elections and restarts.
-    fn poll_advice(&mut self, host: &Host, view: &View) {
-        let since = self.advice_since.take().unwrap_or(view.now);
-        if let Some(advice) = status::advice(self.policy(host), view) {
-            self.advice_since = Some(since);
-            if view.ms_since(since) >= ADVICE_MS {
-                self.out.warn("advice", advice.to_owned());
-            }
-        }
-    }
-
-    fn retire(&mut self) {
-        let reason = "this process is leaving the shard";
-        self.saver.cancel(reason, &mut self.out);
-        self.receiver.cancel(reason, &mut self.out);
-        self.loader.cancel(reason, &mut self.out);
-        self.request.fail(reason);
-        self.adoption = None;
-    }
-
-    fn poll_candidate(&mut self, host: &Host, view: &View) {
-        let nominee = self.policy(host).nominee();
-        if !self.policy(host).holds_candidate() {
-            self.catalog.set_nominee(nominee);
-        }
-        if !self.saver.is_idle() || self.receiver.is_active() {
-            self.hold.note_replacement();
-        }
-        let offered = self.policy(host).pending_adoption();
-        self.hold.poll(self.catalog.candidate(), offered, view, &mut self.out);
-        if nominee.is_some() && self.adoption.is_none() {
-            self.saver.cancel("another database is being adopted", &mut self.out);
-        }
-    }
-
-    fn poll_adoption(&mut self, host: &Host, view: &View) {
-        let save_failure = self.saver.take_failure();
-        let is_free = self.policy(host).is_free(view);
-        // A peer offers the candidate as its snapshot once it has applied the adoption, which this
-        // replica may not have done yet.
-        let is_committed = |id| self.sources.any(|advert| advert.snapshot == Some(id));
-        let is_obsolete = self
-            .adoption
-            .as_ref()
-            .and_then(Adoption::candidate)
-            .is_some_and(|id| !is_committed(id))
-            && self.policy(host).has_clean_peer(view);
-        let Some(adoption) = &mut self.adoption else { return };
-        // Neither of two adopters would store the other's snapshot, so one must give way.
-        let gives_way = self.sources.adopter().is_some_and(|(rival, _)| {
-            adoption.is_logged() && (adoption.candidate().is_none() || rival < view.me)
-        });
-        if !self.sender.is_idle() {
-            adoption.note_transfer(view);
-        }
-        let failure =
-            match adoption.poll(host.database(), &self.catalog, host.pause(), is_free, view) {
-                _ if gives_way => Some("another database is being adopted".to_owned()),
-                Step::Wait if is_obsolete && !adoption.resolves_difference() => {
-                    Some("a clean database or a usable snapshot has returned".to_owned())
-                }
-                Step::Wait => save_failure.filter(|_| adoption.is_saving()),
-                Step::Save => return self.saver.request(view.applied, Basis::Adoption, view),
-                Step::Unnecessary => return self.adoption = None,
-                Step::Fail(reason) => Some(reason.to_owned()),
-            };
-        if let Some(reason) = failure {
-            self.adoption = None;
-            self.request.fail(&reason);
-            let text = format!(
-                "cannot adopt this database: {reason}; see `mako-raft status`, and run \
-                 `mako-raft snapshot --adopt`"
-            );
-            self.out.push(Action::Log(Severity::Warning, text));
-        }
-    }
-
-    fn poll_load(&mut self, host: &mut Host, view: &View) {
-        if view.is_stuck && self.loader.is_draining() {
-            self.loader.cancel("a log callback does not return", &mut self.out);
-        }
-        if self.policy(host).is_load_held_up_by_fetch(view) {
-            self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
-        }
-        self.recovery.note_time(view);
-        // A database in doubt is never given up while it leads.
-        let has_replacement = self.policy(host).doubt().has_replacement() && !view.is_leader();
-        host.trust_mut().set_replacement(has_replacement);
-        if self.policy(host).may_start_load(view) {
-            if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
-                self.catalog.verify();
-            } else if let Some(stored) = self.catalog.current() {
-                self.loader.start(stored, host.database().partitions(), view, &mut self.out);
-            }
-        }
-        if self
-            .loader
-            .installing()
-            .and(self.loader.snapshot())
-            .is_some_and(|id| !self.catalog.epoch().includes(id))
-        {
-            self.loader.cancel("an adopted snapshot supersedes it", &mut self.out);
-        }
-        if let Some((id, start)) = self.loader.poll(view, &mut self.out) {
-            host.database_loaded(id, &start);
-            self.recovery.set_base(id);
-        }
-        if self.recovery.base().is_some_and(|base| self.catalog.epoch().adopted == Some(base)) {
-            host.base_adopted();
-        }
-        let savers = self.sources.reliable().filter(|(_, advert)| can_save(advert)).count();
-        if savers > 1 || !(host.database().is_leading() || host.database().needs_reload()) {
-            self.recovery.cancel_reservation();
-        }
-        self.recovery.set_waiting(self.policy(host).awaits_save(view), view);
-
-        if !self.poll_entries(view) && self.loader.is_active() {
-            let reason = "no replica provides the entries after the snapshot";
-            self.loader.fail(reason, Cost::None, view, &mut self.out);
-            self.backfill.stop_fetching();
-            self.recovery.entries_failed(view);
-        }
-    }
-
-    /// Gets the entries between the snapshot and the Raft log. Returns false if no peer has them.
-    fn poll_entries(&mut self, view: &View) -> bool {
-        if view.is_durable {
-            let needed_after = view.cursor.or(self.loader.installing());
-            let demand = Demand { stored: self.catalog.index(), needed_after };
-            return self.backfill.poll(demand, &self.sources, view, &mut self.out);
-        }
-        let Some(cursor) = view.cursor.filter(|&cursor| cursor < view.entries_after) else {
-            self.entry_fetcher = None;
-            return true;
-        };
-        let fetcher = self.entry_fetcher.get_or_insert_with(|| EntryFetcher::new(cursor, view));
-        fetcher.poll(&self.sources, view, &mut self.out)
-    }
-
-    fn poll_fetch(&mut self, host: &Host, view: &View) {
-        self.receiver.poll(view, &mut self.out);
-        if let Some((from, wanted)) = self.policy(host).next_fetch(view) {
-            self.receiver.fetch(from, wanted, view, &mut self.out);
-        }
-    }
-
-    fn poll_catalog(&mut self, host: &Host, view: &View) {
-        if !self.sender.is_idle()
-            || self.loader.is_active()
-            || self.policy(host).pending_adoption().is_some()
-            || self.policy(host).holds_candidate()
-        {
-            self.catalog.mark_used(view);
-        }
-        let is_useful = view.compacts_by_snapshot
-            || view.is_durable && self.policy(host).has_restart_point(view)
-            || self.catalog.is_usable(view);
-        let is_obsolete = !is_useful && self.catalog.ms_since_used(view) >= UNUSED_MS;
-
-        // With a commit under way, the store would discard the new snapshot instead.
-        let is_writing = !self.saver.is_idle() || self.receiver.is_active();
-        if self.catalog.held().is_some() && is_obsolete && !is_writing {
-            self.catalog.discard(&mut self.out);
-        }
-        self.catalog.poll(view, &mut self.out);
-    }
-
-    fn poll_scheduler(&mut self, host: &Host, view: &View) {
-        let (adverts, mut needs) = self.policy(host).schedule_input(self.successor, view);
-        let is_trial =
-            needs.is_empty() && view.is_leader() && self.policy(host).needs_trial_save(view);
-        needs.extend(is_trial.then_some(Need { index: view.applied, is_urgent: false }));
-        let has_level2_source = self.level2.followers(view).next().is_some();
-        let shard = Shard { adverts: &adverts, has_level2_source };
-        // A save would replace the candidate of an adoption.
-        let adoption = self.policy(host).pending_adoption();
-        let is_transferring =
-            view.is_transferring || host.pause().is_active() || adoption.is_some();
-        let view = &View { is_transferring, ..*view };
-        match self.scheduler.poll(needs.into_iter(), &shard, view) {
-            // A trial save does not justify pausing the leader.
-            Some((_, ability)) if is_trial && ability != SaveAbility::Now => {}
-            Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
-                self.out.push(Action::RaiseLevel)
-            }
-            Some((to, ability)) if to == view.me => {
-                self.request_save(host, view.applied, ability, view)
-            }
-            Some((to, ability)) => {
-                self.out.send(view, to, SnapshotMessage::Save(view.applied, ability));
-            }
-            None => {}
-        }
-        if let Some((index, ability)) =
-            self.policy(host).own_save(view).filter(|_| !is_transferring)
-        {
-            self.request_save(host, index, ability, view);
-        }
-        for (_, advert) in adverts.iter().filter(|_| view.is_leader()) {
-            if advert.saving.is_some_and(|save| save.index.is_none()) {
-                self.out.push(Action::CloseOpenLogs);
-            }
-            if let Some(index) = advert.adopted.filter(|&index| index > self.catalog.epoch().entry)
-            {
-                self.out.push(Action::ProposeUnnamedAdoption(index));
-            }
-        }
-        if let Some(id) = adoption.filter(|_| view.is_leader()) {
-            let holders =
-                adverts.iter().filter(|(_, its)| its.candidate.is_some_and(|it| it.id == id));
-            self.out
-                .push(Action::ProposeAdoption(id, holders.map(|&(process, _)| process).collect()));
-        }
-    }
-
-    fn request_save(&mut self, host: &Host, index: LogIndex, at_least: SaveAbility, view: &View) {
-        let basis = match self.policy(host).ability(view) {
-            ability if ability < at_least => return,
-            SaveAbility::Now => Basis::Clean,
-            SaveAbility::WithPause => Basis::Paused,
-            SaveAbility::LastResort => Basis::LastResort,
-            SaveAbility::Later | SaveAbility::Unable => return,
-        };
-        self.saver.request(index, basis, view);
-    }
-
-    fn poll_saver(&mut self, host: &Host, view: &View) {
-        let has_substitute = self.sources.any(|advert| advert.ability == SaveAbility::Now);
-        if view.is_stuck && !view.workers_are_idle && has_substitute {
-            self.saver.fail("a log callback does not return", view, &mut self.out);
-        }
-        if self.saver.pending().is_some() && !self.policy(host).is_save_justified(view) {
-            self.saver.cancel("the state of the database has changed", &mut self.out);
-        }
-        if let Some(reason) = self.policy(host).objection_to_scan(view) {
-            self.saver.cancel_scan(reason, &mut self.out);
-        }
-        self.saver.poll(self.sources.snapshots().map(|id| id.index).max(), view, &mut self.out);
     }
 }

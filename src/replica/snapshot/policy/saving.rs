@@ -1,0 +1,201 @@
+//! Whether this replica can save, and when it does.
+
+use crate::ids::{Level, LogIndex, ProcessId};
+use crate::replica::log_start::LogStart;
+use crate::replica::snapshot::adoption::Adoption;
+use crate::replica::snapshot::context::View;
+use crate::replica::snapshot::saver::Basis;
+use crate::types::snapshot::{Advert, DatabaseState, Need, Provenance, SaveAbility};
+
+use super::{Policy, PERSISTENT_FAILURES};
+
+impl Policy<'_> {
+    /// Neither the host nor the store is occupied, and the database is at the last applied entry.
+    pub fn is_free(&self, view: &View) -> bool {
+        self.saver.is_idle()
+            && !self.receiver.is_receiving()
+            && view.cursor.is_none()
+            && !view.is_host_ahead
+            && !view.check.occupies_host
+            && !self.holds_candidate()
+    }
+
+    pub fn ability(&self, view: &View) -> SaveAbility {
+        use SaveAbility::*;
+        if view.is_retired
+            || view.is_stuck
+            || !view.has_all_partitions
+            || !self.database.has_snapshots()
+            || self.doubt().withholds_database(view)
+        {
+            return Unable;
+        }
+        let ability = match self.database_state(view) {
+            DatabaseState::Missing => return Unable,
+            // Nobody should wait for a recovery that keeps failing.
+            DatabaseState::Loading if self.loader.failures() >= PERSISTENT_FAILURES => {
+                return Unable
+            }
+            DatabaseState::Loading => return Later,
+            _ => self.database.save_ability(view.has_undecided_logs),
+        };
+        let backoff = self.saver.backoff();
+        let is_backing_off = !backoff.is_ready(view.now);
+        let is_occupied = !self.is_free(view) || self.adoption.is_some() || view.is_about_to_lead;
+        match ability {
+            Unable => Unable,
+            WithPause if self.pause.is_backing_off(view.now) => Unable,
+            _ if is_backing_off && backoff.failures() >= PERSISTENT_FAILURES => Unable,
+            _ if is_backing_off || is_occupied => Later,
+            ability => ability,
+        }
+    }
+
+    /// No save is known to have succeeded, although the log will soon be unable to rebuild a replica.
+    pub fn needs_trial_save(&self, view: &View) -> bool {
+        !self.has_seen_save()
+            && view.peers > 0
+            && (view.will_drop_entries || !view.is_durable && self.has_compacted_peer())
+    }
+
+    /// If that peer leads next, it cannot rebuild a replica from its Raft log.
+    pub(super) fn has_compacted_peer(&self) -> bool {
+        self.sources.any(|its| its.entries_after > LogIndex(0))
+    }
+
+    pub(super) fn has_seen_save(&self) -> bool {
+        self.catalog.has_ever_stored() || self.sources.has_seen_save()
+    }
+
+    /// The lowest index of a save that this replica begins without being asked.
+    pub fn own_save(&self, view: &View) -> Option<(LogIndex, SaveAbility)> {
+        let own_need = || self.shortage(view).filter(|need| need.index <= view.applied);
+        if let Some(need) = self.saves_alone(view).then(own_need).flatten() {
+            return Some((need.index, SaveAbility::WithPause));
+        }
+        // Until a save has succeeded again, this replica does not count as a source.
+        let is_due = self.saver.is_retry_due(view.now)
+            && view.leader.is_some()
+            && !self.sources.any(|its| its.saving.is_some());
+        is_due.then_some((view.applied, SaveAbility::Now))
+    }
+
+    pub(super) fn saves_alone(&self, view: &View) -> bool {
+        self.doubt().saves_alone(view) && !self.is_recovering(view)
+    }
+
+    /// Some replica needs a snapshot, and no save has begun for it yet.
+    pub fn is_save_due(&self, view: &View) -> bool {
+        let is_saving = !self.saver.is_idle() || self.sources.any(|its| its.saving.is_some());
+        let newest = self.sources.snapshots().map(|id| id.index).max().max(self.catalog.index());
+        let is_unmet = |need: Option<Need>| need.is_some_and(|it| Some(it.index) > newest);
+        let can_try = |its: &Advert| its.ability != SaveAbility::Unable && !its.has_failed_save;
+        !is_saving
+            && self.sources.any(can_try)
+            && (self.needs_trial_save(view)
+                || is_unmet(self.need(view))
+                || self.sources.any(|its| is_unmet(its.need)))
+    }
+
+    /// Some connected replica, possibly this one, is saving or may be able to.
+    pub fn has_saver(&self, view: &View) -> bool {
+        self.ability(view) != SaveAbility::Unable
+            || self.sources.any(|advert| advert.ability != SaveAbility::Unable)
+            || self.level2.followers(view).next().is_some()
+            || self.receiver.index().is_some()
+    }
+
+    /// The basis on which the pending save was requested still holds.
+    pub fn is_save_justified(&self, view: &View) -> bool {
+        let ability = self.database.save_ability(view.has_undecided_logs);
+        let is_broken = self.pause.has_returned() && !self.pause.is_paused();
+        self.saver.basis().filter(|_| !view.has_gap).is_some_and(|basis| match basis {
+            Basis::Clean => ability == SaveAbility::Now,
+            Basis::Paused => {
+                ability == SaveAbility::WithPause
+                    && !is_broken
+                    && !self.pause.is_backing_off(view.now)
+            }
+            Basis::LastResort => matches!(ability, SaveAbility::LastResort | SaveAbility::Now),
+            Basis::Adoption => self.database.is_at_rest(view.has_undecided_logs),
+        })
+    }
+
+    /// The pending save can start after the entry that was just applied, if no log is open there.
+    pub fn may_start_save(&self, view: &View) -> bool {
+        let is_drained = self.pause.is_paused() && !view.has_undecided_logs;
+        self.saver.pending().is_some_and(|index| view.applied >= index)
+            && view.cursor.is_none()
+            && self.is_save_justified(view)
+            && (is_drained || self.saver.basis() != Some(Basis::Paused))
+    }
+
+    /// The mark of the snapshot that is about to be saved.
+    pub fn provenance(&self, start: &LogStart) -> Provenance {
+        match self.saver.basis() {
+            Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::resolves_difference) => {
+                match self.database.state(false) {
+                    DatabaseState::Clean => Provenance::Clean,
+                    _ => Provenance::Speculative,
+                }
+            }
+            Some(Basis::Adoption) if self.adoption.is_some_and(Adoption::is_logged) => {
+                Provenance::Candidate
+            }
+            Some(Basis::LastResort) if start.level >= Level::EPOCHS => Provenance::Speculative,
+            _ => Provenance::Clean,
+        }
+    }
+
+    /// Why a live scan must end now: the host is about to execute or to load.
+    pub fn objection_to_scan(&self, view: &View) -> Option<&'static str> {
+        if !self.saver.is_scanning() || self.saver.basis() == Some(Basis::Adoption) {
+            None
+        } else if view.is_about_to_lead && !self.database.can_execute_during_save() {
+            Some("this replica has been elected")
+        } else {
+            self.database.needs_reload().then_some("the database must be reloaded")
+        }
+    }
+
+    /// The adverts of all replicas, and the needs for which this one schedules saves. If the
+    /// leader does not schedule, each replica does so for itself.
+    pub fn schedule_input(
+        &self,
+        successor: Option<ProcessId>,
+        view: &View,
+    ) -> (Vec<(ProcessId, Advert)>, Vec<Need>) {
+        let own = self.advert(view);
+        let adverts: Vec<_> = self.sources.for_scheduling(view).chain([(view.me, own)]).collect();
+        let needs = match view.leader {
+            Some(leader) if leader == view.me => {
+                let is_last = self.is_last_database
+                    || successor.is_some_and(|to| self.is_last_source(to, view));
+                let own_need = is_last.then_some(Need { index: view.applied, is_urgent: true });
+                adverts.iter().filter_map(|(_, advert)| advert.need).chain(own_need).collect()
+            }
+            Some(leader) if self.sources.get(leader).is_none() => own.need.into_iter().collect(),
+            _ => Vec::new(),
+        };
+        (adverts, needs)
+    }
+
+    /// The ability that a save for a peer of level 2 requires. Such a peer asks every replica in
+    /// turn, so this one falls back only if no better source is in sight.
+    pub fn level2_threshold(
+        &self,
+        asker: ProcessId,
+        index: LogIndex,
+        is_overdue: bool,
+        view: &View,
+    ) -> SaveAbility {
+        let has_alternative =
+            self.catalog.index() >= Some(index) || self.level2.followers(view).any(|p| p != asker);
+        let own = self.ability(view);
+        if self.sources.any(|advert| advert.ability > own) || has_alternative && !is_overdue {
+            SaveAbility::Now
+        } else {
+            SaveAbility::LastResort
+        }
+    }
+}
