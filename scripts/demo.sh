@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs three replicas of a bank that executes first, as Mako does, on this machine. The leader is killed under load, returns
-# after the others have compacted their logs, and loads a snapshot. Then `mako-raft check` compares the databases.
+# after the others have compacted their logs, and loads a snapshot. Later it undoes a log that was refused.
+# Then `mako-raft check` compares the databases.
 # Installs cmake and a C++ compiler if they are missing.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh

@@ -155,7 +155,7 @@ step=$(mktemp)
 trap 'rm -f "$failures" "$step"' EXIT
 cargo build --quiet --locked --workspace --example simulate
 while :; do
-    for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank; do
+    for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo doubt promise; do
         if [ "$(date +%s)" -ge "$end" ]; then break 2; fi
         # Not through a pipe: its status would hide that the simulator itself failed.
         if ! scripts/simulate.sh --profile "$profile" --first "$first" --seeds 50 >"$step" 2>&1; then

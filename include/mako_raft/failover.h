@@ -1,4 +1,4 @@
-// Failover for a host that executes transactions before it submits their logs and cannot undo them.
+// Failover for a host that executes transactions before it submits their logs.
 // See docs/failover.md. Header-only C++11 over the C ABI; it declares none of Mako's names.
 #ifndef MAKO_RAFT_FAILOVER_H
 #define MAKO_RAFT_FAILOVER_H
@@ -74,7 +74,7 @@ struct CommittedLog {
 };
 
 // Replaces the leader, follower and pause callbacks. An exception from `apply` stops the
-// replica, and one from any other method terminates the process.
+// replica, one from `undo` makes it reload, and one from any other method terminates the process.
 class FailoverHost {
  public:
   virtual ~FailoverHost() = default;
@@ -91,6 +91,15 @@ class FailoverHost {
   virtual void stop_executing() = 0;
   // The replica has stopped itself, and the host is no longer executing. Only a restart helps.
   virtual void replica_failed(const char* /*reason*/) {}
+
+  // A host that overrides `undo` must return true. register_failover asks once.
+  virtual bool has_undo() const { return false; }
+  // Removes the effect of every transaction above `cut` that this host has executed since its last
+  // start with `is_takeover`. It follows a stop, and no other callback uses the database meanwhile.
+  // The cut is never below watermark(), so the host can forget everything up to that.
+  virtual void undo(uint64_t /*cut*/) {
+    throw std::logic_error("FailoverHost::undo is not implemented");
+  }
 };
 
 namespace detail {
@@ -104,15 +113,14 @@ class __attribute__((visibility("hidden"))) FailoverCallbacks {
   }
 
   static const char* apply(void* context, const mako_raft_failover_log* log) noexcept {
-    try {
+    return error_of([&] {
       host(context).apply(CommittedLog{const_cast<char*>(log->bytes), log->length, log->partition,
                                        log->slot, log->is_own, log->timestamp, log->cut});
-      return nullptr;
-    } catch (...) {
-      static thread_local char reason[512];
-      std::snprintf(reason, sizeof reason, "%s", exception_text());
-      return reason;
-    }
+    });
+  }
+
+  static const char* undo(void* context, uint64_t cut) noexcept {
+    return error_of([&] { host(context).undo(cut); });
   }
 
   static void start(void* context, uint64_t after, bool is_takeover) noexcept {
@@ -147,6 +155,19 @@ class __attribute__((visibility("hidden"))) FailoverCallbacks {
     }
   }
 
+  // Null, or the text of the exception, which is valid until this thread's next call.
+  template <class Call>
+  static const char* error_of(const Call& call) noexcept {
+    try {
+      call();
+      return nullptr;
+    } catch (...) {
+      static thread_local char reason[512];
+      std::snprintf(reason, sizeof reason, "%s", exception_text());
+      return reason;
+    }
+  }
+
   template <class Call>
   static auto or_terminate(const char* method, const Call& call) noexcept -> decltype(call()) {
     try {
@@ -173,9 +194,10 @@ __attribute__((visibility("hidden"))) inline void register_failover(
   typedef detail::FailoverCallbacks Functions;
   const mako_raft_failover_callbacks callbacks = {&Functions::timestamp, &Functions::apply,
                                                   &Functions::start, &Functions::stop};
+  const mako_raft_undo_callback undo = host->has_undo() ? &Functions::undo : nullptr;
   void* const context = new std::shared_ptr<FailoverHost>(std::move(host));
-  if (mako_raft_register_failover(&callbacks, &Functions::failed, context, &Functions::destroy) !=
-      MAKO_RAFT_OK) {
+  if (mako_raft_register_failover_with_undo(&callbacks, undo, &Functions::failed, context,
+                                            &Functions::destroy) != MAKO_RAFT_OK) {
     throw std::runtime_error(mako_raft_last_error());
   }
 }

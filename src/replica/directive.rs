@@ -15,6 +15,15 @@ impl Changes {
     }
 }
 
+/// The host must remove the transactions of one leadership that a takeover has dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UndoRequest {
+    /// The gain with which that leadership began.
+    pub leadership: Changes,
+    /// The transactions up to this timestamp stay.
+    pub cut: u64,
+}
+
 /// What the host should be doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Directive {
@@ -25,6 +34,8 @@ pub struct Directive {
     /// It must not execute. A pause is never withdrawn before its report has reached the replica,
     /// which by then knows the fate of the last batches.
     pub pause: Option<PauseId>,
+    /// It is set only after the step-down has been reported, and until its own report has arrived.
+    pub undo: Option<UndoRequest>,
     /// The highest timestamp that the replica knew when the other fields last changed.
     pub after: u64,
 }
@@ -48,4 +59,8 @@ pub enum HostReport {
     NotPaused(PauseId),
     /// The host has handled a loss of leadership. Reported once for each.
     SteppedDown,
+    /// The database has no transaction above the cut any more.
+    Undone,
+    /// The undo callback has failed, so the database may have some of them.
+    NotUndone,
 }

@@ -35,6 +35,7 @@ pub(super) struct Adapter {
     save_mode: SaveMode,
     savers: Vec<PartitionSaver>,
     has_digest: bool,
+    has_undo: bool,
     links: Arc<[PartitionLink]>,
     state: Arc<StateWatch>,
 }
@@ -55,6 +56,7 @@ impl Adapter {
             execution: host.execution(),
             has_snapshots: host.has_snapshots(),
             has_digest: host.has_digest(),
+            has_undo: host.has_undo(),
             host,
             links,
             state,
@@ -101,6 +103,10 @@ impl RuntimeHost for Adapter {
         self.host.stop_executing();
     }
 
+    fn undo(&self, cut: u64) -> Result<(), String> {
+        self.host.undo(cut).map_err(|error| error.to_string())
+    }
+
     fn profile(&self, context: &ProfileContext) -> HostProfile {
         HostProfile {
             partitions: if self.has_snapshots { context.partitions.clone() } else { Vec::new() },
@@ -114,6 +120,7 @@ impl RuntimeHost for Adapter {
                 Execution::WithWatermark => HostKind::WithWatermark,
             },
             has_digest: self.has_digest,
+            has_undo: self.has_undo && self.uses_watermark(),
             follows_at_once: true,
         }
     }

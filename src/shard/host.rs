@@ -185,4 +185,21 @@ pub trait Host: Send + Sync + 'static {
     /// Follows every start once. It returns when the workers have stopped and have submitted
     /// everything that they executed, even if that is refused. [`crate::WorkerGate`] does this.
     fn stop_executing(&self) {}
+
+    /// For [`Execution::WithWatermark`]: whether the host implements [`Host::undo`]. It is asked once.
+    fn has_undo(&self) -> bool {
+        false
+    }
+
+    /// Removes the effect of every transaction above `cut` that this host has executed since its last
+    /// start with [`ExecutionStart::is_takeover`]. Logs without a timestamp stay.
+    ///
+    /// It follows a stop, on the same thread, and no other callback uses the database meanwhile. The
+    /// cut is never below [`crate::Shard::watermark`], so the host can forget everything up to that.
+    ///
+    /// # Errors
+    /// The database is then diverged, and is reloaded from a snapshot.
+    fn undo(&self, _cut: u64) -> Result<(), HostError> {
+        Err("Host::undo is not implemented".into())
+    }
 }

@@ -70,6 +70,8 @@ pub struct Chunk {
     pub queued_bytes: usize,
     /// Whole logs, or which fragment.
     pub part: ChunkPart,
+    /// One of its logs has no timestamp, so the host could not undo it.
+    pub has_untimed_log: bool,
     /// XXH3 of `bytes`, where somebody has computed it: the transport need not then, for each peer.
     pub checksum: Option<u64>,
 }
@@ -94,7 +96,7 @@ impl Chunk {
         let mut out = BytesMut::with_capacity(HEADER_BYTES + TIMESTAMP_BYTES);
         write_header(&mut out, KIND_PROMISE, 0, origin, partition);
         out.put_u64_le(timestamp);
-        Self { partition, bytes: out.freeze(), logs: 0, queued_bytes: 0, part: ChunkPart::Whole, checksum: None }
+        Self { partition, bytes: out.freeze(), logs: 0, queued_bytes: 0, part: ChunkPart::Whole, has_untimed_log: false, checksum: None }
     }
 
     /// Whether it is a promise, and so holds no log.
@@ -148,6 +150,7 @@ pub struct ChunkWriter {
     queued_bytes: usize,
     /// The newest timestamp, if the logs have timestamps.
     newest: Option<u64>,
+    has_untimed_log: bool,
 }
 
 impl ChunkWriter {
@@ -160,14 +163,14 @@ impl ChunkWriter {
     pub fn within(origin: Origin, partition: PartitionId, mut buffer: BytesMut) -> Self {
         debug_assert!(buffer.is_empty());
         write_header(&mut buffer, KIND_LOGS, 0, origin, partition);
-        Self { partition, buffer, logs: 0, queued_bytes: 0, newest: None }
+        Self { partition, buffer, logs: 0, queued_bytes: 0, newest: None, has_untimed_log: false }
     }
 
     /// The same for logs with timestamps.
     pub fn timed(origin: Origin, partition: PartitionId, mut buffer: BytesMut) -> Self {
         write_header(&mut buffer, KIND_TIMED_LOGS, 0, origin, partition);
         buffer.put_u64_le(0);
-        Self { partition, buffer, logs: 0, queued_bytes: 0, newest: Some(0) }
+        Self { partition, buffer, logs: 0, queued_bytes: 0, newest: Some(0), has_untimed_log: false }
     }
 
     /// An empty chunk that suits `log`, whose timestamp may be 0. `allocate` is asked for the size that it needs.
@@ -211,6 +214,7 @@ impl ChunkWriter {
         self.buffer.put_slice(log);
         self.buffer.put_u8(0);
         self.logs += 1;
+        self.has_untimed_log |= timestamp == 0;
         self.queued_bytes += log.len() + PER_LOG_BYTES;
     }
 
@@ -246,6 +250,7 @@ impl ChunkWriter {
             logs: self.logs,
             queued_bytes: self.queued_bytes,
             part: ChunkPart::Whole,
+            has_untimed_log: self.has_untimed_log,
             checksum: None,
         };
         (chunk, self.buffer)
@@ -302,6 +307,7 @@ pub fn timed_fragments<'a>(
             logs: u32::from(last),
             queued_bytes: bytes.len() + if last { PER_LOG_BYTES } else { 0 },
             part: ChunkPart::Fragment { first, last },
+            has_untimed_log: last && timestamp == 0,
             checksum: None,
         }
     })

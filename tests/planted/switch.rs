@@ -56,6 +56,10 @@ bugs! {
     KeepAllAfterLoss,
     ScanIsComplete,
     ExecuteDuringScan,
+    // A rule of the undo is broken.
+    ReplayBeforeUndo,
+    UndoUntimedLoss,
+    UndoAboveCut,
     // The host is started, or relied on, too early.
     PublishBeforeStart,
     ResumeBeforeLastBatch,

@@ -21,6 +21,9 @@ use crate::network::Network;
 struct Numbers {
     all: Mutex<BTreeSet<u64>>,
     executing: Mutex<Option<ExecutionStart>>,
+    has_undo: bool,
+    /// The cut of each undo.
+    cuts: Mutex<Vec<u64>>,
 }
 
 fn parse(log: &[u8]) -> impl Iterator<Item = u64> + '_ {
@@ -69,6 +72,17 @@ impl Host for Numbers {
     fn stop_executing(&self) {
         self.executing.lock().take().unwrap();
     }
+
+    fn has_undo(&self) -> bool {
+        self.has_undo
+    }
+
+    fn undo(&self, cut: u64) -> Result<(), HostError> {
+        assert_eq!(*self.executing.lock(), None);
+        self.all.lock().retain(|&it| it <= cut);
+        self.cuts.lock().push(cut);
+        Ok(())
+    }
 }
 
 struct Replica {
@@ -78,7 +92,11 @@ struct Replica {
 
 impl Replica {
     fn start(builder: Builder) -> Self {
-        let host = Arc::new(Numbers::default());
+        Self::start_with(builder, Numbers::default())
+    }
+
+    fn start_with(builder: Builder, host: Numbers) -> Self {
+        let host = Arc::new(host);
         Self { shard: Shard::start(builder.build().unwrap(), host.clone()).unwrap(), host }
     }
 
@@ -93,6 +111,10 @@ impl Replica {
             let all = self.host.all.lock().clone();
             (all == expected).then_some(()).ok_or_else(|| (all, self.shard.status_json()))
         });
+    }
+
+    fn loads(&self) -> u64 {
+        self.shard.report().snapshot.unwrap().counters.loads
     }
 
     fn wait_for_held(&self, condition: impl Fn(&Watermark) -> bool) -> Watermark {
@@ -111,7 +133,12 @@ fn leader(replicas: &[Replica]) -> (&Replica, ExecutionStart) {
 
 /// `a` executes.
 fn start(builder: impl Fn(usize) -> Builder) -> [Replica; 3] {
-    let replicas = [0, 1, 2].map(|at| Replica::start(builder(at)));
+    start_with(false, builder)
+}
+
+fn start_with(has_undo: bool, builder: impl Fn(usize) -> Builder) -> [Replica; 3] {
+    let host = || Numbers { has_undo, ..Numbers::default() };
+    let replicas = [0, 1, 2].map(|at| Replica::start_with(builder(at), host()));
     replicas.iter().for_each(|replica| wait_for_voters(&replica.shard, &NAMES));
     assert!(leader(&replicas[..1]).1.is_takeover);
     replicas
@@ -165,6 +192,53 @@ fn a_takeover_cuts_inside_a_log_and_the_former_leader_reloads() {
     assert_eq!(receipt.wait_timeout(SOON), Err(Error::OutcomeUnknown));
     assert_eq!(a.shard.watermark(), 2, "transaction 4 must not look acknowledged");
     replicas.iter().for_each(|it| it.wait_for([1, 2, 5]));
+    stop(replicas);
+}
+
+#[test]
+fn a_former_leader_undoes_before_it_replays_a_timestamp_that_it_had_used() {
+    let (layout, network) = (Layout::new(), Arc::new(Network::default()));
+    (0..3).for_each(|at| network.forward(&layout.address(at), layout.address(at + 100)));
+    let replicas @ [a, others @ ..] = &start_with(true, |at| {
+        let builder = layout.in_memory(NAMES[at]).set("listen", &layout.address(at + 100));
+        builder.election_timeout(Duration::from_secs(1))
+    });
+    let committed = a.execute(0, "1 4").unwrap();
+    a.execute(1, "2").unwrap();
+    replicas.iter().for_each(|it| _ = it.wait_for_held(|it| it.timestamp == 2));
+    network.isolate(Some(0));
+    let lost = a.execute(1, "5 6").unwrap();
+
+    let (next, _) = leader(others);
+    next.shard.promise(1, 5).unwrap();
+    next.execute(0, "5").unwrap().wait_timeout(SOON).unwrap();
+    network.isolate(None);
+    assert_eq!(committed.wait_timeout(SOON), Err(Error::OutcomeUnknown));
+    assert_eq!(lost.wait_timeout(SOON), Err(Error::Lost));
+    a.shard.read_barrier(SOON).wait().unwrap();
+    assert_eq!(*a.host.all.lock(), [1, 2, 5].into());
+    assert_eq!((a.host.cuts.lock().clone(), a.loads()), (vec![2], 0));
+    stop(replicas);
+}
+
+#[test]
+fn a_leader_undoes_a_refused_log_only_if_it_has_a_timestamp() {
+    let layout = Layout::new();
+    let replicas @ [a, ..] =
+        &start_with(true, |at| layout.in_memory(NAMES[at]).set("max_log_bytes", "1MiB"));
+    let padding = " ".repeat(1 << 20);
+    a.execute(0, "1").unwrap();
+    a.execute(1, "2").unwrap();
+    a.wait_for_held(|it| it.timestamp == 1);
+    assert!(a.execute(0, &format!("3{padding}")).is_err());
+    eventually(|| (*a.host.cuts.lock() == [1]).then_some(()).ok_or("no undo"));
+    assert!(leader(&replicas[..1]).1.is_takeover);
+    replicas.iter().for_each(|it| it.wait_for([1]));
+    assert_eq!(a.loads(), 0);
+
+    assert!(a.execute(0, &format!(" {padding}")).is_err());
+    eventually(|| (a.loads() == 1).then_some(()).ok_or("no reload"));
+    assert_eq!(*a.host.cuts.lock(), [1]);
     stop(replicas);
 }
 

@@ -10,6 +10,7 @@ mod promises;
 mod recoveries;
 mod regressions;
 mod sim;
+mod undo;
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 

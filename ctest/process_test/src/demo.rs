@@ -1,4 +1,4 @@
-//! The main job as a timeline: replicate, fail over, rebuild the former leader, and compare.
+//! The main job as a timeline: replicate, fail over, rebuild the former leader, undo, and compare.
 
 use std::time::{Duration, Instant};
 
@@ -9,10 +9,14 @@ use crate::shard::Plan;
 pub fn run(plan: Plan) -> Duration {
     println!(
         "Three processes on this machine replicate a bank with 6 partitions, with logs on disk.\n\
-         Like Mako, it executes transfers before it submits them in batches, and cannot undo them.\n\
+         Like Mako, it executes transfers before it submits them in batches.\n\
          Transfers read across partitions, and the balances must always add up to {MONEY}.\n"
     );
-    let mut shard = bank::plan(plan).unset(&["preferred_leader"]).knobs("log_bytes=16384").start();
+    let mut shard = bank::plan(plan)
+        .unset(&["preferred_leader"])
+        .set("max_log_bytes", "1MiB")
+        .knobs("log_bytes=16384 undo=1")
+        .start();
     shard.wait("the preferred leader", || shard[0].get("leads") == 1);
     shard.say("localhost leads, and acknowledges the transfers up to the watermark");
     bank::await_transfers(&shard, 2_000);
@@ -42,6 +46,15 @@ pub fn run(plan: Plan) -> Duration {
     shard.say(&format!("it has fetched and loaded a snapshot in {} ms", recovery.as_millis()));
     shard.wait("the transfer back", || shard[0].get("leads") == 1);
     shard.say(&format!("{name} has parked its workers and transferred leadership back"));
+    bank::await_transfers(&shard, 1_000);
+
+    shard[0].tell("scripted=1 transfer=0 submit_oversized=0 scripted=0");
+    shard.say("localhost executes a transfer whose log is refused, because it is too long");
+    shard.wait("the undo", || shard[0].get("undos") > 0);
+    let undone = shard[0].get("undone");
+    shard.say(&format!(
+        "it has undone the {undone} transfers above the watermark, without a snapshot"
+    ));
     bank::await_transfers(&shard, 1_000);
     let verdict = bank::audit(&mut shard);
     shard.say("the load has stopped; money is conserved, and no acknowledged transfer is lost");

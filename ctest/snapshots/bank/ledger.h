@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <deque>
 #include <map>
 #include <mutex>
 
@@ -63,6 +64,7 @@ class Ledger {
     Account& payer = tables_.accounts.at(from);
     Account& payee = tables_.accounts.at(to);
     ++clock_;
+    undo_records_.push_back({clock_, session, from, to, payer, payee});
     payer = {payer.balance - amount, clock_};
     payee = {payee.balance + amount, clock_};
     return {clock_, session, ++tables_.sessions[session], from, to, payer.balance, payee.balance};
@@ -75,6 +77,28 @@ class Ledger {
     count = std::max(count, transfer.number);
     write_if_newer(transfer.from, {transfer.from_balance, transfer.timestamp});
     write_if_newer(transfer.to, {transfer.to_balance, transfer.timestamp});
+  }
+
+  // Removes the transfers above `cut`, the newest first, and returns their number.
+  uint64_t undo(uint64_t cut) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    uint64_t count = 0;
+    for (; !undo_records_.empty() && undo_records_.back().timestamp > cut; ++count) {
+      const UndoRecord& record = undo_records_.back();
+      tables_.accounts.at(record.from) = record.payer;
+      tables_.accounts.at(record.to) = record.payee;
+      if (--tables_.sessions.at(record.session) == 0) tables_.sessions.erase(record.session);
+      undo_records_.pop_back();
+    }
+    return count;
+  }
+
+  // The transfers up to `timestamp` will never be undone.
+  void forget_through(uint64_t timestamp) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    while (!undo_records_.empty() && undo_records_.front().timestamp <= timestamp) {
+      undo_records_.pop_front();
+    }
   }
 
   // The clock relies on the library alone: neither a replay nor a load advances it.
@@ -108,6 +132,14 @@ class Ledger {
   }
 
  private:
+  // The two accounts as a transfer found them.
+  struct UndoRecord {
+    uint64_t timestamp;
+    uint64_t session;
+    uint32_t from, to;
+    Account payer, payee;
+  };
+
   void write_if_newer(uint32_t number, Account value) {
     Account& account = tables_.accounts.at(number);
     if (value.written_at > account.written_at) account = value;
@@ -115,6 +147,7 @@ class Ledger {
 
   mutable std::mutex mutex_;
   Tables tables_;
+  std::deque<UndoRecord> undo_records_;
   uint64_t clock_ = 0;
 };
 

@@ -1,5 +1,5 @@
-// A bank that fails over with the watermark. Like Mako, it executes first, submits batches with
-// add_log_to_nc and cannot undo. Its snapshots scan the live database.
+// A bank that fails over with the watermark. Like Mako, it executes first and submits batches with
+// add_log_to_nc. Its snapshots scan the live database.
 //
 // The driver controls it like the host in ../host: each line of standard input is a list of
 // NAME=NUMBER words, and is answered with the state as JSON. The end of the input shuts it down.
@@ -21,6 +21,8 @@ std::map<std::string, int64_t> default_knobs() {
       {"rate", 0},          // Logs per second of each busy partition.
       {"scripted", 0},      // The partitions below this number act only on commands.
       {"save_ms", 100},     // The duration of a scan.
+      {"undo", 0},          // It offers the undo callback. Read at the start.
+      {"fail_undo", 0},     // That callback throws.
       {"ignore_cut", 0},    // A planted bug: replay every committed transfer.
       {"replay_error", 0},  // A planted bug: replay moves this much more money than the leader did.
   };
@@ -93,6 +95,7 @@ class Bank : public mako_raft::FailoverHost {
     require(!is_saving_ && !is_loading_, "the host is started during a scan or a load");
     require(knobs_["ignore_cut"] || ledger_.tables().money() == kAccounts * kOpeningBalance,
             "the host is started on a database in which money is not conserved");
+    if (is_takeover) ledger_.forget_through(UINT64_MAX);
     ledger_.continue_after(after);
     workers_.start(is_takeover);
   }
@@ -100,6 +103,16 @@ class Bank : public mako_raft::FailoverHost {
   void stop_executing() override {
     workers_.stop();
     require(is_executing_.exchange(false), "a host that does not execute is stopped");
+  }
+
+  bool has_undo() const override { return knobs_["undo"] != 0; }
+
+  void undo(uint64_t cut) override {
+    require(!is_executing_ && !is_saving_ && !is_loading_, "the database is in use during an undo");
+    require(cut >= mako_raft::watermark(), "an acknowledged transfer is undone");
+    if (knobs_["fail_undo"]) throw std::runtime_error("the knob fail_undo is set");
+    undone_ += ledger_.undo(cut);
+    ++undos_;
   }
 
   // Reads one account at a time while replay continues, so the result alone is inconsistent.
@@ -152,6 +165,8 @@ class Bank : public mako_raft::FailoverHost {
       ++payer_;
     } else if (name == "submit") {
       workers_.act(value, [](Partition& it) { it.submit_batch(); });
+    } else if (name == "submit_oversized") {
+      workers_.act(value, [](Partition& it) { it.submit_batch(/*least_bytes=*/2U << 20U); });
     } else if (name == "submit_invalid") {
       workers_.act(value, [](Partition& it) { it.submit_with_negative_length(); });
     } else if (name == "promise") {
@@ -183,6 +198,8 @@ class Bank : public mako_raft::FailoverHost {
     field("clock", ledger_.clock());
     field("watermark", mako_raft::watermark());
     field("dropped", dropped_);
+    field("undos", undos_);
+    field("undone", undone_);
     field("leads", is_executing_ && mako_raft_is_leader(0));
     field("complete", get_database_state(0) == 1);
     field("saving", is_saving_);
@@ -219,7 +236,7 @@ class Bank : public mako_raft::FailoverHost {
   Ledger ledger_;
   Workers workers_{&ledger_, &knobs_};
   std::atomic<bool> is_executing_{false}, is_saving_{false}, is_loading_{false};
-  std::atomic<uint64_t> saves_{0}, finished_saves_{0}, loads_{0};
+  std::atomic<uint64_t> saves_{0}, finished_saves_{0}, loads_{0}, undos_{0}, undone_{0};
   std::atomic<uint64_t> dropped_{0};  // Committed transfers above a cut.
   DeliveryGaps gaps_;
   uint64_t gap_ms_ = 0;

@@ -57,10 +57,10 @@ class Partition {
   }
 
   // Like Mako, the bank does not learn whether the log was accepted.
-  void submit_batch() {
+  void submit_batch(size_t least_bytes = 0) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (batch_.empty()) return;
-    const std::string log = encode_log(batch_, log_bytes_);
+    const std::string log = encode_log(batch_, std::max(log_bytes_, least_bytes));
     add_log_to_nc(log.data(), static_cast<int>(log.size()), id_);
     batch_.clear();
   }
@@ -88,6 +88,7 @@ class Partition {
   void acknowledge() {
     const std::lock_guard<std::mutex> lock(mutex_);
     const uint64_t watermark = mako_raft::watermark();
+    ledger_->forget_through(watermark);
     std::map<uint64_t, uint64_t> newest;
     while (!unacknowledged_.empty() && unacknowledged_.front().timestamp <= watermark) {
       newest[unacknowledged_.front().session] = unacknowledged_.front().number;

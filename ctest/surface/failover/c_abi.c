@@ -11,7 +11,10 @@ static mako_raft_shard *shard;  // Null for the default shard.
 static mako_raft_gate *gate;
 static sem_t started, stopped, applied, destroyed, entered;
 static mako_raft_failover_log last_log;
-static uint64_t started_after;
+static uint64_t started_after, undone_above;
+static mako_raft_undo_callback undo;  // For the next replica that begins.
+static const char long_log[2 << 20] = {15};
+static size_t host_size = sizeof(mako_raft_extended_host);
 
 static uint64_t timestamp_of(void *context, uint32_t partition, const char *log, size_t length) {
   uint64_t timestamp = 0;
@@ -41,6 +44,12 @@ static void stop(void *context) {
   sem_post(&stopped);
 }
 
+static const char *record_cut(void *context, uint64_t cut) {
+  CHECK(context == &destroyed && sem_trywait(&stopped) == 0);
+  undone_above = cut;
+  return NULL;
+}
+
 static void post(void *semaphore) { sem_post(semaphore); }
 
 static const mako_raft_failover_callbacks callbacks = {timestamp_of, apply, start, stop};
@@ -68,7 +77,7 @@ static mako_raft_status start_handle(mako_raft_extended_host host, const char *d
   own_address(address, sizeof address, ":7001");
   const mako_raft_pair member = {"a", address};
   const mako_raft_pair settings[] = {{"max_log_bytes", "1MiB"}, {"data_dir", data_dir}};
-  host.base.size = sizeof host;
+  host.base.size = host_size;
   host.base.context = &destroyed;
   host.base.destructor = post;
   return mako_raft_shard_start_with("a", 2, &member, 1, settings, data_dir ? 2 : 1, &host.base,
@@ -80,10 +89,12 @@ static void begin(bool has_handle, const char *data_dir) {
   for (int at = 0; at < 4; ++at) CHECK(sem_init(semaphores[at], 0, 0) == 0);
   gate = mako_raft_gate_new();
   if (has_handle) {
-    CHECK(start_handle((mako_raft_extended_host){.failover = callbacks}, data_dir) == MAKO_RAFT_OK);
+    const mako_raft_extended_host host = {.failover = callbacks, .undo = undo};
+    CHECK(start_handle(host, data_dir) == MAKO_RAFT_OK);
   } else {
     set_up_lone_replica();
-    CHECK(mako_raft_register_failover(&callbacks, NULL, &destroyed, post) == MAKO_RAFT_OK);
+    CHECK((undo ? mako_raft_register_failover_with_undo(&callbacks, undo, NULL, &destroyed, post)
+                : mako_raft_register_failover(&callbacks, NULL, &destroyed, post)) == MAKO_RAFT_OK);
     CHECK(mako_raft_setup2(0, 0) == MAKO_RAFT_OK);
   }
   sem_wait(&started);
@@ -137,7 +148,6 @@ static void promises_and_the_shutdown_release_logs(bool has_handle) {
 }
 
 static void the_watermark_never_passes_a_refused_log(bool has_handle) {
-  static const char long_log[2 << 20] = {15};
   const struct {
     uint32_t partition;
     const char *log;
@@ -153,6 +163,34 @@ static void the_watermark_never_passes_a_refused_log(bool has_handle) {
     CHECK(watermark() == 0 && sem_trywait(&applied) != 0 && sem_trywait(&started) != 0);
     end();
   }
+}
+
+static void a_host_that_undoes_a_refused_log_is_started_again(bool has_handle) {
+  undo = record_cut;
+  undone_above = 0;
+  begin(has_handle, NULL);
+  hold_a_log();
+  CHECK(submit_bytes(1, long_log, sizeof long_log) == MAKO_RAFT_INVALID);
+  CHECK(sem_wait(&started) == 0 && undone_above == 5 && started_after == 10);
+  CHECK(submit(20) == MAKO_RAFT_OK && promise(1, 20) == MAKO_RAFT_OK && sem_wait(&applied) == 0);
+  CHECK(last_log.slot == 2 && last_log.timestamp == 20);
+  end();
+  undo = NULL;
+}
+
+// The library must not read the field after the end of that structure.
+static void a_host_with_the_size_of_0_3_0_has_no_undo(void) {
+  host_size = 160;
+  undo = record_cut;
+  undone_above = 0;
+  begin(true, NULL);
+  hold_a_log();
+  CHECK(submit_bytes(1, long_log, sizeof long_log) == MAKO_RAFT_INVALID);
+  sem_wait(&stopped);
+  end();
+  CHECK(undone_above == 0 && sem_trywait(&started) != 0);
+  host_size = sizeof(mako_raft_extended_host);
+  undo = NULL;
 }
 
 static void *submit_while_cancelled(void *status) {
@@ -202,6 +240,8 @@ static void wrong_registrations_are_refused(void) {
   expect_error(start_handle((mako_raft_extended_host){.failover = partial}, NULL),
                MAKO_RAFT_INVALID, "host.failover.stop_executing");
   expect_error(start_handle(mixed, NULL), MAKO_RAFT_INVALID, "replaces");
+  expect_error(start_handle((mako_raft_extended_host){.undo = record_cut}, NULL), MAKO_RAFT_INVALID,
+               "host.undo needs host.failover");
   begin(false, NULL);
   expect_error(mako_raft_register_failover(&callbacks, NULL, &destroyed, post), MAKO_RAFT_ORDER,
                "before setup2");
@@ -214,8 +254,10 @@ int main(int argc, char **argv) {
   for (int has_handle = 0; has_handle <= 1; ++has_handle) {
     promises_and_the_shutdown_release_logs(has_handle);
     the_watermark_never_passes_a_refused_log(has_handle);
+    a_host_that_undoes_a_refused_log_is_started_again(has_handle);
     a_cancelled_thread_drops_no_log(has_handle);
   }
+  a_host_with_the_size_of_0_3_0_has_no_undo();
   a_takeover_cuts_a_held_log(argv[1]);
   return 0;
 }

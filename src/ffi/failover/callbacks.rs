@@ -59,8 +59,15 @@ pub type mako_raft_start_callback =
 /// Returns once every worker has submitted its batch and parked.
 pub type mako_raft_stop_callback = Option<unsafe extern "C" fn(context: *mut c_void)>;
 
-/// The callbacks of a host that executes transactions before it submits their logs, and cannot undo
-/// them. All four are required. See docs/failover.md.
+/// Removes the effect of every transaction above `cut` that the host has executed since its last start
+/// with `is_takeover`, and returns null. It follows a stop, on the same thread, and no other callback
+/// uses the database meanwhile. The cut is never below the watermark that the host has seen. After any
+/// other result the database is reloaded. That result is the reason, as for `apply`.
+pub type mako_raft_undo_callback =
+    Option<unsafe extern "C" fn(context: *mut c_void, cut: u64) -> *const c_char>;
+
+/// The callbacks of a host that executes transactions before it submits their logs.
+/// All four are required. See docs/failover.md.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct mako_raft_failover_callbacks {
@@ -77,8 +84,9 @@ pub struct mako_raft_failover_callbacks {
 /// Checked [`mako_raft_failover_callbacks`]. The owner keeps their context.
 pub(in crate::ffi) struct Callbacks {
     functions: mako_raft_failover_callbacks,
+    undo: mako_raft_undo_callback,
     /// For each function, whether it has returned once.
-    has_returned: [AtomicBool; 4],
+    has_returned: [AtomicBool; 5],
 }
 
 // SAFETY, for every call below: the host gave the function for this context, and the header limits
@@ -87,6 +95,7 @@ impl Callbacks {
     /// `None` if all functions are null. `name` is what an error message calls the structure.
     pub fn new(
         functions: mako_raft_failover_callbacks,
+        undo: mako_raft_undo_callback,
         name: &str,
     ) -> Result<Option<Self>, String> {
         let given = [
@@ -96,7 +105,7 @@ impl Callbacks {
             ("stop_executing", functions.stop_executing.is_some()),
         ];
         match given.iter().find(|(_, is_given)| !is_given) {
-            None => Ok(Some(Self { functions, has_returned: Default::default() })),
+            None => Ok(Some(Self { functions, undo, has_returned: Default::default() })),
             Some(_) if given.iter().all(|(_, is_given)| !is_given) => Ok(None),
             Some((field, _)) => Err(format!("{name}.{field} is null; give all four callbacks")),
         }
@@ -114,11 +123,8 @@ impl Callbacks {
     pub fn apply(&self, context: &Context, log: &mako_raft_failover_log) -> Result<(), String> {
         let reason =
             self.call(1, self.functions.apply, |apply| unsafe { apply(context.pointer(), log) });
-        match reason.filter(|reason| !reason.is_null()) {
-            // SAFETY: the callback has returned a C string.
-            Some(reason) => Err(unsafe { CStr::from_ptr(reason) }.to_string_lossy().into_owned()),
-            None => Ok(()),
-        }
+        // SAFETY: the callback returns null or a C string.
+        unsafe { result_of(reason) }
     }
 
     pub fn start_executing(&self, context: &Context, start: ExecutionStart) {
@@ -129,6 +135,16 @@ impl Callbacks {
 
     pub fn stop_executing(&self, context: &Context) {
         self.call(3, self.functions.stop_executing, |stop| unsafe { stop(context.pointer()) });
+    }
+
+    pub fn has_undo(&self) -> bool {
+        self.undo.is_some()
+    }
+
+    pub fn undo(&self, context: &Context, cut: u64) -> Result<(), String> {
+        let reason = self.call(4, self.undo, |undo| unsafe { undo(context.pointer(), cut) });
+        // SAFETY: the callback returns null or a C string.
+        unsafe { result_of(Some(reason.ok_or("the process is exiting")?)) }
     }
 
     /// Calls the function with this number, unless the host's static objects are gone.
@@ -142,5 +158,15 @@ impl Callbacks {
         let result = exiting::call_host(move || call(function));
         exiting::note_first(&self.has_returned[number]);
         Some(result)
+    }
+}
+
+/// # Safety
+/// `reason` is null or a C string.
+unsafe fn result_of(reason: Option<*const c_char>) -> Result<(), String> {
+    match reason.filter(|reason| !reason.is_null()) {
+        // SAFETY: not null, so a C string.
+        Some(reason) => Err(unsafe { CStr::from_ptr(reason) }.to_string_lossy().into_owned()),
+        None => Ok(()),
     }
 }

@@ -11,7 +11,10 @@ use crate::ffi::{c_text, exiting, mako_raft_status};
 use crate::helper::{self, FailoverHost, FailoverLog, HelperError};
 use crate::ExecutionStart;
 
-use super::callbacks::{mako_raft_failover_callbacks, mako_raft_failover_log, Callbacks, NO_CUT};
+use super::callbacks::{
+    mako_raft_failover_callbacks, mako_raft_failover_log, mako_raft_undo_callback, Callbacks,
+    NO_CUT,
+};
 
 /// How many values of [`Registered`] exist.
 static REGISTRATIONS: AtomicUsize = AtomicUsize::new(0);
@@ -76,6 +79,14 @@ impl FailoverHost for Registered {
         self.callbacks.stop_executing(&self.context);
     }
 
+    fn has_undo(&self) -> bool {
+        self.callbacks.has_undo()
+    }
+
+    fn undo(&self, cut: u64) -> Result<(), String> {
+        self.callbacks.undo(&self.context, cut)
+    }
+
     fn replica_failed(&self, reason: &str) {
         let Some(failed) = self.replica_failed.filter(|_| !exiting::is_over()) else { return };
         let reason = c_text::own(reason);
@@ -99,12 +110,28 @@ pub unsafe extern "C" fn mako_raft_register_failover(
     context: *mut c_void,
     destructor: mako_raft_destructor,
 ) -> mako_raft_status {
+    // SAFETY: the same contract.
+    unsafe {
+        mako_raft_register_failover_with_undo(callbacks, None, replica_failed, context, destructor)
+    }
+}
+
+/// The same for a host that can undo. After a change of leader or a refused log, `undo` then takes the
+/// place of the snapshot. If it is null, this is mako_raft_register_failover.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_register_failover_with_undo(
+    callbacks: *const mako_raft_failover_callbacks,
+    undo: mako_raft_undo_callback,
+    replica_failed: mako_raft_failure_callback,
+    context: *mut c_void,
+    destructor: mako_raft_destructor,
+) -> mako_raft_status {
     let context = Context::new(context, destructor);
     checked(|| {
         not_null(callbacks, "callbacks")?;
         // SAFETY: not null, so the caller's structure.
         let functions = unsafe { *callbacks };
-        let callbacks = Callbacks::new(functions, "callbacks")
+        let callbacks = Callbacks::new(functions, undo, "callbacks")
             .and_then(|it| it.ok_or_else(|| "all callbacks are null; give all four".to_owned()))
             .map_err(HelperError::Invalid)?;
         let function = functions.apply.map(|apply| apply as *const c_void);

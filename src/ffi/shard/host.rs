@@ -8,7 +8,9 @@ use std::sync::atomic::AtomicBool;
 use crate::ffi::callbacks::{
     mako_raft_destructor, mako_raft_election_callback, mako_raft_failure_callback, Context,
 };
-use crate::ffi::failover::callbacks::{self as failover, mako_raft_failover_callbacks};
+use crate::ffi::failover::callbacks::{
+    self as failover, mako_raft_failover_callbacks, mako_raft_undo_callback,
+};
 use crate::ffi::modules::Purpose;
 use crate::ffi::snapshot::save_mode_of;
 use crate::ffi::step_down::{self, mako_raft_pause_callback};
@@ -149,9 +151,16 @@ pub struct mako_raft_extended_host {
     /// Turns on failover with a watermark, as mako_raft_register_failover does. It replaces `apply`,
     /// `try_apply`, `pause`, `resume` and `on_step_down`. Receipts then have an empty response.
     pub failover: mako_raft_failover_callbacks,
+    /// Optional, with `failover`. A deposed leader then needs no snapshot.
+    pub undo: mako_raft_undo_callback,
 }
 
-const HOST_SIZES: [usize; 2] = [size_of::<mako_raft_host>(), size_of::<mako_raft_extended_host>()];
+/// Programs that were compiled against 0.3.0 have no `undo`.
+const HOST_SIZES: [usize; 3] = [
+    size_of::<mako_raft_host>(),
+    size_of::<mako_raft_extended_host>(),
+    offset_of!(mako_raft_extended_host, undo),
+];
 
 /// The callbacks of a [`mako_raft_host`], with its context.
 pub(super) struct ForeignHost {
@@ -196,6 +205,7 @@ impl ForeignHost {
             capture,
             digest,
             failover,
+            undo,
         } = unsafe {
             copy.as_mut_ptr().cast::<u8>().copy_from_nonoverlapping(host.cast(), length);
             copy.assume_init()
@@ -212,7 +222,10 @@ impl ForeignHost {
             )));
         }
         let failover =
-            failover::Callbacks::new(failover, "host.failover").map_err(Error::Invalid)?;
+            failover::Callbacks::new(failover, undo, "host.failover").map_err(Error::Invalid)?;
+        if undo.is_some() && failover.is_none() {
+            return Err(Error::Invalid("host.undo needs host.failover".to_owned()));
+        }
         Ok(Self {
             context,
             apply: host.apply,
@@ -420,6 +433,14 @@ impl Host for ForeignHost {
         if let Some(callbacks) = &self.failover {
             callbacks.stop_executing(&self.context);
         }
+    }
+
+    fn has_undo(&self) -> bool {
+        self.failover.as_ref().is_some_and(failover::Callbacks::has_undo)
+    }
+
+    fn undo(&self, cut: u64) -> Result<(), HostError> {
+        Ok(self.failover.as_ref().ok_or("host.failover is null")?.undo(&self.context, cut)?)
     }
 }
 

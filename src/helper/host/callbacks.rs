@@ -85,6 +85,10 @@ impl RuntimeHost for Callbacks {
         }
     }
 
+    fn undo(&self, cut: u64) -> Result<(), String> {
+        self.failover.as_ref().ok_or("the host has no watermark")?.undo(cut)
+    }
+
     fn failed(&self, reason: &str) {
         if let Some(host) = &self.failover {
             host.replica_failed(reason);
@@ -127,6 +131,7 @@ impl RuntimeHost for Callbacks {
             save_mode: self.step_down.save_mode(),
             kind,
             has_digest: self.partitions.values().any(|it| it.has_digest()),
+            has_undo: self.failover.as_ref().is_some_and(|host| host.has_undo()),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
         }

@@ -23,6 +23,19 @@ pub trait FailoverHost: Send + Sync {
     /// As [`crate::Host::stop_executing`].
     fn stop_executing(&self);
 
+    /// As [`crate::Host::has_undo`]. The answer must not change.
+    fn has_undo(&self) -> bool {
+        false
+    }
+
+    /// As [`crate::Host::undo`].
+    ///
+    /// # Errors
+    /// The reason why the database must be reloaded instead.
+    fn undo(&self, _cut: u64) -> Result<(), String> {
+        Err("FailoverHost::undo is not implemented".to_owned())
+    }
+
     /// As [`crate::Host::replica_failed`].
     fn replica_failed(&self, _reason: &str) {}
 }

@@ -37,6 +37,8 @@ pub struct Host {
     clean_stop: CleanStop,
     /// The takeover that precedes the next announcement in this term.
     takeover: Option<LogIndex>,
+    /// When a host with an undo callback last stepped down. It may be announced again in that term.
+    stepped_down_at: Option<Time>,
     changes: Changes,
     is_first_leader: bool,
     /// What the notifier has been told.
@@ -69,6 +71,7 @@ impl Host {
             tenures: Tenures::default(),
             clean_stop: CleanStop::default(),
             takeover: None,
+            stepped_down_at: None,
             changes: Changes::default(),
             is_first_leader: false,
             directive: Directive::default(),
@@ -104,6 +107,12 @@ impl Host {
         if is_announced && !self.gate.is_deposed() {
             assert!(view.shard.has_database, "a host leads without a database");
             assert!(!database.must_not_execute(), "a host with a watermark leads after a loss");
+        }
+        if database.undo().running().is_some() {
+            assert!(
+                !is_announced && !view.claims.is_saving,
+                "the database is in use during an undo"
+            );
         }
         if is_announced && view.claims.is_saving && database.uses_watermark() {
             assert!(self.pause.is_active(), "the host executes during a save");
@@ -185,7 +194,11 @@ impl Host {
         if has_stepped_down {
             self.changes.0 += 1;
             // A stop callback submits the last batches, whose refusal then shows what is missing.
-            self.database.lost_leadership(self.pause.is_paused() || self.database.uses_watermark());
+            // A host that can undo is not relied on for that.
+            let shows_losses =
+                self.database.uses_watermark() && !self.database.undo().is_promising();
+            self.database.lost_leadership(self.pause.is_paused() || shows_losses);
+            self.stepped_down_at = self.database.has_undo().then_some(input.now);
             if !input.holds_pause {
                 self.pause.end();
             }
@@ -208,6 +221,7 @@ impl Host {
         self.database.became_leader();
         if self.database.uses_watermark() {
             self.tenures.begin(self.changes, committed);
+            self.database.allow_undo(self.changes);
             self.clean_stop.invalidate();
         }
         self.takeover = None;
@@ -216,7 +230,9 @@ impl Host {
     // The notifier.
 
     pub fn has_new_directive(&self) -> bool {
-        (self.changes, self.pause.current()) != (self.directive.changes, self.directive.pause)
+        let Directive { changes, pause, undo, .. } = self.directive;
+        (changes, pause, undo)
+            != (self.changes, self.pause.current(), self.database.undo().running())
     }
 
     /// What the host should be doing, if that has changed. Call it at the end of a turn.
@@ -226,6 +242,7 @@ impl Host {
                 changes: self.changes,
                 is_first_leader: self.is_first_leader,
                 pause: self.pause.current(),
+                undo: self.database.undo().running(),
                 after: self.tenures.highest(committed),
             };
             self.directive
@@ -241,6 +258,8 @@ impl Host {
             HostReport::Paused(id) => self.pause.returned(id, self.database.uses_watermark()),
             HostReport::NotPaused(id) => self.pause.failed(id, now),
             HostReport::SteppedDown => self.database.step_down_returned(),
+            HostReport::Undone => self.database.undo_returned(true),
+            HostReport::NotUndone => self.database.undo_returned(false),
         }
     }
 
@@ -271,7 +290,7 @@ impl Host {
         }
         let is_first = !self.database.has_lost_logs();
         self.database.log_lost();
-        is_first
+        is_first && self.database.has_lost_logs()
     }
 
     // The database.
@@ -386,6 +405,39 @@ impl Host {
     /// The host must continue above this timestamp.
     pub fn highest_timestamp(&self, committed: &Timestamps) -> u64 {
         self.tenures.highest(committed)
+    }
+
+    // Undo.
+
+    pub(super) fn stepped_down_at(&self) -> Option<Time> {
+        self.stepped_down_at
+    }
+
+    /// A takeover has decided the held logs. With a backlog, that is later than its commit.
+    pub fn logs_cut(&mut self, cut: u64) {
+        self.database.take_over(cut);
+    }
+
+    /// An undo waits until no other callback uses the database. Returns the cut of one that begins.
+    pub fn poll_undo(&mut self, is_unused: bool) -> Option<u64> {
+        let before = self.database.undo().running();
+        self.database.poll_undo(is_unused);
+        Some(self.database.undo().running().filter(|_| before.is_none())?.cut)
+    }
+
+    /// A leader without a watermark commits no takeover, and its logs cannot wait for one for ever.
+    pub fn is_undo_overtaken(&self, dispatcher: &Dispatcher) -> bool {
+        self.database.awaits_undo()
+            && !self.database.undo().holds_delivery()
+            && dispatcher.can_release(Release::Everything)
+            && !dispatcher.can_release(Release::OwnLogs)
+    }
+
+    /// Returns whether the database has only now diverged by that.
+    pub fn give_up_undo(&mut self) -> bool {
+        let was_awaited = self.database.awaits_undo();
+        self.database.give_up_undo();
+        was_awaited
     }
 
     // The clean stop.

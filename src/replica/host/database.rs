@@ -4,7 +4,9 @@
 //! read, because the host may register its callbacks at any time.
 
 use super::trust::Trust;
+use super::undo::Undo;
 use crate::ids::{LogIndex, PartitionId, RunId, Term};
+use crate::replica::directive::Changes;
 use crate::types::snapshot::{
     DatabaseState, HostKind, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
     SaveMode,
@@ -34,6 +36,7 @@ enum Taint {
 pub struct Database {
     host: HostProfile,
     taint: Taint,
+    undo: Undo,
     is_leading: bool,
     /// Step-down callbacks that have not returned yet.
     pending_step_downs: u32,
@@ -104,6 +107,10 @@ impl Database {
         self.uses_watermark() && (self.taint != Taint::None || self.is_outvoted())
     }
 
+    pub fn has_undo(&self) -> bool {
+        self.host.has_undo
+    }
+
     pub fn follows_at_once(&self) -> bool {
         self.host.follows_at_once
     }
@@ -146,6 +153,10 @@ impl Database {
     /// Returns whether the submission invalidates a save or a load in progress. A further probe
     /// does not, because the database is speculative before and after it.
     pub fn log_refused(&mut self, kind: RefusalKind) -> bool {
+        // Only the transactions between a start and a stop callback can be undone.
+        if !self.is_leading && !self.is_stepping_down() {
+            self.give_up_undo();
+        }
         let taint = match kind {
             _ if self.uses_watermark() => Taint::Dropped,
             RefusalKind::NotLeader if !self.has_led => Taint::Probed,
@@ -201,11 +212,64 @@ impl Database {
     }
 
     pub fn log_lost(&mut self) {
+        if self.undo.running().is_some() {
+            self.undo.give_up();
+        }
         self.taint = Taint::Lost;
+    }
+
+    pub fn undo(&self) -> Undo {
+        self.undo
+    }
+
+    /// It may have transactions that are not in the log, and the host is expected to remove them.
+    pub fn awaits_undo(&self) -> bool {
+        self.taint != Taint::None && self.undo.is_promising()
+    }
+
+    /// The host has been announced with this gain of leadership.
+    pub fn allow_undo(&mut self, leadership: Changes) {
+        if self.has_undo() {
+            self.undo = Undo::Possible(leadership);
+        }
+    }
+
+    /// A takeover has decided the held logs.
+    pub fn take_over(&mut self, cut: u64) {
+        self.undo.take_over(cut);
+    }
+
+    /// Begins a due undo once the host has stepped down. `is_unused`: no callback reads the database.
+    pub fn poll_undo(&mut self, is_unused: bool) {
+        let has_stepped_down = !self.is_leading && !self.is_stepping_down();
+        match self.undo {
+            // After a clean stop nothing is above the cut, and a live scan may already be running.
+            Undo::Due(_) if has_stepped_down && self.taint == Taint::None => {
+                self.undo = Undo::Impossible;
+            }
+            Undo::Due(request) if has_stepped_down && is_unused => {
+                self.undo = Undo::Running { request, is_sufficient: true };
+            }
+            _ => {}
+        }
+    }
+
+    pub fn undo_returned(&mut self, has_succeeded: bool) {
+        if std::mem::take(&mut self.undo).is_promising() {
+            self.taint = if has_succeeded { Taint::None } else { Taint::Lost };
+        }
+    }
+
+    pub fn give_up_undo(&mut self) {
+        if self.awaits_undo() {
+            self.taint = Taint::Lost;
+        }
+        self.undo.give_up();
     }
 
     /// A snapshot has replaced the database. The workers of an undeclared host may still run.
     pub fn loaded(&mut self, provenance: Provenance) {
+        self.undo.give_up();
         self.is_inherited_speculative = provenance == Provenance::Speculative;
         let is_undeclared = self.policy() == OnStepDown::Unknown;
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
@@ -226,6 +290,7 @@ impl Database {
         use {DatabaseState::*, OnStepDown::*};
         let state = match (self.policy(), self.taint) {
             _ if self.is_outvoted() || self.conflict.is_some() => Diverged,
+            _ if self.awaits_undo() => Speculative,
             (SavesAsLeader, _) | (_, Taint::None) => Clean,
             // A host cannot undo a refusal that it was not told about.
             (_, Taint::Lost | Taint::Dropped) => Diverged,
@@ -257,13 +322,14 @@ impl Database {
         self.is_leading
     }
 
-    /// The host knows that it does not lead, and every log has its outcome.
+    /// The host knows that it does not lead, every log has its outcome, and no undo is outstanding.
     pub fn is_at_rest(&self, has_undecided_logs: bool) -> bool {
-        !self.is_leading && self.pending_step_downs == 0 && !has_undecided_logs
+        let has_undo_left = self.awaits_undo() || self.undo.running().is_some();
+        !self.is_leading && self.pending_step_downs == 0 && !has_undecided_logs && !has_undo_left
     }
 
     pub fn has_lost_logs(&self) -> bool {
-        self.taint == Taint::Lost
+        self.taint == Taint::Lost && !self.awaits_undo()
     }
 
     pub fn reloads_after_step_down(&self) -> bool {
@@ -271,7 +337,7 @@ impl Database {
     }
 
     pub fn needs_reload(&self) -> bool {
-        self.reloads_after_step_down() && self.taint != Taint::None
+        self.reloads_after_step_down() && self.taint != Taint::None && !self.awaits_undo()
             || self.needs_repair() && self.may_load()
     }
 

@@ -159,6 +159,15 @@ impediments! {
              and upgrade all replicas, and remove raft.level_max"
         ),
     }
+    /// The next takeover lets the host remove the transactions that are not in the log.
+    AwaitsUndo {
+        candidacy: Candidacy::Slow,
+        announcement: Announcement::Withdrawn,
+        leader: Leader::YieldsIfUnannounced,
+        transfer: Transfer::Refused,
+        reason: "the host has not undone its dropped transactions",
+        obstacle: Some("the host cannot execute until it has undone its dropped transactions"),
+    }
     /// The host has a watermark, which would pass transactions that depend on lost ones.
     AheadOfLog {
         candidacy: Candidacy::Unfit,
@@ -215,6 +224,8 @@ impediments! {
         announcement: Announcement::Delayed,
         obstacle: Some("the host cannot execute until the takeover is committed and applied"),
     }
+    /// A fragmented log was lost and is still open, so this leader is about to begin a new term.
+    AbandonedLog { announcement: Announcement::Delayed }
     /// A log callback has not returned for an election timeout.
     SlowCallback { candidacy: Candidacy::Slow }
     /// The same for `raft.slow_member_ms`.
@@ -256,7 +267,8 @@ impl<'a> Impediments<'a> {
                 let can_use = |node| shard.can_use(node, Level::WATERMARK);
                 database.uses_watermark() && !view.node.is_some_and(can_use)
             }
-            AheadOfLog => database.must_not_execute(),
+            AwaitsUndo => database.awaits_undo(),
+            AheadOfLog => database.must_not_execute() && !self.has(AwaitsUndo),
             MixedHosts => self.voter_without_watermark().is_some(),
             AwaitsReload => database.needs_reload(),
             Diverged => database.is_diverged(),
@@ -278,6 +290,7 @@ impl<'a> Impediments<'a> {
                 let is_pending = |at| view.dispatcher.delivered_index() < at;
                 database.uses_watermark() && self.host.takeover().is_none_or(is_pending)
             }
+            AbandonedLog => view.node.is_some_and(|it| view.outbox.has_abandoned_log(it.term())),
             SlowCallback => view.callback_stall_ms >= shard.election_ms,
             StuckCallback => view.callback_stall_ms >= shard.config.timing.stuck_ms(),
             HeldUpByHost => self.is_held_up_by_host(),
@@ -305,7 +318,8 @@ impl<'a> Impediments<'a> {
     /// How long this replica has been the Raft leader without its host being told.
     fn unannounced_ms(&self) -> Option<u64> {
         let leading = self.view.leading.filter(|_| !self.host.gate().is_announced())?;
-        Some(leading.led_ms)
+        let stopped_ms = self.host.stepped_down_at().map(|at| self.view.shard.ms_since(at));
+        Some(stopped_ms.into_iter().fold(leading.led_ms, u64::min))
     }
 
     /// Another voter may have a clean database, and could take this replica's place as the leader.

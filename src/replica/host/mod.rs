@@ -6,7 +6,7 @@
 //!
 //! - The watermark of a tenure is published only after its start callback has returned.
 //! - The host is not started or resumed while a callback needs a still database, and a host with a
-//!   watermark is not started after one of its logs was lost or refused.
+//!   watermark is not started after one of its logs was lost or refused, unless it has undone that.
 //!
 //! - `coordinator.rs`: [`Host`], which owns the components below. Read this first
 //! - `impediments.rs`: every reason not to lead, with a table of its effects
@@ -15,7 +15,7 @@
 //! - `notifier.rs`: turns what the host should be doing into the calls that it gets
 //! - `database.rs`: whether the database is clean, speculative or diverged
 //! - `trust.rs`: its origin, and whether a check has cast doubt on it
-//! - `tenure.rs`, `clean_stop.rs`, `held_logs.rs`: the rules for a host with a watermark
+//! - `tenure.rs`, `clean_stop.rs`, `held_logs.rs`, `undo.rs`: the rules for a host with a watermark
 
 mod clean_stop;
 mod context;
@@ -30,6 +30,7 @@ mod tenure;
 #[cfg(test)]
 mod tests;
 mod trust;
+mod undo;
 
 pub(super) use context::{AdoptionClaim, Claims, OwnTerm, PeerDatabases, View};
 pub(super) use coordinator::Host;

@@ -4,7 +4,7 @@
 //! compares the latest one with what the host was last told, so a request that has been overtaken
 //! by a later one is never carried out.
 
-pub use crate::replica::directive::{Changes, Directive, HostReport, PauseId};
+pub use crate::replica::directive::{Changes, Directive, HostReport, PauseId, UndoRequest};
 use crate::replica::output::Leadership;
 
 /// If the host is further behind, the oldest gains and losses of leadership cancel out in pairs.
@@ -30,6 +30,8 @@ pub enum Call {
     Start(ExecutionStart),
     /// Its stop callback.
     Stop,
+    /// Its undo callback, with the cut.
+    Undo(u64),
     /// The pause callback of any other host.
     Pause,
     /// Its resume callback.
@@ -45,6 +47,8 @@ pub enum Outcome {
     Returned,
     /// The host was not called, because it has been muted since or has no such callback.
     Skipped,
+    /// The callback has returned an error.
+    Failed,
     /// The callback has panicked, which stops the replica.
     Panicked,
 }
@@ -101,6 +105,9 @@ pub struct Notifier {
     workers: Workers,
     /// The last pause that has been dealt with.
     answered: Option<PauseId>,
+    /// The leadership of the last start callback, and that of the last undo that has been dealt with.
+    started_in: Changes,
+    undone: Changes,
     running: Option<Call>,
     reports: Vec<HostReport>,
 }
@@ -117,6 +124,8 @@ impl Notifier {
             is_takeover: false,
             workers: if uses_watermark { Workers::Stopped } else { Workers::Unmanaged },
             answered: None,
+            started_in: Changes::default(),
+            undone: Changes::default(),
             running: None,
             reports: Vec::new(),
         }
@@ -194,13 +203,14 @@ impl Notifier {
             return Some(Call::Stop);
         }
         // A step-down precedes a resume, so that the workers do not execute again.
-        if let Some(call) = self.next_change().or_else(|| self.next_pause()) {
-            return Some(call);
+        let call = self.next_change().or_else(|| self.next_pause()).or_else(|| self.next_undo());
+        if call.is_some() {
+            return call;
         }
         match self.workers {
             Workers::Paused if self.wanted.pause.is_none() => Some(Call::Resume),
             Workers::Stopped if should_execute && self.audience == Audience::Everything => {
-                self.workers = Workers::Executing;
+                (self.workers, self.started_in) = (Workers::Executing, self.told);
                 // A timer of the host may have made promises since the directive.
                 let after = self.wanted.after.max(submitted());
                 Some(Call::Start(ExecutionStart { after, is_takeover: self.is_takeover }))
@@ -248,6 +258,20 @@ impl Notifier {
         None
     }
 
+    /// Delivery waits for the result, also during a shutdown.
+    fn next_undo(&mut self) -> Option<Call> {
+        let may_call = self.workers == Workers::Stopped && self.audience != Audience::Nothing;
+        let request = self.wanted.undo.filter(|it| may_call && it.leadership != self.undone)?;
+        self.undone = request.leadership;
+        if request.leadership == self.started_in {
+            return Some(Call::Undo(request.cut));
+        }
+        // The host has executed nothing in that leadership. Its records are from an earlier one, and
+        // may describe a database that has been replaced since.
+        self.reports.push(HostReport::Undone);
+        None
+    }
+
     fn report_pause(&mut self, is_paused: bool) {
         let report = if is_paused { HostReport::Paused } else { HostReport::NotPaused };
         self.reports.extend(self.answered.map(report));
@@ -282,6 +306,8 @@ impl Notifier {
             }
             Call::Stop if has_returned => self.workers = Workers::Stopped,
             Call::Stop => self.workers = Workers::Unknown,
+            Call::Undo(_) if has_returned => self.reports.push(HostReport::Undone),
+            Call::Undo(_) => self.reports.push(HostReport::NotUndone),
             Call::Pause => {
                 if has_returned {
                     self.workers = Workers::Paused;

@@ -317,11 +317,12 @@ impl Dispatcher {
         self.held.push(LogIndex(self.streams.applied().0 + 1), Item::Marker(marker));
     }
 
-    /// Applies a takeover. With a backlog, the held logs wait until it is replayed.
+    /// Applies a takeover, and returns its cut and whether that drops own logs. With a backlog, the
+    /// held logs wait until it is replayed.
     #[must_use]
-    pub fn take_over(&mut self, pass: Pass) -> bool {
+    pub fn take_over(&mut self, pass: Pass) -> Option<(u64, bool)> {
         let cut = self.streams_for(pass).timestamps_mut().take_over();
-        (pass == Pass::Replay || !self.backlog.is_active()) && self.held.cut(cut)
+        (pass == Pass::Replay || !self.backlog.is_active()).then(|| (cut, self.held.cut(cut)))
     }
 
     pub fn stop_cleanly(&mut self, pass: Pass) {

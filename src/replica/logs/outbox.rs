@@ -61,6 +61,7 @@ struct Proposed {
     bytes: usize,
     /// What the proposal window counts.
     encoded_bytes: usize,
+    has_untimed_log: bool,
     /// Of the entry's payload, where it is known.
     checksum: Option<u64>,
 }
@@ -88,6 +89,7 @@ pub struct Outbox {
     is_closing_logs: bool,
     /// The last term in which the rest of a partly proposed log was lost.
     abandoned_in: Option<Term>,
+    has_untimed_loss: bool,
 }
 
 impl Outbox {
@@ -103,6 +105,7 @@ impl Outbox {
             spare: Vec::new(),
             is_closing_logs: false,
             abandoned_in: None,
+            has_untimed_loss: false,
         }
     }
 
@@ -165,6 +168,11 @@ impl Outbox {
     /// A fragmented log was begun in `term`, and will never be completed.
     pub fn has_abandoned_log(&self, term: Term) -> bool {
         self.abandoned_in == Some(term)
+    }
+
+    /// Whether a log without a timestamp may have been lost since the last call.
+    pub fn take_untimed_loss(&mut self) -> bool {
+        std::mem::take(&mut self.has_untimed_loss)
     }
 
     /// Nothing waits to be proposed.
@@ -258,6 +266,7 @@ impl Outbox {
             logs: chunk.logs,
             bytes: chunk.queued_bytes,
             encoded_bytes: chunk.bytes.len(),
+            has_untimed_log: chunk.has_untimed_log,
             checksum: chunk.checksum,
         }));
         let ChunkPart::Fragment { last, .. } = chunk.part else { return };
@@ -305,6 +314,7 @@ impl Outbox {
         let Some(InFlight::Proposed(front)) = self.in_flight.pop_front() else {
             unreachable!("the caller looked at it")
         };
+        self.has_untimed_loss |= front.has_untimed_log && fate != Fate::Committed;
         self.in_flight_bytes -= front.encoded_bytes;
         self.in_flight_logs -= u64::from(front.logs);
         Decided { partition: front.partition, logs: front.logs, bytes: front.bytes, fate }
@@ -327,6 +337,7 @@ impl Outbox {
             queue.begun.clear();
             queue.bytes = 0;
             let chunks = std::mem::take(&mut queue.chunks);
+            self.has_untimed_loss |= chunks.iter().any(|chunk| chunk.has_untimed_log);
             let bytes: usize = chunks.iter().map(|c| c.queued_bytes).sum();
             let logs: u32 = chunks.iter().map(|c| c.logs).sum();
             if bytes > 0 {

@@ -27,7 +27,11 @@ impl Replica {
 
     /// Takes a result of the notifier.
     pub fn host_reported(&mut self, report: HostReport) {
+        let awaited_undo = self.host.database().awaits_undo();
         self.host.reported(report, self.dispatcher.head().timestamps(), self.clock.moment());
+        if awaited_undo && !self.host.database().awaits_undo() {
+            self.undo_ended("its undo callback has failed");
+        }
         self.poll_snapshots();
     }
 
@@ -178,8 +182,10 @@ impl Replica {
             self.log(Severity::Info, text);
             self.reach(Milestone::Takeover(index));
         }
-        let has_lost = self.dispatcher.take_over(pass);
-        self.note_loss(has_lost);
+        if let Some((cut, has_lost)) = self.dispatcher.take_over(pass) {
+            self.host.logs_cut(cut);
+            self.note_loss(has_lost);
+        }
     }
 
     /// Call this after the gate has been updated.
@@ -194,11 +200,57 @@ impl Replica {
         }
     }
 
+    // Undo.
+
+    /// Reports that a log without a timestamp was not accepted, before [`Replica::log_refused`].
+    pub fn untimed_log_refused(&mut self) {
+        self.give_up_undo("a log without a timestamp was refused");
+    }
+
+    pub(super) fn give_up_undo(&mut self, cause: &str) {
+        if self.host.give_up_undo() {
+            self.undo_ended(cause);
+        }
+    }
+
+    /// `cause` explains why the database has diverged, if it has.
+    fn undo_ended(&mut self, cause: &str) {
+        self.draw_timeout();
+        let database = self.host.database();
+        if !database.has_lost_logs() {
+            self.log(Severity::Info, "the host has undone its dropped transactions".to_owned());
+        } else if !self.incarnation.is_shutting_down {
+            let text = format!(
+                "the database has diverged, and the host cannot undo that, because {cause}; {}",
+                database.remedy()
+            );
+            self.log(Severity::Warning, text);
+        }
+    }
+
+    /// Called at the end of a turn.
+    pub(super) fn poll_undo(&mut self) {
+        if !self.host.database().undo().is_promising() {
+            return;
+        }
+        if self.host.is_undo_overtaken(&self.dispatcher) {
+            return self.give_up_undo("another leader has committed logs without a takeover");
+        }
+        let is_unused = self.dispatcher.streams().is_idle()
+            && !self.policy().claims().is_saving
+            && !self.checks.participant().is_in_callbacks();
+        if let Some(cut) = self.host.poll_undo(is_unused) {
+            self.log(Severity::Info, format!("undoing the transactions above timestamp {cut}"));
+        }
+    }
+
     // Held logs.
 
     /// The host is busy with its whole database, and gets no logs.
     pub(super) fn holds_delivery(&self) -> bool {
-        self.policy().holds_delivery() || self.checks.participant().is_in_callbacks()
+        self.host.database().undo().holds_delivery()
+            || self.policy().holds_delivery()
+            || self.checks.participant().is_in_callbacks()
     }
 
     pub(super) fn release_rule(&self) -> Release {

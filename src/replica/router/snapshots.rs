@@ -133,6 +133,7 @@ impl Replica {
     pub(super) fn drop_database(&mut self, reason: &str) {
         if self.dispatcher.streams().is_complete() {
             let seen_through = self.dispatcher.streams().applied();
+            self.give_up_undo(reason);
             let has_lost = self.dispatcher.stop_delivering(&mut self.out);
             self.note_loss(has_lost);
             self.database_dropped(seen_through, reason);

@@ -16,6 +16,7 @@ use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
+use crate::types::snapshot::DatabaseState;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
 const PASSES_PER_TURN: u32 = 8;
@@ -62,6 +63,7 @@ impl Replica {
             }
         }
         self.limit_held_logs();
+        self.poll_undo();
         self.save_if_due();
         self.poll_checks();
         self.checkpoint_if_due();
@@ -81,7 +83,10 @@ impl Replica {
 
     /// An apply worker's progress lets this replica continue.
     pub fn waits_for_deliveries(&self) -> bool {
-        self.applying() == Applying::Waits || self.replays_locally() || self.dispatcher.lags()
+        self.applying() == Applying::Waits
+            || self.replays_locally()
+            || self.dispatcher.lags()
+            || self.host.database().undo().holds_delivery()
     }
 
     fn flush(&mut self, out: &mut Outputs) {
@@ -151,6 +156,9 @@ impl Replica {
     fn settle(&mut self, decide: impl FnOnce(&mut Outbox, &mut Vec<Decided>)) {
         let mut decided = self.outbox.buffer();
         decide(&mut self.outbox, &mut decided);
+        if self.outbox.take_untimed_loss() {
+            self.give_up_undo("a log without a timestamp was lost");
+        }
         let has_lost = self.dispatcher.settle(decided.drain(..), &mut self.out);
         self.outbox.keep_buffer(decided);
         self.note_loss(has_lost);
@@ -278,6 +286,7 @@ impl Replica {
         // The host's own files may reach further than what it was given since its start.
         let seen_through =
             if self.compactor.has_host_files() { start.index } else { streams.applied() };
+        self.give_up_undo("the leader has compacted entries that this replica needs");
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
         self.host.end_tenure();
@@ -395,6 +404,10 @@ impl Replica {
     fn read_obstacle(&self) -> Option<Obstacle> {
         let (policy, view) = (self.policy(), self.snapshot_view());
         let (database, expects_load) = (policy.database_state(&view), policy.expects_load(&view));
+        if self.host.database().awaits_undo() {
+            // A read would see transactions that are about to be removed.
+            return reads::obstacle(self.node(), DatabaseState::Diverged, true, &self.view());
+        }
         reads::obstacle(self.node(), database, expects_load, &self.view())
     }
 }

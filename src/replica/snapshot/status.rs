@@ -56,6 +56,9 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     let is_any_clean = is_clean(&own) || policy.sources.any(is_clean);
     Some(match own.database {
         _ if view.is_retired => return None,
+        _ if database.undo().running().is_some() => {
+            "the host is undoing its dropped transactions: restart this process if that does not end"
+        }
         _ if database.conflict().is_some() => {
             "this replica has committed entries that contradict the leader's, so another replica was \
              started from an old copy or has lost synced writes. Back up this one if its logs \

@@ -148,7 +148,11 @@ impl Group {
     }
 
     pub(super) fn report_refusals(&mut self) {
-        for kind in self.snapshots.take_refusals() {
+        let refusals = self.snapshots.take_refusals();
+        if refusals.has_untimed_log() {
+            self.replica.untimed_log_refused();
+        }
+        for kind in refusals.kinds() {
             self.replica.log_refused(kind);
         }
     }

@@ -100,6 +100,14 @@ pub trait RuntimeHost: Send + Sync {
     /// Returns once the workers have stopped, and have submitted everything that they executed.
     fn stop_executing(&self) {}
 
+    /// Removes the transactions above `cut`. Called only if the profile says that the host can.
+    ///
+    /// # Errors
+    /// The reason why the database must be reloaded instead.
+    fn undo(&self, _cut: u64) -> Result<(), String> {
+        Err("the host has no undo callback".to_owned())
+    }
+
     /// The replica has stopped itself. This is the thread's last call.
     fn failed(&self, _reason: &str) {}
 }

@@ -149,6 +149,12 @@ impl NotifierThread {
             }
             Call::Start(start) => host.start_executing(start),
             Call::Stop => host.stop_executing(),
+            Call::Undo(cut) => {
+                if let Err(reason) = host.undo(cut) {
+                    log::warn!("the undo callback has failed: {reason}");
+                    return Outcome::Failed;
+                }
+            }
             Call::Pause => {
                 *resume = self.may_call().then(|| host.pause()).flatten();
                 if resume.is_none() {

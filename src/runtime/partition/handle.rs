@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::apply_queue::ApplyQueue;
 use super::buffers::Buffers;
 use super::group_state::GroupState;
-use super::intake::{Attempt, Intake, IntakeLimits, STEP};
+use super::intake::{Attempt, Intake, IntakeLimits, Submission, STEP};
 use super::ledger::{Ledger, PartitionCounters, Waited};
 use super::refusal::Refusal;
 use crate::ids::{GroupId, PartitionId, ProcessId, Slot};
@@ -86,8 +86,7 @@ impl Partition {
     /// # Errors
     /// Why the log was not accepted. It is counted as refused.
     pub fn submit(&self, log: &[u8]) -> Result<u64, Refusal> {
-        self.check_failure()?;
-        self.reported(self.intake.submit(log))
+        self.submit_step(log, &mut Attempt::default()).expect("it is made in one step")
     }
 
     /// The same in steps of at most 100 ms. After `None`, call it again.
@@ -95,31 +94,38 @@ impl Partition {
         if let Err(refusal) = self.check_failure() {
             return Some(Err(refusal));
         }
-        self.intake.submit_step(log, attempt).map(|result| self.reported(result))
+        self.intake.submit_step(log, attempt).map(|result| self.reported(result, attempt))
     }
 
     /// Like [`Self::submit`], but refuses instead of waiting.
     pub(crate) fn try_submit(&self, log: &[u8]) -> Result<u64, Refusal> {
         self.check_failure()?;
-        self.reported(self.intake.try_submit(log))
+        let mut attempt = Attempt::default();
+        self.reported(self.intake.try_submit(log, &mut attempt), &attempt)
     }
 
     /// Like [`Self::submit`], but suspends the task, with no time limit. A log whose future is
     /// dropped while it waits counts as refused.
     pub(crate) async fn submit_async(&self, log: &[u8]) -> Result<u64, Refusal> {
-        struct Cancellation<'a>(&'a Partition);
-        impl Drop for Cancellation<'_> {
+        struct Waiting<'a> {
+            partition: &'a Partition,
+            submission: Submission<'a>,
+            has_result: bool,
+        }
+        impl Drop for Waiting<'_> {
             fn drop(&mut self) {
-                self.0.count_refused(1);
-                self.0.report_refusal(RefusalKind::Error);
+                if !self.has_result {
+                    self.partition.count_refused(1);
+                    self.partition.report_attempt(RefusalKind::Error, self.submission.attempt());
+                }
             }
         }
         self.check_failure()?;
-        let mut submission = self.intake.submission(log);
-        let cancellation = Cancellation(self);
-        let result = poll_fn(|context| submission.poll(context.waker())).await;
-        std::mem::forget(cancellation);
-        self.reported(result)
+        let submission = self.intake.submission(log);
+        let mut waiting = Waiting { partition: self, submission, has_result: false };
+        let result = poll_fn(|context| waiting.submission.poll(context.waker())).await;
+        waiting.has_result = true;
+        self.reported(result, waiting.submission.attempt())
     }
 
     /// A failure is visible before the event loop has stopped the intake.
@@ -131,14 +137,20 @@ impl Partition {
         Ok(())
     }
 
-    fn reported(&self, result: Result<u64, Refusal>) -> Result<u64, Refusal> {
-        result.inspect_err(|refusal| self.report_refusal(refusal.kind()))
+    fn reported(&self, result: Result<u64, Refusal>, attempt: &Attempt) -> Result<u64, Refusal> {
+        result.inspect_err(|refusal| self.report_attempt(refusal.kind(), attempt))
     }
 
-    /// Tells the replica that the host may have executed a log that was not accepted.
+    #[cold]
+    fn report_attempt(&self, kind: RefusalKind, attempt: &Attempt) {
+        self.group.inbox().note_refusal(kind, !attempt.has_timestamp());
+    }
+
+    /// Tells the replica that the host may have executed a log that never reached the queue.
+    /// [`RefusalKind::Dropped`] only adds that the host was not told about an earlier refusal.
     #[cold]
     pub fn report_refusal(&self, kind: RefusalKind) {
-        self.group.inbox().note_refusal(kind);
+        self.group.inbox().note_refusal(kind, kind != RefusalKind::Dropped);
     }
 
     /// Counts logs that were refused before they reached the partition.

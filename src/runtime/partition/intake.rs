@@ -58,6 +58,10 @@ impl Attempt {
     pub fn in_steps() -> Self {
         Self { is_stepwise: true, ..Self::default() }
     }
+
+    pub(super) fn has_timestamp(&self) -> bool {
+        self.timestamp.is_some_and(|timestamp| timestamp > 0)
+    }
 }
 
 /// What a submission does if its log cannot enter yet.
@@ -184,6 +188,7 @@ impl Intake {
         Ok(())
     }
 
+    #[cfg(test)]
     pub(super) fn submit(&self, log: &[u8]) -> Result<u64, Refusal> {
         self.submit_step(log, &mut Attempt::default()).expect("it is made in one step")
     }
@@ -201,8 +206,8 @@ impl Intake {
         result
     }
 
-    pub(super) fn try_submit(&self, log: &[u8]) -> Result<u64, Refusal> {
-        self.enqueue(log, &mut Attempt::default(), Wait::Return(None)).unwrap_or_else(|| {
+    pub(super) fn try_submit(&self, log: &[u8], attempt: &mut Attempt) -> Result<u64, Refusal> {
+        self.enqueue(log, attempt, Wait::Return(None)).unwrap_or_else(|| {
             self.ledger.refuse(1);
             Err(self.queue_full(Duration::ZERO))
         })
@@ -571,6 +576,10 @@ pub(super) struct Submission<'a> {
 }
 
 impl Submission<'_> {
+    pub fn attempt(&self) -> &Attempt {
+        &self.attempt
+    }
+
     pub fn poll(&mut self, waker: &Waker) -> Poll<Result<u64, Refusal>> {
         let Self { intake, log, attempt, place, is_accepted } = self;
         if place.is_none() {

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use crate::ids::PartitionId;
-use crate::types::snapshot::{
-    Draft, Job, RefusalKind, SaveMode, SnapshotEvent, SnapshotId, StoreTask,
-};
+use crate::types::snapshot::{Draft, Job, SaveMode, SnapshotEvent, SnapshotId, StoreTask};
 
 use super::host_job::HostJob;
+use super::inbox::Refusals;
 use super::load::Load;
 use super::save::Save;
 use super::store_thread::Work;
@@ -97,7 +96,7 @@ impl Executor {
         self.thread.push(Work::OpenLoad(load));
     }
 
-    pub fn take_refusals(&self) -> impl Iterator<Item = RefusalKind> {
+    pub fn take_refusals(&self) -> Refusals {
         self.inbox.take_refusals()
     }
 

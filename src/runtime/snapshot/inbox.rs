@@ -9,6 +9,23 @@ use crate::types::snapshot::{RefusalKind, SnapshotEvent};
 
 const REFUSAL_KINDS: [RefusalKind; 3] =
     [RefusalKind::NotLeader, RefusalKind::Error, RefusalKind::Dropped];
+/// The bit after those of the kinds.
+const UNTIMED: u8 = 1 << REFUSAL_KINDS.len();
+
+/// The refusals between two turns of the event loop.
+#[derive(Clone, Copy)]
+pub struct Refusals(u8);
+
+impl Refusals {
+    /// One of the logs is not known to have a timestamp.
+    pub fn has_untimed_log(self) -> bool {
+        self.0 & UNTIMED != 0
+    }
+
+    pub fn kinds(self) -> impl Iterator<Item = RefusalKind> {
+        REFUSAL_KINDS.into_iter().filter(move |&kind| self.0 & (1 << kind as u8) != 0)
+    }
+}
 
 /// One group's inbox. Checking an empty one takes no lock.
 pub struct Inbox<E = SnapshotEvent> {
@@ -47,16 +64,16 @@ impl<E> Inbox<E> {
 
     /// Does not wake the event loop, which checks for refusals before it does anything else. A
     /// host that keeps submitting on a follower would otherwise keep it spinning.
-    pub fn note_refusal(&self, kind: RefusalKind) {
-        self.refusals.fetch_or(1 << kind as u8, Ordering::SeqCst);
+    pub fn note_refusal(&self, kind: RefusalKind, is_untimed: bool) {
+        self.refusals
+            .fetch_or(1 << kind as u8 | if is_untimed { UNTIMED } else { 0 }, Ordering::SeqCst);
     }
 
-    /// Each kind of refusal that has occurred since the last call.
-    pub fn take_refusals(&self) -> impl Iterator<Item = RefusalKind> {
-        let bits = match self.refusals.load(Ordering::SeqCst) {
+    /// Those since the last call.
+    pub fn take_refusals(&self) -> Refusals {
+        Refusals(match self.refusals.load(Ordering::SeqCst) {
             0 => 0,
             _ => self.refusals.swap(0, Ordering::SeqCst),
-        };
-        REFUSAL_KINDS.into_iter().filter(move |&kind| bits & (1 << kind as u8) != 0)
+        })
     }
 }

@@ -93,6 +93,8 @@ pub struct HostProfile {
     pub kind: HostKind,
     /// The host has a digest callback.
     pub has_digest: bool,
+    /// The host has a watermark and an undo callback.
+    pub has_undo: bool,
     /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
     pub follows_at_once: bool,
 }

@@ -265,10 +265,12 @@ pub enum Profile {
     Doubt,
     /// The bank loses a replica whenever its status is 0, and has hosts or disks with lasting defects.
     Promise,
+    /// The bank with an undo callback.
+    Undo,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 18] = [
+pub const PROFILES: [(Profile, &str); 19] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -287,6 +289,7 @@ pub const PROFILES: [(Profile, &str); 18] = [
     (Profile::Bank, "bank"),
     (Profile::Doubt, "doubt"),
     (Profile::Promise, "promise"),
+    (Profile::Undo, "undo"),
 ];
 
 impl Profile {
@@ -449,7 +452,7 @@ impl Plan {
         let durable = match profile {
             Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
             Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless => false,
-            Profile::Bank | Profile::Doubt | Profile::Promise => false,
+            Profile::Bank | Profile::Doubt | Profile::Promise | Profile::Undo => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),

@@ -91,7 +91,7 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     if request.profile == Profile::Careless {
         return careless::run(request, detail);
     }
-    if matches!(request.profile, Profile::Bank | Profile::Doubt | Profile::Promise) {
+    if matches!(request.profile, Profile::Bank | Profile::Doubt | Profile::Promise | Profile::Undo) {
         return bank::run(request, detail);
     }
     let mut world = World::new(Plan::new(request), detail);

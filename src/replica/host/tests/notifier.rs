@@ -1,6 +1,6 @@
 use crate::replica::host::notifier::HostReport::*;
 use crate::replica::host::notifier::{
-    Call, Changes, Directive, ExecutionStart, Notifier, Outcome, PauseId,
+    Call, Changes, Directive, ExecutionStart, Notifier, Outcome, PauseId, UndoRequest,
 };
 use crate::replica::output::Leadership;
 
@@ -85,4 +85,34 @@ fn a_host_that_is_far_behind_skips_pairs_but_every_step_down_is_reported() {
     let mut notifier = Notifier::new(false);
     assert_eq!(calls(&mut notifier, 400, None), [GAINED, LOST].repeat(32));
     assert_eq!(notifier.take_reports(), [SteppedDown; 200]);
+}
+
+fn undo(changes: u64) -> Directive {
+    let request = UndoRequest { leadership: Changes(changes - 1), cut: 7 };
+    Directive { undo: Some(request), ..Directive::after_changes(changes, None) }
+}
+
+#[test]
+fn an_undo_is_called_once_and_its_result_is_reported() {
+    for (outcome, report) in [(Outcome::Returned, Undone), (Outcome::Failed, NotUndone)] {
+        let mut notifier = Notifier::new(true);
+        calls(&mut notifier, 1, None);
+        calls(&mut notifier, 2, None);
+        notifier.take_reports();
+        notifier.direct(undo(2));
+        assert_eq!(notifier.begin_call(|| 0), Some(Call::Undo(7)));
+        notifier.end_call(outcome);
+        assert_eq!((notifier.begin_call(|| 0), notifier.take_reports()), (None, vec![report]));
+    }
+}
+
+/// The host's records are those of its first leadership, whose database may have been replaced.
+#[test]
+fn a_host_that_was_never_started_in_that_leadership_is_not_asked_to_undo() {
+    let mut notifier = Notifier::new(true);
+    calls(&mut notifier, 1, None);
+    assert_eq!(calls(&mut notifier, 4, None), [Call::Stop, LOST, GAINED, LOST]);
+    notifier.take_reports();
+    notifier.direct(undo(4));
+    assert_eq!((notifier.begin_call(|| 0), notifier.take_reports()), (None, vec![Undone]));
 }

@@ -37,6 +37,7 @@ impl Policy<'_> {
         // A whole Raft log rebuilds a process that starts, but not one that has diverged.
         let has_diverged_peer = self.sources.any(|its| its.database == DatabaseState::Diverged);
         self.database.reloads_after_step_down()
+            && !self.database.has_undo()
             && (has_diverged_peer || !self.is_log_whole(view))
             && !self.catalog.is_usable(view)
             && !self.sources.any(is_source)

@@ -431,12 +431,21 @@ fn wakes(tasks: &[Arc<Task>; 2]) -> [usize; 2] {
 fn a_submission_that_may_not_wait_is_refused_at_a_full_queue_and_during_a_transfer() {
     for log in [vec![1], vec![1; 20_000]] {
         let (intake, ..) = full_with_tasks();
-        assert!(matches!(intake.try_submit(&log), Err(Refusal::QueueFull { waited_ms: 0, .. })));
+        assert!(matches!(
+            intake.try_submit(&log, &mut Attempt::default()),
+            Err(Refusal::QueueFull { waited_ms: 0, .. })
+        ));
         intake.release(100_000);
         intake.set_gate(Gate::Hold);
-        assert!(matches!(intake.try_submit(&log), Err(Refusal::QueueFull { queued_bytes: 0, .. })));
+        assert!(matches!(
+            intake.try_submit(&log, &mut Attempt::default()),
+            Err(Refusal::QueueFull { queued_bytes: 0, .. })
+        ));
         intake.set_gate(Gate::Open);
-        assert_eq!((intake.try_submit(&log), intake.ledger.counters(0).refused), (Ok(2), 2));
+        assert_eq!(
+            (intake.try_submit(&log, &mut Attempt::default()), intake.ledger.counters(0).refused),
+            (Ok(2), 2)
+        );
     }
 }
 
@@ -447,7 +456,10 @@ fn a_task_keeps_its_place_and_passes_it_on_when_it_is_dropped() {
     assert!(first.poll(&wakers[0]).is_pending() && second.poll(&wakers[1]).is_pending());
     intake.release(100_000);
     assert_eq!(wakes(&tasks), [1, 0]);
-    assert!(second.poll(&wakers[1]).is_pending() && intake.try_submit(&log).is_err());
+    assert!(
+        second.poll(&wakers[1]).is_pending()
+            && intake.try_submit(&log, &mut Attempt::default()).is_err()
+    );
     drop(first);
     assert_eq!((wakes(&tasks), second.poll(&wakers[1])), ([1, 1], Poll::Ready(Ok(2))));
     drop(second);

@@ -122,6 +122,12 @@ impl Applier {
         Ok(())
     }
 
+    pub fn is_using_database(&self) -> bool {
+        let is_outcome = |it: &_| matches!(it, WorkItem::Lost { .. } | WorkItem::Unknown { .. });
+        self.queues.iter().flatten().any(|(item, _)| !is_outcome(item))
+            || self.jobs.values().any(HostJob::uses_database)
+    }
+
     // The apply workers.
 
     pub fn push(&mut self, item: WorkItem, commit: LogIndex) {

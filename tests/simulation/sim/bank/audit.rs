@@ -10,6 +10,7 @@ use crate::sim::invariants::checks::{Checked, Violation};
 
 pub const MONEY_IS_CONSERVED: &str = "money is conserved";
 pub const DATABASES_ARE_EQUAL: &str = "the databases are equal";
+pub const UNDO_IS_EXACT: &str = "an undo leaves exactly the transactions that the log keeps";
 const NOTHING_IS_DROPPED: &str = "no transaction below the watermark is dropped";
 
 struct Execution {
@@ -94,6 +95,24 @@ impl Audit {
             }
         }
         Ok(())
+    }
+
+    /// Checks a database that counts as clean after an undo. Its host has seen the outcome of all its
+    /// logs, so those of `executed` that the log keeps are settled.
+    pub fn check_undo(
+        &self,
+        process: u16,
+        database: &Database,
+        executed: &[TransactionId],
+    ) -> Checked {
+        match executed.iter().find(|&&id| database.contains(id) != self.settled.0.contains_key(&id))
+        {
+            Some(&id) => {
+                let verb = if database.contains(id) { "keeps" } else { "lacks" };
+                Violation::new(UNDO_IS_EXACT, format!("p{process} {verb} transaction {id}"))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Checks a database after everything has been delivered.

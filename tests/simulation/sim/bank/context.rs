@@ -45,6 +45,8 @@ pub struct Context {
     pub coverage: Coverage,
     /// By partition.
     pub activities: Vec<Activity>,
+    /// A busy worker sometimes submits a log without a timestamp.
+    pub has_notes: bool,
     /// Callbacks sometimes return late or fail.
     pub has_faulty_hosts: bool,
     pub defects: BTreeMap<u16, Defect>,
@@ -70,6 +72,7 @@ impl Context {
             audit: Audit::default(),
             coverage: Coverage::default(),
             activities: vec![Activity::Busy; plan.partitions],
+            has_notes: true,
             has_faulty_hosts: false,
             defects: BTreeMap::new(),
             has_seen_difference: false,

@@ -51,9 +51,17 @@ pub enum Situation {
     LaggingLeader,
     RetriedLog,
     ShortLog,
+    // These need a host that can undo.
+    Undo,
+    UndoneTransfers,
+    FailedUndo,
+    CleanAfterUndo,
+    StartAfterUndo,
+    CrashInUndo,
+    TakeoverInUndo,
 }
 
-const NAMES: [&str; 46] = [
+const NAMES: [&str; 53] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -100,6 +108,13 @@ const NAMES: [&str; 46] = [
     "elections of a lagging replica",
     "retries of a refused log",
     "logs that were cut short",
+    "undos begun",
+    "undos that removed transfers",
+    "undos that failed",
+    "ticks of a database that an undo has made clean",
+    "starts after an undo",
+    "crashes during an undo",
+    "further takeovers before an undo has ended",
 ];
 
 /// How often each [`Situation`] has occurred.

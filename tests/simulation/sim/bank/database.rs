@@ -111,6 +111,16 @@ impl Database {
         self.tables[table].journal.insert(id);
     }
 
+    /// `before` has the two accounts as the transaction found them.
+    pub fn revert(&mut self, transaction: &Transaction, before: [Account; 2]) {
+        for ((number, _), account) in transaction.writes.into_iter().zip(before) {
+            self.tables[number / ACCOUNTS_PER_TABLE].accounts[number % ACCOUNTS_PER_TABLE] =
+                account;
+        }
+        let table = transaction.id as usize % self.tables.len();
+        self.tables[table].journal.remove(&transaction.id);
+    }
+
     pub fn contains(&self, id: TransactionId) -> bool {
         self.tables[id as usize % self.tables.len()].journal.contains(&id)
     }

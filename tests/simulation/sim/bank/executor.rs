@@ -35,6 +35,9 @@ pub struct Executor {
     is_paused: bool,
     /// The database has a transaction that will never be in the log.
     has_lost_log: bool,
+    /// An undo callback has succeeded since the last start, and the database has not been replaced.
+    has_undone: bool,
+    fails_next_undo: bool,
     /// The next stop callback outlasts the timeout of its pause, and its last batch is refused.
     stops_late: bool,
 }
@@ -55,6 +58,8 @@ impl Executor {
             leads: false,
             is_paused: false,
             has_lost_log: false,
+            has_undone: false,
+            fails_next_undo: false,
             stops_late: false,
         }
     }
@@ -86,8 +91,26 @@ impl Executor {
         self.has_lost_log
     }
 
-    pub fn set_lost_log(&mut self, has_lost_log: bool) {
-        self.has_lost_log = has_lost_log;
+    /// The host hears of a loss only after the undo that has dealt with it.
+    pub fn log_lost(&mut self) {
+        self.has_lost_log |= !self.has_undone;
+    }
+
+    /// The database has been loaded or adopted.
+    pub fn database_replaced(&mut self) {
+        (self.has_lost_log, self.has_undone) = (false, false);
+    }
+
+    pub fn has_undone(&self) -> bool {
+        self.has_undone
+    }
+
+    pub fn is_undoing(&self) -> bool {
+        matches!(self.notifier.running(), Some(Call::Undo(_)))
+    }
+
+    pub fn fail_next_undo(&mut self) {
+        self.fails_next_undo = true;
     }
 
     pub fn stop_late(&mut self) {
@@ -125,13 +148,15 @@ impl Executor {
                 return Ok(Vec::new());
             }
             self.finish_call(call, host, cx)?;
-            self.notifier.end_call(Outcome::Returned);
+            let has_failed = self.is_undoing() && !self.has_undone;
+            self.notifier.end_call(if has_failed { Outcome::Failed } else { Outcome::Returned });
         }
         (self.is_woken, self.call_term) = (false, self.term);
         let call = self.notifier.begin_call(|| self.intakes.highest_timestamp());
         if let Some(call) = call {
             cx.minor(self.process, || format!("begins the call {call:?}"));
         }
+        cx.coverage.count_if(self.is_undoing(), Situation::Undo);
         if matches!(call, Some(Call::Start(_))) && self.has_lost_log {
             return Violation::new(STAYS_STOPPED, format!("p{}", self.process))
                 .map(|()| Vec::new());
@@ -154,6 +179,7 @@ impl Executor {
                 cx.coverage.count_if(self.is_pause_wanted, Situation::Pause);
                 cx.coverage.count_if(self.is_retiring, Situation::Retirement);
             }
+            Call::Undo(cut) => self.undo(cut, host, cx),
             Call::Announce(_) if self.has_watermark => {}
             Call::Announce(Leadership::Lost) => {
                 self.leads = false;
@@ -173,7 +199,23 @@ impl Executor {
         Ok(())
     }
 
-    fn start(&self, start: ExecutionStart, host: &mut Host, cx: &mut Context) -> Checked {
+    fn undo(&mut self, cut: u64, host: &mut Host, cx: &mut Context) {
+        assert!(!host.is_executing() && !self.has_undone, "an undo follows a stop, once");
+        let fails = std::mem::take(&mut self.fails_next_undo) || cx.host_fails(100);
+        let removed = host.undo(cut, fails);
+        cx.story(self.process, || {
+            format!("undoes {removed} transfers above {cut}, fails: {fails}")
+        });
+        cx.coverage.count_if(removed > 0, Situation::UndoneTransfers);
+        cx.coverage.count_if(fails, Situation::FailedUndo);
+        (self.has_undone, self.has_lost_log) = (!fails, fails);
+    }
+
+    fn start(&mut self, start: ExecutionStart, host: &mut Host, cx: &mut Context) -> Checked {
+        if std::mem::take(&mut self.has_undone) {
+            cx.coverage.count(Situation::StartAfterUndo);
+            cx.audit.check_undo(self.process, host.database(), host.executed())?;
+        }
         cx.story(self.process, || format!("starts executing: {start:?}"));
         cx.coverage.count(Situation::Start);
         host.start(self.call_term, start);
@@ -228,7 +270,7 @@ impl Executor {
 
     fn run_burst(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {
         for _ in 0..cx.random.within(1, 4) {
-            if cx.random.chance(20) {
+            if cx.random.chance(20) && cx.has_notes {
                 self.submit_note(partition, host, cx);
             }
             if host.batch_len(partition) < cx.plan.batch {

@@ -33,6 +33,9 @@ pub enum Fault {
     LateStop,
     ChangeMembers,
     Upgrade,
+    DuringUndo,
+    FailedUndo,
+    TakeoversBeforeUndo,
 }
 
 /// Each fault with its weight.
@@ -56,6 +59,14 @@ const FAULTS: [(Fault, usize); 17] = [
     (Fault::LateStop, 1),
 ];
 
+/// Those that are added for a host that can undo.
+const UNDO_FAULTS: [(Fault, usize); 4] = [
+    (Fault::DuringUndo, 6),
+    (Fault::FailedUndo, 2),
+    (Fault::TakeoversBeforeUndo, 4),
+    (Fault::Refusal, 3),
+];
+
 pub struct Injector<'a> {
     cluster: &'a mut Cluster,
     backup: Option<Backup>,
@@ -67,7 +78,9 @@ impl<'a> Injector<'a> {
     }
 
     pub fn run(mut self) -> Checked {
-        let weighted: Vec<_> = FAULTS.iter().flat_map(|&(it, weight)| vec![it; weight]).collect();
+        let faults =
+            FAULTS.iter().chain(UNDO_FAULTS.iter().filter(|_| self.cluster.cx.plan.has_undo));
+        let weighted: Vec<_> = faults.flat_map(|&(it, weight)| vec![it; weight]).collect();
         self.cluster.cx.has_faulty_hosts = self.within(0, 2) == 0;
         for _ in 0..self.within(4, 9) {
             self.wait_up_to(1_500_000)?;
@@ -145,6 +158,12 @@ impl<'a> Injector<'a> {
                 self.transfer(leader, self.successor(leader));
                 self.wait_up_to(2_000_000)?;
             }
+            Fault::DuringUndo => self.disturb_undo(leader)?,
+            Fault::FailedUndo => {
+                self.cluster.with(leader, |process, _| process.executor.fail_next_undo());
+                self.depose(leader);
+            }
+            Fault::TakeoversBeforeUndo => self.replace_successor(leader)?,
             Fault::ChangeMembers => maintenance::begin_member_change(self.cluster),
             Fault::Upgrade if self.cluster.cx.roster.software(any) == Software::CURRENT => {}
             Fault::Upgrade => maintenance::upgrade(self.cluster, any),
@@ -217,6 +236,46 @@ impl<'a> Injector<'a> {
             7 => self.transfer(leader, id),
             8 => self.restart_shard(),
             _ => return operator::force_new_cluster(self.cluster, id),
+        }
+        Ok(())
+    }
+
+    /// The leader's host loses its leadership, and its process survives.
+    fn depose(&mut self, leader: u16) {
+        if self.within(0, 1) == 0 {
+            self.cluster.with(leader, |process, _| process.executor.intakes.refuse_next());
+        } else {
+            let ms = self.within(1_000, 2_500);
+            self.cluster.freeze(leader, ms);
+        }
+    }
+
+    fn disturb_undo(&mut self, leader: u16) -> Checked {
+        self.depose(leader);
+        let Some(id) = self.cluster.run_to(Situation::Undo, 4_000)? else { return Ok(()) };
+        let leader = self.cluster.executing().unwrap_or(id);
+        match self.within(0, 7) {
+            0..=2 => self.strike(id),
+            3 => self.strike(leader),
+            4 => self.transfer(leader, id),
+            5 => _ = self.cluster.ask(id, |replica| replica.request_snapshot(false)),
+            6 => _ = operator::check_agrees(self.cluster, leader, 3_000)?,
+            _ => return operator::force_new_cluster(self.cluster, id),
+        }
+        self.cluster
+            .cx
+            .coverage
+            .count_if(self.cluster.process(id).is_none(), Situation::CrashInUndo);
+        Ok(())
+    }
+
+    /// While the leader is frozen, its successor takes over and then takes over from itself.
+    fn replace_successor(&mut self, leader: u16) -> Checked {
+        let ms = self.within(2_000, 4_000);
+        self.cluster.freeze(leader, ms);
+        if let Some(id) = self.cluster.run_to(Situation::Start, ms)? {
+            self.wait_up_to(200_000)?;
+            self.cluster.with(id, |process, _| process.executor.intakes.refuse_next());
         }
         Ok(())
     }

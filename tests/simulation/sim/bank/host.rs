@@ -1,11 +1,11 @@
 //! The bank as a host: one worker for each partition executes transfers and collects them in a
-//! batch. It cannot undo anything.
+//! batch. It undoes them by restoring the accounts that they found.
 
 use mako_raft::ids::{LogIndex, Term};
 use mako_raft::ExecutionStart;
 
 use super::audit::Audit;
-use super::database::{Database, Transaction, TransactionId};
+use super::database::{Account, Database, Transaction, TransactionId};
 use super::plan::Plan;
 use crate::sim::random::Random;
 
@@ -34,6 +34,10 @@ pub struct Host {
     last_term: Option<Term>,
     /// The transfers whose clients wait for the watermark.
     unacknowledged: Vec<(u64, TransactionId)>,
+    /// The transfers above the watermark, in the order of execution, with their accounts before them.
+    undo_records: Vec<(Transaction, [Account; 2])>,
+    /// Everything that it has executed since its last takeover.
+    executed: Vec<TransactionId>,
     has_timer: bool,
     bug: Option<ReplayBug>,
 }
@@ -47,6 +51,8 @@ impl Host {
             executing: None,
             last_term: None,
             unacknowledged: Vec::new(),
+            undo_records: Vec::new(),
+            executed: Vec::new(),
             has_timer,
             bug,
         }
@@ -76,6 +82,8 @@ impl Host {
         if is_takeover {
             // Their outcome is unknown.
             self.unacknowledged.clear();
+            self.undo_records.clear();
+            self.executed.clear();
         }
         (self.executing, self.last_term) = (Some(term), Some(term));
         for worker in &mut self.workers {
@@ -104,6 +112,8 @@ impl Host {
         self.database.apply(&transaction);
         self.unacknowledged.push((worker.clock, id));
         worker.batch.push(transaction);
+        self.undo_records.push((transaction, [payer, payee]));
+        self.executed.push(id);
     }
 
     /// Executes a transaction whose log has no timestamp.
@@ -111,6 +121,7 @@ impl Host {
         let id = audit.execute(self.term(), [None; 2]);
         let note = Transaction { id, timestamp: 0, writes: [(0, 0); 2] };
         self.database.apply(&note);
+        self.executed.push(id);
         note
     }
 
@@ -149,6 +160,22 @@ impl Host {
             }
             timestamp > watermark
         });
+        self.undo_records.retain(|(transaction, _)| transaction.timestamp > watermark);
+    }
+
+    /// Returns the number of transfers that it has removed. One that `fails` leaves the older half.
+    pub fn undo(&mut self, cut: u64, fails: bool) -> usize {
+        let mut records = std::mem::take(&mut self.undo_records);
+        records.retain(|(transaction, _)| transaction.timestamp > cut);
+        let first = if fails { records.len().div_ceil(2) } else { 0 };
+        for (transaction, before) in records[first..].iter().rev() {
+            self.database.revert(transaction, *before);
+        }
+        records.len() - first
+    }
+
+    pub fn executed(&self) -> &[TransactionId] {
+        &self.executed
     }
 
     pub fn has_waiting_clients(&self) -> bool {

@@ -32,6 +32,7 @@ pub struct Intakes {
     queues: Vec<Queue>,
     refuses_next: bool,
     has_refused: bool,
+    has_refused_untimed: bool,
     highest_timestamp: u64,
 }
 
@@ -39,7 +40,15 @@ impl Intakes {
     pub fn new(origin: Origin, partitions: usize) -> Self {
         let queues = (0..partitions).map(|_| Queue::default()).collect();
         let gate = Gate::Closed { leader: None };
-        Self { origin, gate, queues, refuses_next: false, has_refused: false, highest_timestamp: 0 }
+        Self {
+            origin,
+            gate,
+            queues,
+            refuses_next: false,
+            has_refused: false,
+            has_refused_untimed: false,
+            highest_timestamp: 0,
+        }
     }
 
     /// Of all accepted logs and promises.
@@ -75,6 +84,7 @@ impl Intakes {
     pub fn submit(&mut self, partition: usize, log: &[u8], timestamp: u64) -> bool {
         if std::mem::take(&mut self.refuses_next) || self.is_closed() {
             self.has_refused = true;
+            self.has_refused_untimed |= timestamp == 0;
             return false;
         }
         self.highest_timestamp = self.highest_timestamp.max(timestamp);
@@ -114,6 +124,9 @@ impl Intakes {
 
     /// Passes on the refusals, and the chunks that the replica wants or else `everything`.
     pub fn drain(&mut self, replica: &mut Replica, everything: bool) {
+        if std::mem::take(&mut self.has_refused_untimed) {
+            replica.untimed_log_refused();
+        }
         if std::mem::take(&mut self.has_refused) {
             replica.log_refused(RefusalKind::Error);
         }

@@ -1,4 +1,4 @@
-//! The profile `bank`: a host that executes first and uses the watermark, under failovers.
+//! The profiles `bank` and `undo`: a host that executes first and uses the watermark, under failovers.
 //!
 //! The other profiles expect every committed log to be replayed, so this one has its own processes
 //! and invariants. It shares their network, disks and spill.
@@ -45,6 +45,7 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     let (plan, play): (_, fn(&mut Cluster) -> Checked) = match request.profile {
         Profile::Doubt => (doubt::plan(request.seed), doubt::play),
         Profile::Promise => (promise::plan(request.seed), promise::play),
+        Profile::Undo => (Plan { has_undo: true, ..Plan::new(request.seed) }, play),
         _ => (Plan::new(request.seed), play),
     };
     let mut cluster = Cluster::new(plan, detail);

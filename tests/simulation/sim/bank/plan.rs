@@ -66,6 +66,8 @@ pub struct Plan {
     /// A timer thread of the host makes promises, whether or not the host executes. Its clocks and
     /// its waiting clients then outlast a load.
     pub has_timer: bool,
+    /// The hosts with a watermark have an undo callback.
+    pub has_undo: bool,
     pub partitions: usize,
     pub durable: bool,
     pub save_mode: SaveMode,
@@ -112,6 +114,7 @@ impl Plan {
             changes_members: false,
             software: Vec::new(),
             has_timer: false,
+            has_undo: false,
             partitions: random.pick(&[1, 2, 2, 3, 3, 4]),
             durable: random.chance(500),
             save_mode: random.pick(&[Blocking, Blocking, Captured, LiveScan, LiveScan, LiveScan]),

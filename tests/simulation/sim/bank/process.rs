@@ -13,7 +13,9 @@ use mako_raft::replica::{Replica, ReplicaConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::digest::DigestTask;
 use mako_raft::types::members::MemberTable;
-use mako_raft::types::snapshot::{HostKind, HostProfile, Job, OnStepDown, SnapshotTask, StoreTask};
+use mako_raft::types::snapshot::{
+    DatabaseState, HostKind, HostProfile, Job, OnStepDown, SnapshotTask, StoreTask,
+};
 
 use super::applier::{digest_key, Applier, Operation, Report};
 use super::audit::Settled;
@@ -29,6 +31,8 @@ use crate::sim::snapshot::spill::MemorySpill;
 use crate::sim::turn::line;
 
 pub const HOSTS_ARE_NOT_MIXED: &str = "no host with a watermark relies on a voter without one";
+
+pub const UNDO_IS_ALONE: &str = "nothing uses or waits for the database during an undo";
 
 const ONLY_THE_OPERATOR_ADOPTS: &str = "only the operator adopts a diverged database";
 
@@ -132,6 +136,7 @@ impl Process {
             },
             save_mode: plan.save_mode,
             has_digest: true,
+            has_undo: plan.has_undo && software.has_watermark,
             ..HostProfile::default()
         });
         let store = store.unwrap_or_else(|| SnapshotStore::temporary(None));
@@ -276,6 +281,9 @@ impl Process {
             Thread::Job(job) => self.applier.run_job(job, &mut self.host, cx),
         }
         self.schedule_threads(cx);
+        if self.executor.is_undoing() && self.applier.is_using_database() {
+            return Violation::new(UNDO_IS_ALONE, format!("p{}", self.id));
+        }
         self.applier.check_overlap(&self.host)
     }
 
@@ -286,6 +294,13 @@ impl Process {
         cx.coverage.count_if(held.spilled_bytes > 0, Situation::Spilled);
         let is_full = held.held_bytes > cx.plan.limits.log_memory_bytes / 4;
         cx.coverage.count_if(is_full, Situation::HeldFull);
+        if self.executor.has_undone()
+            && !self.applier.is_using_database()
+            && self.replica.database_state() == DatabaseState::Clean
+        {
+            cx.coverage.count(Situation::CleanAfterUndo);
+            cx.audit.check_undo(self.id, self.host.database(), self.host.executed())?;
+        }
         if self.software == Software::CURRENT
             && self.host.is_executing()
             && !self.old_hosts.is_empty()
@@ -315,7 +330,7 @@ impl Process {
             let commit = self.applied_index();
             for item in out.deliveries {
                 if matches!(item, WorkItem::Lost { .. }) {
-                    self.executor.set_lost_log(true);
+                    self.executor.log_lost();
                 }
                 self.applier.push(item, commit);
             }
@@ -392,7 +407,10 @@ impl Process {
                     if self.executor.has_lost_log() && !self.may_adopt {
                         return Violation::new(ONLY_THE_OPERATOR_ADOPTS, format!("p{}", self.id));
                     }
-                    self.executor.set_lost_log(false);
+                    self.executor.database_replaced();
+                }
+                if matches!(milestone, Milestone::Takeover(_)) {
+                    cx.coverage.count_if(self.executor.is_undoing(), Situation::TakeoverInUndo);
                 }
                 cx.observe(self.id, milestone)?;
             }
@@ -424,7 +442,7 @@ impl Process {
             SnapshotTask::Load(job, id) => self.applier.start_job(job, Operation::Load(id)),
             SnapshotTask::Loaded(slots) => {
                 self.applier.continue_after(&slots);
-                self.executor.set_lost_log(false);
+                self.executor.database_replaced();
                 let is_sole_voter = cx.roster.voters() == [self.id] && self.executor.has_led();
                 cx.coverage.count_if(is_sole_voter, Situation::SoleVoterReloads);
             }

@@ -226,7 +226,7 @@ impl Host {
                     return Violation::new("every pause gets one resume", format!("{call:?}"));
                 }
             }
-            Call::Start(_) | Call::Stop | Call::AwaitReaders => {
+            Call::Start(_) | Call::Stop | Call::Undo(_) | Call::AwaitReaders => {
                 unreachable!("{call:?} is not for a running host without a watermark")
             }
         }

@@ -6,6 +6,7 @@ use crate::shard::{Plan, Shard, Storage};
 cases! {
     the_bank_survives_kills_of_its_leader_in_memory,
     the_bank_survives_a_frozen_leader,
+    a_frozen_bank_undoes_instead_of_reloading_unless_its_undo_fails,
     the_bank_transfers_leadership_without_a_reload,
     the_bank_drops_nothing_in_a_shutdown_and_restarts_from_disk,
     the_bank_is_restored_from_backups_with_takeovers,
@@ -38,6 +39,28 @@ fn the_bank_survives_a_frozen_leader(plan: Plan) {
     shard[leader].set_frozen(false);
     shard.wait("the former leader to reload", || shard[leader].get("loads") > 0);
     bank::audit(&mut shard);
+}
+
+fn a_frozen_bank_undoes_instead_of_reloading_unless_its_undo_fails(plan: Plan) {
+    // Without compaction, nothing else makes a replica load a snapshot.
+    let plan = bank::plan(plan).unset(&["log_disk_bytes", "log_memory_bytes"]);
+    let mut shard = plan.set("election_ms", "1000").knobs("undo=1 log_bytes=0").start();
+    for (fails, outcome) in [(0, "undone"), (1, "loads")] {
+        bank::await_transfers(&shard, 300);
+        let leader = shard.leader();
+        let before = shard[leader].get(outcome);
+        // This transfer stays in its batch, so it is certain to be above the cut.
+        shard[leader].tell(&format!("fail_undo={fails} scripted=1 transfer=0"));
+        shard[leader].set_frozen(true);
+        bank::await_transfers(&shard, 300);
+        shard[leader].set_frozen(false);
+        shard[leader].tell("scripted=0");
+        shard.wait("the former leader to recover", || shard[leader].get(outcome) > before);
+        bank::audit(&mut shard);
+        assert_eq!(shard.total("loads"), fails);
+        assert_eq!(shard[leader].log().contains("the knob fail_undo is set"), fails == 1);
+        shard.start_load();
+    }
 }
 
 fn the_bank_transfers_leadership_without_a_reload(plan: Plan) {
