@@ -379,8 +379,8 @@ typedef void (*mako_raft_start_callback)(void *context, uint64_t after, bool is_
 // Returns once every worker has submitted its batch and parked.
 typedef void (*mako_raft_stop_callback)(void *context);
 
-// The callbacks of a host that executes transactions before it submits their logs, and cannot undo
-// them. All four are required. See docs/failover.md.
+// The callbacks of a host that executes transactions before it submits their logs.
+// All four are required. See docs/failover.md.
 typedef struct mako_raft_failover_callbacks {
     // Timestamps rise within a partition, and exceed those of everything that a transaction read.
     mako_raft_timestamp_callback timestamp;
@@ -394,6 +394,12 @@ typedef struct mako_raft_failover_callbacks {
 
 // The replica has stopped itself. `reason` is valid during the call.
 typedef void (*mako_raft_failure_callback)(void *context, const char *reason);
+
+// Removes the effect of every transaction above `cut` that the host has executed since its last start
+// with `is_takeover`, and returns null. It follows a stop, on the same thread, and no other callback
+// uses the database meanwhile. The cut is never below the watermark that the host has seen. After any
+// other result the database is reloaded. That result is the reason, as for `apply`.
+typedef const char *(*mako_raft_undo_callback)(void *context, uint64_t cut);
 
 // Stores a hash of the partition's database in `*digest`, and the version of the hash function in
 // `*version`. Equal contents must give equal digests on every replica, and only digests of the same
@@ -576,6 +582,8 @@ typedef struct mako_raft_extended_host {
     // Turns on failover with a watermark, as mako_raft_register_failover does. It replaces `apply`,
     // `try_apply`, `pause`, `resume` and `on_step_down`. Receipts then have an empty response.
     struct mako_raft_failover_callbacks failover;
+    // Optional, with `failover`. A deposed leader then needs no snapshot.
+    mako_raft_undo_callback undo;
 } mako_raft_extended_host;
 
 #ifdef __cplusplus
@@ -990,6 +998,14 @@ mako_raft_status mako_raft_register_failover(const struct mako_raft_failover_cal
                                              void *context,
                                              mako_raft_destructor destructor);
 
+// The same for a host that can undo. After a change of leader or a refused log, `undo` then takes the
+// place of the snapshot. If it is null, this is mako_raft_register_failover.
+mako_raft_status mako_raft_register_failover_with_undo(const struct mako_raft_failover_callbacks *callbacks,
+                                                       mako_raft_undo_callback undo,
+                                                       mako_raft_failure_callback replica_failed,
+                                                       void *context,
+                                                       mako_raft_destructor destructor);
+
 // Promises that all transactions of `partition` that are not submitted yet have timestamps above
 // `timestamp`. An idle partition holds back the watermark until it promises. Submit its batch first.
 //
@@ -1003,6 +1019,16 @@ mako_raft_status mako_raft_promise(uint32_t partition,
 // this timestamp, and may be acknowledged. It is 0 at first, and stands still while another replica
 // leads. It does not block.
 uint64_t mako_raft_watermark(void);
+
+// For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
+// is assumed for a member that has declared nothing. Once half of the lowest limit is used, the log
+// and the status warn. It can be called at any time, and holds until the shutdown.
+void mako_raft_set_timestamp_limit(uint64_t own,
+                                   uint64_t unreported);
+
+// The lowest such limit among the members, which the host must not pass. An absent member counts with
+// its last report to this process. It is 0 if unknown. It waits for the library's event loop.
+uint64_t mako_raft_timestamp_limit(void);
 
 // Returns a new gate, which is closed. Never null.
 struct mako_raft_gate *mako_raft_gate_new(void);

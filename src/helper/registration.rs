@@ -36,7 +36,7 @@ pub(crate) fn has_read_only_logs() -> bool {
     HAS_READ_ONLY_LOGS.load(Ordering::Acquire)
 }
 
-fn step_down() -> Arc<StepDownSlot> {
+pub(super) fn step_down() -> Arc<StepDownSlot> {
     STEP_DOWN.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_with(Arc::default).clone()
 }
 

@@ -121,6 +121,7 @@ impl RuntimeHost for Adapter {
             },
             has_digest: self.has_digest,
             has_undo: self.has_undo && self.uses_watermark(),
+            timestamp_limits: None,
             follows_at_once: true,
         }
     }

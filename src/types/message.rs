@@ -54,6 +54,8 @@ pub struct Standing {
     pub details: Option<Details>,
     /// To processes of level 8 and later, together with `details`: its host has a watermark.
     pub has_watermark: bool,
+    /// Together with `has_watermark`: the highest timestamp that its host can handle, if it has declared one.
+    pub timestamp_limit: Option<u64>,
 }
 
 impl Standing {

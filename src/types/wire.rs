@@ -315,6 +315,7 @@ impl Encoder {
                     details.encode(w.tail);
                     if standing.has_watermark {
                         w.tail.put_u8(WATERMARK_HOST);
+                        standing.timestamp_limit.into_iter().for_each(|limit| w.tail.put_u64_le(limit));
                     }
                 }
             }
@@ -644,7 +645,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             if has_watermark && r.u8()? != WATERMARK_HOST {
                 return Err(WireError("an unknown kind of host"));
             }
-            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark })
+            let timestamp_limit = if r.rest().is_empty() { None } else { Some(r.u64()?) };
+            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark, timestamp_limit })
         }
         PREPARE => PeerMessage::Prepare(r.ballot()?),
         PROMISE => {
@@ -842,6 +844,10 @@ mod tests {
         assert_eq!(marked, [&plain[..], &[WATERMARK_HOST]].concat());
         assert_eq!(decode(marked).unwrap().1, standing(true));
         assert!(decode([&plain[..], &[2]].concat().into()).is_err());
+
+        let PeerMessage::Standing(marked) = standing(true) else { unreachable!() };
+        let limited = PeerMessage::Standing(Standing { timestamp_limit: Some(1 << 40), ..marked });
+        assert_eq!(decode(joined(&encode(GroupId(3), &limited))).unwrap().1, limited);
     }
 
     #[test]

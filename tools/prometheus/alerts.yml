@@ -138,6 +138,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The watermark of {{ $labels.instance }} stands still, so nothing is acknowledged"
+      - alert: MakoRaftTimestampsRunningOut
+        expr: mako_raft_watermark >= mako_raft_timestamp_limit / 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The shard of {{ $labels.instance }} has used half of its timestamps, and stops when they run out"
       - alert: MakoRaftSnapshotsFailing
         expr: increase(mako_raft_snapshot_failures_total[15m]) >= 3
         labels: {severity: warning}

@@ -296,6 +296,20 @@ tests:
             exp_annotations:
               summary: "The watermark of a1 stands still, so nothing is acknowledged"
 
+  - name: timestamps alert from half of their limit
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_watermark{instance="a1"}', values: 0 400 500 600}
+      - {series: 'mako_raft_timestamp_limit{instance="a1"}', values: 1000x3}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MakoRaftTimestampsRunningOut, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MakoRaftTimestampsRunningOut
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a1}
+            exp_annotations:
+              summary: "The shard of a1 has used half of its timestamps, and stops when they run out"
+
   - name: a certificate for 24 hours alerts only when its replica warns
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@ use std::ffi::c_void;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::Arc;
 
-use crate::ffi::boundary::{checked, not_null, reading};
+use crate::ffi::boundary::{checked, infallible, not_null, reading};
 use crate::ffi::callbacks::{mako_raft_destructor, mako_raft_failure_callback, Context};
 use crate::ffi::modules::Purpose;
 use crate::ffi::{c_text, exiting, mako_raft_status};
@@ -157,4 +157,19 @@ pub extern "C" fn mako_raft_promise(partition: u32, timestamp: u64) -> mako_raft
 #[no_mangle]
 pub extern "C" fn mako_raft_watermark() -> u64 {
     reading(0, helper::watermark)
+}
+
+/// For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
+/// is assumed for a member that has declared nothing. Once half of the lowest limit is used, the log
+/// and the status warn. It can be called at any time, and holds until the shutdown.
+#[no_mangle]
+pub extern "C" fn mako_raft_set_timestamp_limit(own: u64, unreported: u64) {
+    infallible((), || helper::set_timestamp_limit(own, unreported));
+}
+
+/// The lowest such limit among the members, which the host must not pass. An absent member counts with
+/// its last report to this process. It is 0 if unknown. It waits for the library's event loop.
+#[no_mangle]
+pub extern "C" fn mako_raft_timestamp_limit() -> u64 {
+    infallible(0, || helper::timestamp_limit().unwrap_or(0))
 }

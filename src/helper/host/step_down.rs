@@ -1,10 +1,10 @@
-//! What the host has registered for the end of its leadership: a declaration and a pause callback.
+//! The host's declarations, and the pause callback that it has registered for the end of its leadership.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::runtime::threads::sync::locked;
-use crate::types::snapshot::{OnStepDown, SaveMode};
+use crate::types::snapshot::{OnStepDown, SaveMode, TimestampLimits};
 
 /// Stops and restarts the host's workers. Both methods run on the election thread, in order with
 /// the election callback.
@@ -20,6 +20,7 @@ pub trait PauseCallbacks: Send + Sync {
 pub struct StepDownSlot {
     declaration: Mutex<Option<OnStepDown>>,
     save_mode: Mutex<SaveMode>,
+    timestamp_limits: Mutex<Option<TimestampLimits>>,
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
     applies_after_commit: bool,
@@ -55,6 +56,15 @@ impl StepDownSlot {
         self.version.fetch_add(1, Ordering::Release);
         // The host's destructor runs here, outside the lock.
         drop(replaced);
+    }
+
+    pub(crate) fn set_timestamp_limits(&self, limits: TimestampLimits) {
+        *locked(&self.timestamp_limits) = Some(limits);
+        self.version.fetch_add(1, Ordering::Release);
+    }
+
+    pub(super) fn timestamp_limits(&self) -> Option<TimestampLimits> {
+        *locked(&self.timestamp_limits)
     }
 
     pub(super) fn declaration(&self) -> Option<OnStepDown> {

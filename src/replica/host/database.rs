@@ -9,7 +9,7 @@ use crate::ids::{LogIndex, PartitionId, RunId, Term};
 use crate::replica::directive::Changes;
 use crate::types::snapshot::{
     DatabaseState, HostKind, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
-    SaveMode,
+    SaveMode, TimestampLimits,
 };
 
 /// The worst thing that has happened since the database was last known to be clean.
@@ -105,6 +105,10 @@ impl Database {
     /// pass them.
     pub fn must_not_execute(&self) -> bool {
         self.uses_watermark() && (self.taint != Taint::None || self.is_outvoted())
+    }
+
+    pub fn timestamp_limits(&self) -> Option<TimestampLimits> {
+        self.host.timestamp_limits.filter(|_| self.uses_watermark())
     }
 
     pub fn has_undo(&self) -> bool {

@@ -40,6 +40,7 @@ pub fn lineage(id: u64, members: u16) -> Lineage {
 pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
     Standing {
         has_watermark: false,
+        timestamp_limit: None,
         member,
         blank: false,
         leaving: false,

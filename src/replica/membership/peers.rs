@@ -44,6 +44,8 @@ pub struct Peer {
     pub former_heard: Option<Time>,
     /// What the run that was connected last speaks.
     pub levels: Option<Levels>,
+    /// From its last standing, which may have come on an earlier connection.
+    pub timestamp_limit: Option<u64>,
     /// Those that the connected run was started with.
     pub files: Files,
     /// It said goodbye and its connection is gone.
@@ -200,6 +202,7 @@ impl Peers {
                 last_run: Some(run),
                 last_member: peer.last_member.filter(|_| peer.last_run == Some(run)),
                 levels: Some(levels),
+                timestamp_limit: peer.timestamp_limit,
                 heard: Some(now),
                 former_heard,
                 progress: if peer.last_run == Some(run) { peer.progress } else { FollowerProgress::default() },
@@ -217,6 +220,7 @@ impl Peers {
                 last_run: peer.last_run,
                 last_member: peer.standing.as_ref().map_or(peer.last_member, |its| its.member.as_ref().map(|(_, id)| *id)),
                 levels: peer.levels,
+                timestamp_limit: peer.timestamp_limit,
                 report: peer.report,
                 heard: peer.heard,
                 former_heard: peer.former_heard,

@@ -13,6 +13,13 @@ use crate::types::members::MemberTable;
 use super::contacts::Contacts;
 use super::peers::Peers;
 use super::registry::{Exclusion, Registry};
+use crate::types::snapshot::TimestampLimits;
+use crate::types::status::TimestampLimit;
+
+fn member_processes(node: &Node) -> Vec<ProcessId> {
+    let conf = node.log().conf_state();
+    node.members().processes(&[&conf.voters[..], &conf.voters_outgoing, &conf.learners].concat())
+}
 
 /// A member that is at most this many entries behind the leader keeps up, whatever the rate.
 const NEAR_ENTRIES: u64 = 64;
@@ -114,9 +121,18 @@ impl<'a> View<'a> {
             Some(peer) => peer.levels.is_some_and(supports),
             None => supports(self.config.levels),
         };
-        let conf = node.log().conf_state();
-        let ids = [&conf.voters[..], &conf.voters_outgoing, &conf.learners].concat();
-        node.members().processes(&ids).iter().all(knows)
+        member_processes(node).iter().all(knows)
+    }
+
+    /// The lowest limit among the members of `node`'s configuration.
+    pub fn timestamp_limit(&self, node: &Node, limits: TimestampLimits) -> TimestampLimit {
+        let own = TimestampLimit { timestamp: limits.own, process: self.config.me };
+        let of_peer = |process| {
+            let timestamp = self.peers.get(process)?.timestamp_limit.unwrap_or(limits.unreported);
+            Some(TimestampLimit { timestamp, process })
+        };
+        let others = member_processes(node).into_iter().filter_map(of_peer);
+        others.fold(own, |lowest, it| if it.timestamp < lowest.timestamp { it } else { lowest })
     }
 
     /// Whether the host of a connected process has a watermark. `None` if it has not said so, as

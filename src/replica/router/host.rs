@@ -43,7 +43,7 @@ impl Replica {
     /// The watermark, and the logs that wait for it.
     pub fn watermark(&self) -> WatermarkStatus {
         let (timestamps, held) = (self.dispatcher.head().timestamps(), self.dispatcher.held());
-        let impediments = self.impediments();
+        let (impediments, limits) = (self.impediments(), self.host.database().timestamp_limits());
         WatermarkStatus {
             watermark: timestamps.watermark(),
             acknowledged: self.acknowledged(),
@@ -55,6 +55,7 @@ impl Replica {
             slowest: timestamps.slowest(),
             obstacle: impediments.obstacle(),
             awaited_voter: impediments.voter_without_watermark(),
+            limit: self.node().zip(limits).map(|(node, it)| self.view().timestamp_limit(node, it)),
         }
     }
 
@@ -306,6 +307,8 @@ impl Replica {
         let status = self.watermark();
         if let Some(text) = status.obstacle.map(str::to_owned).or_else(|| status.problem()) {
             self.remind("watermark", status.obstacle.unwrap_or_default(), Severity::Warning, text);
+        } else if let Some(text) = status.warning() {
+            self.remind("timestamp limit", "", Severity::Warning, text);
         }
     }
 }

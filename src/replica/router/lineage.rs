@@ -165,6 +165,7 @@ impl Replica {
         }
         let Some(peer) = self.peers.connected_mut(from) else { return };
         let is_first = peer.standing.replace(standing.clone()).is_none();
+        peer.timestamp_limit = standing.timestamp_limit;
         let awaits_table = is_first && !peer.knows(Level::DETAILS);
         peer.standing_heard = self.clock.last_tick();
         if let Some(node) = self.phase.node().filter(|_| is_first) {

@@ -379,6 +379,7 @@ impl Replica {
             log_end: self.node().map_or_else(Default::default, Node::log_end),
             details: Some(self.details()),
             has_watermark: self.uses_watermark(),
+            timestamp_limit: self.host.database().timestamp_limits().map(|it| it.own),
         }
     }
 

@@ -139,8 +139,14 @@ pub struct Watermark {
     pub spilled_bytes: u64,
     /// How long no held log has been released.
     pub waited_seconds: f64,
-    /// For the operator, if that has lasted too long.
+    /// For the operator, if that has lasted too long or the timestamps have run out.
     pub problem: Option<String>,
+    /// The highest timestamp that every member's host is known to handle, if they have a limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timestamp_limit: Option<u64>,
+    /// For the operator, once half of those are used.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// Whether a database has all logs.

@@ -54,7 +54,8 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
         problems.extend(status.check.and_then(|it| Checks::of(it).problem()));
-        problems.extend(status.watermark.and_then(|it| it.problem()).map(|text| text + "."));
+        let watermark = status.watermark.and_then(|it| it.problem().or_else(|| it.warning()));
+        problems.extend(watermark.map(|text| text + "."));
         let peers = sample.peers.iter().map(|peer| peer.process);
         let processes = std::iter::once(sample.topology.me).chain(peers);
         problems.extend(processes.filter_map(|it| process(sample, status, it)));

@@ -14,6 +14,8 @@ pub(super) fn compose(status: WatermarkStatus) -> Watermark {
         spilled_bytes: status.spilled_bytes,
         waited_seconds: status.waited_ms as f64 / 1e3,
         problem: status.problem(),
+        timestamp_limit: status.limit.map(|it| it.timestamp),
+        warning: status.warning(),
     }
 }
 
@@ -29,12 +31,27 @@ pub(super) fn write(metrics: &mut Metrics, it: &Watermark) {
     }
     let help = "How long logs have been held without any being released.";
     metrics.one("watermark_wait_seconds", help, Some(it.waited_seconds));
+    let help = "The highest timestamp that the host of every member is known to handle.";
+    metrics.one("timestamp_limit", help, it.timestamp_limit);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::PartitionId;
+    use crate::ids::{PartitionId, ProcessId};
+    use crate::types::status::TimestampLimit;
+
+    #[test]
+    fn timestamps_give_a_warning_from_half_of_their_limit_and_a_problem_at_it() {
+        let limit = Some(TimestampLimit { timestamp: 1_000, process: ProcessId(1) });
+        let at = |highest| compose(WatermarkStatus { highest, limit, ..Default::default() });
+        assert_eq!((at(499).warning, at(999).problem), (None, None));
+        assert!(at(500).warning.unwrap().contains("50 %"));
+        assert!(at(1_000).problem.unwrap().contains("100 %"));
+        let mut metrics = Metrics::default();
+        write(&mut metrics, &at(0));
+        assert!(metrics.into_text().contains("\nmako_raft_timestamp_limit 1000\n"));
+    }
 
     #[test]
     fn a_stalled_watermark_names_its_partition_and_shows_in_the_metrics() {

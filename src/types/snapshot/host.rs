@@ -82,6 +82,15 @@ impl HostKind {
     }
 }
 
+/// The highest timestamps that the hosts of a shard can handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimestampLimits {
+    /// That of this host, which it reports to the other members.
+    pub own: u64,
+    /// That of a member which has reported none, such as one with an earlier version of the host.
+    pub unreported: u64,
+}
+
 /// The host's callbacks and declarations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostProfile {
@@ -95,6 +104,8 @@ pub struct HostProfile {
     pub has_digest: bool,
     /// The host has a watermark and an undo callback.
     pub has_undo: bool,
+    /// `None` if its timestamps do not run out.
+    pub timestamp_limits: Option<TimestampLimits>,
     /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
     pub follows_at_once: bool,
 }

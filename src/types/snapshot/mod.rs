@@ -17,7 +17,9 @@ mod task;
 mod tests;
 
 pub use epoch::{Epoch, Provenance};
-pub use host::{DatabaseState, HostKind, HostProfile, OnStepDown, RefusalKind, SaveMode};
+pub use host::{
+    DatabaseState, HostKind, HostProfile, OnStepDown, RefusalKind, SaveMode, TimestampLimits,
+};
 pub use manifest::{Manifest, Part, SnapshotId};
 pub use message::{Advert, Candidate, Need, SaveAbility, SaveProgress, SnapshotMessage};
 pub use status::{

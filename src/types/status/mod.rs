@@ -9,6 +9,6 @@ mod watermark;
 mod word;
 
 pub use role::Role;
-pub use watermark::WatermarkStatus;
+pub use watermark::{TimestampLimit, WatermarkStatus};
 pub(crate) use word::words;
 pub use word::Word;

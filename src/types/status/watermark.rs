@@ -5,6 +5,15 @@ use crate::ids::{PartitionId, ProcessId};
 /// A watermark that has held the same log for this long needs attention.
 const STALLED_MS: u64 = 5_000;
 
+/// The highest timestamp that every member's host can handle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimestampLimit {
+    /// The limit.
+    pub timestamp: u64,
+    /// A member whose host can handle no more.
+    pub process: ProcessId,
+}
+
 /// All timestamps are the host's, and are 0 before the first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WatermarkStatus {
@@ -28,9 +37,23 @@ pub struct WatermarkStatus {
     pub obstacle: Option<&'static str>,
     /// A voter whose host has no watermark, and which keeps this host from starting.
     pub awaited_voter: Option<ProcessId>,
+    /// Present if the host has declared that its timestamps can run out.
+    pub limit: Option<TimestampLimit>,
 }
 
 impl WatermarkStatus {
+    /// The message for the operator, once half of the timestamps are used.
+    pub fn warning(&self) -> Option<String> {
+        let limit = self.limit.filter(|it| self.highest >= it.timestamp / 2)?;
+        let percent = u128::from(self.highest) * 100 / u128::from(limit.timestamp.max(1));
+        Some(format!(
+            "The shard has used {percent} % of the timestamps that the host of {} is known to \
+             handle, and executes nothing beyond them; run a host with wide timestamps there \
+             (docs/mako.md)",
+            limit.process.name()
+        ))
+    }
+
     /// The message for the operator, if the host cannot start or the watermark has stalled.
     pub fn problem(&self) -> Option<String> {
         if let Some(voter) = self.awaited_voter {
@@ -39,6 +62,9 @@ impl WatermarkStatus {
                  not replay its logs; change the host on every voter",
                 voter.name()
             ));
+        }
+        if self.limit.is_some_and(|it| self.highest >= it.timestamp) {
+            return self.warning();
         }
         let partition = self.slowest.filter(|_| self.waited_ms >= STALLED_MS)?;
         Some(format!(

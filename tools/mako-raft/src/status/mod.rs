@@ -291,8 +291,11 @@ fn notes(answers: &Answers<'_>) -> String {
             text += &format!("Commits have stalled: {process} {reason}.\n");
         }
         let advice = answer.replica.as_ref().and_then(|it| it.advice.as_deref()).map(printable);
-        let watermark =
-            answer.watermark.as_ref().and_then(|it| it.problem.as_deref()).map(printable);
+        let watermark = answer
+            .watermark
+            .as_ref()
+            .and_then(|it| it.problem.as_deref().or(it.warning.as_deref()))
+            .map(printable);
         let notes = advice
             .into_iter()
             .chain(watermark)
