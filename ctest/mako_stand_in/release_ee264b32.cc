@@ -1,31 +1,27 @@
-// What Mako relies on in mako_raft/dbtest.h of release ee264b32 (0.3.0): the names in
-// docs/mako.md, and the snapshots that it has stored.
+// The snapshots that mako_raft/dbtest.h of release ee264b32 (0.3.0) has stored, and its digests.
+// mako_dbtest_narrow covers the names that its edits of Mako use.
 //
 // The argument is snapshot_ee264b32.bin, which save_tables of that release wrote in format 1 from
 // the rows of saved_rows, on a little-endian machine. It must never be regenerated.
+#include <mako_raft/database.h>
+
 #include <fstream>
 #include <map>
 #include <string>
-#include <type_traits>
 #include <utility>
 
-#include "workload.h"
-
-// The two edits of docs/mako.md that use names from the header.
-static_assert(std::is_same_v<decltype(::pending_batch), StringAllocator*>);
-thread_local StringAllocator* pending_batch;
-static_assert(std::is_same_v<decltype(mako_raft::run_dbtest()), int>);
+#include "../surface/check.h"
 
 namespace {
 
-using namespace mako_raft::dbtest;
+using namespace mako_raft::detail;
 
 // What hash_tables returned for these rows, with digest version 1.
 constexpr uint64_t kSavedDigest = 0xb986770c99f0c27f;
 constexpr int kSkipped = 77;
 
 // Values and timestamps, by table and key.
-using Rows = std::map<std::pair<int, std::string>, std::pair<std::string, uint32_t>>;
+using Rows = std::map<std::pair<int, std::string>, std::pair<std::string, uint64_t>>;
 
 // Table 3 is empty, and table 1 has more rows than a cursor reads at once.
 Rows saved_rows() {
@@ -68,18 +64,19 @@ int main(int argc, char** argv) {
   tables.overwrite(3, {"not in the snapshot", "value", 10});
 
   FileReader snapshot{std::ifstream(argv[1], std::ios::binary)};
-  const LoadedSnapshot loaded = load_tables(tables, snapshot);
+  const ShardFlags flags = read_snapshot_header(snapshot);
+  CHECK(load_tables(tables, flags, snapshot) == 3'000'000'000);
   CHECK(snapshot.file.peek() == EOF);
-  CHECK(loaded.is_populated && loaded.newest_timestamp == 3'000'000'000);
+  CHECK(flags.is_populated && !flags.is_wide);
   Rows expected = saved_rows();
   CHECK(rows_of(tables) == expected);
   // Replicas of different releases compare their digests if the version is the same.
-  CHECK(kDigestVersion != 1 || hash_tables(tables, true) == kSavedDigest);
+  CHECK(kDigestVersion != 1 || hash_tables(tables, flags) == kSavedDigest);
 
   // Only the write to row 1 is newer than the row in the snapshot.
   const std::string batch =
       stand_in::encode(20, {{1, "1", "newer"}, {1, "3", "older"}, {3, "added", "row"}});
-  for_each_write(batch + std::string(sizeof(BatchTrailer), '\0'), MAKO_RAFT_NO_CUT,
+  for_each_write(batch + std::string(sizeof(BatchTrailer), '\0'), 20,
                  [&](int table, const RowView& row) { tables.put_if_newer(table, row); });
   expected[{1, "1"}] = {"newer", 20};
   expected[{3, "added"}] = {"row", 20};

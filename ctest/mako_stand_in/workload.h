@@ -8,7 +8,6 @@
 #include <chrono>
 #include <string>
 #include <thread>
-#include <vector>
 
 #include "../surface/check.h"
 
@@ -17,45 +16,8 @@ namespace stand_in {
 constexpr uint16_t kInitialTable = 1, kCounterTable = 2, kRowTable = 3;
 constexpr size_t kInitialRows = 600;
 
-struct Write {
-  uint16_t table;
-  std::string key;
-  std::string value;
-};
-
-template <class Number>
-std::string bytes_of(Number number) {
-  return std::string(reinterpret_cast<const char*>(&number), sizeof number);
-}
-
-inline std::string encode(uint32_t timestamp, const std::vector<Write>& writes) {
-  std::string body;
-  for (const Write& write : writes) {
-    body += bytes_of<uint16_t>(write.key.size()) + write.key;
-    body += bytes_of<uint16_t>(write.value.size()) + write.value + bytes_of(write.table);
-  }
-  return bytes_of(timestamp) + bytes_of<uint16_t>(writes.size()) + bytes_of<uint32_t>(body.size()) +
-         body;
-}
-
-// What follows the timestamp differs from a replayed row, as the link to older versions does.
-inline std::string stored(const std::string& value, uint32_t timestamp) {
-  return value + bytes_of(timestamp) + std::string(mako::EXTRA_BITS_FOR_VALUE - 4, '*');
-}
-
-inline void execute(abstract_db& database, const std::vector<Write>& writes) {
-  static thread_local StringAllocator batch;
-  pending_batch = &batch;
-  const uint32_t timestamp = 10U * sync_util::sync_logger::local_replica_id++;
-  for (const Write& write : writes) {
-    database.get_index_by_table_id(write.table)->rows[write.key] = stored(write.value, timestamp);
-  }
-  batch.used += encode(timestamp, writes).copy(batch.bytes + batch.used, std::string::npos);
-  batch.latest_commit_timestamp = timestamp;
-  // Different sizes keep the partitions from submitting in step.
-  if (batch.used > (TThread::partition == 0 ? 100 : 1500)) {
-    mako_raft::dbtest::submit_pending_batch();
-  }
+inline mbta_ordered_index& table(abstract_db* database, int id) {
+  return static_cast<mbta_ordered_index&>(*database->get_index_by_table_id(id));
 }
 
 struct ThreadScope {
@@ -70,14 +32,22 @@ inline void work(abstract_db* database) {
   while (BenchmarkConfig::getInstance().isRunning()) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));  // limits the load
     database->new_txn(0, arena, nullptr);
-    const auto& counter = database->get_index_by_table_id(kCounterTable)->rows;
-    const size_t count = counter.empty() ? 0 : std::stoul(counter.at("count"));
-    CHECK(database->get_index_by_table_id(kInitialTable)->rows.size() == kInitialRows);
-    CHECK(database->get_index_by_table_id(kRowTable)->rows.size() == count);
+    // After the shutdown, a follower's rows may be those of any moment.
+    if (!BenchmarkConfig::getInstance().isRunning()) return database->abort_txn(nullptr);
+    std::string counter = "0";
+    table(database, kCounterTable).get(nullptr, "count", counter);
+    const size_t count = std::stoul(counter);
+    CHECK(table(database, kInitialTable).size() == kInitialRows);
+    CHECK(table(database, kRowTable).size() == count);
     const std::string next = std::to_string(count + 1);
-    execute(*database, {{kCounterTable, "count", next + "."}, {kRowTable, next, "row"}});
+    table(database, kCounterTable).put(nullptr, "count", mako::Encode(next + "."));
+    table(database, kRowTable).put(nullptr, next, mako::Encode("row"));
     if (count % 300 == 299) std::puts("executes");
-    database->commit_txn(nullptr);
+    try {
+      database->commit_txn(nullptr);
+    } catch (const abstract_db::abstract_abort_exception&) {
+      database->abort_txn(nullptr);
+    }
   }
 }
 
@@ -87,6 +57,7 @@ inline void work(abstract_db* database) {
 // SUBMIT_BAD_LOG, it commits a log that cannot be replayed.
 inline void bench_loader::run() {
   const stand_in::ThreadScope scope(*database, true);
+  mbta_ordered_index& table = stand_in::table(database, stand_in::kInitialTable);
   str_arena arena;
   if (std::getenv("SUBMIT_BAD_LOG")) {
     const std::string truncated(12, '\0');
@@ -100,8 +71,8 @@ inline void bench_loader::run() {
     }
     database->new_txn(0, arena, nullptr);
     const std::string key = std::to_string(row);
-    if (database->get_index_by_table_id(stand_in::kInitialTable)->rows.count(key) == 0) {
-      stand_in::execute(*database, {{stand_in::kInitialTable, key, "initial"}});
+    if (std::string value; !table.get(nullptr, key, value)) {
+      table.put(nullptr, key, mako::Encode("initial"));
     }
     database->commit_txn(nullptr);
   }

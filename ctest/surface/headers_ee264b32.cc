@@ -3,7 +3,7 @@
 //
 // snapshots.h, unreplayed.h and replication_config.h have no public names, and unloading.h has only
 // one in mako_raft::detail. Hosts reach them through the functions that are checked here and in
-// interface_ee264b32.txt. mako_stand_in/release_ee264b32.cc covers dbtest.h.
+// interface_ee264b32.txt. mako_stand_in/ covers dbtest.h.
 #include <mako_raft/digest.h>
 #include <mako_raft/failover.h>
 #include <mako_raft/snapshot_callbacks.h>

@@ -124,6 +124,13 @@ impl Terminals {
         assert!(status.success(), "mako-raft {arguments} ended with {status}");
     }
 
+    /// The exit status and the standard output of `mako-raft status`.
+    pub fn status(&self) -> (Option<i32>, String) {
+        let mut command = self.command(0, programs::path("mako-raft"));
+        let output = command.args(["status", "-f", "shard.yml"]).output().unwrap();
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
     #[track_caller]
     pub fn send(&self, i: usize, line: &str) {
         assert!(self[i].send(line), "{} has ended", self[i].name());

@@ -7,7 +7,7 @@
 #include <mako.hh>
 #include <string>
 
-#include "tables.h"
+#include "../database/tables.h"
 
 namespace mako_raft::dbtest {
 
@@ -39,13 +39,13 @@ class NewOrderTable : public mbta_ordered_index {
  private:
   // A binary search: orders are delivered oldest first, so all tombstones precede all live rows.
   bool find_oldest_undelivered(new_order::key& key, const std::string* before) {
-    RowChunk next(1);
+    detail::RowChunk next(1);
     bool found = false;
     int32_t low = 0;
     for (int32_t high = INT32_MAX; low < high;) {
       key.no_o_id = low + (high - low) / 2;
       next.fill(*this, Encode(key), before);
-      if (next.size() == 1 && next[0].value == kTombstone) {
+      if (next.size() == 1 && next[0].value == detail::kTombstone) {
         low = key.no_o_id + 1;
       } else {
         high = key.no_o_id;

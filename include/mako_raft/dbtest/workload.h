@@ -1,29 +1,29 @@
-// Starts and stops the threads that execute transactions: TPC-C's loaders and its workers.
+// TPC-C as a user of mako_raft::Database: its loaders, its workers and its report.
 #ifndef MAKO_RAFT_DBTEST_WORKLOAD_H
 #define MAKO_RAFT_DBTEST_WORKLOAD_H
 
 #include <atomic>
-#include <condition_variable>
+#include <chrono>
 #include <cstdint>
 #include <mako.hh>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <stdexcept>
 #include <string>
 #include <thread>
 #include <vector>
 
-#include "../failover.h"
-#include "batch.h"
+#include "../database.h"
+#include "edits.h"
 #include "new_order_table.h"
-#include "tables.h"
 
 namespace mako_raft::dbtest {
 
-// It is also the database that TPC-C runs on, which gives it control between transactions.
-class Workload : private mbta_wrapper {
+class Workload : public Database {
  public:
-  Workload() {
-    init();
+  // No client waits for an outcome, so the batches can fill up as in stock Mako.
+  Workload() : Database({std::chrono::milliseconds(50)}, /*needs_new_edits=*/false) {
     BenchmarkConfig& settings = BenchmarkConfig::getInstance();
     settings.setRunMode(RUNMODE_OPS);
     settings.setOpsPerWorker(UINT64_MAX);
@@ -34,45 +34,80 @@ class Workload : private mbta_wrapper {
     mako::stop_erpc_server();
   }
 
-  abstract_db& database() { return *this; }
-  static bool on_worker_thread() { return role_ == Role::kWorker; }
-
-  // Whether the database has all of TPC-C's initial rows.
-  bool is_populated() const { return is_populated_; }
-  void set_populated(bool value) { is_populated_ = value; }
-
-  void start() {
-    const std::lock_guard<std::mutex> guard(control_mutex_);
-    if (!BenchmarkConfig::getInstance().isRunning()) return;
-    for (const auto& table : new_order_tables_) table->distrust_cursors();
-    if (is_populated_) return release_workers();
-    cancel_loader_ = false;
-    loader_ = std::thread([this] {
-      if (populate()) release_workers();
-    });
-  }
-
-  // Returns once everything that was executed has been submitted.
-  void stop() {
-    const std::lock_guard<std::mutex> guard(control_mutex_);
-    park_all();
-  }
-
-  // Lets the workers exit, without another transaction. Mako then prints its report.
+  // Mako prints its report once the workers have exited. That takes a second, so it comes after the
+  // shutdown, and the next leader need not wait for it.
   void finish() {
-    const std::lock_guard<std::mutex> guard(control_mutex_);
-    park_all();
-    BenchmarkConfig::getInstance().setRunning(false);
-    gate_.shut_down();
+    const std::optional<std::string> failure = shut_down();
+    cancel_loader();
+    const std::lock_guard<std::mutex> guard(benchmark_mutex_);
     if (benchmark_.joinable()) benchmark_.join();
+    if (failure) throw std::runtime_error(*failure);
   }
 
  private:
-  enum class Role { kNone, kLoader, kWorker };
   struct LoaderCancelled {};
   struct RunnerAccess : bench_runner {
     using bench_runner::make_loaders;
   };
+
+  // Loads the initial rows before it lets the workers execute.
+  class TpccHost : public detail::Host {
+   public:
+    explicit TpccHost(Workload& workload)
+        : Host(workload, workload.has_new_edits()), workload_(workload) {}
+
+    uint64_t timestamp(uint32_t partition, const char* data, size_t size) override {
+      const uint64_t newest = Host::timestamp(partition, data, size);
+      if (newest != 0 && checked_batches_++ < kCheckedBatches) {
+        if (const char* text = find_missing_edit({data, size}, newest, workload_.tables_))
+          fail(text);
+      }
+      return newest;
+    }
+
+    void stop_executing() override {
+      workload_.cancel_loader();
+      Host::stop_executing();
+    }
+
+   private:
+    static constexpr uint64_t kCheckedBatches = 20;
+
+    void start_workers() override {
+      for (const auto& table : workload_.new_order_tables_) table->distrust_cursors();
+      if (is_populated_) return release_workers();
+      workload_.start_loader([this] {
+        is_populated_ = true;
+        keep_rows_so_far();
+        release_workers();
+      });
+    }
+
+    void release_workers() {
+      Host::start_workers();
+      workload_.start_benchmark();
+    }
+
+    Workload& workload_;
+    std::atomic<uint64_t> checked_batches_{0};
+  };
+
+  std::unique_ptr<detail::Host> create_host() override { return std::make_unique<TpccHost>(*this); }
+
+  template <class Then>
+  void start_loader(Then when_populated) {
+    const std::lock_guard<std::mutex> guard(loader_mutex_);
+    cancels_loader_ = false;
+    loader_ = std::thread([this, when_populated] {
+      if (populate()) when_populated();
+    });
+  }
+
+  void cancel_loader() {
+    const std::lock_guard<std::mutex> guard(loader_mutex_);
+    cancels_loader_ = true;
+    if (loader_.joinable()) loader_.join();
+  }
 
   // The loaders are deterministic and skip rows that exist, so running them again completes any
   // partial load. They and the marker share one partition, so the marker cannot commit without
@@ -87,77 +122,58 @@ class Workload : private mbta_wrapper {
     }
     const std::string marker(mako::ADVANCER_MARKER_NUM, 'a');
     add_log_to_nc(marker.data(), mako::ADVANCER_MARKER_NUM, kLoaderPartition, 0);
-    is_populated_ = true;
     return true;
   }
 
-  void release_workers() {
-    gate_.open();
-    if (benchmark_.joinable()) return;
+  void start_benchmark() {
+    const std::lock_guard<std::mutex> guard(benchmark_mutex_);
+    if (benchmark_.joinable() || !BenchmarkConfig::getInstance().isRunning()) return;
     benchmark_ = std::thread([this] { runner_->run(); });
-    // New workers wait for each other, so the gate must not close until all have passed it.
-    std::unique_lock<std::mutex> guard(thread_init_mutex);
-    worker_started_.wait(
-        guard, [this] { return workers_ == BenchmarkConfig::getInstance().getNthreads(); });
-  }
-
-  void park_all() {
-    cancel_loader_ = true;
-    if (loader_.joinable()) loader_.join();
-    gate_.close();
   }
 
   void thread_init(bool is_loader, int source) override {
-    if (role_ == Role::kLoader) return;  // one thread runs all loaders
-    const std::lock_guard<std::mutex> guard(thread_init_mutex);
-    mbta_wrapper::thread_init(is_loader, source);
-    role_ = is_loader ? Role::kLoader : Role::kWorker;
-    if (is_loader) return TThread::set_pid(kLoaderPartition);
-    gate_.enter();
-    ++workers_;
-    worker_started_.notify_all();
+    if (!is_loader) return Database::thread_init(false, source);
+    if (detail::is_loader_thread) return;  // one thread runs all loaders
+    const std::lock_guard<std::mutex> guard(detail::thread_init_mutex);
+    mbta_wrapper::thread_init(true, source);  // NOLINT(bugprone-parent-virtual-call)
+    TThread::set_pid(kLoaderPartition);
+    detail::is_loader_thread = true;
   }
 
   void thread_end() override {
-    submit_pending_batch();
-    if (role_ == Role::kWorker) gate_.leave();
+    if (!detail::is_loader_thread) return Database::thread_end();
+    detail::submit_batch(pending_batch, kLoaderPartition);
   }
 
-  // Workers park after a commit because Mako checks next whether the run has ended.
   bool commit_txn(void* transaction) override {
-    const bool committed = mbta_wrapper::commit_txn(transaction);
-    if (role_ == Role::kWorker) {
-      if (!gate_.checkpoint(submit_pending_batch)) role_ = Role::kNone;
-    } else if (cancel_loader_) {
-      throw LoaderCancelled();
-    }
+    const bool committed = Database::commit_txn(transaction);
+    if (detail::is_loader_thread && cancels_loader_) throw LoaderCancelled();
     return committed;
   }
 
   abstract_ordered_index* open_index(const std::string& name, int shard) override {
-    abstract_ordered_index* const table = mbta_wrapper::open_index(name, shard);
-    if (name.rfind("new_order", 0) != 0) return table;
+    abstract_ordered_index* const table = Database::open_index(name, shard);
     const int id = table->get_table_id();
+    if (name.rfind("district", 0) == 0) tables_.district.insert(id);
+    if (name.rfind("history", 0) == 0) tables_.history.insert(id);
+    if (name.rfind("new_order", 0) != 0) return table;
+    tables_.new_order.insert(id);
     new_order_tables_.emplace_back(new NewOrderTable(name, id, this));
     global_table_instances[id] = new_order_tables_.back().get();
     return global_table_instances[id];
   }
 
   static constexpr int kLoaderPartition = 0;
-  static inline thread_local Role role_ = Role::kNone;
 
   bench_runner* runner_ = nullptr;
+  TpccTables tables_;
   std::vector<std::unique_ptr<NewOrderTable>> new_order_tables_;
-  std::atomic<bool> is_populated_{false};
 
-  std::mutex control_mutex_;
-  WorkerGate gate_;
-  std::thread benchmark_;
+  std::mutex loader_mutex_;
   std::thread loader_;
-  std::atomic<bool> cancel_loader_{false};
-
-  size_t workers_ = 0;  // guarded by thread_init_mutex
-  std::condition_variable worker_started_;
+  std::atomic<bool> cancels_loader_{false};
+  std::mutex benchmark_mutex_;
+  std::thread benchmark_;
 };
 
 }  // namespace mako_raft::dbtest

@@ -1,52 +1,154 @@
-//! Runs `mako_raft/dbtest.h` on `ctest/mako_stand_in`. A leader aborts if its database is
+//! Runs the headers for Mako on `ctest/mako_stand_in`. A leader aborts if its database is
 //! inconsistent.
 
 use std::process::Command;
 
 use rustix::process::Signal;
 
-use crate::harness::programs;
+use crate::harness::{programs, wait};
 use crate::terminals::Terminals;
 
 cases! {
     dbtest_header_failover_on_a_stand_in,
+    a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
+    the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
 }
 
 const EXECUTES: &str = "executes";
+/// `dbtest` with the edits of the manual, and with those of version 0.3.0.
+const WIDE: &str = "mako_dbtest";
+const NARROW: &str = "mako_dbtest_narrow";
 
 fn dbtest_header_failover_on_a_stand_in() {
     let mut shard = Terminals::create();
     // A busy machine must not cause elections.
     shard.set("MAKO_RAFT_ELECTION_MS", 3000);
     shard.configure(3, 2);
-    assert_fails(&mut shard, &["2", "2"], "failover across shards is not supported");
-    assert_fails(&mut shard, &["1", "3"], "must equal the number of partitions");
+    for (arguments, message) in [
+        (["2", "2"], "failover across shards is not supported"),
+        (["1", "3"], "must equal the number of partitions"),
+    ] {
+        let mut command = command(&shard, 0, WIDE);
+        assert_fails(&mut shard, 0, command.args(arguments), message);
+    }
+    for edit in ["pending_batch", "reclaim", "delete"] {
+        let mut command = command(&shard, 0, WIDE);
+        let log = assert_fails(&mut shard, 0, command.env("STAND_IN_LACKS", edit), "lacks edits");
+        let names = log.split_once("describes: ").unwrap().1.lines().next().unwrap();
+        assert!(names.contains(edit) && !names.contains(';'), "{names}");
+    }
     fail_over(&mut shard);
 
     shard.configure(1, 2);
-    assert_fails(&mut shard, &["1", "2", "419999300"], "timestamps are used up");
+    let mut narrow = command(&shard, 0, NARROW);
+    narrow.env("STAND_IN_COUNTER", "419999300");
+    let log = assert_fails(&mut shard, 0, &narrow, "timestamps are used up");
+    assert!(log.contains("only the edits of version 0.3.0"), "{log}");
 
     // A replica that cannot replay a log exits.
     shard.set("MAKO_RAFT_DATA_DIR", shard.path("alone").display());
-    let mut writer = command(&shard, 0);
+    let mut writer = command(&shard, 0, WIDE);
     shard[0].start(writer.env("SUBMIT_BAD_LOG", "1").env("DIE_WHILE_LOADING", "1"));
     shard.shut_down(0);
-    assert_fails(&mut shard, &[], "dbtest: the replica failed");
+    let reader = command(&shard, 0, WIDE);
+    assert_fails(&mut shard, 0, &reader, "dbtest: the replica failed");
+}
+
+fn a_stand_in_passes_the_narrow_limit_once_every_member_is_wide() {
+    let mut shard = Terminals::create();
+    shard.set("MAKO_RAFT_ELECTION_MS", 3000);
+    shard.set("STAND_IN_COUNTER", 419_998_900);
+    shard.configure(3, 2);
+    [WIDE, WIDE, NARROW].into_iter().enumerate().for_each(|(i, it)| start(&mut shard, i, it));
+    shard.await_line(0, EXECUTES);
+    wait::for_value("the workers to wait at the limit", shard.timeout(), || {
+        let (code, text) = shard.status();
+        (code == Some(3) && text.contains("100 % of the timestamps that the host of p2"))
+            .then_some(())
+    });
+    shard.tool("snapshot -P p2");
+    shard.tool("check");
+
+    shard[2].kill();
+    start(&mut shard, 2, WIDE);
+    shard.await_line(0, EXECUTES);
+    shard.tool("status --wait 60");
+    assert!(!shard.status().1.contains("timestamps"));
+    shard.tool("check");
+
+    // It loads the narrow snapshot, and meets the marker after it.
+    shard[2].kill();
+    let mut narrow = command(&shard, 2, NARROW);
+    narrow.env("MAKO_RAFT_DATA_DIR", shard.data_dir(2));
+    assert_fails(&mut shard, 2, &narrow, "needs the edits for wide timestamps");
+    start(&mut shard, 2, WIDE);
+    shard.tool("status --wait 60");
+    shard.tool("snapshot -P p1");
+    shard[1].kill();
+    start(&mut shard, 1, WIDE);
+    shard.tool("status --wait 60");
+    shard.tool("check");
+    (0..3).for_each(|i| shard[i].kill());
+}
+
+/// The numbers in the lines of worker 0 that begin with `what`.
+fn numbers<'a>(lines: &'a [String], what: &'a str) -> impl Iterator<Item = u64> + 'a {
+    lines.iter().filter_map(move |line| {
+        line.strip_prefix("worker 0: ")?.strip_prefix(what)?.trim().parse().ok()
+    })
+}
+
+fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
+    let mut shard = Terminals::create();
+    shard.set("MAKO_RAFT_ELECTION_MS", 1000);
+    // The low 32 bits of the timestamps wrap after 730 transactions.
+    shard.set("STAND_IN_COUNTER", 429_496_000);
+    shard.configure(3, 2);
+    for i in 0..3 {
+        let mut command = shard.command(i, programs::path("mako_bank"));
+        command.args([shard[i].name(), "shard.yml", "unused.yml", "2", "1000"]);
+        shard[i].start(&command);
+    }
+    let await_durable = |shard: &Terminals, replicas: &[usize], lines: &mut Vec<String>| {
+        let highest = numbers(lines, "durable through").max().unwrap_or(0);
+        let first = lines.len();
+        wait::for_value("a leader with durable transactions", shard.timeout(), || {
+            lines.extend(replicas.iter().flat_map(|&i| shard.take_lines(i)));
+            numbers(&lines[first..], "durable through").find(|&it| it > highest)
+        });
+        let resumed = numbers(&lines[first..], "continues after").next().unwrap();
+        assert!(resumed >= highest, "the leader continues after {resumed}, before {highest}");
+    };
+    let mut lines = Vec::new();
+    await_durable(&shard, &[0], &mut lines);
+    shard.tool("status --wait 60");
+
+    shard[0].signal(Signal::STOP);
+    lines.extend(shard.take_lines(0));
+    await_durable(&shard, &[1, 2], &mut lines);
+    shard[0].signal(Signal::CONT);
+    shard.await_log(0, "the host has undone its dropped transactions");
+    shard.tool("status --wait 60");
+    shard.tool("check");
+    assert!(!shard[0].log().contains("diverged"));
+
+    (0..3).for_each(|i| shard[i].signal(Signal::TERM));
+    (0..3).for_each(|i| shard.shut_down(i));
 }
 
 fn fail_over(shard: &mut Terminals) {
     // The second leader has to complete the initial load.
-    let mut first = command(shard, 0);
+    let mut first = command(shard, 0, WIDE);
     first.env("MAKO_RAFT_DATA_DIR", shard.data_dir(0)).env("DIE_WHILE_LOADING", "1");
     shard[0].start(&first);
-    start(shard, 1);
-    start(shard, 2);
+    start(shard, 1, WIDE);
+    start(shard, 2, WIDE);
     shard.await_line(0, "dies");
     shard.await_any(&[1, 2], EXECUTES);
     shard.shut_down(0);
 
     // It is the preferred leader, so it gets leadership back.
-    start(shard, 0);
+    start(shard, 0, WIDE);
     shard.await_line(0, EXECUTES);
     shard.tool("status --wait 60");
     shard.tool("snapshot -P p1");
@@ -55,7 +157,7 @@ fn fail_over(shard: &mut Terminals) {
     // A leadership transfer, and a restart from the snapshot.
     shard.tool("transfer --to p2");
     shard[1].kill();
-    start(shard, 1);
+    start(shard, 1, WIDE);
     shard.tool("status --wait 60");
     shard.tool("check");
 
@@ -63,7 +165,7 @@ fn fail_over(shard: &mut Terminals) {
     shard.take_lines(0).chain(shard.take_lines(1)).for_each(drop);
     shard[2].kill();
     shard.await_any(&[0, 1], EXECUTES);
-    start(shard, 2);
+    start(shard, 2, WIDE);
     shard.await_line(2, EXECUTES);
     shard.tool("status --wait 60");
     shard.tool("check");
@@ -75,24 +177,25 @@ fn fail_over(shard: &mut Terminals) {
     shard[1].kill();
 }
 
-fn command(shard: &Terminals, i: usize) -> Command {
-    let mut command = shard.command(i, programs::path("mako_stand_in"));
+fn command(shard: &Terminals, i: usize, program: &str) -> Command {
+    let mut command = shard.command(i, programs::path(program));
     command.args(["shard.yml", shard[i].name()]);
     command
 }
 
-fn start(shard: &mut Terminals, i: usize) {
-    let mut command = command(shard, i);
+fn start(shard: &mut Terminals, i: usize, program: &str) {
+    let mut command = command(shard, i, program);
     command.env("MAKO_RAFT_DATA_DIR", shard.data_dir(i));
     shard[i].start(&command);
 }
 
-/// With these arguments, the first replica must log the message and exit with status 1.
+/// The replica must log the message and exit with status 1. Returns what it has logged.
 #[track_caller]
-fn assert_fails(shard: &mut Terminals, arguments: &[&str], message: &str) {
-    let (offset, timeout) = (shard[0].log().len(), shard.timeout());
-    let mut command = command(shard, 0);
-    shard[0].start(command.args(arguments));
-    assert_eq!(shard[0].await_exit(timeout).code(), Some(1));
-    assert!(shard[0].log()[offset..].contains(message), "the message {message:?} is missing");
+fn assert_fails(shard: &mut Terminals, i: usize, command: &Command, message: &str) -> String {
+    let (offset, timeout) = (shard[i].log().len(), shard.timeout());
+    shard[i].start(command);
+    assert_eq!(shard[i].await_exit(timeout).code(), Some(1));
+    let log = shard[i].log()[offset..].to_owned();
+    assert!(log.contains(message), "the message {message:?} is missing");
+    log
 }

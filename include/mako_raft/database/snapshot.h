@@ -1,9 +1,10 @@
 // Saves, loads and hashes Mako's tables.
 //
 // A snapshot is a SnapshotHeader, and then each table's rows in key order. A row is a RowHeader,
-// the key and the value. Numbers are in the machine's byte order, as in Mako's logs.
-#ifndef MAKO_RAFT_DBTEST_SNAPSHOT_H
-#define MAKO_RAFT_DBTEST_SNAPSHOT_H
+// the key and the value. Numbers are in the machine's byte order, as in Mako's logs. In the wide
+// format, the high 32 bits of the timestamp follow each RowHeader that does not end a table.
+#ifndef MAKO_RAFT_DATABASE_SNAPSHOT_H
+#define MAKO_RAFT_DATABASE_SNAPSHOT_H
 
 #include <algorithm>
 #include <cstdint>
@@ -15,10 +16,19 @@
 #include "../digest.h"
 #include "tables.h"
 
-namespace mako_raft::dbtest {
+namespace mako_raft::detail {
 
-constexpr uint32_t kSnapshotFormat = 0x4d4b0001;
+// Version 0.3.0 loads only the narrow format, so a shard keeps it for as long as it can.
+constexpr uint32_t kNarrowFormat = 0x4d4b0001;
+constexpr uint32_t kWideFormat = 0x4d4b0002;
+// A digest covers the snapshot in the shard's format, which all replicas change at the same log.
 constexpr uint32_t kDigestVersion = 1;
+
+// The replicated state besides the rows.
+struct ShardFlags {
+  bool is_populated;
+  bool is_wide;
+};
 
 struct SnapshotHeader {
   uint32_t format;
@@ -36,15 +46,22 @@ struct RowHeader {
 };
 
 template <class Writer>
-void save_tables(Tables& tables, bool is_populated, Writer& writer) {
-  const SnapshotHeader snapshot = {kSnapshotFormat, kLastTable, is_populated};
+void save_tables(Tables& tables, ShardFlags flags, Writer& writer) {
+  const SnapshotHeader snapshot = {flags.is_wide ? kWideFormat : kNarrowFormat, kLastTable,
+                                   flags.is_populated};
   writer.write(&snapshot, sizeof snapshot);
   for (int table = kFirstTable; table <= kLastTable; ++table) {
     for (TableCursor cursor(tables, table); !cursor.at_end(); cursor.advance()) {
       const RowView row = cursor.row();
       const RowHeader header = {static_cast<uint16_t>(row.key.size()),
-                                static_cast<uint16_t>(row.value.size()), row.timestamp};
+                                static_cast<uint16_t>(row.value.size()),
+                                static_cast<uint32_t>(row.timestamp)};
+      const auto high_bits = static_cast<uint32_t>(row.timestamp >> 32U);
+      if (high_bits != 0 && !flags.is_wide) {
+        throw std::runtime_error("the timestamps have become wide during this save");
+      }
       writer.write(&header, sizeof header);
+      if (flags.is_wide) writer.write(&high_bits, sizeof high_bits);
       writer.write(row.key.data(), row.key.size());
       writer.write(row.value.data(), row.value.size());
     }
@@ -56,19 +73,21 @@ void save_tables(Tables& tables, bool is_populated, Writer& writer) {
 // Changes only the rows that differ, which on a former leader are few. Emptying the table first
 // would double its memory, because Mako is slow to free erased rows. Returns the newest timestamp.
 template <class Reader>
-uint32_t load_table(Tables& tables, int table, Reader& reader) {
+uint64_t load_table(Tables& tables, int table, bool is_wide, Reader& reader) {
   TableCursor old(tables, table);
-  uint32_t newest = 0;
+  uint64_t newest = 0;
   std::string bytes;
   for (;;) {
     RowHeader header;
     reader.read(&header, sizeof header);
     if (header.key_size == RowHeader::kEndOfTable) break;
+    uint32_t high_bits = 0;
+    if (is_wide) reader.read(&high_bits, sizeof high_bits);
     bytes.resize(header.key_size + header.value_size);
     reader.read(bytes.data(), bytes.size());
     const std::string_view both = bytes;
     const RowView row = {both.substr(0, header.key_size), both.substr(header.key_size),
-                         header.timestamp};
+                         uint64_t{high_bits} << 32U | header.timestamp};
     newest = std::max(newest, row.timestamp);
 
     for (; !old.at_end() && old.row().key < row.key; old.advance()) {
@@ -84,23 +103,25 @@ uint32_t load_table(Tables& tables, int table, Reader& reader) {
   return newest;
 }
 
-struct LoadedSnapshot {
-  bool is_populated;
-  uint32_t newest_timestamp;
-};
-
 template <class Reader>
-LoadedSnapshot load_tables(Tables& tables, Reader& reader) {
+ShardFlags read_snapshot_header(Reader& reader) {
   SnapshotHeader header;
   reader.read(&header, sizeof header);
-  if (header.format != kSnapshotFormat || header.tables != kLastTable) {
+  const bool is_wide = header.format == kWideFormat;
+  if ((header.format != kNarrowFormat && !is_wide) || header.tables != kLastTable) {
     throw std::runtime_error("the snapshot was saved by another host or another version of Mako");
   }
-  uint32_t newest = 0;
+  return {header.is_populated != 0, is_wide};
+}
+
+// Reads what follows the header. Returns the newest timestamp.
+template <class Reader>
+uint64_t load_tables(Tables& tables, ShardFlags flags, Reader& reader) {
+  uint64_t newest = 0;
   for (int table = kFirstTable; table <= kLastTable; ++table) {
-    newest = std::max(newest, load_table(tables, table, reader));
+    newest = std::max(newest, load_table(tables, table, flags.is_wide, reader));
   }
-  return {header.is_populated != 0, newest};
+  return newest;
 }
 
 // A Writer that hashes a snapshot instead of storing it. std::hash may differ between builds.
@@ -126,12 +147,12 @@ class SnapshotHasher {
   uint64_t writes_ = 0;
 };
 
-inline uint64_t hash_tables(Tables& tables, bool is_populated) {
+inline uint64_t hash_tables(Tables& tables, ShardFlags flags) {
   SnapshotHasher hasher;
-  save_tables(tables, is_populated, hasher);
+  save_tables(tables, flags, hasher);
   return hasher.hash();
 }
 
-}  // namespace mako_raft::dbtest
+}  // namespace mako_raft::detail
 
-#endif  // MAKO_RAFT_DBTEST_SNAPSHOT_H
+#endif  // MAKO_RAFT_DATABASE_SNAPSHOT_H

@@ -1,6 +1,6 @@
 // Mako's log format. A log is a batch of transactions followed by a BatchTrailer.
-#ifndef MAKO_RAFT_DBTEST_BATCH_H
-#define MAKO_RAFT_DBTEST_BATCH_H
+#ifndef MAKO_RAFT_DATABASE_BATCH_H
+#define MAKO_RAFT_DATABASE_BATCH_H
 
 #include <cstdint>
 #include <cstring>
@@ -8,13 +8,12 @@
 #include <stdexcept>
 #include <string_view>
 
+#include "timestamps.h"
+
 // The batch that this thread is filling. If the linker misses it, see step 2 of docs/mako.md.
 extern thread_local StringAllocator* pending_batch;
 
-namespace mako_raft::dbtest {
-
-// A timestamp is Mako's transaction counter times this, plus an epoch that is 0 with one shard.
-constexpr uint32_t kTimestampStep = 10;
+namespace mako_raft::detail {
 
 // Mako keeps a deleted row, with this value.
 constexpr std::string_view kTombstone = "B";
@@ -27,7 +26,7 @@ struct BatchTrailer {
 struct RowView {
   std::string_view key;
   std::string_view value;
-  uint32_t timestamp;
+  uint64_t timestamp;
 };
 
 class ByteReader {
@@ -57,20 +56,30 @@ class ByteReader {
 // Mako's markers are no longer than a trailer.
 inline bool is_batch(std::string_view log) { return log.size() > sizeof(BatchTrailer); }
 
-inline uint32_t newest_timestamp(std::string_view batch) {
-  return ByteReader(batch.substr(batch.size() - sizeof(BatchTrailer))).number<uint32_t>();
-}
-
-// Calls visit(table, row) for each write of the transactions whose timestamp is at most `cut`.
+// Calls visit(timestamp_bits, count, writes) for each transaction.
 template <class Visit>
-void for_each_write(std::string_view batch, uint64_t cut, const Visit& visit) {
-  constexpr uint16_t kDeletionFlag = 0x8000;
+void for_each_transaction(std::string_view batch, const Visit& visit) {
   ByteReader transactions(batch.substr(0, batch.size() - sizeof(BatchTrailer)));
   while (!transactions.at_end()) {
-    const auto timestamp = transactions.number<uint32_t>();
+    const auto timestamp_bits = transactions.number<uint32_t>();
     const auto count = transactions.number<uint16_t>();
-    ByteReader writes(transactions.bytes(transactions.number<uint32_t>()));
-    if (timestamp > cut) continue;
+    visit(timestamp_bits, count, ByteReader(transactions.bytes(transactions.number<uint32_t>())));
+  }
+}
+
+// The trailer has their maximum, which is another one if the low 32 bits wrap inside the batch.
+inline uint32_t last_timestamp_bits(std::string_view batch) {
+  uint32_t last = 0;
+  for_each_transaction(batch, [&](uint32_t bits, uint16_t, ByteReader) { last = bits; });
+  return last;
+}
+
+// Calls visit(table, row) for each write. `newest_timestamp` is that of the last transaction.
+template <class Visit>
+void for_each_write(std::string_view batch, uint64_t newest_timestamp, const Visit& visit) {
+  constexpr uint16_t kDeletionFlag = 0x8000;
+  for_each_transaction(batch, [&](uint32_t timestamp_bits, uint16_t count, ByteReader writes) {
+    const uint64_t timestamp = widen(timestamp_bits, newest_timestamp);
     for (uint16_t i = 0; i < count; ++i) {
       const std::string_view key = writes.bytes(writes.number<uint16_t>());
       const std::string_view value = writes.bytes(writes.number<uint16_t>());
@@ -78,23 +87,23 @@ void for_each_write(std::string_view batch, uint64_t cut, const Visit& visit) {
       const bool is_deletion = (table & kDeletionFlag) != 0;
       visit(table & ~kDeletionFlag, RowView{key, is_deletion ? kTombstone : value, timestamp});
     }
-  }
+  });
 }
 
 // Mako itself submits a batch only when it is full or its thread exits.
-inline void submit_pending_batch() {
-  if (pending_batch == nullptr) return;
+inline void submit_batch(StringAllocator* batch, uint32_t partition) {
+  if (batch == nullptr) return;
   size_t size = 0;
-  char* const log = reinterpret_cast<char*>(pending_batch->getLogOnly(size));
+  char* const log = reinterpret_cast<char*>(batch->getLogOnly(size));
   if (size == 0) return;
   // There is space for this, because Mako submits once the buffer is nine tenths full.
-  const BatchTrailer trailer = {pending_batch->latest_commit_timestamp,
+  const BatchTrailer trailer = {batch->latest_commit_timestamp,
                                 static_cast<uint32_t>(mako::getCurrentTimeMillis())};
   std::memcpy(log + size, &trailer, sizeof trailer);
-  add_log_to_nc(log, static_cast<int>(size + sizeof trailer), TThread::getPartitionID(), 0);
-  pending_batch->resetMemory();
+  add_log_to_nc(log, static_cast<int>(size + sizeof trailer), partition, 0);
+  batch->resetMemory();
 }
 
-}  // namespace mako_raft::dbtest
+}  // namespace mako_raft::detail
 
-#endif  // MAKO_RAFT_DBTEST_BATCH_H
+#endif  // MAKO_RAFT_DATABASE_BATCH_H

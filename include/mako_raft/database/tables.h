@@ -1,10 +1,9 @@
 // Reads and writes the rows of Mako's tables while its workers are parked. Nothing here is logged.
-#ifndef MAKO_RAFT_DBTEST_TABLES_H
-#define MAKO_RAFT_DBTEST_TABLES_H
+#ifndef MAKO_RAFT_DATABASE_TABLES_H
+#define MAKO_RAFT_DATABASE_TABLES_H
 
 #include <array>
 #include <cstdint>
-#include <cstring>
 #include <functional>
 #include <mako.hh>
 #include <mutex>
@@ -14,16 +13,23 @@
 #include <vector>
 
 #include "batch.h"
+#include "row_lookup.h"
+#include "versions.h"
 
-namespace mako_raft::dbtest {
+namespace mako_raft::detail {
 
 constexpr int kFirstTable = 1;
 constexpr int kLastTable = mako::NUM_TABLES_PER_SHARD;
 
-// Mako stores a value, then its timestamp, then a mako::Node that links to older versions.
+// The numbers for Tables::attach_thread.
+constexpr uint32_t kSaveThread = 0;
+constexpr uint32_t kUndoThread = 1;
+constexpr uint32_t kFirstApplyThread = 2;
+
+// `stored` is a copy of the row's newest version.
 inline RowView parse_row(std::string_view key, std::string_view stored) {
-  const size_t size = stored.size() - mako::EXTRA_BITS_FOR_VALUE;
-  return {key, stored.substr(0, size), ByteReader(stored.substr(size)).number<uint32_t>()};
+  const Version version(const_cast<char*>(stored.data()), stored.size());
+  return {key, version.value(), version.timestamp()};
 }
 
 // Masstree adds each new thread to a list without a lock.
@@ -65,9 +71,8 @@ class RowChunk : private abstract_ordered_index::scan_callback {
   size_t size_ = 0;
 };
 
-// Mako compares timestamps before it locks a row, so two partitions that replay the same row could
-// leave the older value. Its scans fail on a locked row. The locks here rule out both, and so these
-// transactions never conflict.
+// Rows are updated in place, and Mako's scans fail on a locked row. The locks here keep replay and
+// scans apart, so the transactions that insert, erase and scan never conflict.
 class Tables {
  public:
   explicit Tables(abstract_db& database) : database_(database), locks_(kLastTable + 1) {}
@@ -84,16 +89,22 @@ class Tables {
     mbta_ordered_index::mbta_type::thread_init();
   }
 
-  void put_if_newer(int table, const RowView& row) { put(table, row, &is_newer); }
-  void overwrite(int table, const RowView& row) { put(table, row, nullptr); }
+  void put_if_newer(int table, const RowView& row) { put(table, row, /*always=*/false); }
+  void overwrite(int table, const RowView& row) { put(table, row, /*always=*/true); }
 
   // Leaves no tombstone.
   void erase(int table, std::string_view key) {
     abstract_ordered_index& rows = index(table);
     const std::lock_guard<std::mutex> guard(locks_[table].of_key(key));
-    void* const transaction = begin();
-    rows.remove(transaction, std::string(key));
-    database_.commit_txn_no_paxos(transaction);
+    if (StoredRow* const stored = RowLookup::find(rows, key)) erase(rows, key, *stored);
+  }
+
+  // Gives the row the state that it had at the timestamp `cut`.
+  void rewind(int table, std::string_view key, uint64_t cut) {
+    abstract_ordered_index& rows = index(table);
+    const std::lock_guard<std::mutex> guard(locks_[table].of_key(key));
+    StoredRow* const stored = RowLookup::find(rows, key);
+    if (stored != nullptr && !rewind_versions(*stored, cut)) erase(rows, key, *stored);
   }
 
   void read(int table, const std::string& from, RowChunk& chunk) {
@@ -121,31 +132,33 @@ class Tables {
     std::array<std::mutex, 32> stripes_;
   };
 
-  static bool is_newer(const std::string& incoming, const std::string& stored) {
-    return parse_row({}, incoming).timestamp > parse_row({}, stored).timestamp;
+  void put(int table, const RowView& row, bool always) {
+    abstract_ordered_index& rows = index(table);
+    const size_t size = Version::size_of(row.value);
+    const std::lock_guard<std::mutex> guard(locks_[table].of_key(row.key));
+    if (StoredRow* const stored = RowLookup::find(rows, row.key)) {
+      if (!always && row.timestamp <= Version(*stored).timestamp()) return;
+      if (size <= static_cast<size_t>(stored->capacity())) {
+        clear_versions(*stored);
+        const Version version(stored->data(), size);
+        version.assign(row.value, row.timestamp);
+        return show_version(*stored, version);
+      }
+      erase(rows, row.key, *stored);
+    }
+    static thread_local std::string bytes;
+    bytes.resize(size);
+    Version(bytes.data(), size).assign(row.value, row.timestamp);
+    void* const transaction = begin();
+    rows.put(transaction, lcdf::Str(row.key.data(), static_cast<int>(row.key.size())), bytes);
+    database_.commit_txn_no_paxos(transaction);
   }
 
-  void put(int table, const RowView& row, decltype(&is_newer) condition) {
-    // The Node must be zero: a worker that reads the row takes a timestamp at least as high as the
-    // Node's, and follows its link.
-    static thread_local std::string stored;
-    stored.assign(row.value).append(mako::EXTRA_BITS_FOR_VALUE, '\0');
-    std::memcpy(&stored[row.value.size()], &row.timestamp, sizeof row.timestamp);
-
-    abstract_ordered_index& rows = index(table);
-    const std::lock_guard<std::mutex> guard(locks_[table].of_key(row.key));
-    const auto write = [&] {
-      void* const transaction = begin();
-      rows.put_mbta(transaction, lcdf::Str(row.key.data(), static_cast<int>(row.key.size())),
-                    condition, stored);
-      database_.commit_txn_no_paxos(transaction);
-    };
-    try {
-      write();
-    } catch (const abstract_db::abstract_abort_exception&) {
-      // If the value does not fit, Mako moves the row to a larger buffer and then aborts.
-      write();
-    }
+  void erase(abstract_ordered_index& rows, std::string_view key, StoredRow& stored) {
+    clear_versions(stored);
+    void* const transaction = begin();
+    rows.remove(transaction, lcdf::Str(key.data(), static_cast<int>(key.size())));
+    database_.commit_txn_no_paxos(transaction);
   }
 
   abstract_ordered_index& index(int table) {
@@ -189,6 +202,6 @@ class TableCursor {
   size_t position_ = 0;
 };
 
-}  // namespace mako_raft::dbtest
+}  // namespace mako_raft::detail
 
-#endif  // MAKO_RAFT_DBTEST_TABLES_H
+#endif  // MAKO_RAFT_DATABASE_TABLES_H

@@ -1,0 +1,21 @@
+// A replica of dbtest on the stand-in for Mako (see mako.hh): dbtest FILE PROCESS [SHARDS THREADS]
+#include "workload.h"
+
+// The edit in dbtest.cc relies on this, in every release.
+static_assert(std::is_same_v<decltype(mako_raft::run_dbtest()), int>);
+
+// NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
+int main(int argc, char** argv) {
+  CHECK(argc == 3 || argc == 5);
+  std::setvbuf(stdout, nullptr, _IOLBF, 0);
+  static const transport::Configuration mako_config;
+  BenchmarkConfig& settings = BenchmarkConfig::getInstance();
+  settings.setConfig(&mako_config);
+  settings.setPaxosConfigFile({argv[1]});
+  settings.setPaxosProcName(argv[2]);
+  if (argc == 5) {
+    settings.setNshards(std::stoul(argv[3]));
+    settings.setNthreads(std::stoul(argv[4]));
+  }
+  return mako_raft::run_dbtest();
+}

@@ -1,0 +1,291 @@
+// Tests the parts of the headers for Mako, against a stand-in (see mako.hh).
+#include <mako_raft/worker.h>
+#include <malloc.h>
+
+#include "workload.h"
+
+namespace {
+
+using namespace mako_raft::dbtest;
+using namespace mako_raft::detail;
+using stand_in::encode;
+
+constexpr ShardFlags kNarrow = {true, false};
+constexpr ShardFlags kWide = {true, true};
+constexpr uint64_t kWrap = uint64_t{1} << 32U;
+
+std::string batch_of(const std::string& transactions) {
+  return transactions + std::string(sizeof(BatchTrailer), '\0');
+}
+
+struct Database {
+  mbta_wrapper mako;
+  Tables tables{mako};
+  Database() { mako.init(); }
+
+  void replay(const std::string& transactions, uint64_t newest) {
+    for_each_write(batch_of(transactions), newest,
+                   [this](int table, const RowView& row) { tables.put_if_newer(table, row); });
+  }
+
+  // As a worker, with the timestamp 10 * `counter`. An empty value deletes.
+  void execute(int64_t counter, const std::string& key, const std::string& value) {
+    sync_util::sync_logger::local_replica_id = counter;
+    TThread::enable_multiverison();
+    str_arena arena;
+    mako.new_txn(0, arena, nullptr);
+    value.empty() ? table().remove(nullptr, key)
+                  : void(table().put(nullptr, key, mako::Encode(value)));
+    mako.commit_txn(nullptr);
+    TThread::disable_multiversion();
+  }
+
+  mbta_ordered_index& table() { return stand_in::table(&mako, 1); }
+  Version row(const std::string& key) { return Version(*RowLookup::find(table(), key)); }
+  std::string_view value(const std::string& key) { return row(key).value(); }
+  uint64_t hash(ShardFlags flags = kNarrow) { return hash_tables(tables, flags); }
+
+  int versions(const std::string& key) {
+    int count = 1;
+    for (Version version = row(key); version.has_previous(); version = version.previous()) ++count;
+    return count;
+  }
+};
+
+struct Stream {
+  std::string bytes;
+  size_t position = 0;
+  void write(const void* data, size_t size) { bytes.append(static_cast<const char*>(data), size); }
+  void read(void* data, size_t size) {
+    CHECK(bytes.copy(static_cast<char*>(data), size, position) == size);
+    position += size;
+  }
+};
+
+template <class Call>
+bool throws(const Call& call) {
+  try {
+    call();
+    return false;
+  } catch (const std::runtime_error&) {
+    return true;
+  }
+}
+
+void replay_keeps_the_newest_write() {
+  Database database;
+  database.replay(encode(20, {{1, "a", "newer"}, {0x8001, "b", "ignored"}}), 20);
+  database.replay(encode(10, {{1, "a", "older"}, {1, "b", "older"}}), 10);
+  CHECK(database.value("a") == "newer");
+  CHECK(database.value("b") == kTombstone);
+  CHECK(database.table().size() == 2);
+
+  CHECK(throws([&] { database.replay(encode(40, {{1, "a", "value"}}).substr(0, 15), 40); }));
+  CHECK(throws([&] { database.replay(encode(40, {{kLastTable + 1, "a", "value"}}), 40); }));
+  // So does the header of version 0.3.0, which reads a transaction in the same way.
+  CHECK(is_batch(kWideMarker) && throws([] { last_timestamp_bits(kWideMarker); }));
+}
+
+void timestamps_keep_their_order_when_their_low_bits_wrap() {
+  for (const uint64_t wrap : {kWrap, 10 * kWrap, kWideLimit / kWrap * kWrap}) {
+    Database database;
+    const std::string transactions = encode(wrap - 6, {{1, "a", "before"}, {1, "b", "before"}}) +
+                                     encode(wrap + 4, {{1, "a", "after"}});
+    CHECK(widen(last_timestamp_bits(batch_of(transactions)), wrap + 1000) == wrap + 4);
+    database.replay(transactions, wrap + 4);
+    database.replay(encode(wrap - 16, {{1, "a", "older"}}), wrap - 16);
+    CHECK(database.value("a") == "after" && database.row("b").timestamp() == wrap - 6);
+  }
+  static_assert(kWideLimit / kTimestampStep / 1'000'000 / (uint64_t{366} * 86'400) >= 8, "years");
+}
+
+void an_undo_restores_updates_and_deletes_and_removes_inserts() {
+  for (const int64_t base : {int64_t{0}, int64_t{1} << 40U}) {
+    stable_timestamp = 0;
+    Database database;
+    database.tables.overwrite(1, {"replayed", "old", 10 * (base + uint64_t{1})});
+    database.execute(base + 2, "deleted", "old");
+    database.execute(base + 3, "grown", "old");
+    database.execute(base + 4, "grown", "at the cut");
+    const uint64_t expected = database.hash(kWide);
+    stable_timestamp = 10 * (base + 4);
+    for (int64_t counter = base + 5; counter < base + 500; counter += 4) {
+      database.execute(counter, "grown", std::string(counter - base, 'x'));
+      database.execute(counter + 1, "replayed", "new");
+      database.execute(counter + 2, "deleted", "");
+      database.execute(counter + 3, "inserted", "new");
+    }
+    for (const char* key : {"grown", "replayed", "deleted", "inserted", "inserted", "absent"}) {
+      database.tables.rewind(1, key, stable_timestamp);
+    }
+    CHECK(database.hash(kWide) == expected && database.table().size() == 3);
+  }
+}
+
+void an_undo_fails_if_the_previous_value_was_too_long_for_a_link() {
+  for (const size_t size : {40'000, 65'530}) {
+    stable_timestamp = 0;
+    Database database;
+    database.execute(1, "a", std::string(size, 'x'));
+    database.execute(2, "a", "short");
+    database.tables.rewind(1, "a", 20);
+    CHECK(throws([&] { database.tables.rewind(1, "a", 10); }));
+  }
+}
+
+void changes_of_leader_leave_no_versions_behind() {
+  Database database;
+  const std::string value(1000, 'x');
+  size_t bytes_after_first = 0;
+  for (int64_t counter = 1; counter < 100'000; counter += 1000) {
+    for (int64_t update = counter; update < counter + 900; ++update) {
+      // The watermark lags by 100 transactions.
+      stable_timestamp = 10 * std::max(counter - 1, update - 100);
+      database.execute(update, update % 300 == 0 ? "cold" : "hot", value);
+      if (update == counter + 899)
+        CHECK(database.versions("hot") < 170 && database.versions("cold") <= 2);
+    }
+    database.tables.rewind(1, "hot", 10 * (counter + 850));
+    for (const char* key : {"hot", "cold"}) {
+      database.tables.put_if_newer(1, {key, value, 10 * (counter + uint64_t{999})});
+      CHECK(database.versions(key) == 1);
+    }
+    if (counter == 1) bytes_after_first = mallinfo2().uordblks;
+  }
+  CHECK(mallinfo2().uordblks < bytes_after_first + 20'000);
+}
+
+void a_row_can_outgrow_its_buffer() {
+  Database database;
+  database.tables.overwrite(1, {"a", kTombstone, 20});
+  database.tables.overwrite(1, {"a", std::string(100, 'x'), 10});
+  CHECK(database.value("a") == std::string(100, 'x'));
+  database.replay(encode(30, {{1, "a", std::string(1000, 'y')}}), 30);
+  CHECK(database.value("a") == std::string(1000, 'y'));
+}
+
+void a_load_replaces_any_contents(ShardFlags flags) {
+  const uint64_t base = flags.is_wide ? 7 * kWrap : 0;
+  Database source;
+  Database target;
+  for (uint32_t i = 0; i < 2000; ++i) {
+    const std::string key = std::to_string(i);
+    if (i % 3 != 0) source.tables.overwrite(1, {key, i % 11 != 0 ? "value" : kTombstone, base + i});
+    if (i % 2 != 0) target.tables.overwrite(1, {key, "value", i % 5 != 0 ? base + i : 9999});
+  }
+  source.tables.overwrite(2, {"only here", "value", 10});
+  target.tables.overwrite(kLastTable, {"only here", "value", 10});
+
+  Stream snapshot;
+  save_tables(source.tables, flags, snapshot);
+  const ShardFlags loaded = read_snapshot_header(snapshot);
+  CHECK(loaded.is_populated && loaded.is_wide == flags.is_wide);
+  CHECK(load_tables(target.tables, loaded, snapshot) == base + 1999);
+  Stream again;
+  save_tables(target.tables, flags, again);
+  CHECK(again.bytes == snapshot.bytes && target.row("1").timestamp() == base + 1);
+
+  CHECK(throws([&] { source.hash(kNarrow); }) == flags.is_wide);
+  Stream foreign{"another host's snapshot"};
+  CHECK(throws([&] { read_snapshot_header(foreign); }));
+}
+
+void the_digest_covers_every_part_of_a_row() {
+  const auto hash = [](int table, const RowView& row) {
+    Database database;
+    database.tables.overwrite(table, row);
+    return database.hash(kWide);
+  };
+  const uint64_t original = hash(1, {"key", "a long value", 10});
+  CHECK(original != hash(2, {"key", "a long value", 10}));
+  CHECK(original != hash(1, {"kez", "a long value", 10}));
+  CHECK(original != hash(1, {"key", "a long valuf", 10}));
+  CHECK(original != hash(1, {"key", "a long value", 20}));
+  CHECK(original != hash(1, {"key", "a long value", kWrap + 10}));
+}
+
+void delivery_finds_the_oldest_order_from_a_stale_cursor() {
+  struct FirstOrder : abstract_ordered_index::scan_callback {
+    new_order::key key = {0, 0};
+    bool invoke(const char* text, size_t size, const std::string&) override {
+      Decode(std::string(text, size), key);
+      return false;
+    }
+  };
+  NewOrderTable table("new_order_0", 1, nullptr);
+  TThread::enable_multiverison();
+  const auto next_order = [&](int32_t cursor) {
+    FirstOrder first;
+    const std::string end = Encode({10, INT32_MAX});
+    table.scan(nullptr, Encode({10, cursor}), &end, first, nullptr);
+    return first.key.no_o_id;
+  };
+  for (int32_t id = 50; id < 100; ++id) table.install(Encode({10, id}), mako::Encode("B"));
+  CHECK(next_order(0) == 0);
+  for (int32_t id = 100; id < 110; ++id) table.install(Encode({10, id}), mako::Encode("new"));
+  CHECK(next_order(0) == 100);
+  CHECK(next_order(105) == 105);
+  table.distrust_cursors();
+  CHECK(next_order(105) == 100);
+}
+
+void a_missing_edit_is_named() {
+  const Edits all = {true, true, true, true, true, true, true};
+  CHECK(all.missing(true).empty());
+  Edits partial = all;
+  partial.has_wide_transaction = false;
+  CHECK(partial.has_begun_new_edits());
+  CHECK(partial.missing(true) == "the 64-bit tid_unique_ in sto/Transaction.hh");
+
+  const TpccTables tables = {{1}, {2}, {3}};
+  const auto missing = [&](uint64_t counter, const std::vector<stand_in::Write>& writes) {
+    const char* const text =
+        find_missing_edit(batch_of(encode(10 * counter, writes)), 10 * counter, tables);
+    return std::string(text != nullptr ? text : "");
+  };
+  CHECK(missing(5, {{1, "district", "1"}, {2, "order", "1"}}).empty());
+  CHECK(missing(5, {{0x8002, "delivered", "B"}}).empty());
+  CHECK(missing(5, {{2, "order", "1"}}).find("g_new_order_fast_id_gen") != std::string::npos);
+  for (const uint64_t counter : {uint64_t{9}, kWrap / 2 + 9, 5 * kWrap + 9}) {
+    const auto date = static_cast<uint32_t>(kWrap / 2 + counter - 3);
+    CHECK(missing(counter, {{3, std::to_string(date), "1"}}).empty());
+  }
+  CHECK(missing(9, {{3, "4", "1"}}).find("txn_payment") != std::string::npos);
+}
+
+void outcomes_are_final_once_the_leadership_has_ended() {
+  using mako_raft::Outcome;
+  Outcomes outcomes;
+  CHECK(outcomes.of({}) == Outcome::kUnknown);
+  outcomes.begin_leadership();
+  CHECK(outcomes.of({1, 10}) == Outcome::kPending);
+  outcomes.end_leadership(10, Outcome::kDropped);
+  outcomes.end_leadership(0, Outcome::kUnknown);
+  outcomes.begin_leadership();
+  outcomes.note_durable(50);
+  outcomes.begin_leadership();
+  CHECK(outcomes.of({1, 10}) == Outcome::kDurable && outcomes.of({1, 20}) == Outcome::kDropped);
+  CHECK(outcomes.of({2, 50}) == Outcome::kDurable && outcomes.of({2, 60}) == Outcome::kUnknown);
+  CHECK(outcomes.of({3, 70}) == Outcome::kPending && outcomes.of({4, 10}) == Outcome::kUnknown);
+}
+
+}  // namespace
+
+// NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
+int main() {
+  stand_in::submits_full_batches = false;
+  CHECK(set_reclaim(&reclaim_versions, 0));
+  replay_keeps_the_newest_write();
+  timestamps_keep_their_order_when_their_low_bits_wrap();
+  an_undo_restores_updates_and_deletes_and_removes_inserts();
+  an_undo_fails_if_the_previous_value_was_too_long_for_a_link();
+  changes_of_leader_leave_no_versions_behind();
+  a_row_can_outgrow_its_buffer();
+  a_load_replaces_any_contents(kNarrow);
+  a_load_replaces_any_contents(kWide);
+  the_digest_covers_every_part_of_a_row();
+  delivery_finds_the_oldest_order_from_a_stale_cursor();
+  a_missing_edit_is_named();
+  outcomes_are_final_once_the_leadership_has_ended();
+  return 0;
+}

@@ -1,0 +1,126 @@
+// The stand-in's constants, settings and per-thread state.
+#ifndef MAKO_RAFT_STAND_IN_SETTINGS_H
+#define MAKO_RAFT_STAND_IN_SETTINGS_H
+
+#include <atomic>
+#include <cstdint>
+#include <cstdlib>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#define FAIL_NEW_VERSION
+
+constexpr int MAX_THREADS = 64;
+constexpr int RUNMODE_OPS = 1;
+
+namespace stand_in {
+
+#ifdef STAND_IN_EDITS_OF_0_3_0
+using Counter = int32_t;
+constexpr int kNodeBits = 32;
+#else
+using Counter = int64_t;
+constexpr int kNodeBits = 48;
+#endif
+
+inline bool lacks(const std::string& edit) {
+  static const char* const name = std::getenv("STAND_IN_LACKS");
+  return name != nullptr && edit == name;
+}
+
+struct Transaction {
+  std::make_unsigned_t<Counter> tid_unique_ = 0;
+};
+
+}  // namespace stand_in
+
+namespace mako {
+
+struct Node {
+  uint64_t timestamp : stand_in::kNodeBits;
+  int16_t data_size;
+  char* data;
+};
+
+constexpr int ADVANCER_MARKER_NUM = 2;
+constexpr int EXTRA_BITS_FOR_VALUE = sizeof(uint32_t) + sizeof(Node);
+constexpr int NUM_TABLES_PER_SHARD = 4;
+inline uint32_t getCurrentTimeMillis() { return 0; }
+inline void stop_erpc_server() {}
+inline std::string Encode(const std::string& value) {
+  return value + std::string(EXTRA_BITS_FOR_VALUE, '\0');
+}
+
+}  // namespace mako
+
+namespace sync_util::sync_logger {
+inline stand_in::Counter local_replica_id = 0;
+inline void setSingleWatermark(uint32_t) {}
+}  // namespace sync_util::sync_logger
+
+namespace TThread {
+inline thread_local int partition = 0;
+inline thread_local bool keeps_versions = false;
+inline thread_local bool transget_without_throw = false;
+inline thread_local stand_in::Transaction* txn = nullptr;
+inline void set_id(int) {}
+inline void set_pid(int value) { partition = value; }
+inline int getPartitionID() { return partition; }
+inline bool is_multiversion() { return keeps_versions; }
+inline void enable_multiverison() { keeps_versions = true; }
+inline void disable_multiversion() { keeps_versions = false; }
+}  // namespace TThread
+
+namespace transport {
+struct Configuration {
+  Configuration() = default;
+  explicit Configuration(const std::string&) {}
+  size_t nshards = 1;
+  bool multi_shard_mode = false;
+};
+}  // namespace transport
+
+class BenchmarkConfig {
+ public:
+  static BenchmarkConfig& getInstance() {
+    static BenchmarkConfig settings;
+    return settings;
+  }
+
+  const transport::Configuration* getConfig() const { return mako_config_; }
+  size_t getNshards() const { return shards_; }
+  static size_t getShardIndex() { return 0; }
+  size_t getNthreads() const { return threads_; }
+  std::string getPaxosProcName() const { return process_; }
+  const std::vector<std::string>& getPaxosConfigFile() const { return files_; }
+  bool isRunning() const { return is_running_; }
+
+  void setConfig(const transport::Configuration* value) { mako_config_ = value; }
+  void setNshards(size_t value) { shards_ = value; }
+  void setNthreads(size_t value) { threads_ = value; }
+  void setPaxosProcName(std::string value) { process_ = std::move(value); }
+  void setPaxosConfigFile(std::vector<std::string> value) { files_ = std::move(value); }
+  void setRunning(bool value) { is_running_ = value; }
+  void setIsReplicated(int) {}
+  void setRunMode(int) {}
+  void setOpsPerWorker(uint64_t) {}
+
+ private:
+  const transport::Configuration* mako_config_ = nullptr;
+  size_t shards_ = 1;
+  size_t threads_ = 2;
+  std::string process_;
+  std::vector<std::string> files_;
+  std::atomic<bool> is_running_{true};
+};
+
+// STAND_IN_COUNTER lets a new shard begin close to a limit of its timestamps.
+inline void initWithDB() {
+  if (const char* const counter = std::getenv("STAND_IN_COUNTER")) {
+    sync_util::sync_logger::local_replica_id = static_cast<stand_in::Counter>(std::stoll(counter));
+  }
+}
+
+#endif
