@@ -1,11 +1,12 @@
 //! What the host's components read.
 
-use crate::ids::{LogIndex, ProcessId};
+use std::collections::BTreeMap;
+
+use crate::ids::{LogIndex, MemberId, ProcessId, Time};
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::membership;
 use crate::replica::node::Node;
-use crate::replica::transfer::Transfer;
 use crate::types::snapshot::DatabaseState;
 
 /// What the peers have advertised about their databases.
@@ -40,7 +41,9 @@ pub struct View<'a> {
     pub has_faulty_link: bool,
     /// It has been restored, and may not lead yet.
     pub is_on_hold: bool,
-    pub transfer: &'a Transfer,
+    pub is_transferring: bool,
+    /// The members that have lost the election of a transfer, and until when that counts.
+    pub unelected: &'a BTreeMap<MemberId, Time>,
 }
 
 /// What the operations on the whole database need from the host.

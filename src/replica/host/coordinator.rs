@@ -162,7 +162,7 @@ impl Host {
             now: view.shard.now,
             conditions: Conditions {
                 is_ready,
-                holds_submitters: view.transfer.is_active()
+                holds_submitters: view.is_transferring
                     || view.claims.adoption == Some(AdoptionClaim::HeldSubmitters),
                 // A host with a watermark has no early queue.
                 may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
@@ -336,7 +336,7 @@ impl Host {
         let takes_part = !view.shard.is_leaving && view.shard.exclusion.is_none();
         // A transfer ends before the host is told that it has stepped down.
         let may_step_down =
-            view.transfer.is_active() || takes_part && view.node.is_some_and(|it| !it.is_leader());
+            view.is_transferring || takes_part && view.node.is_some_and(|it| !it.is_leader());
         let is_useful = is_requested
             || view.dispatcher.needs_watermark()
             || may_step_down && self.pause.has_returned();

@@ -343,7 +343,9 @@ impl<'a> Impediments<'a> {
                 && shard.config.voters.contains(&process)
                 && !peer.is_leaving()
                 && !report.and_then(|it| it.health).is_some_and(is_sick)
-                && !member.is_some_and(|it| view.transfer.has_lost_election(it, shard.now))
+                && member
+                    .and_then(|it| view.unelected.get(&it))
+                    .is_none_or(|&until| shard.now >= until)
         };
         shard.peers.connected().any(is_substitute)
     }

@@ -96,7 +96,8 @@ impl Replica {
             callback_stall_ms: self.callbacks.stalled_ms(),
             has_faulty_link: self.links.is_suspected(),
             is_on_hold: self.hold.is_some(),
-            transfer: &self.transfer,
+            is_transferring: self.transfer.is_active(),
+            unelected: self.transfer.unelected(),
         }
     }
 

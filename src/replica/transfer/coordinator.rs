@@ -3,6 +3,8 @@
 //! On each tick a leader calls [`Transfer::plan`] and then [`Transfer::advance`]. They are separate
 //! because the actions of the first can change the view of the second.
 
+use std::collections::BTreeMap;
+
 use super::context::{Action, Target, View};
 use super::stages::{Stages, Step};
 use super::successor;
@@ -38,10 +40,10 @@ impl Transfer {
         self.stages.has_called()
     }
 
-    /// A recent transfer to `member` cost an election, which it did not win. It may not reach a
-    /// majority, although it reaches this replica.
-    pub fn has_lost_election(&self, member: MemberId, now: Time) -> bool {
-        self.stages.has_lost_election(member, now)
+    /// The members that did not win the election of a recent transfer, and until when that counts. They
+    /// may not reach a majority, although they reach this replica.
+    pub fn unelected(&self) -> &BTreeMap<MemberId, Time> {
+        self.stages.unelected()
     }
 
     pub fn set_round_trip_ms(&mut self, ms: u64) {

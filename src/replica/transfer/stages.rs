@@ -66,7 +66,7 @@ pub struct Stages {
     stage: Stage,
     /// Keyed by member, so that a process that rejoins under a new id starts without a backoff.
     failed: BTreeMap<MemberId, Failed>,
-    /// The targets that were called to campaign and have not led since, and when.
+    /// The targets that were called to campaign and have not led since, and until when that counts.
     unelected: BTreeMap<MemberId, Time>,
     given: Option<Given>,
     round_trip_ms: u64,
@@ -101,9 +101,8 @@ impl Stages {
         self.failed.get(&member).is_some_and(|failed| now < failed.not_before)
     }
 
-    /// `member` was called to campaign a short while ago, and did not win.
-    pub fn has_lost_election(&self, member: MemberId, now: Time) -> bool {
-        self.unelected.get(&member).is_some_and(|&at| now.millis_since(at) < RETRY_MS_MAX)
+    pub fn unelected(&self) -> &BTreeMap<MemberId, Time> {
+        &self.unelected
     }
 
     /// Counts it as a failure if `member` was given leadership recently and did not keep it.
@@ -179,10 +178,10 @@ impl Stages {
                 self.given = Some(Given { member, at: now, failed: self.failed.remove(&member) });
             } else {
                 self.note_failure(member, now);
-                self.unelected.insert(member, now);
+                self.unelected.insert(member, now.plus_millis(RETRY_MS_MAX));
             }
         }
-        self.unelected.retain(|&it, at| Some(it) != leader && now.millis_since(*at) < RETRY_MS_MAX);
+        self.unelected.retain(|&it, until| Some(it) != leader && now < *until);
         self.stage = Stage::Idle;
     }
 

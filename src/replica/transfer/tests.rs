@@ -158,13 +158,12 @@ fn after_an_unanswered_call_a_leader_needs_a_new_term_unless_it_is_shutting_down
 fn a_target_that_was_called_in_vain_is_remembered_until_it_leads_or_for_30_seconds() {
     let (mut transfer, member) = (draining(), target(2).member);
     transfer.advance(&view());
-    assert!(!transfer.has_lost_election(member, Time(0)));
+    assert!(transfer.unelected().is_empty());
     transfer.end(None, Time(0));
     transfer.end(Some(target(1).member), Time(0));
-    assert!(transfer.has_lost_election(member, Time(0).plus_millis(29_000)));
-    assert!(!transfer.has_lost_election(member, Time(0).plus_millis(30_000)));
+    assert_eq!(transfer.unelected()[&member], Time(0).plus_millis(30_000));
     transfer.end(Some(member), Time(0));
-    assert!(!transfer.has_lost_election(member, Time(0)));
+    assert!(transfer.unelected().is_empty());
 }
 
 #[test]
