@@ -359,9 +359,14 @@ fn held_logs_spill_and_do_not_stop_later_entries() {
 #[test]
 fn without_a_spill_only_the_partition_that_is_ahead_waits() {
     let layout = Layout::new();
-    let replicas @ [a, ..] = &stall(&layout, "0");
+    let replicas @ [a, ..] = &start(|at| little_memory(&layout, at, "0"));
+    for timestamp in 1..=LOGS {
+        a.execute(0, &format!("{timestamp:50000}")).unwrap();
+        // Logs that are in flight together could fill the memory twice, which causes a clean stop.
+        a.wait_for_held(|it| it.held_logs == timestamp || it.held_bytes > 512 << 10);
+    }
     let held = a.wait_for_held(|it| it.held_bytes > 512 << 10 && it.waited_seconds > 1.0);
-    assert!(held.held_bytes < 3 << 20, "{held:?}");
+    assert!(held.held_bytes < 640 << 10, "{held:?}");
     a.shard.promise(1, LOGS).unwrap();
     replicas.iter().for_each(|it| it.wait_for(1..=LOGS));
     stop(replicas);
