@@ -7,6 +7,7 @@
 // reports every REPORT_EVERY of them (default 100,000) once they are durable.
 #include <mako_raft/worker.h>
 
+#include <chrono>
 #include <cinttypes>
 #include <cstdio>
 #include <cstdlib>
@@ -102,7 +103,9 @@ void work(const Bank& bank, unsigned id) {
   mako_raft::Worker worker(bank.database);
   Replies replies(bank, id);
   std::mt19937 random(std::random_device{}());
-  while (bank.database.wait_until_executing()) {
+  for (; !bank.database.has_shut_down(); replies.send_final_ones()) {
+    // A former leader still owes its clients their replies.
+    if (!bank.database.wait_until_executing(std::chrono::milliseconds(10))) continue;
     const unsigned branch = random() % kBranches;
     const unsigned payer = random() % kAccountsPerBranch;
     const unsigned payee = random() % kAccountsPerBranch;
@@ -124,7 +127,6 @@ void work(const Bank& bank, unsigned id) {
       std::abort();
     }
     if (receipt) replies.add(*receipt, number);
-    replies.send_final_ones();
   }
   replies.send_final_ones();
 }

@@ -179,6 +179,10 @@ class mbta_wrapper : public abstract_db {
   }
 
   bool commit_txn_no_paxos(void*) override {
+    // As in Mako, the counter catches up with the transaction by a difference of 32 bits.
+    auto& counter = sync_util::sync_logger::local_replica_id;
+    if (const auto lag = static_cast<int32_t>(TThread::txn->tid_unique_ - counter); lag > 0)
+      counter += lag;
     install();
     return true;
   }

@@ -143,7 +143,7 @@ void changes_of_leader_leave_no_versions_behind() {
       stable_timestamp = 10 * std::max(counter - 1, update - 100);
       database.execute(update, update % 300 == 0 ? "cold" : "hot", value);
       if (update == counter + 899)
-        CHECK(database.versions("hot") < 170 && database.versions("cold") <= 2);
+        CHECK(database.versions("hot") < 600 && database.versions("cold") <= 2);
     }
     database.tables.rewind(1, "hot", 10 * (counter + 850));
     for (const char* key : {"hot", "cold"}) {
@@ -153,6 +153,14 @@ void changes_of_leader_leave_no_versions_behind() {
     if (counter == 1) bytes_after_first = mallinfo2().uordblks;
   }
   CHECK(mallinfo2().uordblks < bytes_after_first + 20'000);
+}
+
+void replay_leaves_the_counter_alone() {
+  Database database;
+  sync_util::sync_logger::local_replica_id = 3'000'000'000;
+  database.tables.overwrite(1, {"a", "inserted", 10});
+  database.tables.erase(1, "a");
+  CHECK(next_counter() == 3'000'000'000);
 }
 
 void a_row_can_outgrow_its_buffer() {
@@ -280,6 +288,7 @@ int main() {
   an_undo_restores_updates_and_deletes_and_removes_inserts();
   an_undo_fails_if_the_previous_value_was_too_long_for_a_link();
   changes_of_leader_leave_no_versions_behind();
+  replay_leaves_the_counter_alone();
   a_row_can_outgrow_its_buffer();
   a_load_replaces_any_contents(kNarrow);
   a_load_replaces_any_contents(kWide);

@@ -87,6 +87,11 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   bool is_executing() const { return host().gate().admits(); }
   // Returns false after the shutdown.
   bool wait_until_executing() const { return host().gate().wait_until_admitted(); }
+  // Returns is_executing(). For a worker that has outcomes to pass on meanwhile.
+  bool wait_until_executing(std::chrono::milliseconds timeout) const {
+    return host().gate().wait_until_admitted(timeout);
+  }
+  bool has_shut_down() const { return host().gate().has_ended(); }
 
   // For the last transaction that this thread has committed.
   static Receipt last_receipt() { return this_worker().receipt; }

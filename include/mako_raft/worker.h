@@ -3,6 +3,7 @@
 #define MAKO_RAFT_WORKER_H
 
 #include <cstddef>
+#include <exception>
 #include <map>
 #include <optional>
 #include <stdexcept>
@@ -24,7 +25,9 @@ class Txn {
  public:
   static constexpr size_t kMaxKeyBytes = 1'000;
   static constexpr size_t kMaxValueBytes = 32'000;
-  // For all calls of one transaction together.
+  // For all calls of one transaction together. A call counts once more for every 16 bytes of its
+  // key, because a long key can add many nodes to Mako's tree, and a transaction tracks only 32,768
+  // items.
   static constexpr size_t kMaxOperations = 8'000;
   static constexpr size_t kMaxBytes = 4'000'000;
 
@@ -66,7 +69,8 @@ class Txn {
       throw std::invalid_argument("a key must have 1 to 1,000 bytes");
     }
     bytes_ += key.size() + value_bytes;
-    if (++operations_ > kMaxOperations || bytes_ > kMaxBytes) {
+    operations_ += 1 + key.size() / 16;
+    if (operations_ > kMaxOperations || bytes_ > kMaxBytes) {
       throw std::invalid_argument("a transaction can have 8,000 operations and 4,000,000 bytes");
     }
   }
@@ -97,31 +101,43 @@ class Worker {
   // Calls function(Txn&) and commits, and does both again after a conflict. The transaction is not
   // durable yet; ask Database::outcome. Returns no receipt if this replica does not execute.
   //
-  // Any other exception aborts the transaction, and is passed on. The function must not wait for an
-  // outcome or for long, because no later transaction of any worker becomes durable meanwhile.
+  // Any other exception writes nothing, and is passed on if the reads before it were consistent.
+  // The function must not wait for an outcome or for long, because no later transaction of any
+  // worker becomes durable meanwhile.
   template <class Function>
   std::optional<Receipt> execute(const Function& function) {
     while (database_.try_enter()) {
       arena_.reset();
       Txn txn(database_.new_txn(0, arena_, nullptr));
       try {
-        function(txn);
-        txn.pass_writes_to_mako();
+        const std::exception_ptr error = attempt(function, txn);
+        if (!error) txn.pass_writes_to_mako();
         database_.commit_txn(txn.handle_);
+        if (error) std::rethrow_exception(error);
         return Database::last_receipt();
       } catch (const abstract_db::abstract_abort_exception&) {
         database_.abort_txn(txn.handle_);
         // The other transaction may be waiting for this core.
         std::this_thread::yield();
-      } catch (...) {
-        database_.abort_txn(txn.handle_);
-        throw;
       }
     }
     return std::nullopt;
   }
 
  private:
+  // A conflict is passed on. Any other exception is returned.
+  template <class Function>
+  static std::exception_ptr attempt(const Function& function, Txn& txn) {
+    try {
+      function(txn);
+      return nullptr;
+    } catch (const abstract_db::abstract_abort_exception&) {
+      throw;
+    } catch (...) {
+      return std::current_exception();
+    }
+  }
+
   Database& database_;
   str_arena arena_;
 };

@@ -17,6 +17,7 @@ class Gate {
   // The library has started the host. Transactions also need timestamps.
   bool is_open() const { return is_open_.load(std::memory_order_acquire); }
   bool has_timestamps() const { return latest_timestamp() < limit_; }
+  bool has_ended() const { return has_ended_; }
   bool admits() const { return is_open() && has_timestamps(); }
 
   void set_open(bool is_open) {
@@ -43,11 +44,19 @@ class Gate {
     return !has_ended_;
   }
 
+  // Also returns false after `timeout`.
+  bool wait_until_admitted(std::chrono::milliseconds timeout) {
+    if (admits()) return true;
+    std::unique_lock<std::mutex> lock(mutex_);
+    changed_.wait_for(lock, timeout, [this] { return has_ended_ || admits(); });
+    return admits();
+  }
+
   // Waits until it is open, and then for `interval`. Returns false once it has ended.
   bool wait_for_tick(std::chrono::milliseconds interval) {
     std::unique_lock<std::mutex> lock(mutex_);
     changed_.wait(lock, [this] { return has_ended_ || is_open(); });
-    return !changed_.wait_for(lock, interval, [this] { return has_ended_; });
+    return !changed_.wait_for(lock, interval, [this] { return has_ended(); });
   }
 
  private:
@@ -62,7 +71,7 @@ class Gate {
   std::atomic<uint64_t> limit_{kNarrowLimit};
   std::mutex mutex_;
   std::condition_variable changed_;
-  bool has_ended_ = false;
+  std::atomic<bool> has_ended_{false};
 };
 
 }  // namespace mako_raft::detail

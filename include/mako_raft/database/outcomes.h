@@ -37,10 +37,11 @@ class Outcomes {
   // 0 while the outcomes of the last leadership are all final.
   uint64_t leadership() const { return current_; }
 
-  // The watermark is gone after the shutdown, but the last logs are still delivered.
-  void note_durable(uint64_t timestamp) {
-    const std::lock_guard<std::mutex> guard(mutex_);
-    delivered_ = std::max(delivered_, timestamp);
+  // Returns the highest such timestamp so far. The library's watermark is 0 after the shutdown.
+  uint64_t note_durable(uint64_t timestamp) {
+    uint64_t known = durable_;
+    while (known < timestamp && !durable_.compare_exchange_weak(known, timestamp)) continue;
+    return std::max(known, timestamp);
   }
 
   // Call it in the start callback, before the watermark moves on.
@@ -56,12 +57,12 @@ class Outcomes {
   void end_leadership(uint64_t cut, Outcome rest) {
     if (current_ == 0) return;
     const std::lock_guard<std::mutex> guard(mutex_);
-    if (current_.exchange(0) != 0) ends_.back() = {std::max({cut, delivered_, watermark()}), rest};
+    if (current_.exchange(0) != 0) ends_.back() = {std::max(cut, note_durable(watermark())), rest};
   }
 
-  Outcome of(Receipt receipt) const {
+  Outcome of(Receipt receipt) {
     // In this order, because a later leadership moves the watermark past dropped transactions.
-    const uint64_t durable = watermark();
+    const uint64_t durable = note_durable(watermark());
     if (receipt.leadership != 0 && receipt.leadership == current_) {
       return receipt.timestamp <= durable ? Outcome::kDurable : Outcome::kPending;
     }
@@ -78,9 +79,9 @@ class Outcomes {
   };
 
   std::atomic<uint64_t> current_{0};
-  mutable std::mutex mutex_;
+  std::atomic<uint64_t> durable_{0};
+  std::mutex mutex_;
   std::vector<End> ends_;
-  uint64_t delivered_ = 0;
 };
 
 }  // namespace detail

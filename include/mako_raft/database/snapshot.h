@@ -53,6 +53,9 @@ void save_tables(Tables& tables, ShardFlags flags, Writer& writer) {
   for (int table = kFirstTable; table <= kLastTable; ++table) {
     for (TableCursor cursor(tables, table); !cursor.at_end(); cursor.advance()) {
       const RowView row = cursor.row();
+      if (row.value.size() > UINT16_MAX) {
+        throw std::runtime_error("a value has more than 65,535 bytes, which Mako cannot replicate");
+      }
       const RowHeader header = {static_cast<uint16_t>(row.key.size()),
                                 static_cast<uint16_t>(row.value.size()),
                                 static_cast<uint32_t>(row.timestamp)};

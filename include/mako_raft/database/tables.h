@@ -151,14 +151,14 @@ class Tables {
     Version(bytes.data(), size).assign(row.value, row.timestamp);
     void* const transaction = begin();
     rows.put(transaction, lcdf::Str(row.key.data(), static_cast<int>(row.key.size())), bytes);
-    database_.commit_txn_no_paxos(transaction);
+    commit(transaction);
   }
 
   void erase(abstract_ordered_index& rows, std::string_view key, StoredRow& stored) {
     clear_versions(stored);
     void* const transaction = begin();
     rows.remove(transaction, lcdf::Str(key.data(), static_cast<int>(key.size())));
-    database_.commit_txn_no_paxos(transaction);
+    commit(transaction);
   }
 
   abstract_ordered_index& index(int table) {
@@ -166,6 +166,13 @@ class Tables {
       throw std::runtime_error("table " + std::to_string(table) + " is not in this shard");
     }
     return *database_.get_index_by_table_id(table);
+  }
+
+  void commit(void* transaction) {
+    // Mako raises its counter by the difference from this one, in 32 bits. From 0, that can be
+    // positive.
+    TThread::txn->tid_unique_ = next_counter();
+    database_.commit_txn_no_paxos(transaction);
   }
 
   void* begin() { return database_.new_txn(0, unused_arena_, nullptr); }

@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <mako.hh>
+#include <random>
 #include <stdexcept>
 #include <string_view>
 
@@ -122,9 +123,10 @@ inline bool rewind_versions(StoredRow& row, uint64_t cut) {
 // Replaces Mako's reclamation, which can free the version that an undo needs. Mako calls it with
 // the Node of a new version, while the row is locked and still has the length of the previous one.
 inline void reclaim_versions(StoredRow* row, mako::Node* link) {
-  // A hot row has a long chain above the watermark, which is too slow to walk on every update.
+  // A hot row has a long chain above the watermark, which is too slow to walk on every update. The
+  // choice is random, so that no pattern of updates can keep a row from it.
   constexpr uint32_t kUpdatesPerWalk = 61;
-  static thread_local uint32_t skipped_walks = 0;
+  static thread_local std::minstd_rand random;  // NOLINT(cert-msc32-c,cert-msc51-cpp)
 
   mako::Node newest;
   std::memcpy(&newest, static_cast<void*>(link), sizeof newest);
@@ -137,7 +139,7 @@ inline void reclaim_versions(StoredRow* row, mako::Node* link) {
     return;
   }
   const uint64_t stable = stable_timestamp.load(std::memory_order_relaxed);
-  if (kept.timestamp() > stable && ++skipped_walks % kUpdatesPerWalk != 0) return;
+  if (kept.timestamp() > stable && random() % kUpdatesPerWalk != 0) return;
   while (kept.timestamp() > stable && kept.has_previous()) kept = kept.previous();
   if (!kept.has_previous()) return;
   const Version obsolete = kept.previous();

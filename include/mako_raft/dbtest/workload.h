@@ -5,6 +5,8 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <cstdio>
+#include <cstdlib>
 #include <mako.hh>
 #include <memory>
 #include <mutex>
@@ -58,11 +60,18 @@ class Workload : public Database {
 
     uint64_t timestamp(uint32_t partition, const char* data, size_t size) override {
       const uint64_t newest = Host::timestamp(partition, data, size);
-      if (newest != 0 && checked_batches_++ < kCheckedBatches) {
-        if (const char* text = find_missing_edit({data, size}, newest, workload_.tables_))
-          fail(text);
+      if (newest == 0 || takeovers_ > 1 || checked_batches_++ >= kCheckedBatches) return newest;
+      if (const char* const text = find_missing_edit({data, size}, newest, workload_.tables_)) {
+        // An orderly shutdown would commit this batch, and spoil the data for a corrected build.
+        std::fprintf(stderr, "dbtest: %s\n", text);
+        std::_Exit(1);
       }
       return newest;
+    }
+
+    void start_executing(uint64_t after, bool is_takeover) override {
+      takeovers_ += is_takeover ? 1 : 0;
+      Host::start_executing(after, is_takeover);
     }
 
     void stop_executing() override {
@@ -71,6 +80,7 @@ class Workload : public Database {
     }
 
    private:
+    // Only in the first leadership, because a payment takes its date before it waits for the next.
     static constexpr uint64_t kCheckedBatches = 20;
 
     void start_workers() override {
@@ -90,6 +100,7 @@ class Workload : public Database {
 
     Workload& workload_;
     std::atomic<uint64_t> checked_batches_{0};
+    std::atomic<uint64_t> takeovers_{0};
   };
 
   std::unique_ptr<detail::Host> create_host() override { return std::make_unique<TpccHost>(*this); }
