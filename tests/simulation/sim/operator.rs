@@ -168,13 +168,18 @@ impl World {
         Ok(())
     }
 
-    /// The survivor was so far behind that it was sent a log start before the others were lost. The leader did not count on it,
-    /// and it is right to refuse the command, because its database lacks committed logs.
+    /// The survivor was so far behind that it was sent a log start, or loaded a snapshot beyond its log, before the others were
+    /// lost. The leader did not count on it, and it is right to refuse the command, because it lacks committed logs.
     fn was_outrun(&self, rescue: &Rescue) -> bool {
         let survivor = self.processes[rescue.survivor as usize].current.map(|life| self.status(life));
         let starts_later = |status: &Status| status.first_in_memory.0 > rescue.last + 1;
         let has_cause = self.current_lives().any(|life| life.process == rescue.survivor && self.may_be_witness(life));
-        has_cause && survivor.is_some_and(|it| it.is_witness && it.is_recoverable != Some(true) && starts_later(&it))
+        let has_loaded_beyond = |status: &Status| {
+            status.snapshot.counters.loads > 0 && status.snapshot.stored.is_some_and(|it| it.index > status.last)
+        };
+        survivor.is_some_and(|it| {
+            it.is_witness && (has_cause && it.is_recoverable != Some(true) && starts_later(&it) || has_loaded_beyond(&it))
+        })
     }
 
     fn lose_process(&mut self, process: u16, comes_back: bool) {
