@@ -5,7 +5,6 @@
 #include <mako_raft/raft_main_helper.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -13,7 +12,7 @@
 #include "settings.h"
 
 struct StringAllocator {
-  std::array<char, 1U << 17U> bytes;
+  std::vector<char> bytes = std::vector<char>(5'000'000);
   size_t used = 0;
   uint32_t latest_commit_timestamp = 0;
 

@@ -9,6 +9,7 @@ use crate::harness::{programs, wait};
 use crate::terminals::Terminals;
 
 cases! {
+    a_worker_executes_on_a_stand_in,
     dbtest_header_failover_on_a_stand_in,
     a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
@@ -18,6 +19,15 @@ const EXECUTES: &str = "executes";
 /// `dbtest` with the edits of the manual, and with those of version 0.3.0.
 const WIDE: &str = "mako_dbtest";
 const NARROW: &str = "mako_dbtest_narrow";
+
+fn a_worker_executes_on_a_stand_in() {
+    let mut shard = Terminals::create();
+    shard.configure(1, 2);
+    let mut command = shard.command(0, programs::path("mako_worker"));
+    command.args([shard[0].name(), "shard.yml", "unused.yml"]);
+    shard[0].start(&command);
+    shard.shut_down(0);
+}
 
 fn dbtest_header_failover_on_a_stand_in() {
     let mut shard = Terminals::create();
