@@ -227,6 +227,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   bool try_enter() {
     WorkerState& worker = this_worker();
     if (worker.is_inside) return true;
+    if (worker.partition == nullptr) throw std::runtime_error("this thread is not a worker");
     worker.partition->lock();
     // A stop closes the gate and then takes each lock, so it waits for every admitted transaction.
     worker.is_inside = host_->gate().admits();

@@ -76,12 +76,14 @@ fn a_leader_whose_log_is_refused_takes_over_from_itself() -> Checked {
         let mut cluster = shard(seed)?;
         cluster.cx.has_notes = false;
         cluster.run_us(10_000_000)?;
+        let term = |it: &Cluster| it.process(0).unwrap().replica.status().term;
+        let before = term(&cluster);
         for _ in 0..3 {
             assert!(refuse(&mut cluster, 0)?);
             assert_eq!(cluster.run_to(Start, 500)?, Some(0), "seed {seed}");
         }
         operator::finish(&mut cluster)?;
-        assert_eq!([Election, Load].map(|it| count(&cluster, it)), [1, 0], "seed {seed}");
+        assert_eq!((term(&cluster), count(&cluster, Load)), (before, 0), "seed {seed}");
     }
     Ok(())
 }
