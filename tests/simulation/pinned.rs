@@ -209,6 +209,20 @@ fn the_only_snapshot_source_leads_and_has_entries_in_its_gap_file() {
 }
 
 #[test]
+fn a_witness_leads_while_an_outrun_member_loads_its_own_snapshot() {
+    reaches(Profile::Rescue, 14_400_199, |world, life, status| {
+        let is_loading = |it: Status| {
+            it.is_witness
+                && it.is_recoverable == Some(true)
+                && it.snapshot.stored.is_some()
+                && it.lineage == status.lineage
+                && it.last.0 < life.holdings.start
+        };
+        status.role == "leader" && status.is_witness && others(world, life).any(is_loading)
+    });
+}
+
+#[test]
 fn a_recovery_keeps_failing_while_only_former_leaders_can_save() {
     reaches(Profile::Sick, 32_443, |world, life, status| {
         let is_clean = |it: &Life| {

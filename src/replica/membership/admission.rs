@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ids::{Level, LogIndex, MemberId, ProcessId, RunId};
 use crate::replica::config::majority_of;
 use crate::replica::lineage::Member;
-use crate::replica::message::PeerMessage;
+use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::node::{members, Node};
+use crate::replica::snapshot::{serves_snapshot, Sources};
 
 use super::peers::Peer;
 use super::{moving, Leader};
@@ -186,17 +187,20 @@ fn unaware_members(Leader { node, view, .. }: &Leader) -> Vec<(ProcessId, Member
 /// A leader without a database gives one only to members that have nothing to lose, because the
 /// others may have what it lacks. A learner keeps its log during a change, because its promotion
 /// was judged by where that log begins.
-pub fn due_log_starts(Leader { node, view, .. }: &Leader) -> BTreeSet<MemberId> {
-    let has_nothing_to_lose = |peer: &Peer| {
+pub fn due_log_starts(Leader { node, view, .. }: &Leader, sources: &Sources) -> BTreeSet<MemberId> {
+    let has_nothing_to_lose = |process: ProcessId, peer: &Peer| {
+        // A witness whose log continues its snapshot is about to have a database.
+        let is_witness =
+            |its: &Standing| its.is_witness && !sources.get(process).is_some_and(serves_snapshot);
         peer.standing
             .as_ref()
-            .is_some_and(|its| its.is_witness || its.log_end == Default::default())
+            .is_some_and(|its| is_witness(its) || its.log_end == Default::default())
     };
     let may_restart = |member: MemberId| {
         node.may_change_members() || !node.log().conf_state().learners.contains(&member.get())
     };
     let peers = view.peers.connected().filter(|_| node.level() >= Level::LOG_STARTS);
-    let peers = peers.filter(|(_, peer)| view.has_database || has_nothing_to_lose(peer));
+    let peers = peers.filter(|&(it, peer)| view.has_database || has_nothing_to_lose(it, peer));
     let members = peers.filter_map(|(_, peer)| peer.member_in(node.lineage().id));
     members.filter(|&member| node.has_outrun(member) && may_restart(member)).collect()
 }

@@ -326,7 +326,8 @@ impl Replica {
     }
 
     fn offer_log_starts(&mut self) {
-        let due = self.as_leader().map(|(leader, _)| admission::due_log_starts(&leader));
+        let sources = self.snapshots.sources();
+        let due = self.as_leader().map(|(leader, _)| admission::due_log_starts(&leader, sources));
         let Some(members) = due.filter(|members| !members.is_empty()) else { return };
         let (Some(start), Some(node), Some(leading)) =
             (self.log_start(), self.phase.node_mut(), &mut self.leading)

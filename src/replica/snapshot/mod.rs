@@ -65,6 +65,6 @@ pub(super) use compactor::{Compactor, Laggard};
 pub(super) use context::{Action, CheckView, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use policy::Policy;
-pub(super) use sources::{partners, Sources};
+pub(super) use sources::{partners, serves_snapshot, Sources};
 pub(super) use status::{gap_notice, loss_notice, report};
 pub use transfer::entry_fetcher::batches_per_answer;
