@@ -244,6 +244,7 @@ fn reopens(files: &SimulatedFiles) -> bool {
         preferred: None,
         campaign_at_start: true,
         restore: None,
+        cluster: None,
         start: Default::default(),
         durable: true,
         older: Some(reader),

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use mako_raft::ids::{Level, Levels, ProcessId, RunId, Time};
 use mako_raft::transport::handshake::{
     Action, Dial, Environment, Established, Greeting, Identity, Input, LinkState, Machine, Policy,
-    Purpose, Role, Stage, TlsMode, GREETING_BYTES,
+    Purpose, Role, Stage, TlsMode, GREETING_BYTES, OTHER_SHARD,
 };
 
 const ME: ProcessId = ProcessId(1);
@@ -78,9 +78,11 @@ fn dial(kind: u8) -> Option<Dial> {
         2 => Purpose::Bulk { role: Role::BulkFromDialler, token: TOKEN },
         3 => Purpose::Bulk { role: Role::BulkToDialler, token: TOKEN },
         4 => Purpose::Inquiry,
+        5 => Purpose::Cluster,
         _ => return None,
     };
-    Some(Dial { peer: PEERS[0], purpose, prefers_tls: kind & 8 == 0, connect_ms: 500 })
+    let peer = if purpose == Purpose::Cluster { OTHER_SHARD } else { PEERS[0] };
+    Some(Dial { peer, purpose, prefers_tls: kind & 8 == 0, connect_ms: 500 })
 }
 
 fn policy(settings: u8) -> Policy {
@@ -148,6 +150,7 @@ impl World {
         assert_eq!(theirs.refusal, None);
         match established {
             Established::Inquiry(from) => return assert!(is_same_shard && from == theirs.sender),
+            Established::Cluster => return assert_eq!(theirs.sender, OTHER_SHARD),
             Established::Link(greeting) => {
                 assert!(is_same_shard && greeting == theirs);
                 assert_eq!(theirs.sender, PEERS[usize::from(self.dial.is_none())]);

@@ -104,6 +104,7 @@ impl Stage {
             preferred: Some(peer(beginning.preferred)),
             campaign_at_start: beginning.campaign_at_start,
             restore: None,
+            cluster: None,
             start: Default::default(),
             durable: beginning.durable,
             older: None,

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use mako_raft::ids::{GroupId, ProcessId};
 use mako_raft::replica::message::{PeerMessage, StateMessage};
 use mako_raft::replica::wire::{decode, decode_introduction, encode, encode_introduction};
+use mako_raft::types::cluster::ClusterMessage;
 
 use super::said::{Said, Scene};
 
@@ -14,6 +15,9 @@ pub fn run(bytes: &[u8]) {
     if mode & 1 == 0 {
         if let Ok((group, introduction)) = decode_introduction(Bytes::copy_from_slice(rest)) {
             assert!(rest.starts_with(&encode_introduction(group, &introduction)));
+        }
+        if let Ok(message) = ClusterMessage::decode(Bytes::copy_from_slice(rest)) {
+            assert_eq!(message.encode(), rest);
         }
         let Ok((group, message)) = decode(Bytes::copy_from_slice(rest)) else { return };
         // A text is shown, not compared: what is not UTF-8 in it is replaced.

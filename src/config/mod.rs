@@ -5,6 +5,8 @@
 pub mod arguments;
 mod builder;
 #[doc(hidden)]
+pub mod cluster;
+#[doc(hidden)]
 pub mod description;
 mod error;
 mod fingerprint;

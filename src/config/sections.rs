@@ -17,7 +17,7 @@ use super::{ConfigError, Place};
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Top-level sections that this library reads.
-const READ: [&str; 6] = ["site", "process", "host", "mode", "raft", "membership"];
+pub(super) const READ: [&str; 6] = ["site", "process", "host", "mode", "raft", "membership"];
 /// Top-level sections of Mako's that mean nothing here.
 const IGNORED: [&str; 7] =
     ["bench", "schema", "sharding", "client", "failover", "n_concurrent", "n_parallel_dispatch"];

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::types::members::MemberTable;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
+use crate::types::cluster::Place;
 use crate::types::durable::OlderEntries;
 use crate::types::introduction::{BootstrapMode, LineageRecord};
 use crate::types::snapshot::Spill;
@@ -61,6 +62,8 @@ pub struct ReplicaConfig {
     pub spill: Option<Box<dyn Spill>>,
     /// The operator's act, given to this process at its start.
     pub restore: Option<RestoreOrder>,
+    /// Present if the shard belongs to a cluster.
+    pub cluster: Option<Place>,
     /// How this process comes to its lineage.
     pub start: StartConfig,
     /// Timing.

@@ -36,6 +36,10 @@ pub struct Directive {
     pub pause: Option<PauseId>,
     /// It is set only after the step-down has been reported, and until its own report has arrived.
     pub undo: Option<UndoRequest>,
+    /// The cluster epoch that it executes. It is 0 for a single shard.
+    pub epoch: u64,
+    /// It leads, but must not execute until the other shards do.
+    pub awaits_cluster: bool,
     /// The highest timestamp that the replica knew when the other fields last changed.
     pub after: u64,
 }

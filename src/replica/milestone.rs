@@ -5,7 +5,7 @@ use crate::ids::LogIndex;
 /// The simulator's checks react to these, so that they do not depend on the wording of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Milestone {
-    /// The takeover at this entry has been committed.
+    /// The takeover or the opening at this entry has been committed.
     Takeover(LogIndex),
     /// The host has submitted a log whose timestamp does not rise.
     TimestampDidNotRise,

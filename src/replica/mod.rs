@@ -13,6 +13,7 @@
 //! | `router/` | `Replica`, which passes events to the components and carries out the results |
 //! | `node/` | The raft-rs node, and validation of incoming messages |
 //! | `host/` | When the host starts, pauses and stops, the state of its database, and why a replica should not lead |
+//! | `cluster/` | The epochs of a cluster of shards, and where its leaders gather |
 //! | `logs/` | The outbox, delivery, slots, held logs, the backlog and retention |
 //! | `election/` | When a member campaigns |
 //! | `leader/` | The leader's role, and what it knows about its followers |
@@ -32,6 +33,7 @@ pub mod milestone;
 pub mod output;
 
 mod bootstrap;
+mod cluster;
 mod digest;
 mod directive;
 mod election;

@@ -14,6 +14,7 @@ pub use crate::types::host_state::KeptState;
 use super::payload::LogRun;
 use crate::types::assessment::Assessment;
 pub use crate::types::assessment::Survives;
+use crate::types::cluster::{ClusterStatus, RunningEpoch, ShardReport};
 use crate::types::digest::{CheckStatus, DigestTask};
 use crate::types::histogram::Durations;
 use crate::types::introduction::LineageRecord;
@@ -44,6 +45,8 @@ pub struct Outputs {
     pub events: Vec<Event>,
     /// Begin an inquiry at each, after the events. Report it with [`super::Replica::inquiry_ended`].
     pub inquiries: Vec<ProcessId>,
+    /// Send it to the leaders of the other shards. It replaces any that has not been sent yet.
+    pub cluster_report: Option<ShardReport>,
 }
 
 /// One item for the apply worker of a partition.
@@ -229,6 +232,8 @@ pub enum Event {
     Leadership(Leadership),
     /// Pass this to the notifier, and report its results with [`super::Replica::host_reported`].
     Direct(Directive),
+    /// The epoch of the cluster in which the host is about to be started, or `None` once that has ended.
+    Epoch(Option<Arc<RunningEpoch>>),
     /// The known leader changed.
     Leader {
         /// In this term
@@ -417,6 +422,8 @@ pub struct Status {
     pub check: Option<CheckStatus>,
     /// `None` unless the host uses the watermark.
     pub watermark: Option<WatermarkStatus>,
+    /// `None` for a single shard.
+    pub cluster: Option<ClusterStatus>,
     /// On a leader whose commits have stalled: the replicas that cause it.
     pub stalls: Vec<Stall>,
     /// It has said goodbye: what it accepted is drained, or was.

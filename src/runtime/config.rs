@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use super::host::Cluster;
 use super::members::MembersConfig;
 use super::partition::IntakeLimits;
 use super::tls_threads::TlsConfig;
@@ -11,7 +12,7 @@ use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
 use crate::memory::budget::Share;
 use crate::replica::{FormerMembers, Limits, ReplicaConfig, RestoreOrder, StartConfig, Timing};
 use crate::storage::disk::{Durability, MovedFrom};
-use crate::transport::{FormerFiles, PeerAddress, TransportConfig, TransportLimits};
+use crate::transport::{ClusterPeers, FormerFiles, PeerAddress, TransportConfig, TransportLimits};
 use crate::types::link::Compression;
 use crate::types::snapshot::OnStepDown;
 
@@ -110,6 +111,8 @@ pub struct RuntimeConfig {
     pub tls: Option<TlsConfig>,
     /// With `None`, membership changes are refused. It needs a shard of one group.
     pub members: Option<MembersConfig>,
+    /// `None` for a single shard.
+    pub cluster: Option<(Cluster, ClusterPeers)>,
 }
 
 impl RuntimeConfig {
@@ -163,6 +166,7 @@ impl RuntimeConfig {
             preferred: group.preferred,
             campaign_at_start: self.campaign_at_start,
             restore: self.restore.clone(),
+            cluster: self.cluster.as_ref().map(|(_, peers)| peers.place.clone()),
             start: StartConfig {
                 inquires: true,
                 unix_ms: UNIX_EPOCH.elapsed().ok().map(|time| time.as_millis() as u64),

@@ -56,7 +56,7 @@ pub use handle::{Bound, Runtime};
 #[cfg(test)]
 pub(crate) use host::HostBuffer;
 pub use host::{Applier, CommittedLog, HostLog, Loss, ProfileContext, Resume, RuntimeHost};
-pub use host::{ExecutionStart, Worker, WorkerGate};
+pub use host::{Cluster, ExecutionStart, Worker, WorkerGate};
 pub use members::{MemberObserver, MembersConfig};
 pub use partition::{Attempt, Partition, PartitionCounters, Refusal, Waited};
 pub use report::{LoopReport, ReplicaState};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::error::Unfinished;
 use super::event_loop::{EventLoop, LoopHandle};
-use super::host::{NotifierThread, RuntimeHost};
+use super::host::{Cluster, NotifierThread, RuntimeHost};
 use super::log_writer::LogWriter;
 use super::offload::OffloadThreads;
 use super::partition::Partition;
@@ -27,6 +27,7 @@ pub struct Shutdown {
     event_loop: Arc<LoopHandle>,
     partitions: Vec<Arc<Partition>>,
     notifier: Arc<NotifierThread>,
+    cluster: Option<Cluster>,
     drain_wait: Duration,
 }
 
@@ -35,9 +36,10 @@ impl Shutdown {
         event_loop: Arc<LoopHandle>,
         partitions: Vec<Arc<Partition>>,
         notifier: Arc<NotifierThread>,
+        cluster: Option<Cluster>,
         drain_wait: Duration,
     ) -> Self {
-        Self { event_loop, partitions, notifier, drain_wait }
+        Self { event_loop, partitions, notifier, cluster, drain_wait }
     }
 
     pub fn drain(&self) {
@@ -52,6 +54,7 @@ impl Shutdown {
                 "drain: the host has not stopped executing within half of raft.drain_ms, so its \
                  transactions above the watermark will be dropped"
             );
+            self.interrupt_epoch();
         }
         self.stop_intakes();
         if !self.event_loop.failure().is_set() {
@@ -159,7 +162,15 @@ impl Shutdown {
     /// The notifier resumes a paused host when it ends, so a save in progress has to fail first.
     fn stop_notifier(&self) {
         self.stop_snapshot_jobs();
+        self.interrupt_epoch();
         self.notifier.stop();
+    }
+
+    /// The stop callback may be waiting for another shard.
+    fn interrupt_epoch(&self) {
+        if let Some(cluster) = &self.cluster {
+            cluster.interrupt();
+        }
     }
 
     /// They report every outstanding log as lost, so nothing may be accepted afterwards.
@@ -223,6 +234,9 @@ impl Drop for Teardown {
         self.offload.stop();
         self.shutdown.stop_notifier();
         self.shutdown.event_loop.close();
+        if let Some(cluster) = &self.shutdown.cluster {
+            cluster.set_wakeup(None);
+        }
         // This may wait for the disk.
         for store in &self.stores {
             store.stop();

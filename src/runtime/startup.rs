@@ -10,7 +10,9 @@ use super::error::StartError;
 use super::event_loop::{
     EventLoop, Group, GroupParts, LoopHandle, Memory, Poller, FIRST_TRANSPORT_TOKEN,
 };
-use super::host::{NotifierThread, ProfileContext, ProfileSource, RuntimeHost, Surroundings};
+use super::host::{
+    Cluster, NotifierThread, ProfileContext, ProfileSource, RuntimeHost, Surroundings,
+};
 use super::log_writer::LogWriter;
 use super::offload::OffloadThreads;
 use super::partition::{ApplyWorker, Buffers, GroupState, Partition, WakeChain};
@@ -20,7 +22,7 @@ use super::storage::{GroupStorage, Storage};
 use super::threads::roster::Roster;
 use super::threads::wakeup::Wakeup;
 use super::tls_threads::TlsThreads;
-use crate::ids::{PartitionId, Slot};
+use crate::ids::{Level, PartitionId, Slot};
 use crate::replica::notifier::HostReport;
 use crate::replica::payload::Origin;
 use crate::replica::{Replica, ReplicaConfig};
@@ -73,7 +75,16 @@ pub(super) fn bind(
 ) -> Result<(Handles, Threads), StartError> {
     let origin = Instant::now();
     let poller = Poller::new(config.busy_poll).map_err(StartError::System)?;
-    let (transport, offload) = listen(config, &poller)?;
+    let (mut transport, offload) = listen(config, &poller)?;
+    let cluster = config.cluster.as_ref().map(|(cluster, _)| cluster);
+    if let Some((cluster, peers)) = &config.cluster {
+        check_cluster_host(config, &*host, cluster).map_err(StartError::Replica)?;
+        cluster.set_wakeup(Some(poller.wakeup().clone()));
+        let votes = config.groups.iter().any(|it| it.voters.contains(&config.me));
+        if votes {
+            transport.join_cluster(peers.clone());
+        }
+    }
     let mut parts = Parts {
         notifier: Arc::new(NotifierThread::new(host.uses_watermark())),
         host,
@@ -101,6 +112,7 @@ pub(super) fn bind(
             handle.clone(),
             partitions.clone(),
             notifier.clone(),
+            cluster.cloned(),
             config.drain_wait,
         ),
         addresses: transport.addresses(),
@@ -109,6 +121,27 @@ pub(super) fn bind(
     let memory = Memory::new(parts.offload.prefaulter().clone(), config.memory_share.clone());
     let event_loop = EventLoop::new(handle.clone(), transport, groups, memory, origin, tick);
     Ok((handles, Threads { event_loop, poller, parts }))
+}
+
+/// Without undo, every failure would cost a database in every shard.
+fn check_cluster_host(
+    config: &RuntimeConfig,
+    host: &dyn RuntimeHost,
+    cluster: &Cluster,
+) -> Result<(), String> {
+    let on_step_down = config.snapshots.on_step_down;
+    let context = ProfileContext { partitions: Vec::new(), on_step_down, has_other_voters: true };
+    if !host.uses_watermark() || !host.profile(&context).has_undo {
+        return Err(
+            "raft.cluster is set, but a cluster needs a host with a watermark and an undo \
+                    callback; see docs/cluster.md"
+                .to_owned(),
+        );
+    }
+    if !config.levels.know(Level::CLUSTER) {
+        return Err(format!("raft.cluster needs {}; remove raft.level_max", Level::CLUSTER));
+    }
+    host.join_cluster(cluster).map_err(|reason| format!("raft.cluster is set, but {reason}"))
 }
 
 fn listen(

@@ -29,6 +29,7 @@ fn config(data: &Path) -> RuntimeConfig {
         preferred: Some(me),
     };
     RuntimeConfig {
+        cluster: None,
         me,
         run: RunId(1),
         seed: 1,

@@ -106,6 +106,11 @@ impl Authorities {
         Self::new(self.all.iter().chain(other).cloned().collect(), self.algorithms)
     }
 
+    pub fn with_all(&self, others: Option<&Self>) -> Self {
+        let others = others.iter().flat_map(|it| &it.all);
+        Self::new(self.all.iter().chain(others).cloned().collect(), self.algorithms)
+    }
+
     pub fn contains(&self, authority: &Authority) -> bool {
         self.all.iter().any(|it| it.identity() == authority.identity())
     }

@@ -27,20 +27,22 @@ const DAY_S: u64 = 24 * 60 * 60;
 const WARNING_S: u64 = 30 * DAY_S;
 const WARNING_SHARE: u64 = 5;
 
-/// The three files, as read at one moment.
+/// The files, as read at one moment.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Contents {
     ca: PemFile,
     cert: PemFile,
     key: PemFile,
+    cluster_ca: Option<PemFile>,
 }
 
 impl Contents {
-    pub fn read(files: &TlsFiles) -> Result<Self, TlsError> {
+    pub fn read(files: &TlsFiles, cluster_ca: Option<&Path>) -> Result<Self, TlsError> {
         Ok(Self {
             ca: PemFile::read("ca", &files.ca)?,
             cert: PemFile::read("cert", &files.cert)?,
             key: PemFile::read("key", &files.key)?,
+            cluster_ca: cluster_ca.map(|it| PemFile::read("cluster_ca", it)).transpose()?,
         })
     }
 
@@ -79,6 +81,8 @@ impl Expiry {
 /// One version of the files, after all checks.
 pub struct CheckedFiles {
     authorities: Authorities,
+    /// Trusted only for the reports of other shards.
+    cluster_authorities: Option<Authorities>,
     own: Arc<CertifiedKey>,
     /// The CA at which the chain of `own` ends.
     issuer: Authority,
@@ -90,7 +94,7 @@ pub struct CheckedFiles {
 impl CheckedFiles {
     /// Checks the files as a peer would, so that a mistake shows here and names its file.
     pub fn new(contents: &Contents, subject: &Subject, now: UnixTime) -> Result<Self, TlsError> {
-        let Contents { ca, cert, key } = contents;
+        let Contents { ca, cert, key, cluster_ca } = contents;
         let authorities = read_authorities(ca)?;
         let own = Arc::new(certified_key(cert, key)?);
         let (parsed, path) = check_chain(&own.cert, &authorities, (cert, ca), Some(subject), now)?;
@@ -103,6 +107,7 @@ impl CheckedFiles {
             ca_expiry: Expiry::of(path.authority.validity(), ca),
             name_warning: identity::localhost_warning(&own.cert[0], subject),
             issuer: path.authority.clone(),
+            cluster_authorities: cluster_ca.as_ref().map(read_authorities).transpose()?,
             authorities,
             own,
         })
@@ -177,7 +182,10 @@ pub struct Credentials {
     /// Asks for no client certificate.
     pub public_server: Arc<ServerConfig>,
     pub client: Arc<ClientConfig>,
+    /// For the processes of this shard.
     pub authorities: Arc<Authorities>,
+    /// Those and the CAs of other shards. A TLS handshake accepts all of them.
+    pub all_authorities: Arc<Authorities>,
     pub files: Arc<CheckedFiles>,
     pub overlap: Option<Overlap>,
 }
@@ -191,13 +199,15 @@ impl Credentials {
             previous.map(|it| (&it.issuer, it.own.clone())),
         );
         let hint = sends_hint.then(|| overlap::hint(&files.issuer));
-        let verifier = ChainVerifier::new(authorities.clone(), hint);
+        let all_authorities = Arc::new(authorities.with_all(files.cluster_authorities.as_ref()));
+        let verifier = ChainVerifier::new(all_authorities.clone(), hint);
         Self {
             server: server_config(verifier.clone(), &own),
             status_server: server_config(ChainVerifier::new(authorities.clone(), None), &own),
             public_server: server_config(WebPkiClientVerifier::no_client_auth(), &own),
             client: client_config(verifier, Some(own)),
             authorities,
+            all_authorities,
             files,
             overlap,
         }

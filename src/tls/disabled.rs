@@ -31,6 +31,19 @@ impl Tls {
         Self::load(files, subject)
     }
 
+    pub fn load_for_cluster(
+        files: TlsFiles,
+        _: Option<std::path::PathBuf>,
+        subject: Subject,
+        _: Duration,
+    ) -> Result<Self, TlsError> {
+        Self::load(files, subject)
+    }
+
+    pub fn check_cluster_trust(&self, _: &PeerCertificate) -> Result<(), String> {
+        match self.0 {}
+    }
+
     pub fn accept_status(&self, _: bool) -> io::Result<Session> {
         match self.0 {}
     }

@@ -1,5 +1,6 @@
 //! The credentials that a process uses, and their replacement when the files change.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use rustls::pki_types::UnixTime;
 use rustls::ServerConfig;
 use webpki::KeyUsage;
 
+use super::authorities::Authorities;
 use super::certificate::date;
 use super::credentials::{CheckedFiles, Contents, Credentials, Overlap};
 use super::handshake::Handshake;
@@ -22,6 +24,7 @@ const REMINDER_S: u64 = 60 * 60;
 /// The certificates of one process, for any thread.
 pub struct Tls {
     files: TlsFiles,
+    cluster_ca: Option<PathBuf>,
     subject: Subject,
     /// `raft.tls.ca_overlap_ms`.
     ca_overlap: Duration,
@@ -58,11 +61,22 @@ impl Tls {
         subject: Subject,
         ca_overlap: Duration,
     ) -> Result<Self, TlsError> {
-        let loaded = Contents::read(&files)?;
+        Self::load_for_cluster(files, None, subject, ca_overlap)
+    }
+
+    /// The same, with further CAs whose processes may exchange reports, but cannot join the shard.
+    pub fn load_for_cluster(
+        files: TlsFiles,
+        cluster_ca: Option<PathBuf>,
+        subject: Subject,
+        ca_overlap: Duration,
+    ) -> Result<Self, TlsError> {
+        let loaded = Contents::read(&files, cluster_ca.as_deref())?;
         let checked = Arc::new(CheckedFiles::new(&loaded, &subject, UnixTime::now())?);
         let credentials = Credentials::new(checked, None, !ca_overlap.is_zero());
         Ok(Self {
             files,
+            cluster_ca,
             subject,
             ca_overlap,
             current: RwLock::new(Arc::new(credentials)),
@@ -108,17 +122,15 @@ impl Tls {
 
     /// Whether the present CAs would have accepted the peer. Expiry since then does not count.
     pub fn check_trust(&self, peer: &PeerCertificate) -> Result<(), String> {
-        if peer.reloads == self.reloads() {
+        if peer.reloads == self.reloads() && self.cluster_ca.is_none() {
             return Ok(());
         }
-        let (current, times) = (self.current(), (peer.verified_at, UnixTime::now()));
-        let verified = current.authorities.verify(
-            &peer.leaf,
-            &peer.intermediates,
-            KeyUsage::server_auth(),
-            times,
-        );
-        verified.map(drop).map_err(|error| format!("its certificate {error}"))
+        verify(&self.current().authorities, peer)
+    }
+
+    /// The same for a process of another shard. The certificate of a status client does not pass.
+    pub fn check_cluster_trust(&self, peer: &PeerCertificate) -> Result<(), String> {
+        verify(&self.current().all_authorities, peer)
     }
 
     /// How often the credentials have been replaced.
@@ -182,7 +194,7 @@ impl Tls {
     }
 
     fn reload(&self, watch: &mut Watch, now: UnixTime) -> Result<(), TlsError> {
-        let contents = Contents::read(&self.files)?;
+        let contents = Contents::read(&self.files, self.cluster_ca.as_deref())?;
         if contents != watch.loaded {
             let files = Arc::new(CheckedFiles::new(&contents, &self.subject, now)?);
             let expiry = date(files.expiry.at);
@@ -222,4 +234,11 @@ impl Tls {
         *self.current.write() = Arc::new(credentials);
         self.reloads.fetch_add(1, Ordering::Release);
     }
+}
+
+fn verify(authorities: &Authorities, peer: &PeerCertificate) -> Result<(), String> {
+    let times = (peer.verified_at, UnixTime::now());
+    let verified =
+        authorities.verify(&peer.leaf, &peer.intermediates, KeyUsage::server_auth(), times);
+    verified.map(drop).map_err(|error| format!("its certificate {error}"))
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use mio::event::Event;
 use mio::{Registry, Token};
 
+use super::cluster::ClusterLinks;
 use super::dialler::Dialler;
 use super::encryption::Encryption;
 use super::events::NoticeLevel::Warning;
@@ -22,8 +23,11 @@ use super::listener::Listener;
 use super::peers::{LookupResult, Peer, Peers};
 use super::poller::{self, Poller, Source};
 use super::prober::{Finding, Prober};
-use super::settings::{PeerAddress, TransportConfig, TransportCounters, TransportError};
+use super::settings::{
+    ClusterPeers, PeerAddress, TransportConfig, TransportCounters, TransportError,
+};
 use crate::ids::{Files, Level, ProcessId, Time};
+use crate::types::cluster::{ShardMember, ShardReport};
 use crate::types::link::LinkStatus;
 use crate::types::wire::Frame;
 
@@ -43,6 +47,7 @@ pub struct Transport {
     links: Links,
     prober: Prober,
     inquiries: Inquiries,
+    cluster: Option<ClusterLinks>,
     events: EventQueue,
 }
 
@@ -85,6 +90,7 @@ impl Transport {
             prober: Prober::new(config.limits.handshake_ms),
             links: Links::new(config.limits),
             inquiries: Inquiries::default(),
+            cluster: None,
             events: EventQueue::default(),
         };
         for (level, text) in lines {
@@ -133,6 +139,27 @@ impl Transport {
         }
     }
 
+    /// Keeps links to the other shards of a cluster. Call it before the first tick.
+    pub fn join_cluster(&mut self, peers: ClusterPeers) {
+        self.cluster = Some(ClusterLinks::new(peers));
+    }
+
+    /// Tells the other shards who the voters of this one are.
+    pub fn set_cluster_voters(&mut self, voters: Vec<ShardMember>) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.set_voters(voters);
+        }
+    }
+
+    /// Asks the other shards for their reports or not, and sends them this shard's `report`.
+    pub fn exchange_reports(&mut self, wants_theirs: bool, report: Option<ShardReport>) {
+        let Some(cluster) = &mut self.cluster else { return };
+        cluster.subscribe(wants_theirs);
+        if let Some(report) = report {
+            cluster.send_report(report);
+        }
+    }
+
     /// The shard is at `level`. Processes that do not support it are disconnected and refused.
     pub fn require_level(&mut self, level: Level) {
         self.local.policy.identity.required = Some(level);
@@ -159,6 +186,7 @@ impl Transport {
             Some(Source::Listener) => self.listener.wake(),
             Some(Source::Prober) => self.prober.wake(),
             Some(Source::Inquiries) => self.inquiries.wake(),
+            Some(Source::Cluster(slot)) => self.cluster.iter_mut().for_each(|it| it.wake(slot)),
             None => {}
         }
     }
@@ -195,7 +223,11 @@ impl Transport {
         for (address, dial) in Vec::from_iter(attempts) {
             self.dial(address, dial);
         }
-        self.inquiries.tick(&self.local.context(&self.peers, &self.links));
+        let context = self.local.context(&self.peers, &self.links);
+        self.inquiries.tick(&context);
+        if let Some(cluster) = &mut self.cluster {
+            cluster.tick(&context, &mut self.events);
+        }
     }
 
     /// Reads, accepts and continues handshakes, a bounded amount for each connection, and appends
@@ -209,6 +241,10 @@ impl Transport {
         self.on_links_lost(lost);
         has_more |= self.accept();
         has_more |= self.continue_handshakes();
+        if let Some(cluster) = &mut self.cluster {
+            let context = self.local.context(&self.peers, &self.links);
+            has_more |= cluster.poll(&context, &mut self.events);
+        }
         for (peer, finding) in self.prober.poll(&self.local.poller, self.local.now) {
             match finding {
                 Finding::Gone => self.events.push(TransportEvent::Gone { peer }),
@@ -279,7 +315,7 @@ impl Transport {
         for peer in self.peers.iter() {
             self.prober.remove(peer.id());
         }
-        (self.inquiries, self.events) = Default::default();
+        (self.inquiries, self.cluster, self.events) = Default::default();
         self.links.shut_down(self.local.now);
     }
 
@@ -397,10 +433,24 @@ impl Transport {
                 Ok((handshake, Established::Inquiry(from))) => {
                     self.inquiries.answer(handshake, from, &context)
                 }
+                Ok((handshake, Established::Cluster)) => self.accept_other_shard(handshake),
                 Err(failed) => self.on_handshake_failed(&failed),
             }
         }
         has_more
+    }
+
+    fn accept_other_shard(&mut self, handshake: Handshake) {
+        let (address, context) =
+            (handshake.address(), self.local.context(&self.peers, &self.links));
+        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, &context)) {
+            Some(Ok(())) => return,
+            Some(Err(error)) => error.to_string(),
+            None => "raft.cluster is not set here".to_owned(),
+        };
+        self.events.log_cause(Topic::ShardRefused, &cause, Warning, context.now, || {
+            format!("refused a connection from another shard, at {address}: {cause}")
+        });
     }
 
     fn on_handshake_failed(&mut self, failed: &FailedHandshake) {

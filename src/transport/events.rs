@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use bytes::Bytes;
 
 use crate::ids::{Files, Levels, ProcessId, RunId, Time};
+use crate::types::cluster::ShardReport;
 use crate::types::rate_limiter::RateLimiter;
 
 const SHORTEST_INTERVAL_MS: u64 = 1_000;
@@ -54,6 +55,13 @@ pub enum TransportEvent {
         /// The concatenated parts of the frame that was sent.
         body: Bytes,
     },
+    /// The leader of another shard of the cluster has sent a report.
+    ClusterReport {
+        /// Its shard.
+        shard: u16,
+        /// What it has sent.
+        report: Box<ShardReport>,
+    },
     /// A log message. Repeated messages are rate-limited.
     Notice(NoticeLevel, String),
 }
@@ -91,16 +99,19 @@ pub enum Topic {
     AcceptFailed,
     BulkConnectionFailed(ProcessId),
     FramesDropped(ProcessId),
+    ShardRefused,
+    ShardUnreachable(u16),
 }
 
 impl Topic {
     fn limiter(self) -> RateLimiter {
         match self {
-            Self::Stranger | Self::Refused(_) | Self::TooManyHandshakes => {
+            Self::Stranger | Self::Refused(_) | Self::TooManyHandshakes | Self::ShardRefused => {
                 RateLimiter::with_backoff()
             }
             Self::Unreachable(_)
             | Self::Unresolved(_)
+            | Self::ShardUnreachable(_)
             | Self::BulkConnectionFailed(_)
             | Self::AcceptFailed => RateLimiter::every(REMINDER_INTERVAL_MS),
             Self::FramesDropped(_) => RateLimiter::every(SHORTEST_INTERVAL_MS),

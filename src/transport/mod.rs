@@ -16,6 +16,7 @@
 //! | `connection.rs`, `outbox.rs`, `frame.rs` | a control connection, its queue and its format |
 //! | `prober.rs` | whether a peer that has closed its link is dead |
 //! | `inquiry/` | short exchanges between processes without a link |
+//! | `cluster/` | the links to the other shards of a cluster |
 //! | `encryption/` | TLS and its threads |
 //! | `events.rs` | the events and log messages that wait for the owner |
 //!
@@ -29,6 +30,7 @@
 //! If step 3 or 4 returns true, the next poll must not sleep. Otherwise it may sleep until
 //! [`Transport::due`].
 
+mod cluster;
 mod connection;
 mod dialler;
 mod encryption;
@@ -63,7 +65,8 @@ pub use link::compressor::Workers as CompressionWorkers;
 pub use links::Offload;
 pub(crate) use listening::{listen, own_addresses};
 pub use settings::{
-    FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError, TransportLimits,
+    ClusterPeers, FormerFiles, PeerAddress, TransportConfig, TransportCounters, TransportError,
+    TransportLimits,
 };
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ pub const BULK_SLOTS_MAX: usize = TOKENS_PER_LINK - 1;
 
 const TOKENS_PER_LINK: usize = 1 << 9;
 const FIRST_HANDSHAKE: usize = 3;
+const FIRST_CLUSTER: usize = 1 << 19;
 const FIRST_LINK: usize = 1 << 20;
 const BOTH_DIRECTIONS: Interest = Interest::READABLE.add(Interest::WRITABLE);
 
@@ -23,6 +24,7 @@ pub enum Source {
     Inquiries,
     Prober,
     Handshake(usize),
+    Cluster(usize),
     Control { link: usize },
     Bulk { link: usize, slot: usize },
 }
@@ -47,6 +49,7 @@ impl Poller {
             Source::Inquiries => 1,
             Source::Prober => 2,
             Source::Handshake(slot) => FIRST_HANDSHAKE + slot,
+            Source::Cluster(slot) => FIRST_CLUSTER + slot,
             Source::Control { link } => FIRST_LINK + link * TOKENS_PER_LINK,
             Source::Bulk { link, slot } => FIRST_LINK + link * TOKENS_PER_LINK + 1 + slot,
         };
@@ -59,7 +62,8 @@ impl Poller {
             0 => Source::Listener,
             1 => Source::Inquiries,
             2 => Source::Prober,
-            number @ FIRST_HANDSHAKE..FIRST_LINK => Source::Handshake(number - FIRST_HANDSHAKE),
+            number @ FIRST_HANDSHAKE..FIRST_CLUSTER => Source::Handshake(number - FIRST_HANDSHAKE),
+            number @ FIRST_CLUSTER..FIRST_LINK => Source::Cluster(number - FIRST_CLUSTER),
             number @ FIRST_LINK..TOKENS => {
                 let link = (number - FIRST_LINK) / TOKENS_PER_LINK;
                 match ((number - FIRST_LINK) % TOKENS_PER_LINK).checked_sub(1) {

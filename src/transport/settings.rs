@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::ids::{Levels, ProcessId, RunId};
+use crate::types::cluster::{Place, ShardMember};
 
 /// Who this process is, where it listens, and where the others are.
 #[derive(Debug, Clone)]
@@ -38,6 +39,15 @@ pub struct FormerFiles {
     pub listen: Option<(String, u16)>,
     /// Where the other processes listened.
     pub peers: Vec<(ProcessId, String, u16)>,
+}
+
+/// What the cluster file says.
+#[derive(Debug, Clone)]
+pub struct ClusterPeers {
+    /// This shard.
+    pub place: Place,
+    /// The voters of every shard, including this one.
+    pub voters: Vec<Vec<ShardMember>>,
 }
 
 /// Where another process listens.

@@ -11,6 +11,9 @@ use rustix::net::{socket_with, sockopt, AddressFamily, SocketFlags, SocketType};
 
 use crate::sys::descriptors;
 
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
+const UNACKNOWLEDGED_MS: u32 = 5_000;
+
 /// Begins to connect to `address`.
 pub fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     connect(address, |socket| sockopt::set_tcp_nodelay(socket, true))
@@ -25,6 +28,16 @@ pub fn dial_unseen(address: SocketAddr) -> io::Result<TcpStream> {
         sockopt::set_tcp_quickack(socket, false)?;
         sockopt::set_socket_linger(socket, Some(Duration::ZERO))
     })
+}
+
+/// For a connection without timeouts of its own, so that TCP notices if the other machine goes away.
+pub fn keep_alive(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, KEEP_ALIVE)?;
+    sockopt::set_tcp_keepintvl(stream, KEEP_ALIVE)?;
+    // Some sandboxes lack this option, and must not make every peer seem absent.
+    let _ = sockopt::set_tcp_user_timeout(stream, UNACKNOWLEDGED_MS);
+    Ok(())
 }
 
 /// Whether a dialled socket is connected yet. An error means that the attempt has failed.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::cluster::ClusterEntry;
 use super::digest::Finding;
 use super::members::MemberTable;
 use super::ids::{Level, LogIndex, ProcessId, RunId};
@@ -41,14 +42,16 @@ pub enum Control {
     AdoptSnapshot(SnapshotId),
     /// A new version of the member table. It is longer than any other control entry.
     Members(Arc<MemberTable>),
-    /// A new leader drops the transactions above the watermark. One byte.
+    /// A new leader drops the transactions above the watermark. In a cluster, it seals the epoch instead. One byte.
     Takeover,
-    /// Everything that the leader has executed precedes this entry. One byte.
+    /// Everything that the leader has executed precedes this entry. In a cluster, it is a planned seal. One byte.
     CleanStop,
     /// The replicas that were invited to the round with this number hash their databases here. Four bytes.
     Check(u32),
     /// The result of a check. Eleven bytes.
     Finding(Finding),
+    /// It concerns the cluster of this shard. Its first byte tells it from a member table.
+    Cluster(ClusterEntry),
 }
 
 impl Control {
@@ -85,6 +88,7 @@ impl Control {
             Control::Adopt(_) => Level::ADOPTION,
             Control::Members(_) => Level::MEMBERS,
             Control::AdoptSnapshot(_) => Level::EPOCHS,
+            Control::Cluster(_) => Level::CLUSTER,
             Control::Finding(Finding::Confirmed(..)) => Level::ORIGINS,
             Control::Takeover | Control::CleanStop | Control::Check(_) | Control::Finding(_) => Level::WATERMARK,
         }
@@ -103,6 +107,7 @@ impl Control {
             Control::CleanStop => Self::CLEAN_STOP.into(),
             Control::Check(number) => Self::encode_check(*number).into(),
             Control::Finding(finding) => finding.encode().into(),
+            Control::Cluster(entry) => entry.encode(),
         }
     }
 
@@ -136,6 +141,9 @@ impl Control {
         }
         if let Ok(id) = <[u8; 16]>::try_from(bytes).map(u128::from_le_bytes) {
             return Ok(Control::AdoptSnapshot(SnapshotId { index: LogIndex(id as u64), digest: (id >> 64) as u64 }));
+        }
+        if ClusterEntry::is_encoded_in(bytes) {
+            return ClusterEntry::decode(bytes).map(Control::Cluster).map_err(PayloadError);
         }
         if bytes.len() > Preference::BYTES {
             let table = MemberTable::decode(Bytes::copy_from_slice(bytes)).map_err(PayloadError)?;

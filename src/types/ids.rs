@@ -69,6 +69,8 @@ impl Level {
     pub const HOSTS: Level = Level(8);
     /// The origins of databases in snapshots, adverts and checks, and the findings in log starts.
     pub const ORIGINS: Level = Level::HOSTS;
+    /// The entries of a shard in a cluster, and its epoch in log starts.
+    pub const CLUSTER: Level = Level::HOSTS;
 }
 
 /// The levels that a process speaks, both ends included.

@@ -12,6 +12,7 @@
 //! version 3:  provenance u8 | adopted u8, if adopted: entry u64, index u64, digest u64 | table u8
 //! version 4:  as version 3, then complete at u64 | timed u8, if timed: highest u64, a timestamp u64 for each stream
 //! version 5:  as version 4, then the findings (26 bytes) | origin u8, if it has one: 24 bytes
+//! version 6:  as version 5, then the shard's place, opening, release and seal in its cluster
 //! version 2, and later versions with a table: the member table, to the end
 //! ```
 //!
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use raft::eraftpb::{ConfState, Snapshot};
 
+use super::cluster::ClusterEpoch;
 use super::digest::{CheckHistory, DatabaseOrigin};
 use super::ids::{
     Level, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, MEMBER_ID_MAX,
@@ -43,6 +45,7 @@ const VERSION_WITH_TABLE: u8 = 2;
 const VERSION_WITH_EPOCH: u8 = 3;
 const VERSION_WITH_WATERMARK: u8 = 4;
 const VERSION_WITH_ORIGIN: u8 = 5;
+const VERSION_WITH_CLUSTER: u8 = 6;
 const NOBODY: u16 = u16::MAX;
 /// No log reaches so far; a receiver must be able to count on from here.
 const INDEX_MAX: u64 = u64::MAX / 2;
@@ -134,9 +137,12 @@ impl LogStart {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(256);
         let has_epoch = self.epoch.adopted.is_some() || self.provenance != Provenance::Clean;
-        let has_origin = self.origin.is_some() || self.checks != CheckHistory::default();
+        let cluster = self.timestamps.cluster();
+        let has_origin =
+            self.origin.is_some() || self.checks != CheckHistory::default() || cluster.is_some();
         let has_watermark = self.needs_watermark_level() || has_origin;
         out.put_u8(match self.table {
+            _ if cluster.is_some() => VERSION_WITH_CLUSTER,
             _ if has_origin => VERSION_WITH_ORIGIN,
             _ if has_watermark => VERSION_WITH_WATERMARK,
             _ if has_epoch => VERSION_WITH_EPOCH,
@@ -202,6 +208,9 @@ impl LogStart {
         if let Some(origin) = self.origin {
             origin.encode(&mut out);
         }
+        if let Some(cluster) = cluster {
+            out.put_slice(&cluster.encode());
+        }
         self.table.iter().for_each(|table| out.put_slice(&table.encode()));
         out.freeze()
     }
@@ -219,7 +228,7 @@ impl LogStart {
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut rest = Reader::new(bytes);
         let version = rest.u8()?;
-        if !(VERSION..=VERSION_WITH_ORIGIN).contains(&version) {
+        if !(VERSION..=VERSION_WITH_CLUSTER).contains(&version) {
             return Err("a log start of another version");
         }
         let (index, term, level) = (rest.u64()?, rest.u64()?, Level(rest.u16()?));
@@ -251,7 +260,7 @@ impl LogStart {
         if version == VERSION_WITH_EPOCH && (provenance, epoch) == Default::default() {
             return Err("a log start with an empty epoch");
         }
-        let (complete_at, timestamps) = match version {
+        let (complete_at, mut timestamps) = match version {
             VERSION_WITH_WATERMARK.. => (LogIndex(rest.u64()?), rest.timestamps(&streams)?),
             _ => Default::default(),
         };
@@ -260,9 +269,15 @@ impl LogStart {
             return Err("a log start with an empty watermark");
         }
         let (checks, origin) = match version {
-            VERSION_WITH_ORIGIN => rest.checks_and_origin()?,
+            VERSION_WITH_ORIGIN.. => rest.checks_and_origin()?,
             _ => Default::default(),
         };
+        if version == VERSION_WITH_ORIGIN && (checks, origin) == Default::default() {
+            return Err("a log start with an empty origin");
+        }
+        if version == VERSION_WITH_CLUSTER {
+            timestamps.set_cluster(ClusterEpoch::decode(&mut rest)?)?;
+        }
         let table = if has_table {
             Some(Arc::new(MemberTable::decode(rest.bytes(rest.rest().len())?)?))
         } else {
@@ -366,9 +381,6 @@ impl Reader {
     fn checks_and_origin(&mut self) -> Result<(CheckHistory, Option<DatabaseOrigin>), Malformed> {
         let checks = CheckHistory::decode(self)?;
         let origin = self.flag()?.then(|| DatabaseOrigin::decode(self)).transpose()?;
-        if (checks, origin) == Default::default() {
-            return Err("a log start with an empty origin");
-        }
         Ok((checks, origin))
     }
 
@@ -478,6 +490,21 @@ pub(crate) mod tests {
             );
             assert!((0..bytes.len()).all(|end| LogStart::decode(bytes.slice(..end)).is_err()));
         }
+    }
+
+    #[test]
+    fn the_epoch_of_a_cluster_uses_a_version_that_earlier_releases_refuse() {
+        use crate::types::cluster::{ClusterEntry, Place};
+        let mut start = sample(20, 3);
+        start.timestamps = Timestamps::new(start.streams.iter().map(|it| (it.partition, 4)), 0);
+        start.timestamps.apply(&ClusterEntry::Join(Place {
+            name: "c".into(),
+            shard: 0,
+            shards: 2,
+        }));
+        let bytes = start.encode();
+        assert_eq!((bytes[0], LogStart::decode(bytes.clone())), (VERSION_WITH_CLUSTER, Ok(start)));
+        assert!((0..bytes.len()).all(|end| LogStart::decode(bytes.slice(..end)).is_err()));
     }
 
     #[test]

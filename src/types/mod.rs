@@ -9,6 +9,7 @@
 //! - [`durable`]: what the log on disk is given, and gives back
 //! - [`snapshot`]: manifests, database states, and the messages and tasks for snapshots
 //! - [`digest`]: digests of the database, and the messages and findings of a check
+//! - [`cluster`]: the epochs of a cluster of shards, and the reports between them
 //! - [`link`], [`tls`]: the state of a peer link, and the TLS settings
 //! - [`read`]: the messages and errors of the read barrier
 //! - [`assessment`]: which voters the shard can count on, and what it survives
@@ -22,6 +23,7 @@
 pub mod assessment;
 pub mod backup;
 pub(crate) mod checksum;
+pub mod cluster;
 pub mod control;
 pub mod digest;
 pub mod durable;

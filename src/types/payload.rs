@@ -81,9 +81,14 @@ pub fn is_no_op(log: &[u8]) -> bool {
     matches!(log.strip_prefix(b"no-ops:"), Some([epoch]) if epoch.is_ascii_digit())
 }
 
-/// Whether an entry has a timestamp, or is a takeover or a clean stop.
+/// Whether an entry has a timestamp, is a takeover or a clean stop, or concerns a cluster.
 pub fn needs_watermark_level(entry: &[u8]) -> bool {
-    is_timed(entry) || entry.len() == HEADER_BYTES + 1 && entry[0] == KIND_CONTROL
+    is_timed(entry) || entry.len() == HEADER_BYTES + 1 && entry[0] == KIND_CONTROL || needs_cluster_level(entry)
+}
+
+/// Whether an entry concerns a cluster.
+pub fn needs_cluster_level(entry: &[u8]) -> bool {
+    entry.first() == Some(&KIND_CONTROL) && entry.get(HEADER_BYTES..).is_some_and(super::cluster::ClusterEntry::is_encoded_in)
 }
 
 fn is_timed(entry: &[u8]) -> bool {

@@ -201,6 +201,7 @@ impl Shard {
             groups: vec![group],
             campaign_at_start: true,
             restore: None,
+            cluster: None,
             start: Default::default(),
             timing: Timing { form_wait_ms: 20_000, ..Timing::default() },
             limits: Limits::default(),

@@ -296,11 +296,25 @@ pub const KEYS: &[Key] = &[
         kind: Kind::ControlSocket,
     },
     Key {
+        name: "cluster",
+        default: "",
+        about: "The file of the [cluster](cluster.md) that this shard belongs to, relative to this file. The host needs a \
+                watermark and undo.",
+        kind: Kind::File { field: |settings| &mut settings.cluster },
+    },
+    Key {
         name: "tls.ca",
         default: "",
         about: "The PEM file with the CAs that issue the replicas' certificates: see [security](security.md). Keys that begin \
                 with `tls.` are written inside a map named `tls`.",
         kind: Kind::File { field: |settings| &mut settings.tls.ca },
+    },
+    Key {
+        name: "tls.cluster_ca",
+        default: "",
+        about: "A PEM file with the CAs of the [other shards](cluster.md#tls). Their processes may exchange reports with this \
+                one, but cannot join its shard.",
+        kind: Kind::File { field: |settings| &mut settings.cluster_ca },
     },
     Key {
         name: "tls.cert",

@@ -104,6 +104,10 @@ pub struct Settings {
     pub check_interval_ms: u64,
     /// The directory for temporary files without a data directory; `None` chooses one.
     pub spill_dir: Option<PathBuf>,
+    /// The cluster file, if the shard belongs to a cluster.
+    pub cluster: Option<PathBuf>,
+    /// `raft.tls.cluster_ca`.
+    pub cluster_ca: Option<PathBuf>,
     /// The directory for the member table without a data directory; `None` chooses one.
     pub state_dir: Option<PathBuf>,
     /// The limit for spilled entries; 0 turns spilling off.
@@ -253,6 +257,8 @@ impl Default for Settings {
             pause_timeout_ms: 0,
             check_interval_ms: 0,
             spill_dir: None,
+            cluster: None,
+            cluster_ca: None,
             state_dir: None,
             spill_bytes: 0,
             data_dir: None,

@@ -1,6 +1,7 @@
 //! The room through its front door: files on disk, a command line, an environment.
 
 mod addresses;
+mod cluster;
 mod hostile;
 mod mistakes;
 mod moving;

@@ -38,6 +38,10 @@ impl CleanStop {
         self.retirement != Retirement::None
     }
 
+    pub fn has_retired(&self) -> bool {
+        self.retirement == Retirement::Complete
+    }
+
     /// `is_pausing`: the host has stopped for a pause.
     pub fn is_due(&self, is_pausing: bool) -> bool {
         (is_pausing || self.retirement == Retirement::Complete) && self.proposed.is_none()

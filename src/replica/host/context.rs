@@ -44,6 +44,18 @@ pub struct View<'a> {
     pub is_transferring: bool,
     /// The members that have lost the election of a transfer, and until when that counts.
     pub unelected: &'a BTreeMap<MemberId, Time>,
+    pub cluster: ClusterFacts,
+}
+
+/// The default is that of a single shard.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ClusterFacts {
+    /// The Raft log belongs to a cluster, and the cluster file is missing or says otherwise.
+    pub is_misplaced: bool,
+    /// The entry with which this leader has opened an epoch that it has not begun to execute.
+    pub opening: Option<LogIndex>,
+    /// The epoch in which the host was announced is over.
+    pub has_ended: bool,
 }
 
 /// What the operations on the whole database need from the host.

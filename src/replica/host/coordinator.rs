@@ -10,6 +10,7 @@ use super::notifier::{Changes, Directive, HostReport};
 use super::pause::Pause;
 use super::tenure::Tenures;
 use super::trust::Trust;
+use super::undo::Undo;
 use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
@@ -37,8 +38,13 @@ pub struct Host {
     clean_stop: CleanStop,
     /// The takeover that precedes the next announcement in this term.
     takeover: Option<LogIndex>,
-    /// When a host with an undo callback last stepped down. It may be announced again in that term.
+    /// When a host with an undo callback last stepped down, or its cluster last opened an epoch. It
+    /// may be announced again in that term.
     stepped_down_at: Option<Time>,
+    /// The cluster epoch of this leadership, unless the other shards do not execute it yet.
+    epoch: Option<u64>,
+    /// The planned seal that ends this leadership.
+    seal: Option<LogIndex>,
     changes: Changes,
     is_first_leader: bool,
     /// What the notifier has been told.
@@ -59,6 +65,7 @@ pub struct GateOutcome {
     /// The logs that are accepted and not yet proposed are lost.
     pub loses_queued: bool,
     pub has_stepped_down: bool,
+    pub is_newly_announced: bool,
 }
 
 impl Host {
@@ -72,6 +79,8 @@ impl Host {
             clean_stop: CleanStop::default(),
             takeover: None,
             stepped_down_at: None,
+            epoch: Some(0),
+            seal: None,
             changes: Changes::default(),
             is_first_leader: false,
             directive: Directive::default(),
@@ -194,9 +203,11 @@ impl Host {
         if has_stepped_down {
             self.changes.0 += 1;
             // A stop callback submits the last batches, whose refusal then shows what is missing.
-            // A host that can undo is not relied on for that.
-            let shows_losses =
-                self.database.uses_watermark() && !self.database.undo().is_promising();
+            // A host that can undo is not relied on for that, and nor is one that others call.
+            let shows_losses = self.database.uses_watermark()
+                && !self.database.undo().is_promising()
+                && committed.cluster().is_none()
+                || self.seal.is_some();
             self.database.lost_leadership(self.pause.is_paused() || shows_losses);
             self.stepped_down_at = self.database.has_undo().then_some(input.now);
             if !input.holds_pause {
@@ -214,7 +225,7 @@ impl Host {
             self.begin_leadership(committed);
             self.database.set_executed_in(Some(term));
         }
-        GateOutcome { loses_queued, has_stepped_down }
+        GateOutcome { loses_queued, has_stepped_down, is_newly_announced: gain.is_some() }
     }
 
     fn begin_leadership(&mut self, committed: &Timestamps) {
@@ -224,15 +235,17 @@ impl Host {
             self.database.allow_undo(self.changes);
             self.clean_stop.invalidate();
         }
-        self.takeover = None;
+        (self.takeover, self.seal) = (None, None);
+        self.epoch = committed.cluster().is_none().then_some(0);
     }
 
     // The notifier.
 
     pub fn has_new_directive(&self) -> bool {
-        let Directive { changes, pause, undo, .. } = self.directive;
+        let Directive { changes, pause, undo, awaits_cluster, .. } = self.directive;
         (changes, pause, undo)
             != (self.changes, self.pause.current(), self.database.undo().running())
+            || awaits_cluster != self.epoch.is_none()
     }
 
     /// What the host should be doing, if that has changed. Call it at the end of a turn.
@@ -243,6 +256,8 @@ impl Host {
                 is_first_leader: self.is_first_leader,
                 pause: self.pause.current(),
                 undo: self.database.undo().running(),
+                epoch: self.epoch.unwrap_or(0),
+                awaits_cluster: self.epoch.is_none(),
                 after: self.tenures.highest(committed),
             };
             self.directive
@@ -253,7 +268,7 @@ impl Host {
         match report {
             HostReport::Started(changes) => {
                 self.tenures.started(changes);
-                self.tenures.committed(committed.watermark());
+                self.tenures.committed(committed.released());
             }
             HostReport::Paused(id) => self.pause.returned(id, self.database.uses_watermark()),
             HostReport::NotPaused(id) => self.pause.failed(id, now),
@@ -407,7 +422,61 @@ impl Host {
         self.tenures.highest(committed)
     }
 
+    // A cluster, in which a takeover only seals the epoch.
+
+    pub fn has_proposed_takeover(&self) -> bool {
+        self.takeover.is_some()
+    }
+
+    /// The epoch that this leader has opened must be sealed, although its host was never announced.
+    pub fn forget_takeover(&mut self) {
+        self.takeover = None;
+    }
+
+    /// The planned seal has been proposed, so no takeover is needed.
+    pub fn sealed(&mut self, index: LogIndex) {
+        (self.seal, self.takeover) = (Some(index), Some(index));
+    }
+
+    /// An opening has been committed. The host may acknowledge what that keeps.
+    pub fn epoch_opened(&mut self, cut: u64, now: Time) {
+        self.tenures.committed(cut);
+        self.tenures.end();
+        self.stepped_down_at = Some(now);
+    }
+
+    /// Every shard executes this epoch.
+    pub fn start_epoch(&mut self, epoch: u64) {
+        self.epoch = Some(epoch);
+    }
+
+    pub fn distrust_stop(&mut self) {
+        self.database.distrust_stop();
+    }
+
+    pub fn promised_for_host(&mut self, timestamp: u64) {
+        self.tenures.promised(timestamp);
+    }
+
+    /// The announced host has stopped in an orderly way, and all its logs have been proposed.
+    pub fn has_stopped(&self, outbox: &Outbox) -> bool {
+        let has_paused = self.pause.awaits_clean_stop() || self.pause.is_paused();
+        (has_paused || self.has_retired())
+            && self.gate.is_announced()
+            && !self.database.must_not_execute()
+            && outbox.is_queue_empty()
+    }
+
+    pub fn has_retired(&self) -> bool {
+        self.clean_stop.has_retired()
+    }
+
     // Undo.
+
+    /// The host has led since the last takeover, and could remove what the next one drops.
+    pub fn can_undo(&self) -> bool {
+        matches!(self.database.undo(), Undo::Possible(_))
+    }
 
     pub(super) fn stepped_down_at(&self) -> Option<Time> {
         self.stepped_down_at
@@ -451,10 +520,15 @@ impl Host {
         self.clean_stop.host_retired();
     }
 
-    /// Returns whether a pause has just become complete. A host that has stepped down needs no entry.
-    pub fn poll_clean_stop(&mut self, applied: LogIndex) -> bool {
-        let is_complete = self.pause.awaits_clean_stop()
-            && (self.clean_stop.is_applied(applied) || !self.gate.is_announced());
+    pub fn is_clean_stop_applied(&self, applied: LogIndex) -> bool {
+        self.clean_stop.is_applied(applied)
+    }
+
+    /// Returns whether a pause has just become complete. `is_committed`: nothing that the host has
+    /// executed can be dropped. A host that has stepped down does not wait for that.
+    pub fn poll_clean_stop(&mut self, is_committed: bool) -> bool {
+        let is_complete =
+            self.pause.awaits_clean_stop() && (is_committed || !self.gate.is_announced());
         if is_complete {
             self.pause.complete();
         }
@@ -485,14 +559,16 @@ impl Host {
         held_logs::release_rule(&self.database, is_occupied)
     }
 
-    /// Tells which partitions may not propose. `None` for a host that is never throttled.
+    /// Tells which partitions may not propose. `None` for a host that is never throttled. In a
+    /// cluster, the watermark needs the promises of all partitions, and other shards wait for logs.
     pub fn throttle<'a>(
         &self,
         dispatcher: &'a Dispatcher,
         is_shutting_down: bool,
     ) -> Option<impl Fn(PartitionId) -> bool + 'a> {
-        let is_stopping = self.is_stopping(is_shutting_down);
-        let is_throttled = move |it| !is_stopping && held_logs::is_throttled(dispatcher, it);
+        let is_exempt = self.is_stopping(is_shutting_down)
+            || dispatcher.head().timestamps().cluster().is_some();
+        let is_throttled = move |it| !is_exempt && held_logs::is_throttled(dispatcher, it);
         self.database.uses_watermark().then_some(is_throttled)
     }
 

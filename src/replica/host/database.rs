@@ -144,6 +144,11 @@ impl Database {
         }
     }
 
+    /// The host may have left transactions unfinished, even if it stops in an orderly way.
+    pub fn distrust_stop(&mut self) {
+        self.taint = self.taint.max(Taint::SteppedDown);
+    }
+
     pub fn step_down_returned(&mut self) {
         self.pending_step_downs = self.pending_step_downs.saturating_sub(1);
     }

@@ -159,6 +159,22 @@ impediments! {
              and upgrade all replicas, and remove raft.level_max"
         ),
     }
+    /// Its configuration does not match the cluster in its Raft log.
+    WrongCluster {
+        candidacy: Candidacy::Unfit,
+        announcement: Announcement::Blocked,
+        leader: Leader::Yields,
+        transfer: Transfer::Refused,
+        reason: "this process has the wrong cluster file, or none",
+        obstacle: Some("the host cannot execute, because raft.cluster does not match its data"),
+    }
+    /// The host leads for one epoch of a cluster at a time.
+    EpochEnded { announcement: Announcement::Withdrawn }
+    /// It may execute only an epoch that this leader has opened, and will not leave to a successor.
+    AwaitsOpening {
+        announcement: Announcement::Delayed,
+        obstacle: Some("the host cannot execute until the next cluster epoch has been opened"),
+    }
     /// The next takeover lets the host remove the transactions that are not in the log.
     AwaitsUndo {
         candidacy: Candidacy::Slow,
@@ -267,6 +283,13 @@ impl<'a> Impediments<'a> {
                 let can_use = |node| shard.can_use(node, Level::WATERMARK);
                 database.uses_watermark() && !view.node.is_some_and(can_use)
             }
+            WrongCluster => view.cluster.is_misplaced,
+            EpochEnded => view.cluster.has_ended,
+            AwaitsOpening => {
+                let is_pending = |at| view.dispatcher.delivered_index() < at;
+                view.dispatcher.head().timestamps().cluster().is_some()
+                    && (view.cluster.opening.is_none_or(is_pending) || view.is_transferring)
+            }
             AwaitsUndo => database.awaits_undo(),
             AheadOfLog => database.must_not_execute() && !self.has(AwaitsUndo),
             MixedHosts => self.voter_without_watermark().is_some(),
@@ -315,9 +338,17 @@ impl<'a> Impediments<'a> {
         })
     }
 
-    /// How long this replica has been the Raft leader without its host being told.
-    fn unannounced_ms(&self) -> Option<u64> {
+    fn is_sealed(&self) -> bool {
+        self.view.dispatcher.head().timestamps().cluster().is_some_and(|it| it.seal.is_some())
+    }
+
+    /// How long this replica has been the Raft leader without its host being told. The time that a
+    /// shard waits for the others of its cluster does not count.
+    pub fn unannounced_ms(&self) -> Option<u64> {
         let leading = self.view.leading.filter(|_| !self.host.gate().is_announced())?;
+        if self.is_sealed() {
+            return Some(0);
+        }
         let stopped_ms = self.host.stepped_down_at().map(|at| self.view.shard.ms_since(at));
         Some(stopped_ms.into_iter().fold(leading.led_ms, u64::min))
     }
@@ -433,7 +464,8 @@ impl<'a> Impediments<'a> {
         let unannounced_ms = self.unannounced_ms();
         let is_due = |it: &Effects| match it.leader {
             Leader::Stays | Leader::Resigns => false,
-            Leader::YieldsOnceAnnounced => unannounced_ms.is_none(),
+            // In a cluster, the host has stepped down by the time that leadership can move.
+            Leader::YieldsOnceAnnounced => unannounced_ms.is_none() || self.is_sealed(),
             Leader::YieldsIfUnannounced => unannounced_ms >= Some(self.view.shard.election_ms),
             Leader::Yields => true,
         };

@@ -32,7 +32,7 @@ mod tests;
 mod trust;
 mod undo;
 
-pub(super) use context::{AdoptionClaim, Claims, OwnTerm, PeerDatabases, View};
+pub(super) use context::{AdoptionClaim, Claims, ClusterFacts, OwnTerm, PeerDatabases, View};
 pub(super) use coordinator::Host;
 pub(super) use database::Database;
 pub(super) use gate::{RaftView, SubmissionGate};

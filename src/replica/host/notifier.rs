@@ -19,6 +19,8 @@ pub struct ExecutionStart {
     /// This replica has just become the leader, and has not merely paused. The outcome of its earlier
     /// transactions that are still above the watermark is unknown, so they must never be acknowledged.
     pub is_takeover: bool,
+    /// In a cluster: the epoch, which every call to another shard must carry. Otherwise 0.
+    pub epoch: u64,
 }
 
 /// What the notifier thread does next.
@@ -198,6 +200,7 @@ impl Notifier {
         let should_execute = self.is_leader
             && self.told == self.wanted.changes
             && self.wanted.pause.is_none()
+            && !self.wanted.awaits_cluster
             && self.stage == Stage::Following;
         if !should_execute && self.can_stop() {
             return Some(Call::Stop);
@@ -213,7 +216,8 @@ impl Notifier {
                 (self.workers, self.started_in) = (Workers::Executing, self.told);
                 // A timer of the host may have made promises since the directive.
                 let after = self.wanted.after.max(submitted());
-                Some(Call::Start(ExecutionStart { after, is_takeover: self.is_takeover }))
+                let (is_takeover, epoch) = (self.is_takeover, self.wanted.epoch);
+                Some(Call::Start(ExecutionStart { after, is_takeover, epoch }))
             }
             _ => None,
         }

@@ -63,6 +63,11 @@ impl Pause {
         !self.backoff.is_ready(now)
     }
 
+    /// The host has not stopped in time, or has not stayed stopped.
+    pub fn has_failed(&self, now: Time) -> bool {
+        self.stage == Stage::Violated || self.has_timed_out(now)
+    }
+
     /// The pause that keeps the host from executing.
     pub(super) fn current(&self) -> Option<PauseId> {
         self.is_active().then_some(self.id)

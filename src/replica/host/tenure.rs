@@ -18,7 +18,10 @@ struct Tenure {
     cut: u64,
     /// The host was told to continue above this timestamp.
     floor: u64,
+    /// What the next log of each partition must exceed.
     submitted: BTreeMap<PartitionId, u64>,
+    /// Only promises order the timestamps of a partition.
+    is_in_cluster: bool,
 }
 
 /// The current tenure, and what outlasts it.
@@ -32,8 +35,9 @@ pub struct Tenures {
 impl Tenures {
     pub fn begin(&mut self, changes: Changes, committed: &Timestamps) {
         let (cut, floor) = (committed.watermark(), self.highest(committed));
+        let (submitted, is_in_cluster) = (BTreeMap::new(), committed.cluster().is_some());
         self.tenure =
-            Some(Tenure { changes, has_started: false, cut, floor, submitted: BTreeMap::new() });
+            Some(Tenure { changes, has_started: false, cut, floor, submitted, is_in_cluster });
     }
 
     /// A takeover has been committed, or may have been, or the database has been given up.
@@ -52,7 +56,10 @@ impl Tenures {
         let timestamp = chunk.timestamp()?;
         self.highest_accepted = self.highest_accepted.max(timestamp);
         let newest = tenure.submitted.entry(partition).or_insert(tenure.floor);
-        let before = std::mem::replace(newest, timestamp.max(*newest));
+        let before = *newest;
+        if chunk.is_promise() || !tenure.is_in_cluster {
+            *newest = timestamp.max(before);
+        }
         (timestamp <= before && !chunk.is_promise()).then(|| {
             format!(
                 "partition {partition}: a log has timestamp {timestamp}, which is not above \
@@ -60,6 +67,11 @@ impl Tenures {
                  exceed the partition's earlier logs and promises, and the start callback's value"
             )
         })
+    }
+
+    /// The replica has promised this timestamp while the host was stopped.
+    pub fn promised(&mut self, timestamp: u64) {
+        self.highest_accepted = self.highest_accepted.max(timestamp);
     }
 
     pub fn started(&mut self, changes: Changes) {
@@ -72,7 +84,7 @@ impl Tenures {
     /// gives those up in its start callback, so nothing is published before that has returned.
     pub fn committed(&mut self, watermark: u64) {
         if self.tenure.as_ref().is_some_and(|it| it.has_started && watermark > it.cut) {
-            self.acknowledged = watermark;
+            self.acknowledged = self.acknowledged.max(watermark);
         }
     }
 

@@ -16,6 +16,7 @@ use crate::replica::output::{Delivery, Event, Outputs, WorkItem};
 use crate::replica::payload::{Origin, Payload};
 use crate::storage::disk::DiskError;
 use crate::storage::memory::MemoryLog;
+use crate::types::cluster::ClusterEntry;
 
 use super::backlog::Backlog;
 use super::held::{HeldLogs, Item, Marker};
@@ -134,7 +135,7 @@ impl Dispatcher {
 
     /// While entries are read back, notices apply workers that are blocked.
     pub fn tick(&mut self, node: &Node, now: Time) {
-        self.held.tick(self.streams.timestamps().watermark(), now);
+        self.held.tick(self.streams.timestamps().released(), now);
         if self.backlog.is_active() || self.lags() || node.applies_from_disk() {
             self.streams.look(now);
         }
@@ -317,12 +318,21 @@ impl Dispatcher {
         self.held.push(LogIndex(self.streams.applied().0 + 1), Item::Marker(marker));
     }
 
-    /// Applies a takeover, and returns its cut and whether that drops own logs. With a backlog, the
-    /// held logs wait until it is replayed.
+    /// Returns the cut, unless the takeover only seals an epoch.
+    pub fn take_over(&mut self, pass: Pass) -> Option<u64> {
+        self.streams_for(pass).timestamps_mut().take_over()
+    }
+
+    /// Returns the cut if the entry opens an epoch.
+    pub fn apply_cluster_entry(&mut self, entry: &ClusterEntry, pass: Pass) -> Option<u64> {
+        self.streams_for(pass).used_timestamps().apply(entry)
+    }
+
+    /// Decides the held logs, and returns whether that drops own logs. With a backlog, they wait
+    /// until it is replayed.
     #[must_use]
-    pub fn take_over(&mut self, pass: Pass) -> Option<(u64, bool)> {
-        let cut = self.streams_for(pass).timestamps_mut().take_over();
-        (pass == Pass::Replay || !self.backlog.is_active()).then(|| (cut, self.held.cut(cut)))
+    pub fn cut_held_logs(&mut self, cut: u64, pass: Pass) -> Option<bool> {
+        (pass == Pass::Replay || !self.backlog.is_active()).then(|| self.held.cut(cut))
     }
 
     pub fn stop_cleanly(&mut self, pass: Pass) {
@@ -337,7 +347,7 @@ impl Dispatcher {
     }
 
     fn pass_or_hold(&mut self, logs: Delivery, shared: bool, release: Release) -> Option<Delivery> {
-        let is_safe = logs.body.timestamp() <= self.streams.timestamps().watermark();
+        let is_safe = logs.body.timestamp() <= self.streams.timestamps().released();
         if is_safe && self.held.is_empty() && release.allows(&logs) {
             self.streams.hand_over(&logs, shared);
             return Some(logs);
@@ -356,7 +366,7 @@ impl Dispatcher {
 
     /// Spilled logs are read at the pace of the apply workers.
     pub fn can_release(&self, release: Release) -> bool {
-        match self.held.ready(self.streams.timestamps().watermark()) {
+        match self.held.ready(self.streams.timestamps().released()) {
             Some((Item::Logs(logs), is_spilled)) => {
                 release.allows(logs) && !(is_spilled && self.workers_have_enough())
             }
@@ -379,7 +389,7 @@ impl Dispatcher {
                 None => break,
             }
         }
-        self.lags_since = self.held.ready(self.streams.timestamps().watermark()).map(|_| processed);
+        self.lags_since = self.held.ready(self.streams.timestamps().released()).map(|_| processed);
         Ok(None)
     }
 

@@ -215,14 +215,14 @@ impl Streams {
     pub fn apply(&mut self, payload: Payload, here: Origin) -> Result<Option<Delivery>, ApplyError> {
         let (origin, partition, body) = match payload {
             Payload::Logs { origin, partition, logs } => {
-                self.advance(partition, logs.timestamp());
+                self.note_timestamp(partition, logs.timestamp(), Timestamps::add_log);
                 (origin, partition, Some(DeliveryBody::Logs(logs)))
             }
             Payload::Fragment { origin, partition, fragment } => {
                 (origin, partition, self.join(origin, partition, fragment)?)
             }
             Payload::Promise { partition, timestamp } => {
-                self.advance(partition, timestamp);
+                self.note_timestamp(partition, timestamp, Timestamps::advance);
                 return Ok(None);
             }
             Payload::Control(_) => return Ok(None),
@@ -275,14 +275,18 @@ impl Streams {
         &mut self.timestamps
     }
 
-    fn advance(&mut self, partition: PartitionId, timestamp: u64) {
-        if timestamp == 0 {
-            return;
-        }
+    /// The same for an entry that turns the watermark on.
+    pub fn used_timestamps(&mut self) -> &mut Timestamps {
         if self.timestamps.is_empty() {
             self.timestamps = Timestamps::new(self.streams.keys().map(|&it| (it, 0)), 0);
         }
-        self.timestamps.advance(partition, timestamp);
+        &mut self.timestamps
+    }
+
+    fn note_timestamp(&mut self, partition: PartitionId, timestamp: u64, note: impl FnOnce(&mut Timestamps, PartitionId, u64)) {
+        if timestamp > 0 {
+            note(self.used_timestamps(), partition, timestamp);
+        }
     }
 
     fn stream(&mut self, partition: PartitionId) -> Result<&mut Stream, ApplyError> {
@@ -326,7 +330,7 @@ impl Streams {
             stream.last_slot.0 += 1;
         }
         let timestamp = fragment.timestamp;
-        self.advance(partition, timestamp);
+        self.note_timestamp(partition, timestamp, Timestamps::add_log);
         Ok(done.has_beginning.then_some(DeliveryBody::Joined { fragments: done.fragments, length: done.length as usize, timestamp }))
     }
 

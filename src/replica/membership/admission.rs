@@ -10,7 +10,6 @@ use crate::replica::config::majority_of;
 use crate::replica::lineage::Member;
 use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::node::{members, Node};
-use crate::replica::snapshot::{serves_snapshot, Sources};
 
 use super::peers::Peer;
 use super::{moving, Leader};
@@ -186,12 +185,14 @@ fn unaware_members(Leader { node, view, .. }: &Leader) -> Vec<(ProcessId, Member
 ///
 /// A leader without a database gives one only to members that have nothing to lose, because the
 /// others may have what it lacks. A learner keeps its log during a change, because its promotion
-/// was judged by where that log begins.
-pub fn due_log_starts(Leader { node, view, .. }: &Leader, sources: &Sources) -> BTreeSet<MemberId> {
+/// was judged by where that log begins. `can_recover`: the process has a snapshot that its log
+/// continues, so it is about to have a database even if it is a witness.
+pub fn due_log_starts(
+    Leader { node, view, .. }: &Leader,
+    can_recover: impl Fn(ProcessId) -> bool,
+) -> BTreeSet<MemberId> {
     let has_nothing_to_lose = |process: ProcessId, peer: &Peer| {
-        // A witness whose log continues its snapshot is about to have a database.
-        let is_witness =
-            |its: &Standing| its.is_witness && !sources.get(process).is_some_and(serves_snapshot);
+        let is_witness = |its: &Standing| its.is_witness && !can_recover(process);
         peer.standing
             .as_ref()
             .is_some_and(|its| is_witness(its) || its.log_end == Default::default())

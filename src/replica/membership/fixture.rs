@@ -82,6 +82,7 @@ impl World {
             older: None,
             spill: None,
             restore: None,
+            cluster: None,
             start: Default::default(),
             timing: Timing::default(),
             limits: Limits::default(),

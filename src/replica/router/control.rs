@@ -41,6 +41,7 @@ impl Replica {
         match (&control, pass) {
             (Takeover, _) => self.apply_takeover(index, pass),
             (CleanStop, _) => self.dispatcher.stop_cleanly(pass),
+            (Cluster(entry), _) => self.apply_cluster_entry(entry, index, pass),
             (Adopt(_) | AdoptSnapshot(_), _) => self.apply_adoption(&control, index),
             (Finding(finding), _) => self.apply_finding(*finding, index, pass),
             (Prefer(request), Pass::Commit) => self.apply_transfer_request(*request),

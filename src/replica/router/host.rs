@@ -98,6 +98,7 @@ impl Replica {
             is_on_hold: self.hold.is_some(),
             is_transferring: self.transfer.is_active(),
             unelected: self.transfer.unelected(),
+            cluster: self.cluster_facts(),
         }
     }
 
@@ -122,6 +123,10 @@ impl Replica {
         let outcome = self.host.update_gate(input, term, committed, events);
         if outcome.has_stepped_down {
             self.snapshots.lost_leadership();
+            self.cluster_host_stepped_down();
+        }
+        if outcome.is_newly_announced {
+            self.cluster_host_announced();
         }
         if outcome.loses_queued && !self.outbox.is_queue_empty() {
             self.lose_early_logs();
@@ -158,7 +163,7 @@ impl Replica {
 
     /// `is_requested`: by the snapshot components.
     pub(super) fn poll_pause(&mut self, is_requested: bool) {
-        let is_requested = is_requested || self.checks.stops_leader();
+        let is_requested = is_requested || self.checks.stops_leader() || self.wants_planned_seal();
         let is_wanted = self.host.wants_pause(&self.host_view(), is_requested);
         if let Some(text) = self.host.poll_pause(is_wanted, self.clock.moment()) {
             self.warn("pause", text);
@@ -173,10 +178,10 @@ impl Replica {
     }
 
     pub(super) fn apply_takeover(&mut self, index: LogIndex, pass: Pass) {
+        let Some(cut) = self.dispatcher.take_over(pass) else { return };
         if pass == Pass::Commit {
             self.host.end_tenure();
-            let timestamps = self.dispatcher.head().timestamps();
-            let (cut, highest) = (timestamps.watermark(), timestamps.highest());
+            let highest = self.dispatcher.head().timestamps().highest();
             let text = format!(
                 "takeover at entry {index}: transactions up to timestamp {cut} are kept, and the \
                  highest timestamp so far is {highest}"
@@ -184,22 +189,36 @@ impl Replica {
             self.log(Severity::Info, text);
             self.reach(Milestone::Takeover(index));
         }
-        if let Some((cut, has_lost)) = self.dispatcher.take_over(pass) {
-            self.host.logs_cut(cut);
-            self.note_loss(has_lost);
+        self.cut_held_logs(cut, pass);
+    }
+
+    pub(super) fn cut_held_logs(&mut self, cut: u64, pass: Pass) {
+        let Some(has_lost) = self.dispatcher.cut_held_logs(cut, pass) else { return };
+        if cut < self.acknowledged() && self.cluster.is_some() && self.host.can_undo() {
+            self.give_up_undo("the cluster has lost transactions that it had acknowledged");
         }
+        self.host.logs_cut(cut);
+        self.note_loss(has_lost);
     }
 
     /// Call this after the gate has been updated.
     pub(super) fn continue_clean_stop(&mut self) {
-        if self.host.poll_clean_stop(self.dispatcher.head().applied()) {
+        let is_in_cluster = self.cluster_epoch().is_some();
+        // In a cluster a clean stop would end the epoch, so a pause waits for a release instead.
+        let is_committed = if is_in_cluster {
+            self.host.has_stopped(&self.outbox) && self.undecided_logs() == 0
+        } else {
+            self.host.is_clean_stop_applied(self.dispatcher.head().applied())
+        };
+        if self.host.poll_clean_stop(is_committed) {
             self.poll_snapshots();
         }
-        if self.host.needs_clean_stop(&self.outbox) {
+        if !is_in_cluster && self.host.needs_clean_stop(&self.outbox) {
             if let Some(index) = self.propose_controls(&[Control::CleanStop]) {
                 self.host.clean_stop_proposed(index);
             }
         }
+        self.continue_cluster_stop();
     }
 
     // Undo.
@@ -302,7 +321,9 @@ impl Replica {
     /// Called on each tick of a leader.
     pub(super) fn explain_watermark(&mut self) {
         let led_ms = self.leading.as_ref().map_or(0, |leading| leading.led_ms(self.now()));
-        if !self.uses_watermark() || led_ms < WARN_AFTER_MS {
+        // After an undo, and in each cluster epoch, the host is announced again in the same term.
+        let waited_ms = || self.impediments().unannounced_ms().unwrap_or(led_ms);
+        if !self.uses_watermark() || waited_ms() < WARN_AFTER_MS {
             return;
         }
         let status = self.watermark();

@@ -123,6 +123,7 @@ impl Replica {
         self.tick_snapshots();
         self.tick_checks();
         self.check_disk_reads();
+        self.tick_cluster();
         if self.leads() {
             self.tick_admission();
             self.report_absent_members();

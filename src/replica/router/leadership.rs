@@ -64,6 +64,10 @@ impl Replica {
                     self.peers.forget_reports();
                     self.retention.begin_leadership();
                     self.host.elected();
+                    let is_announced = self.host.gate().is_announced();
+                    if let Some(cluster) = self.cluster.as_mut().filter(|_| !is_announced) {
+                        cluster.follow();
+                    }
                     // Nothing has been proposed yet, so the last entry is the first of the term.
                     Leading::new(
                         node.term(),
@@ -111,6 +115,9 @@ impl Replica {
     // Elections.
 
     pub(super) fn preferred(&self) -> Option<ProcessId> {
+        if self.cluster_epoch().is_some() {
+            return self.gathering_target();
+        }
         let stays =
             |&it: &ProcessId| !self.registry.is_leaving(it) && !self.registry.is_removed(it);
         self.transfer_requests.preferred().filter(stays)
@@ -246,6 +253,7 @@ impl Replica {
             last_index: node.last_index(),
             is_idle: self.leading.as_ref().and_then(Leading::recent_end) == Some(node.last_index()),
             is_announced: self.host.gate().is_announced(),
+            is_sealed: self.cluster_epoch().is_some_and(|it| it.seal.is_some()),
             reason_to_resign: impediments.reason_to_resign(),
             reason_to_yield: impediments.reason_to_yield(),
             is_shutting_down: view.is_leaving,
@@ -334,8 +342,9 @@ impl Replica {
         if applied != Applied::Void {
             self.transfer.request_committed();
             self.checks.transfer_requested();
+            self.request_region(request.preferred);
         }
-        if applied == Applied::Changes {
+        if applied == Applied::Changes && self.cluster_epoch().is_none() {
             let leader = request.preferred.map_or("nobody".to_owned(), |it| it.to_string());
             let by = request.origin.process;
             self.log(

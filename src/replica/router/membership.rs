@@ -13,6 +13,7 @@ use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
+use crate::replica::snapshot::serves_snapshot;
 use crate::types::members::{MemberMessage, MemberRequest, MemberTable, Verdict};
 
 const WELCOME_REPEAT_MS: u64 = 200;
@@ -326,8 +327,9 @@ impl Replica {
     }
 
     fn offer_log_starts(&mut self) {
-        let sources = self.snapshots.sources();
-        let due = self.as_leader().map(|(leader, _)| admission::due_log_starts(&leader, sources));
+        let can_recover = |it| self.snapshots.sources().get(it).is_some_and(serves_snapshot);
+        let due =
+            self.as_leader().map(|(leader, _)| admission::due_log_starts(&leader, can_recover));
         let Some(members) = due.filter(|members| !members.is_empty()) else { return };
         let (Some(start), Some(node), Some(leading)) =
             (self.log_start(), self.phase.node_mut(), &mut self.leading)

@@ -7,6 +7,7 @@
 //! - `memory.rs`: which entries leave memory, and when
 //! - `leadership.rs`: elections, leadership transfer and changes of role
 //! - `host.rs`: the gate for the host's logs, takeovers, clean stops and held logs
+//! - `cluster.rs`: the seals, openings and releases of a shard in a cluster
 //! - `health.rs`: this replica's own disk, callbacks and links
 //! - `lineage.rs`: how this process joins and leaves a lineage
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
@@ -16,6 +17,7 @@
 //! - `checks.rs`: digests, and their comparison between replicas
 
 mod checks;
+mod cluster;
 mod control;
 mod discovery;
 mod entries;
@@ -36,6 +38,7 @@ use crate::ids::{ProcessId, Time};
 use crate::types::rate_limiter::Reminders;
 
 use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
+use super::cluster::Cluster;
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::digest::Checks;
 use super::election::{Election, ElectionTimeout};
@@ -113,6 +116,8 @@ pub struct Replica {
     /// Exists only while this member is the Raft leader.
     leading: Option<Leading>,
     host: Host,
+    cluster: Option<Box<Cluster>>,
+    cluster_waits_since: Option<Time>,
     transfer_requests: TransferRequests,
     transfer: Transfer,
     disk: DiskMonitor,
@@ -160,6 +165,8 @@ impl Replica {
             election_timeout: ElectionTimeout::new(&config.timing),
             leading: None,
             host: Host::new(&config),
+            cluster: config.cluster.clone().map(|place| Box::new(Cluster::new(place))),
+            cluster_waits_since: None,
             transfer_requests: TransferRequests::new(config.preferred, config.voters.clone()),
             transfer: Transfer::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
@@ -194,6 +201,7 @@ impl Replica {
         let watermark = self.uses_watermark().then(|| self.watermark());
         Status {
             watermark,
+            cluster: self.cluster_status(),
             ..Status { check: self.check_status(), ..status::report(&self.status_view()) }
         }
     }

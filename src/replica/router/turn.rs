@@ -11,7 +11,7 @@ use crate::replica::logs::outbox::{Decided, Outbox};
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
-use crate::replica::payload::needs_watermark_level;
+use crate::replica::payload::{needs_cluster_level, needs_watermark_level};
 use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
@@ -49,6 +49,7 @@ impl Replica {
         self.open_windows();
         self.request_reads();
         for pass in 1.. {
+            self.poll_cluster();
             self.update_gate();
             self.propose_queued();
             self.continue_clean_stop();
@@ -57,6 +58,7 @@ impl Replica {
                 break;
             }
             if replays || pass == PASSES_PER_TURN {
+                self.poll_cluster();
                 self.update_gate();
                 self.continue_clean_stop();
                 break;
@@ -73,6 +75,7 @@ impl Replica {
             self.evict_entries();
         }
         self.end_credit_if_full();
+        self.report_to_cluster();
         self.direct_host();
         self.flush(out);
         if let Some(node) = self.node().filter(|_| cfg!(debug_assertions)) {
@@ -90,7 +93,8 @@ impl Replica {
     }
 
     fn flush(&mut self, out: &mut Outputs) {
-        let Outputs { messages, writes, deliveries, events, inquiries } = &mut self.out;
+        let Outputs { messages, writes, deliveries, events, inquiries, cluster_report } =
+            &mut self.out;
         if !writes.is_empty() || !deliveries.is_empty() || !events.is_empty() {
             self.clock.mark_active();
         }
@@ -108,6 +112,9 @@ impl Replica {
         out.deliveries.append(deliveries);
         out.events.append(events);
         out.inquiries.append(inquiries);
+        if cluster_report.is_some() {
+            out.cluster_report = cluster_report.take();
+        }
     }
 
     // Proposing.
@@ -262,7 +269,7 @@ impl Replica {
             }
         }
         self.settle(|outbox, decided| outbox.decide(index, Term(entry.term), decided));
-        self.host.watermark_committed(self.dispatcher.head().timestamps().watermark());
+        self.host.watermark_committed(self.dispatcher.head().timestamps().released());
         self.release_held();
         self.check_host_files();
         self.save_if_due();
@@ -271,11 +278,12 @@ impl Replica {
 
     /// The log of a restored shard has lost its level entries, so its data implies the level.
     fn raise_level_for(&mut self, entry: &Entry) {
-        if entry.get_entry_type() == EntryType::EntryNormal
-            && needs_watermark_level(&entry.data)
-            && self.node().is_some_and(|node| node.level() < Level::WATERMARK)
-        {
-            self.apply_level(Level::WATERMARK);
+        if entry.get_entry_type() == EntryType::EntryNormal && needs_watermark_level(&entry.data) {
+            let level =
+                if needs_cluster_level(&entry.data) { Level::CLUSTER } else { Level::WATERMARK };
+            if self.node().is_some_and(|node| node.level() < level) {
+                self.apply_level(level);
+            }
         }
     }
 

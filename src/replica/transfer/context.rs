@@ -20,6 +20,8 @@ pub struct View {
     pub is_idle: bool,
     /// The host has been told that it leads.
     pub is_announced: bool,
+    /// The shard is between two epochs of its cluster.
+    pub is_sealed: bool,
     /// Why this process cannot serve as the leader at all.
     pub reason_to_resign: Option<&'static str>,
     /// Why a fit follower should take its place.

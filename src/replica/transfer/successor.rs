@@ -72,7 +72,8 @@ fn successors(view: &View) -> impl Iterator<Item = Successor<'_>> {
 
 /// The preferred leader and its report, if it is another process and is ready to take over.
 pub fn preferred(view: &View) -> Option<(Target, Report)> {
-    let process = view.preferred.filter(|&process| process != view.me && view.is_announced)?;
+    let may_move = view.is_announced || view.is_sealed;
+    let process = view.preferred.filter(|&process| process != view.me && may_move)?;
     successors(view)
         .find(|it| it.follower.process == process && it.is_caught_up && !it.report.is_witness)
         .filter(|it| it.receives_entries(view) && it.knows_its_losses(view))

@@ -39,6 +39,7 @@ fn view() -> View {
         last_index: LAST,
         is_idle: false,
         is_announced: true,
+        is_sealed: false,
         reason_to_resign: None,
         reason_to_yield: None,
         is_shutting_down: false,

@@ -14,13 +14,14 @@ use crate::replica::notifier::{Directive, HostReport};
 use crate::replica::output::{Event, Outputs, Role, Severity};
 use crate::replica::{self, Replica};
 use crate::runtime::config::{GroupConfig, RuntimeConfig};
-use crate::runtime::host::{NotifierThread, ProfileSource, RuntimeHost};
+use crate::runtime::host::{Cluster, NotifierThread, ProfileSource, RuntimeHost};
 use crate::runtime::log_writer::LogWriter;
 use crate::runtime::members::{self, MemberObserver};
 use crate::runtime::partition::{GroupState, Partition, WakeChain};
 use crate::runtime::report::ReplicaState;
 use crate::runtime::snapshot::Executor;
-use crate::types::members::MemberTable;
+use crate::types::cluster::ShardMember;
+use crate::types::members::{MemberRecord, MemberTable};
 use crate::types::snapshot::SnapshotTask;
 
 /// What a [`Group`] is made of.
@@ -50,6 +51,7 @@ pub struct Group {
     host: Arc<dyn RuntimeHost>,
     profile: ProfileSource,
     notifier: Arc<NotifierThread>,
+    cluster: Option<Cluster>,
     /// The read barriers in progress, by number.
     reads: HashMap<u64, PendingRead>,
     watch: Watch,
@@ -77,6 +79,7 @@ impl Group {
             host: parts.host,
             profile: parts.profile,
             notifier: parts.notifier,
+            cluster: config.cluster.as_ref().map(|(cluster, _)| cluster.clone()),
             reads: HashMap::new(),
             watch: Watch::default(),
             held_pause: None,
@@ -155,6 +158,9 @@ impl Group {
         for kind in refusals.kinds() {
             self.replica.log_refused(kind);
         }
+        if let Some(cluster) = &self.cluster {
+            cluster.report_requests(&mut self.replica);
+        }
     }
 
     /// Results are collected first and handed over last, so that the replica knows about
@@ -222,6 +228,12 @@ impl Group {
             self.partitions.stage(item);
         }
         self.state.set_watermark(self.replica.acknowledged());
+        if let Some(cluster) = &self.cluster {
+            cluster.publish(&self.replica);
+            let (wants_theirs, own) =
+                (self.replica.wants_cluster_reports(), outputs.cluster_report.take());
+            network.transport_mut().exchange_reports(wants_theirs, own);
+        }
         let mut directive = None;
         let changes_leader =
             outputs.events.iter().any(|it| matches!(it, Event::Gate(_) | Event::Leader { .. }));
@@ -246,6 +258,11 @@ impl Group {
             Event::Gate(gate) => self.partitions.set_gate(gate, &mut self.replica),
             Event::Leadership(_) | Event::Milestone(_) => {}
             Event::Direct(latest) => *directive = Some(latest),
+            Event::Epoch(epoch) => {
+                if let Some(cluster) = &self.cluster {
+                    cluster.set_epoch(epoch);
+                }
+            }
             Event::Leader { term, leader } => {
                 self.state.set_leader(leader);
                 match leader {
@@ -304,6 +321,10 @@ impl Group {
         let peers =
             if self.replica.is_fenced() { Vec::new() } else { members::peers(table, self.me) };
         network.transport_mut().set_peers(peers);
+        let voter =
+            |it: &MemberRecord| ShardMember::new(&it.name, &it.address.host, it.address.port);
+        let voters = table.members.iter().filter(|member| member.is_voter());
+        network.transport_mut().set_cluster_voters(voters.map(voter).collect());
     }
 
     fn observe(&self, call: impl FnOnce(&dyn MemberObserver)) {

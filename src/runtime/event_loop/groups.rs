@@ -96,6 +96,9 @@ impl Groups {
                     self.shared_with(peer, |it| it.peer_down(peer))
                 }
                 TransportEvent::Gone { peer } => self.shared_with(peer, |it| it.peer_gone(peer)),
+                TransportEvent::ClusterReport { shard, report } => {
+                    self.primary().replica_mut().cluster_report(shard, *report);
+                }
                 TransportEvent::Notice(..) => {}
             }
         }

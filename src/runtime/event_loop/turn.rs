@@ -287,7 +287,11 @@ impl Work for EventLoop {
     }
 
     fn time_left(&self, now: Instant) -> Duration {
-        let due = [self.groups.earliest(Replica::commit_due), self.network.transport().due()];
+        let due = [
+            self.groups.earliest(Replica::commit_due),
+            self.groups.earliest(Replica::cluster_due),
+            self.network.transport().due(),
+        ];
         let until = |due: Time| Duration::from_micros(due.0.saturating_sub(self.time(now).0));
         due.into_iter().flatten().map(until).fold(self.ticks.left(now), Duration::min)
     }

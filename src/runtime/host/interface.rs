@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::cluster::Cluster;
 use super::log::HostLog;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::notifier::ExecutionStart;
@@ -27,6 +28,14 @@ pub trait RuntimeHost: Send + Sync {
     /// The newest timestamp in a log, or 0. Called once on the thread that submits it.
     fn timestamp(&self, _partition: PartitionId, _log: &[u8]) -> u64 {
         0
+    }
+
+    /// Called once before the threads start, if the shard belongs to a cluster.
+    ///
+    /// # Errors
+    /// Why this host cannot be part of one.
+    fn join_cluster(&self, _cluster: &Cluster) -> Result<(), String> {
+        Ok(())
     }
 
     // Called on the event loop. These must not block or run the application's code.

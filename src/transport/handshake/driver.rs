@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use mio::net::TcpStream;
 
 use super::failure::Failure;
-use super::greeting::{Greeting, GREETING_BYTES};
+use super::greeting::{Greeting, GREETING_BYTES, OTHER_SHARD};
 use super::machine::{Action, Established, Input, Machine, Stage};
 use super::policy::{Dial, Environment, LinkState, Policy};
 use crate::ids::{ProcessId, Time};
@@ -186,8 +186,11 @@ impl Handshake {
     }
 
     fn start_tls(&mut self, context: &Context) -> io::Result<()> {
-        let peer = self.dial().map(|dial| context.peers.get(dial.peer).ok_or(ErrorKind::NotFound));
-        let host = peer.transpose()?.map(Peer::host);
+        let host_of = |dial: Dial| match dial.peer {
+            OTHER_SHARD => Ok(""),
+            peer => context.peers.get(peer).map(Peer::host).ok_or(ErrorKind::NotFound),
+        };
+        let host = self.dial().map(host_of).transpose()?;
         let encryption = context.encryption.ok_or(ErrorKind::Unsupported)?;
         let tls = self.tls.insert(encryption.begin_handshake(host)?);
         if host.is_some() {
@@ -239,6 +242,9 @@ impl Environment for Facts<'_> {
         let certificate = self.channel.session().and_then(Session::peer_certificate);
         let (certificate, encryption) =
             certificate.zip(encryption).ok_or("it presented no certificate")?;
+        if process == OTHER_SHARD {
+            return encryption.tls().check_cluster_trust(&certificate);
+        }
         encryption.tls().check_trust(&certificate)?;
         // An unknown process has no name to check. It gets no link, but it may inquire.
         peers.subject(process, name).map_or(Ok(()), |subject| certificate.check_name(&subject))

@@ -11,7 +11,7 @@ const TLS_REQUIRED: &str = "it does not use TLS, which is required here";
 const MIGRATION: &str = "to change a running shard, use raft.tls.mode: optional";
 
 /// `None` if the failure is of no interest to the operator.
-pub(super) fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
+pub fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
     Some(match failure {
         Failure::Abandoned | Failure::NeedsOtherFingerprint { .. } => return None,
         Failure::Io(error) => error.to_string(),

@@ -16,6 +16,9 @@ pub const PROTOCOL_VERSION: u16 = 6;
 /// The receiver in the hello of an inquiry. No process has this id.
 pub const ANYONE: ProcessId = ProcessId(u16::MAX);
 
+/// The sender and the receiver on a connection between two shards. No process has this id.
+pub const OTHER_SHARD: ProcessId = ProcessId(u16::MAX - 1);
+
 const MAGIC: [u8; 8] = *b"\x93mkraft\n";
 
 /// Why a connection was refused. The numbers are part of the wire format.
@@ -137,6 +140,12 @@ impl Greeting {
     /// The hello and the answer of a bulk connection for the link with this token.
     pub fn join(identity: Identity, receiver: ProcessId, role: Role, token: u64) -> Self {
         Self { role, fingerprint: token, holder: 0, ..Self::hello(identity, receiver) }
+    }
+
+    /// The hello and the answer on a connection between two shards, which compare nothing here.
+    pub fn between_shards(identity: Identity) -> Self {
+        let (me, fingerprint, former, required) = (OTHER_SHARD, 0, None, None);
+        Self::hello(Identity { me, fingerprint, former, required, ..identity }, OTHER_SHARD)
     }
 
     /// The answer that accepts a hello. It has the fingerprint that the other side knows.

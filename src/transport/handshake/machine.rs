@@ -14,6 +14,7 @@ use std::io::{self, ErrorKind};
 use super::failure::{AuthenticationError, Failure};
 use super::greeting::{
     may_become_greeting, Greeting, Identity, Refusal, Refused, Role, ANYONE, GREETING_BYTES,
+    OTHER_SHARD,
 };
 use super::policy::{Dial, Environment, Purpose, TlsMode, BULK_TIMEOUT_MS};
 use super::rules::{compare_files, judge};
@@ -85,6 +86,8 @@ pub enum Established {
         sends: bool,
     },
     Inquiry(ProcessId),
+    /// With a process of another shard. Its certificate may be good for nothing else.
+    Cluster,
 }
 
 /// The handshake of one connection.
@@ -237,6 +240,7 @@ impl Machine {
             }
             Purpose::Bulk { role, token } => Greeting::join(identity, peer, role, token),
             Purpose::Inquiry => Greeting::hello(identity, ANYONE),
+            Purpose::Cluster => Greeting::between_shards(identity),
         })
     }
 
@@ -272,6 +276,8 @@ impl Machine {
         let identity = env.policy().identity;
         if hello.refusal.is_some() {
             self.refuse(Refusal::NotAGreeting.into(), None, env)
+        } else if hello.sender == OTHER_SHARD {
+            Action::Establish(Some(Greeting::between_shards(identity)), Established::Cluster)
         } else if matches!(hello.role, Role::BulkFromDialler | Role::BulkToDialler) {
             self.establish_bulk(hello, env)
         } else if hello.receiver == ANYONE && compare_files(&hello, identity).is_some() {
@@ -305,7 +311,12 @@ impl Machine {
             (Purpose::Inquiry, None) if is_same_shard => {
                 Action::Establish(None, Established::Inquiry(answer.sender))
             }
-            (Purpose::Inquiry, None) => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
+            (Purpose::Cluster, None) if answer.sender == OTHER_SHARD => {
+                Action::Establish(None, Established::Cluster)
+            }
+            (Purpose::Inquiry | Purpose::Cluster, None) => {
+                self.refuse(Refusal::Fingerprint.into(), Some(answer), env)
+            }
         }
     }
 
@@ -381,7 +392,9 @@ impl Machine {
     fn fail(&self, refusal: Option<Greeting>, failure: Failure) -> Action {
         match self.dial.map(|dial| dial.purpose) {
             None | Some(Purpose::Link { .. }) => Action::Refuse(refusal, failure),
-            Some(Purpose::Bulk { .. } | Purpose::Inquiry) => Action::Close(failure),
+            Some(Purpose::Bulk { .. } | Purpose::Inquiry | Purpose::Cluster) => {
+                Action::Close(failure)
+            }
         }
     }
 }

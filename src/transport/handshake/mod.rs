@@ -1,5 +1,5 @@
 //! The handshake, which every connection passes: dialled or accepted, with or without TLS, and for
-//! a link, a bulk connection or an inquiry.
+//! a link, a bulk connection, an inquiry or another shard.
 //!
 //! After the optional TLS handshake, the dialling side sends a *greeting*, its hello. The other
 //! side answers with its own. A refusal is a greeting with a reason, so both sides can log the
@@ -25,11 +25,12 @@ mod report;
 mod rules;
 
 pub(super) use driver::{Context, Handshake, LinkStates};
+pub(super) use explain::explain_failure;
 pub use explain::{explain_levels, explain_refused, explain_refusing};
 pub use failure::{AuthenticationError, Failure};
 pub use greeting::{
     may_become_greeting, Greeting, Identity, Refusal, Refused, Role, ANYONE, GREETING_BYTES,
-    PROTOCOL_VERSION,
+    OTHER_SHARD, PROTOCOL_VERSION,
 };
 pub use machine::{Action, Established, Input, Machine, Stage};
 pub(super) use pending::Handshakes;

@@ -59,6 +59,8 @@ pub enum Purpose {
         token: u64,
     },
     Inquiry,
+    /// For the reports of another shard.
+    Cluster,
 }
 
 /// An outgoing connection.

@@ -2,10 +2,8 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use bytes::Bytes;
-use rustix::net::sockopt;
 
 use super::exchange::Exchange;
 use crate::ids::{ProcessId, Time};
@@ -15,10 +13,6 @@ use crate::transport::handshake::{
 use crate::transport::poller::Source;
 use crate::transport::socket;
 use crate::types::introduction::Presence;
-
-/// An unanswered call stays open, so TCP has to notice if the other machine goes away.
-const KEEP_ALIVE: Duration = Duration::from_secs(1);
-const UNACKNOWLEDGED_MS: u32 = 5_000;
 
 /// How a call ended.
 pub enum Outcome {
@@ -49,11 +43,8 @@ impl Call {
         context: &Context,
     ) -> io::Result<Self> {
         let mut stream = socket::dial(address)?;
-        sockopt::set_socket_keepalive(&stream, true)?;
-        sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
-        sockopt::set_tcp_keepintvl(&stream, KEEP_ALIVE)?;
-        // Some sandboxes lack this option, and must not make every peer seem absent.
-        let _ = sockopt::set_tcp_user_timeout(&stream, UNACKNOWLEDGED_MS);
+        // An unanswered call stays open.
+        socket::keep_alive(&stream)?;
         context.poller.register(&mut stream, Source::Inquiries)?;
         let connect_ms = context.policy.timeout_ms;
         let dial = Dial { peer, purpose: Purpose::Inquiry, prefers_tls, connect_ms };

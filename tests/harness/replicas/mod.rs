@@ -39,6 +39,7 @@ pub fn config(process: u16, run: RunId) -> ReplicaConfig {
         preferred: Some(ProcessId(0)),
         campaign_at_start: true,
         restore: None,
+        cluster: None,
         start: Default::default(),
         durable: false,
         older: None,

@@ -8,7 +8,7 @@ const GAINED: Call = Call::Announce(Leadership::Gained { first: false });
 const LOST: Call = Call::Announce(Leadership::Lost);
 
 fn start(is_takeover: bool) -> Call {
-    Call::Start(ExecutionStart { after: 0, is_takeover })
+    Call::Start(ExecutionStart { after: 0, is_takeover, epoch: 0 })
 }
 
 /// Every call that follows from the directive.
@@ -53,7 +53,7 @@ fn a_start_lies_above_the_promises_that_were_accepted_since_the_directive() {
     notifier.direct(Directive { after: 5, ..Directive::after_changes(1, None) });
     notifier.begin_call(|| 0);
     notifier.end_call(Outcome::Returned);
-    let start = ExecutionStart { after: 9, is_takeover: true };
+    let start = ExecutionStart { after: 9, is_takeover: true, epoch: 0 };
     assert_eq!(notifier.begin_call(|| 9), Some(Call::Start(start)));
 }
 

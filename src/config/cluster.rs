@@ -1,0 +1,177 @@
+//! The cluster file, which names a cluster and lists the files of each of its shards.
+//!
+//! ```yaml
+//! cluster:
+//!   name: orders
+//!   shards:
+//!     - shard0.yml
+//!     - [common.yml, shard1.yml]
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::error::quoted;
+use super::nearest::nearest;
+use super::sections::{self, Sections};
+use super::topology::Role;
+use super::yaml::{Entry, Node, Value};
+use super::{shard, ConfigError, Configuration, Place, Topology};
+use crate::types::cluster::{self, ShardMember, SHARDS_MAX};
+
+const SECTION: &str = "cluster";
+/// For one shard.
+const FILES_MAX: usize = 16;
+const KEYS: [&str; 2] = ["name", "shards"];
+
+/// A checked cluster file.
+#[derive(Clone, Debug)]
+pub struct ClusterFile {
+    file: String,
+    /// The name of the cluster.
+    pub name: String,
+    /// In the order of the file, which numbers them.
+    pub shards: Vec<ListedShard>,
+}
+
+/// One shard of a cluster file.
+#[derive(Clone, Debug)]
+pub struct ListedShard {
+    /// Its files.
+    pub files: Vec<String>,
+    topology: Topology,
+}
+
+impl ListedShard {
+    /// According to its files, which may be stale.
+    pub fn voters(&self) -> Vec<ShardMember> {
+        voters_of(&self.topology)
+    }
+}
+
+/// The voters of a shard, as the other shards get to know them.
+pub fn voters_of(topology: &Topology) -> Vec<ShardMember> {
+    let voters = topology.processes.iter().filter(|it| it.role == Role::Voter);
+    voters.map(|it| ShardMember::new(&it.name, &it.host, it.listen_port)).collect()
+}
+
+impl ClusterFile {
+    /// Whether `file` is meant as a cluster file and not as a file of a shard.
+    pub fn is_one(file: &str) -> bool {
+        let has = |entries: &[Entry], key: &str| entries.iter().any(|it| it.key == key);
+        // A host may have a `cluster` section of its own among those of a shard.
+        let is_shard = |entries: &[Entry]| sections::READ.iter().any(|key| has(entries, key));
+        sections::read_file(file).is_ok_and(|(_, it)| has(&it, SECTION) && !is_shard(&it))
+    }
+
+    /// Reads it, and the addresses in the files that it lists.
+    ///
+    /// # Errors
+    /// The first mistake, with its file, line and key.
+    pub fn read(file: &str) -> Result<Self, ConfigError> {
+        let (_, sections) = sections::read_file(file)?;
+        let expected = "a section `cluster` with a name and a list of shards";
+        let missing = |key, place| ConfigError::new(place, key, "missing", expected);
+        let section = sections.iter().find(|it| it.key == SECTION);
+        let section = section.ok_or_else(|| missing(SECTION, Place::whole(file)))?;
+        let place = Place::line(file, section.line);
+        let Value::Mapping(entries) = &section.value.value else {
+            return Err(ConfigError::new(place, SECTION, section.value.described(), expected));
+        };
+        if let Some(unknown) = entries.iter().find(|it| !KEYS.contains(&it.key.as_str())) {
+            let found = format!("unknown key {}", quoted(&unknown.key));
+            let near = nearest(&unknown.key, KEYS).unwrap_or(KEYS[0]);
+            let expected = format!("name and shards; the closest match is {near}");
+            return Err(ConfigError::new(
+                Place::line(file, unknown.line),
+                SECTION,
+                found,
+                expected,
+            ));
+        }
+        let value = |key| entries.iter().find(|it| it.key == key).map(|it| &*it.value);
+        let name = value("name").ok_or_else(|| missing("cluster.name", place.clone()))?;
+        let name = sections::name(name, Place::line(file, name.line), "cluster.name", "a name")?;
+        let list = value("shards").ok_or_else(|| missing("cluster.shards", place.clone()))?;
+        Ok(Self { file: file.to_owned(), name: name.to_owned(), shards: read_shards(file, list)? })
+    }
+
+    /// The cluster of a replica and its place there, or `None` if `raft.cluster` is not set.
+    ///
+    /// # Errors
+    /// As [`ClusterFile::read`], or the file does not list this shard.
+    pub fn of(
+        configuration: &Configuration,
+    ) -> Result<Option<(Self, cluster::Place)>, ConfigError> {
+        let Some(path) = &configuration.settings.cluster else { return Ok(None) };
+        let cluster = Self::read(&path.to_string_lossy())?;
+        let place = cluster.place_of(configuration)?;
+        Ok(Some((cluster, place)))
+    }
+
+    /// A listed file may be from before a change of members, so one common address is enough.
+    fn place_of(&self, configuration: &Configuration) -> Result<cluster::Place, ConfigError> {
+        let topology = &configuration.topology;
+        let refused = |found: String, expected: &str| {
+            ConfigError::new(Place::whole(&self.file), "cluster.shards", found, expected)
+        };
+        if topology.groups().len() > 1 {
+            let found = "this shard's partitions have different voters".to_owned();
+            return Err(refused(found, "shards whose partitions all have the same voters"));
+        }
+        let own = || [topology].into_iter().chain(&configuration.former);
+        let has_fingerprint =
+            |it: &ListedShard| own().any(|own| own.fingerprint == it.topology.fingerprint);
+        let has_address = |it: &ListedShard| {
+            let mut addresses = own().flat_map(|own| &own.processes).map(|it| it.peer_address());
+            addresses.any(|own| it.topology.processes.iter().any(|it| it.peer_address() == own))
+        };
+        let shards = || self.shards.iter();
+        let Some(shard) =
+            shards().position(has_fingerprint).or_else(|| shards().position(has_address))
+        else {
+            let address = topology.process(topology.me).peer_address();
+            let found = format!("no shard has a process at {address}, or at that of its peers");
+            return Err(refused(found, "this shard's files among them"));
+        };
+        let (name, shards) = (self.name.clone(), self.shards.len() as u16);
+        Ok(cluster::Place { name, shard: shard as u16, shards })
+    }
+}
+
+fn read_shards(file: &str, list: &Node) -> Result<Vec<ListedShard>, ConfigError> {
+    let refused = |node: &Node, found: String, expected: String| {
+        ConfigError::new(Place::line(file, node.line), "cluster.shards", found, expected)
+    };
+    let expected = || format!("a list of 2 to {SHARDS_MAX} shards, each a file or a list of files");
+    let nodes = match &list.value {
+        Value::Sequence(nodes) if (2..=SHARDS_MAX).contains(&nodes.len()) => nodes,
+        Value::Sequence(nodes) => {
+            return Err(refused(list, format!("a list of {}", nodes.len()), expected()))
+        }
+        _ => return Err(refused(list, list.described(), expected())),
+    };
+    let directory = Path::new(file).parent().unwrap_or(Path::new(""));
+    let path = |node: &Node| match &node.value {
+        Value::Scalar(name) => Ok(directory.join(name).to_string_lossy().into_owned()),
+        _ => Err(refused(node, node.described(), "the name of a file".to_owned())),
+    };
+    let (mut shards, mut owners) = (Vec::new(), BTreeMap::new());
+    for (number, node) in nodes.iter().enumerate() {
+        let files: Vec<String> = match &node.value {
+            Value::Sequence(files) if (1..=FILES_MAX).contains(&files.len()) => {
+                files.iter().map(|it| path(it)).collect::<Result<_, _>>()?
+            }
+            _ => vec![path(node)?],
+        };
+        let (topology, _) = shard::topology(&Sections::read(&files)?, None)?;
+        for address in topology.processes.iter().map(|it| it.peer_address()) {
+            if let Some(other) = owners.insert(address.clone(), number) {
+                let found = format!("shards {other} and {number} both have a process at {address}");
+                return Err(refused(node, found, "each shard once, with its own ports".to_owned()));
+            }
+        }
+        shards.push(ListedShard { files, topology });
+    }
+    Ok(shards)
+}

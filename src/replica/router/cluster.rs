@@ -1,0 +1,400 @@
+//! Routes events to the components in `cluster/`, and carries out their decisions.
+
+use std::sync::Arc;
+
+use super::Replica;
+use crate::ids::{LogIndex, ProcessId, Time};
+use crate::replica::cluster::{Action, Cluster, View};
+use crate::replica::control::Control;
+use crate::replica::host::ClusterFacts;
+use crate::replica::logs::dispatcher::Pass;
+use crate::replica::milestone::Milestone;
+use crate::replica::output::{Event, Severity};
+use crate::types::cluster::{
+    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, RunningEpoch,
+    ShardMember, ShardReport,
+};
+
+/// A leader that should hand over delays the next opening by at most this many election timeouts.
+const HANDOVER_TIMEOUTS: u64 = 2;
+/// A wait for another shard is logged once it has lasted this long.
+const WARN_AFTER_MS: u64 = 3_000;
+
+impl Replica {
+    // The inputs from the runtime.
+
+    /// Whether the other shards should send their reports here.
+    pub fn wants_cluster_reports(&self) -> bool {
+        self.cluster.is_some() && (self.leads() || self.host.gate().is_announced())
+    }
+
+    /// Takes a report of the leader of `shard`.
+    pub fn cluster_report(&mut self, shard: u16, report: ShardReport) {
+        let (is_wanted, now) = (self.wants_cluster_reports(), self.clock.moment());
+        let Some(cluster) = self.cluster.as_mut().filter(|_| is_wanted) else { return };
+        if cluster.receive(shard, report, now) {
+            self.clock.mark_active();
+        }
+    }
+
+    /// A call of the host to another shard has failed in `epoch`. Report it like a refusal: before
+    /// any later promise, and before the return of the stop callback.
+    pub fn cluster_call_failed(&mut self, epoch: u64) {
+        let is_current = |it: &ClusterEpoch| it.opening.epoch == epoch && it.seal.is_none();
+        if self.host.gate().is_announced() && self.cluster_epoch().is_some_and(is_current) {
+            self.host.distrust_stop();
+            self.interrupt_epoch("a call to another shard has failed");
+        }
+    }
+
+    /// Asks for a planned end of `epoch`, if this host executes it. For epoch 0, that means that the
+    /// initial load is complete. Returns whether the request was taken.
+    pub fn end_cluster_epoch(&mut self, epoch: u64) -> bool {
+        let current = self.cluster_epoch().map_or(0, |it| it.opening.epoch);
+        let executes = self.host.gate().is_announced() && current == epoch;
+        let Some(cluster) = self.cluster.as_mut().filter(|_| executes) else { return false };
+        cluster.request_end();
+        self.clock.mark_active();
+        true
+    }
+
+    /// Asks every shard to prepare a backup. Returns the epoch at whose opening it will end.
+    ///
+    /// # Errors
+    /// This replica does not execute an epoch.
+    pub fn request_cluster_backup(&mut self) -> Result<u64, String> {
+        self.with_cluster(|cluster, _| cluster.advance_backup(BackupStage::Preparing));
+        self.clock.mark_active();
+        self.cluster_backup()
+            .ok_or_else(|| "this replica does not lead a running cluster".to_owned())
+    }
+
+    /// The epoch of the backup that this leader should prepare.
+    pub fn cluster_backup(&self) -> Option<u64> {
+        self.cluster.as_deref().filter(|it| it.backup() != BackupStage::Unrequested)?;
+        Some(self.cluster_epoch()?.opening.epoch + 1)
+    }
+
+    /// The backup for `epoch` does not need it delayed. Returns whether that epoch has been opened.
+    pub fn cluster_backup_ready(&mut self, epoch: u64) -> bool {
+        if self.cluster_backup() == Some(epoch) {
+            self.with_cluster(|cluster, _| cluster.advance_backup(BackupStage::Ready));
+            self.clock.mark_active();
+        }
+        self.cluster_epoch().is_some_and(|it| it.opening.epoch >= epoch)
+    }
+
+    /// Opens the next epoch although a shard has lost data.
+    ///
+    /// # Errors
+    /// The cluster is not halted, or not every shard has sealed.
+    pub fn accept_cluster_loss(&mut self) -> Result<(), String> {
+        let cluster = self.cluster.as_deref().ok_or("this shard does not belong to a cluster")?;
+        let entry = cluster.accept_loss(&self.cluster_view())?;
+        self.propose_opening(entry).ok_or_else(|| "leadership is being transferred".to_owned())
+    }
+
+    /// The highest timestamp that the host of any shard is known to have used.
+    pub fn cluster_clock(&self) -> u64 {
+        self.cluster.as_deref().map_or(0, Cluster::clock)
+    }
+
+    /// When a turn should begin for a report or a release.
+    pub fn cluster_due(&self) -> Option<Time> {
+        let cluster = self.cluster.as_deref().filter(|it| it.has_report())?;
+        let view = self.cluster_view();
+        // raft-rs drops proposals during a transfer.
+        cluster.due(&view).filter(|_| view.leading.is_some() && !self.transfer.has_called())
+    }
+
+    // Views.
+
+    pub(super) fn cluster_epoch(&self) -> Option<&ClusterEpoch> {
+        self.dispatcher.head().timestamps().cluster()
+    }
+
+    fn is_misplaced(&self) -> bool {
+        let configured = self.cluster.as_deref().map(Cluster::place);
+        self.cluster_epoch().is_some_and(|it| configured != Some(&it.place))
+    }
+
+    pub(super) fn cluster_facts(&self) -> ClusterFacts {
+        let cluster = self.cluster.as_deref();
+        ClusterFacts {
+            is_misplaced: self.is_misplaced(),
+            opening: cluster.and_then(Cluster::opening_index),
+            has_ended: cluster.is_some_and(Cluster::has_ended),
+        }
+    }
+
+    fn cluster_view(&self) -> View<'_> {
+        let head = self.dispatcher.head();
+        let leading = self.leading.as_ref().filter(|it| head.applied() >= it.first_index());
+        View {
+            now: self.clock.moment(),
+            committed: head.timestamps(),
+            applied: head.applied(),
+            leading: self.lineage_id().zip(leading.map(|it| it.term())).filter(|_| self.leads()),
+            is_announced: self.host.gate().is_announced(),
+            has_stopped: self.host.has_stopped(&self.outbox),
+            highest: self.host.highest_timestamp(head.timestamps()),
+            silence_ms: self.config.timing.stuck_ms().max(4 * self.election_timeout.ms()),
+        }
+    }
+
+    fn with_cluster<T>(&mut self, act: impl FnOnce(&mut Cluster, &View) -> T) -> Option<T> {
+        let mut cluster = self.cluster.take()?;
+        let result = act(&mut cluster, &self.cluster_view());
+        self.cluster = Some(cluster);
+        Some(result)
+    }
+
+    fn shard_member(&self, process: ProcessId) -> ShardMember {
+        match self.registry.current().and_then(|table| table.get(process)) {
+            Some(it) => ShardMember::new(&it.name, &it.address.host, it.address.port),
+            None => ShardMember::new(&process.name(), "", 0),
+        }
+    }
+
+    /// The voter in the region to which all leaders should move.
+    pub(super) fn gathering_target(&self) -> Option<ProcessId> {
+        let region = self.cluster.as_deref()?.target_region(self.clock.moment())?;
+        self.config.voters.iter().copied().find(|&it| self.shard_member(it).name == region)
+    }
+
+    pub(super) fn cluster_status(&self) -> Option<ClusterStatus> {
+        let Some(epoch) = self.cluster_epoch().filter(|_| self.is_misplaced()) else {
+            return Some(self.cluster.as_deref()?.status(&self.cluster_view()));
+        };
+        let configured = match &self.cluster {
+            Some(cluster) => format!("its cluster file makes it {}", cluster.place()),
+            None => "raft.cluster is not set".to_owned(),
+        };
+        Some(ClusterStatus {
+            place: epoch.place.clone(),
+            state: ClusterState::Halted,
+            epoch: epoch.opening.epoch,
+            watermark: epoch.released,
+            waits_for: Some(epoch.place.shard),
+            problem: Some(format!(
+                "This replica cannot lead, because its data belongs to {}, but {configured}; \
+                 restart it with the right cluster file",
+                epoch.place
+            )),
+        })
+    }
+
+    // Changes of the host.
+
+    /// In epoch 0 the host starts at once.
+    pub(super) fn cluster_host_announced(&mut self) {
+        if self.cluster.is_some() && self.cluster_epoch().is_none() {
+            self.out.events.push(Event::Epoch(Some(Arc::default())));
+        }
+    }
+
+    pub(super) fn cluster_host_stepped_down(&mut self) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.leave_epoch();
+            self.out.events.push(Event::Epoch(None));
+        }
+    }
+
+    /// The host should pause, so that the epoch can end without dropping anything.
+    pub(super) fn wants_planned_seal(&self) -> bool {
+        let hands_over = || {
+            let is_ready = |to| self.policy().is_successor_ready(to, &self.snapshot_view());
+            self.cluster_epoch().is_some() && self.snapshots.successor().is_some_and(is_ready)
+        };
+        self.cluster.as_deref().is_some_and(|it| it.wants_planned_end() || hands_over())
+    }
+
+    // Each turn.
+
+    /// Called in each pass, before the gate is updated.
+    pub(super) fn poll_cluster(&mut self) {
+        let Some(has_report) = self.cluster.as_deref().map(Cluster::has_report) else { return };
+        if !self.wants_cluster_reports() || self.is_misplaced() {
+            self.with_cluster(|cluster, _| cluster.follow());
+            return;
+        }
+        if !has_report && !self.describe_members() {
+            return;
+        }
+        match self.with_cluster(Cluster::poll).flatten() {
+            Some(Action::Start(epoch)) => self.start_epoch(epoch),
+            Some(Action::Interrupt(reason)) => self.interrupt_epoch(&reason),
+            Some(Action::Acknowledge(watermark)) => self.host.watermark_committed(watermark),
+            None => {}
+        }
+        if self.cluster.as_deref().is_some_and(Cluster::is_sealed) {
+            self.open_if_due();
+        } else if self.host.gate().is_announced() && self.wants_planned_seal() {
+            if self.cluster_epoch().is_some() && self.host.pause().has_failed(self.clock.moment()) {
+                self.interrupt_epoch("the host has not stopped within raft.pause_timeout_ms");
+            } else if !self.host.pause().is_active() {
+                self.poll_snapshots();
+            }
+        }
+    }
+
+    /// Returns false unless this member leads and knows the state of its shard.
+    fn describe_members(&mut self) -> bool {
+        let followers = self.followers().filter(|_| self.cluster_view().leading.is_some());
+        let Some(assessment) = followers.map(|it| it.assessment()) else { return false };
+        let can_lead = |&&it: &&ProcessId| assessment.counts(it) && !self.registry.is_leaving(it);
+        let voters = self.config.voters.iter().filter(can_lead);
+        let regions = voters.map(|&it| self.shard_member(it).name).collect();
+        let me = self.shard_member(self.config.me);
+        self.with_cluster(|cluster, view| cluster.set_members(me, regions, view)).is_some()
+    }
+
+    fn start_epoch(&mut self, epoch: RunningEpoch) {
+        let leaders: Vec<_> = epoch.leaders.iter().map(|it| it.name.as_str()).collect();
+        let text = format!("cluster epoch {} runs, led by {}", epoch.number, leaders.join(", "));
+        self.log(Severity::Info, text);
+        self.host.start_epoch(epoch.number);
+        self.out.events.push(Event::Epoch(Some(Arc::new(epoch))));
+    }
+
+    /// The host steps down, and the takeover that follows is an ordinary seal.
+    fn interrupt_epoch(&mut self, reason: &str) {
+        let epoch = self.cluster_epoch().map_or(0, |it| it.opening.epoch);
+        if self.cluster.as_deref().is_some_and(|it| !it.has_ended()) {
+            self.log(Severity::Info, format!("ending cluster epoch {epoch}, because {reason}"));
+        }
+        self.release_if_due(true);
+        if self.host.gate().is_announced() {
+            self.with_cluster(|cluster, _| cluster.end_epoch());
+        } else {
+            self.with_cluster(|cluster, _| cluster.leave_epoch());
+            self.host.forget_takeover();
+        }
+    }
+
+    fn open_if_due(&mut self) {
+        // The takeover must precede the opening, or it would seal the new epoch.
+        if self.transfer.is_active() || !self.host.has_proposed_takeover() {
+            return;
+        }
+        let impediments = self.impediments();
+        // A process that shuts down opens at once, because its clients wait for the cut.
+        let should_hand_over = !self.incarnation.is_shutting_down
+            && (self.gathering_target().is_some()
+                || impediments.reason_to_yield().or(impediments.reason_to_resign()).is_some());
+        let wait_ms = HANDOVER_TIMEOUTS * self.election_timeout.ms();
+        let due = |cluster: &mut Cluster, view: &View| {
+            view.leading.and_then(|_| cluster.due_opening(view, wait_ms, should_hand_over))
+        };
+        if let Some(entry) = self.with_cluster(due).flatten() {
+            self.propose_opening(entry);
+        }
+    }
+
+    fn propose_opening(&mut self, entry: ClusterEntry) -> Option<()> {
+        let index = self.propose_controls(&[Control::Cluster(entry)])?;
+        self.with_cluster(|cluster, _| cluster.opened(index))
+    }
+
+    fn release_if_due(&mut self, is_last: bool) {
+        let view = self.cluster_view();
+        let cluster = self.cluster.as_deref().filter(|_| view.leading.is_some());
+        let entry = cluster.and_then(|it| it.due_release(&view, is_last));
+        let Some(entry @ ClusterEntry::Release { released, promised, .. }) = entry else { return };
+        if self.propose_controls(&[Control::Cluster(entry)]).is_some() {
+            self.host.promised_for_host(promised);
+            self.with_cluster(|it, view| it.release_proposed(released, promised, view.now));
+        }
+    }
+
+    /// Proposes what follows the stop of the host. Call it after the gate has been updated.
+    pub(super) fn continue_cluster_stop(&mut self) {
+        let Some(place) = self.cluster.as_deref().filter(|it| !it.has_ended()).map(Cluster::place)
+        else {
+            return;
+        };
+        let is_planned = || self.wants_planned_seal();
+        let seal = match self.cluster_epoch() {
+            _ if !self.host.has_stopped(&self.outbox) || !self.leads() => None,
+            Some(_) if self.host.has_retired() || is_planned() => Some(Control::CleanStop),
+            None if self.host.pause().is_paused() && is_planned() => {
+                Some(Control::Cluster(ClusterEntry::Join(place.clone())))
+            }
+            _ => None,
+        };
+        self.release_if_due(seal.is_some());
+        if let Some(index) = seal.and_then(|it| self.propose_controls(&[it])) {
+            // Nothing may be executed after it, whatever becomes of the pause.
+            self.host.sealed(index);
+            self.with_cluster(|cluster, _| cluster.end_epoch());
+            self.update_gate();
+        }
+    }
+
+    /// Called at the end of a turn.
+    pub(super) fn report_to_cluster(&mut self) {
+        if self.cluster.as_deref().is_some_and(Cluster::has_report) {
+            let take =
+                |it: &mut Cluster, view: &View| view.leading.and_then(|_| it.take_report(view));
+            self.out.cluster_report = self.with_cluster(take).flatten();
+        }
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn tick_cluster(&mut self) {
+        if self.cluster.as_deref().is_some_and(Cluster::has_report) && !self.is_misplaced() {
+            self.describe_members();
+        }
+        // The leader's own load and its own host have their own messages.
+        let is_news = |it: &ClusterStatus| {
+            it.state == ClusterState::Halted || it.waits_for != Some(it.place.shard)
+        };
+        let problem = self.cluster_status().filter(is_news).and_then(|it| it.problem);
+        let now = self.now();
+        self.cluster_waits_since =
+            problem.as_ref().map(|_| self.cluster_waits_since.unwrap_or(now));
+        let has_lasted = |since| now.millis_since(since) >= WARN_AFTER_MS;
+        if let Some(text) = problem.filter(|_| self.cluster_waits_since.is_some_and(has_lasted)) {
+            self.warn("cluster", text);
+        }
+    }
+
+    // Committed entries.
+
+    pub(super) fn apply_cluster_entry(
+        &mut self,
+        entry: &ClusterEntry,
+        index: LogIndex,
+        pass: Pass,
+    ) {
+        let cut = self.dispatcher.apply_cluster_entry(entry, pass);
+        let (Some(cut), ClusterEntry::Open(opening)) = (cut, entry) else { return };
+        if pass == Pass::Commit {
+            self.host.epoch_opened(cut, self.now());
+            let text = format!(
+                "cluster epoch {} opens at entry {index}: transactions up to timestamp {cut} are \
+                 kept, and the next ones lie above {}",
+                opening.epoch, opening.floor
+            );
+            self.log(Severity::Info, text);
+            self.reach(Milestone::Takeover(index));
+            if opening.cut < cut {
+                let text =
+                    "an operator has accepted a loss of data in the cluster, so transactions \
+                            across shards may be partial";
+                self.log(Severity::Warning, text);
+            }
+        }
+        self.cut_held_logs(cut, pass);
+    }
+
+    /// In a cluster, a request for a preferred leader moves all leaders once.
+    pub(super) fn request_region(&mut self, preferred: Option<ProcessId>) {
+        // It is fulfilled here already, and only this leader has to tell the other shards.
+        let preferred = preferred.filter(|&it| Some(it) != self.leader_process() || self.leads());
+        let region = preferred.map(|it| self.shard_member(it).name);
+        if let Some(epoch) = self.cluster_epoch().map(|it| it.opening.epoch) {
+            self.with_cluster(|cluster, _| cluster.request_region(region, epoch));
+        }
+    }
+}

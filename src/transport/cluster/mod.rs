@@ -1,0 +1,16 @@
+//! The links to the other shards of a cluster, which carry their reports.
+//!
+//! Every voter dials every voter of the other shards, so a new leader has its links at once. The
+//! side that has dialled subscribes while it leads, and the other side sends its reports. A process
+//! therefore believes only what comes from an address that it has dialled, and with TLS from a
+//! certificate for that process.
+//!
+//! - `links.rs`: all of them, and what arrives on them. Read this first
+//! - `targets.rs`: which processes are dialled, and when
+//! - `connection.rs`: one connection and its frames
+
+mod connection;
+mod links;
+mod targets;
+
+pub(super) use links::ClusterLinks;
