@@ -223,6 +223,10 @@ enum mako_raft_status
 typedef int32_t mako_raft_status;
 #endif // __cplusplus
 
+// The cluster of shards that a replica belongs to (docs/cluster.md). Any thread may use it, also
+// after the shutdown. Its functions do not wait for the replica, and return 0 or false for null.
+typedef struct mako_raft_cluster mako_raft_cluster;
+
 // Parks a host's workers between transactions. It needs no setup, and its functions ignore null.
 // A worker runs:
 //
@@ -337,6 +341,16 @@ typedef bool (*mako_raft_load_callback)(void *context,
 
 // Stops or restarts the host's workers. See mako_raft_register_pause.
 typedef void (*mako_raft_pause_callback)(void *context);
+
+// The process that leads one shard in a cluster epoch.
+typedef struct mako_raft_cluster_leader {
+    // Its name, followed by a NUL.
+    char name[256];
+    // Its host name or address, followed by a NUL.
+    char host[256];
+    // The port on which it replicates.
+    uint16_t port;
+} mako_raft_cluster_leader;
 
 // Returns the timestamp of the newest transaction in a log, or 0 if it has none. It runs inside
 // each submission, on the submitting thread, and must not call the library.
@@ -985,6 +999,46 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
+// Returns a new handle for the cluster of the default shard. It is null before mako_raft_setup, and
+// unless raft.cluster is set. Such a shard needs a host with a watermark and an undo callback.
+struct mako_raft_cluster *mako_raft_get_cluster(void);
+
+// Frees a handle. It does not affect the replica.
+void mako_raft_cluster_free(struct mako_raft_cluster *cluster);
+
+// The number of this shard: its position in the cluster file, from 0.
+uint32_t mako_raft_cluster_shard(const struct mako_raft_cluster *cluster);
+
+// The number of shards.
+uint32_t mako_raft_cluster_shards(const struct mako_raft_cluster *cluster);
+
+// The cluster epoch of the host's last start, which every call to another shard must carry. Ask in
+// `start_executing`. Epoch 0 is the initial load, and has no such calls.
+uint64_t mako_raft_cluster_epoch(const struct mako_raft_cluster *cluster);
+
+// Writes the leader of `shard` in that epoch. Returns false in epoch 0, and for an unknown shard.
+bool mako_raft_cluster_get_leader(const struct mako_raft_cluster *cluster,
+                                  uint32_t shard,
+                                  struct mako_raft_cluster_leader *leader);
+
+// Whether transactions of `epoch` can still be completed. Once it is false, `stop_executing` must not
+// wait for other shards any more: it wakes the workers that do, and frees the locks that other
+// shards hold here.
+bool mako_raft_cluster_is_running(const struct mako_raft_cluster *cluster,
+                                  uint64_t epoch);
+
+// The highest timestamp that any shard is known to have used. Raise the host's clock to it before
+// each promise, or an idle shard holds back the others.
+uint64_t mako_raft_cluster_clock(const struct mako_raft_cluster *cluster);
+
+// A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards, and
+// is ignored if that is over. Call it before the worker parks or promises.
+void mako_raft_cluster_call_failed(const struct mako_raft_cluster *cluster,
+                                   uint64_t epoch);
+
+// The initial load is submitted, or there is none. Call it after every start in epoch 0.
+void mako_raft_cluster_finish_load(const struct mako_raft_cluster *cluster);
+
 // Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
 // leader, follower and pause callbacks. Logs are submitted with mako_raft_submit, between a start
 // and the return of the next stop. Any refused log stops execution, and the replica then loads a
@@ -1160,6 +1214,9 @@ mako_raft_status mako_raft_shard_promise(const struct mako_raft_shard *shard,
 
 // As mako_raft_watermark. It is 0 for null.
 uint64_t mako_raft_shard_watermark(const struct mako_raft_shard *shard);
+
+// As mako_raft_get_cluster. It is null for null.
+struct mako_raft_cluster *mako_raft_shard_get_cluster(const struct mako_raft_shard *shard);
 
 // For hosts with an event loop or coroutines: calls `callback` once, when mako_raft_receipt_wait
 // would no longer block. That happens inside this call if the outcome is known, and otherwise on

@@ -7,9 +7,12 @@ use raft::eraftpb::Entry;
 
 use super::error::BackupError;
 use super::format::{Summary, Writer};
+use super::history::control;
 use super::rewrite::strip_entry;
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::Holdings;
+use crate::types::cluster::ClusterEntry;
+use crate::types::control::Control;
 use crate::types::snapshot::Epoch;
 
 /// A snapshot and entries that stay consistent while they are read.
@@ -33,8 +36,25 @@ pub fn copy(
     required: LogIndex,
     output: impl Write,
 ) -> Result<Summary, BackupError> {
+    copy_through(source, required, None, output)
+}
+
+/// The same, but for a cluster `epoch` the backup ends at its opening, as those of the other shards do.
+pub fn copy_through(
+    source: &mut dyn Source,
+    required: LogIndex,
+    epoch: Option<u64>,
+    output: impl Write,
+) -> Result<Summary, BackupError> {
     let mut holdings = source.holdings().clone();
     let base = holdings.snapshot_index();
+    let required = match epoch {
+        Some(epoch) => {
+            holdings.commit = find_opening(source, epoch)?;
+            holdings.commit
+        }
+        None => required,
+    };
     if base.max(holdings.commit) == LogIndex(0) {
         return Err("it has no committed entry yet; back up another replica".to_owned().into());
     }
@@ -65,6 +85,7 @@ pub fn copy(
         (manifest.start.checks, manifest.start.origin) = Default::default();
     }
     let mut writer = Writer::new(output, &header, source.has_timed_entries());
+    let end = epoch.map_or(LogIndex(u64::MAX), |_| required);
     let snapshot = holdings.snapshot.as_ref();
     let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);
     while writer.last() < holdings.commit {
@@ -72,6 +93,7 @@ pub fn copy(
             Err(_) if writer.last() >= required => break,
             entries => entries?,
         };
+        entries.retain(|entry| entry.index <= end.0);
         entries.iter_mut().try_for_each(|entry| strip_entry(entry, snapshot, &mut epoch))?;
         writer.entries(&entries)?;
     }
@@ -81,4 +103,29 @@ pub fn copy(
         }
     }
     Ok(writer.finish()?)
+}
+
+/// The entry that opens `epoch`, which must come after everything that the snapshot contains.
+fn find_opening(source: &mut dyn Source, epoch: u64) -> Result<LogIndex, String> {
+    let holdings = source.holdings();
+    let (mut after, commit) =
+        (holdings.snapshot_index().max(holdings.entries_after), holdings.commit);
+    let needed = holdings.complete_at();
+    while after < commit {
+        for entry in source.entries(after)? {
+            after = LogIndex(entry.index);
+            match control(&entry)? {
+                Some(Control::Cluster(ClusterEntry::Open(it)))
+                    if it.epoch == epoch && after >= needed =>
+                {
+                    return Ok(after);
+                }
+                _ => {}
+            }
+        }
+    }
+    Err(format!(
+        "this replica has no snapshot from before cluster epoch {epoch}, or has not reached that \
+         epoch; begin the backup of the cluster again"
+    ))
 }

@@ -36,15 +36,23 @@ impl<'a> MemorySource<'a> {
     /// where compaction cannot take them away from a slow reader.
     pub fn prefetch(&mut self, required: LogIndex, directory: &Path) -> Result<(), String> {
         let unwritable = |error| format!("cannot write to {}: {error}", directory.display());
-        let mut spool = Spool::create(directory).map_err(unwritable)?;
-        let mut after = self.holdings.snapshot_index();
-        while after < required {
-            let batch = self.fetch_batch(after)?;
-            spool.append(after, &batch).map_err(unwritable)?;
-            after.0 += decode_batch(batch)?.len() as u64;
+        let created =
+            || Spool::create(directory, self.holdings.snapshot_index()).map_err(unwritable);
+        let mut spool = self.spool.take().map_or_else(created, Ok)?;
+        while spool.last < required {
+            let batch = self.fetch_batch(spool.last)?;
+            spool.append(&batch).map_err(unwritable)?;
+            spool.last.0 += decode_batch(batch)?.len() as u64;
         }
         self.spool = Some(spool);
         Ok(())
+    }
+
+    /// Adds the entries through `commit`, which were committed after the session had begun.
+    pub fn extend(&mut self, commit: LogIndex, directory: &Path) -> Result<(), String> {
+        self.keep_alive();
+        self.holdings.commit = commit;
+        self.prefetch(commit, directory)
     }
 
     fn fetch_batch(&self, after: LogIndex) -> Result<Bytes, String> {
@@ -103,19 +111,25 @@ fn decode_batch(batch: Bytes) -> Result<Vec<Entry>, String> {
 struct Spool {
     file: File,
     length: u64,
+    last: LogIndex,
     /// The offset and the length of the batch that follows an entry.
     batches: BTreeMap<LogIndex, (u64, usize)>,
 }
 
 impl Spool {
-    fn create(directory: &Path) -> io::Result<Self> {
-        Ok(Self { file: temporary::scratch_file(directory)?, length: 0, batches: BTreeMap::new() })
+    fn create(directory: &Path, last: LogIndex) -> io::Result<Self> {
+        Ok(Self {
+            file: temporary::scratch_file(directory)?,
+            length: 0,
+            last,
+            batches: BTreeMap::new(),
+        })
     }
 
-    fn append(&mut self, after: LogIndex, batch: &[u8]) -> io::Result<()> {
+    fn append(&mut self, batch: &[u8]) -> io::Result<()> {
         RealFiles.check_length(self.length + batch.len() as u64)?;
         self.file.write_all_at(batch, self.length)?;
-        self.batches.insert(after, (self.length, batch.len()));
+        self.batches.insert(self.last, (self.length, batch.len()));
         self.length += batch.len() as u64;
         Ok(())
     }

@@ -27,15 +27,16 @@ mod rewrite;
 mod running;
 mod temporary;
 
-pub use copy::{copy, Source};
+pub use copy::{copy, copy_through, Source};
 pub use directory::DirectorySource;
 pub use error::BackupError;
 pub use format::{Item, Reader, Summary};
 pub use history::{is_compacted_without_snapshot, Finding, History};
 pub use membership::check_role;
 pub use output::{sync_parent, BackupFile, Output, Stream};
-pub use rewrite::{check_restored_entry, restored_log_start, strip_entry};
-pub use running::{from_replica, RunningReplica};
+pub use rewrite::{check_restored_entry, joined_place, restored_log_start, strip_entry};
+pub use running::{from_replica, from_replica_through, RunningReplica};
+pub(crate) use temporary::scratch_file;
 
 #[cfg(test)]
 mod tests;

@@ -1,13 +1,15 @@
 //! What a backup and a restore change in the old shard's entries and log start. No I/O happens here.
 //!
-//! Logs, promises, takeovers and clean stops are data, because they decide which transactions the
-//! host replays. Everything else concerns only the old shard. A restored replica moves to level 7
+//! Logs, promises, takeovers, clean stops and the entries of a cluster are data, because they decide
+//! which transactions the host replays.
+//! Everything else concerns only the old shard. A restored replica moves to level 7
 //! when it applies the first entry that needs it, so no level entry has to be kept or added.
 
 use raft::eraftpb::{ConfState, Entry, EntryType};
 
 use super::history::control;
 use crate::ids::{Level, LogIndex, PartitionId};
+use crate::types::cluster::{ClusterEntry, Place};
 use crate::types::control::Control;
 use crate::types::lineage::Member;
 use crate::types::log_start::LogStart;
@@ -15,7 +17,7 @@ use crate::types::payload::Payload;
 use crate::types::snapshot::{Epoch, Manifest};
 
 fn is_data(control: &Control) -> bool {
-    matches!(control, Control::Takeover | Control::CleanStop)
+    matches!(control, Control::Takeover | Control::CleanStop | Control::Cluster(_))
 }
 
 /// Empties an entry about the old shard's members, leader or level. An adoption changes `epoch`,
@@ -59,10 +61,22 @@ pub fn check_restored_entry(entry: &Entry, partitions: &[PartitionId]) -> Result
     }
 }
 
+/// The place that the shard has taken in a cluster, if it did so with this entry.
+pub fn joined_place(entry: &Entry) -> Option<Place> {
+    match control(entry).ok()?? {
+        Control::Cluster(ClusterEntry::Join(place)) => Some(place),
+        _ => None,
+    }
+}
+
 /// The log start of a restored snapshot, in a shard whose only member is `me`.
 pub fn restored_log_start(old: &LogStart, me: Member) -> LogStart {
     LogStart {
-        level: if old.needs_watermark_level() { Level::WATERMARK } else { Level::LOG_STARTS },
+        level: match old.timestamps.cluster() {
+            Some(_) => Level::CLUSTER,
+            None if old.needs_watermark_level() => Level::WATERMARK,
+            None => Level::LOG_STARTS,
+        },
         configuration: ConfState { voters: vec![me.id.get()], ..ConfState::default() },
         members: vec![me],
         highest_member: me.id,

@@ -1,12 +1,13 @@
 //! The backup of a running replica, whether it is in this process or behind a control socket.
 
 use std::ffi::OsStr;
+use std::io::Write;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
 
-use super::copy::{copy, Source};
+use super::copy::{copy, copy_through, Source};
 use super::directory::DirectorySource;
 use super::error::BackupError;
 use super::format::Summary;
@@ -37,17 +38,54 @@ pub fn from_replica(
     if data_dir.is_empty() {
         return from_memory(replica, &before, settings, output);
     }
-    let data_dir = Path::new(OsStr::from_bytes(&data_dir));
-    let mut source = replica.open_directory(data_dir, before.commit)?;
-    let Holdings { lineage, commit, .. } = *source.holdings();
-    if lineage != before.lineage {
+    let mut source = open_directory(replica, &data_dir, &before)?;
+    let commit = source.holdings().commit;
+    copy(&mut source, commit, output)
+}
+
+/// One shard's part of the backup of a cluster, which ends where `epoch` opens.
+///
+/// The first call of `has_opened` allows the opening, which no snapshot may come after. It is
+/// repeated until it returns true. Meanwhile, entries in memory are set aside in `spool_directory`.
+pub fn from_replica_through(
+    replica: &dyn RunningReplica,
+    epoch: u64,
+    has_opened: &dyn Fn() -> Result<bool, String>,
+    spool_directory: &Path,
+    output: impl Write,
+) -> Result<Summary, BackupError> {
+    let (before, data_dir) = (holdings(replica)?, replica.fetch("directory")?);
+    if !data_dir.is_empty() {
+        while !has_opened()? {}
+        let mut source = open_directory(replica, &data_dir, &holdings(replica)?)?;
+        return copy_through(&mut source, before.commit, Some(epoch), output);
+    }
+    if before.snapshot_index() < before.entries_after {
+        replica.take_snapshot()?;
+    }
+    let fetch = |request: &str| replica.fetch(request);
+    let (mut source, mut is_open) = (MemorySource::open(&fetch)?, false);
+    while !is_open {
+        is_open = has_opened()?;
+        source.extend(holdings(replica)?.commit, spool_directory)?;
+    }
+    copy_through(&mut source, before.commit, Some(epoch), output)
+}
+
+fn open_directory(
+    replica: &dyn RunningReplica,
+    data_dir: &[u8],
+    before: &Holdings,
+) -> Result<DirectorySource, String> {
+    let data_dir = Path::new(OsStr::from_bytes(data_dir));
+    let source = replica.open_directory(data_dir, before.commit)?;
+    if source.holdings().lineage != before.lineage {
         let path = data_dir.display();
         return Err(format!(
             "its {path} is not the directory that this command sees at that path; use -r"
-        )
-        .into());
+        ));
     }
-    copy(&mut source, commit, output)
+    Ok(source)
 }
 
 fn holdings(replica: &dyn RunningReplica) -> Result<Holdings, String> {

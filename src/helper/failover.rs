@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::host::FailoverHost;
 use super::{directory, lifecycle, registration, submission, HelperError};
+use crate::runtime::Cluster;
 use crate::types::snapshot::TimestampLimits;
 
 /// Turns the watermark on, until the shutdown. `host` replaces the leader and follower callbacks,
@@ -37,6 +38,11 @@ pub fn watermark() -> u64 {
         Some(partition) => partition.watermark(),
         None => directory::served_ports().first().map_or(0, |partition| partition.watermark()),
     }
+}
+
+/// The cluster that this shard belongs to. It is `None` before `setup`, and without `raft.cluster`.
+pub fn cluster() -> Option<Cluster> {
+    lifecycle::cluster()
 }
 
 /// Declares the highest timestamp that this host can handle, and the one to assume for a member that

@@ -122,6 +122,15 @@ pub(super) fn before_start<T>(call: &str, action: impl FnOnce() -> T) -> Result<
     }
 }
 
+/// The cluster of the replica, from `setup` until the shutdown.
+pub(super) fn cluster() -> Option<crate::runtime::Cluster> {
+    match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {
+        Life::Ready(prepared) => prepared.cluster(),
+        Life::Starting(shard) | Life::Running(shard) | Life::Ending(shard) => shard.instance().cluster.clone(),
+        Life::Down | Life::Changing | Life::Broken(_) => None,
+    }
+}
+
 /// The library that runs, or that a shutdown is ending: to be looked at.
 pub(super) fn instance() -> Option<Arc<Instance>> {
     match &*LIFE.lock().unwrap_or_else(PoisonError::into_inner) {

@@ -13,7 +13,8 @@ use super::state::StateWatch;
 use crate::ids::{PartitionId, Slot};
 use crate::replica::output::Leadership;
 use crate::runtime::{
-    Applier, Cancellation, CommittedLog, ExecutionStart, Loss, ProfileContext, ReplicaState, Resume,
+    Applier, Cancellation, Cluster, CommittedLog, ExecutionStart, Loss, ProfileContext,
+    ReplicaState, Resume,
 };
 use crate::runtime::{RuntimeHost, StateReader, StateWriter};
 use crate::types::digest::Digest;
@@ -105,6 +106,10 @@ impl RuntimeHost for Adapter {
 
     fn undo(&self, cut: u64) -> Result<(), String> {
         self.host.undo(cut).map_err(|error| error.to_string())
+    }
+
+    fn join_cluster(&self, cluster: &Cluster) -> Result<(), String> {
+        self.host.join_cluster(cluster.clone()).map_err(|error| error.to_string())
     }
 
     fn profile(&self, context: &ProfileContext) -> HostProfile {

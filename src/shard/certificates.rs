@@ -14,8 +14,11 @@ use crate::types::tls::{Subject, TlsFiles, TlsMode};
 /// the host may change its working directory before they are read again.
 pub fn files(configuration: &Configuration, name: &str) -> Option<TlsFiles> {
     let TlsFiles { ca, cert, key } = configuration.settings.tls.files()?.for_process(name);
-    let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| PathBuf::from(path));
     Some(TlsFiles { ca: absolute(&ca), cert: absolute(&cert), key: absolute(&key) })
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| PathBuf::from(path))
 }
 
 /// What the certificate of `process` must be valid for.
@@ -36,8 +39,9 @@ pub(super) fn load(configuration: &Configuration) -> Result<Option<TlsConfig>, T
     let me = configuration.topology.process(configuration.topology.me);
     let Some(files) = files(configuration, &me.name) else { return Ok(None) };
     let overlap = Duration::from_millis(configuration.settings.tls.ca_overlap_ms);
+    let cluster_ca = configuration.settings.cluster_ca.as_deref().map(absolute);
     let certificates =
-        Arc::new(Tls::load_with_overlap(files, subject(configuration, me), overlap)?);
+        Arc::new(Tls::load_for_cluster(files, cluster_ca, subject(configuration, me), overlap)?);
     let (mode, process) = (configuration.settings.tls.peer_mode(), me.name.clone());
     Ok(Some(TlsConfig { certificates, mode, process }))
 }

@@ -204,6 +204,11 @@ impl Shard {
         self.instance.runtime.partitions().first().map_or(0, |it| it.watermark())
     }
 
+    /// The cluster that this shard belongs to, if `raft.cluster` is set.
+    pub fn cluster(&self) -> Option<&super::Cluster> {
+        self.instance.cluster.as_ref()
+    }
+
     /// For a host with its own files: they now hold all logs of `partition` up to `slot` durably.
     /// The Raft log may then be compacted that far, so [`Host::persisted`] must not return less
     /// after a crash.
@@ -482,7 +487,7 @@ impl Shard {
     fn write_backup(&self, output: &mut dyn Output, timeout: Duration) -> Result<u64, Error> {
         refuse_in_callback("a backup")?;
         let snapshot = || self.snapshot(timeout);
-        super::local_backup::write(&self.instance, &self.replica_status()?, &snapshot, output)
+        super::backup::local::write(&self.instance, &self.replica_status()?, &snapshot, output)
     }
 
     /// Lets this replica continue alone after a majority is lost for good, and waits until it leads.

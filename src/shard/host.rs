@@ -3,8 +3,8 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::runtime::Cancellation;
 use crate::runtime::ExecutionStart;
+use crate::runtime::{Cancellation, Cluster};
 use crate::types::digest::Digest;
 use crate::types::snapshot::{OnStepDown, SaveMode};
 
@@ -201,5 +201,14 @@ pub trait Host: Send + Sync + 'static {
     /// The database is then diverged, and is reloaded from a snapshot.
     fn undo(&self, _cut: u64) -> Result<(), HostError> {
         Err("Host::undo is not implemented".into())
+    }
+
+    /// Called once at the start if `raft.cluster` is set. A host with a watermark and undo that
+    /// follows `docs/cluster.md` keeps `cluster`, and returns `Ok`.
+    ///
+    /// # Errors
+    /// The shard then does not start.
+    fn join_cluster(&self, _cluster: Cluster) -> Result<(), HostError> {
+        Err("the host does not implement Host::join_cluster".into())
     }
 }

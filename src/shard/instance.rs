@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
 use crate::config::members::read_lineage;
 use crate::config::Configuration;
 use crate::runtime::{
-    Bound, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage, Threads,
+    Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
+    Threads,
 };
 use crate::storage::disk;
+use crate::transport::ClusterPeers;
 
 use super::live_configuration::LiveConfiguration;
 use super::{certificates, run_id, runtime_config, Error};
@@ -16,6 +19,7 @@ use super::{certificates, run_id, runtime_config, Error};
 pub(crate) struct Instance {
     pub live: Arc<LiveConfiguration>,
     pub runtime: Runtime,
+    pub cluster: Option<Cluster>,
 }
 
 /// A replica whose certificates are loaded and whose storage is open. It has no port or thread yet.
@@ -36,6 +40,7 @@ impl Prepared {
         let members = MembersConfig { table: live.table(), observer: live.clone() };
         let mut config = RuntimeConfig {
             tls,
+            cluster: cluster_of(&configuration)?,
             members: live.has_one_group().then_some(members),
             ..runtime_config::runtime_config(&configuration, run_id::new_run())
         };
@@ -57,6 +62,11 @@ impl Prepared {
         self.config.campaign_at_start = campaigns;
     }
 
+    /// `None` for a single shard.
+    pub fn cluster(&self) -> Option<Cluster> {
+        self.config.cluster.as_ref().map(|(cluster, _)| cluster.clone())
+    }
+
     /// Listens on the replica's port. After an error it may be called again.
     pub(super) fn bind(
         &mut self,
@@ -65,8 +75,18 @@ impl Prepared {
         let _scope = self.live.names().enter();
         let storage = self.storage.take().map_or_else(|| Storage::open(&self.config), Ok)?;
         let (runtime, threads) = Bound::new(self.config.clone(), storage, host)?.split();
-        Ok((Instance { live: self.live.clone(), runtime }, threads))
+        Ok((Instance { live: self.live.clone(), runtime, cluster: self.cluster() }, threads))
     }
+}
+
+fn cluster_of(configuration: &Configuration) -> Result<Option<(Cluster, ClusterPeers)>, Error> {
+    let found = ClusterFile::of(configuration).map_err(|it| Error::Invalid(it.to_string()))?;
+    let Some((file, place)) = found else { return Ok(None) };
+    log::info!("this is {place}");
+    let mut voters: Vec<_> = file.shards.iter().map(ListedShard::voters).collect();
+    // The listed file may be older than the member table.
+    voters[usize::from(place.shard)] = voters_of(&configuration.topology);
+    Ok(Some((Cluster::new(place.clone()), ClusterPeers { place, voters })))
 }
 
 fn describe(configuration: &Configuration, config: &RuntimeConfig) {

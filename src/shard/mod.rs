@@ -7,10 +7,10 @@
 // - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
 // - `commands/`: the commands of the host and the operator
 // - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
-// - `local_backup.rs`: the backup that a host takes of its own replica
+// - `backup/`: backups for the command, for the host and for a cluster
 // - `live_configuration.rs`: the configuration as membership changes leave it
 // - `report/`: the types of the full status
-// - `status/`, `backup.rs`: the status endpoint and the control socket
+// - `status/`: the status endpoint and the control socket
 
 mod adapter;
 mod backup;
@@ -24,7 +24,6 @@ mod host;
 mod instance;
 mod lifecycle;
 mod live_configuration;
-mod local_backup;
 mod memory_plan;
 mod pending;
 mod receipts;
@@ -40,7 +39,9 @@ mod usable_memory;
 #[doc(inline)]
 pub use crate::runtime::Cancellation;
 #[doc(inline)]
-pub use crate::runtime::{ExecutionStart, Worker, WorkerGate};
+pub use crate::runtime::{Cluster, ExecutionStart, Worker, WorkerGate};
+#[doc(inline)]
+pub use crate::types::cluster::{RunningEpoch, ShardMember};
 #[doc(inline)]
 pub use crate::types::digest::Digest;
 #[doc(inline)]

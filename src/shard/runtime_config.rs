@@ -78,6 +78,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         compression: settings.compression,
         tls: None,
         members: None,
+        cluster: None,
         snapshots: SnapshotConfig {
             on_step_down: settings.on_step_down,
             spill_dir: settings.spill_dir.as_deref().map(absolute),

@@ -6,6 +6,7 @@ mod harness;
 mod administration;
 mod bootstrap;
 mod check;
+mod cluster;
 mod early_logs;
 mod example;
 mod features;

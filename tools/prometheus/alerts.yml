@@ -138,6 +138,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The watermark of {{ $labels.instance }} stands still, so nothing is acknowledged"
+      - alert: MakoRaftClusterWaiting
+        expr: mako_raft_cluster_waits_for_shard unless mako_raft_cluster_halted == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} waits for shard {{ $value }}, so nothing is acknowledged"
+      - alert: MakoRaftClusterHalted
+        expr: mako_raft_cluster_halted == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} is halted, and needs an operator"
       - alert: MakoRaftTimestampsRunningOut
         expr: mako_raft_watermark >= mako_raft_timestamp_limit / 2
         for: 1m

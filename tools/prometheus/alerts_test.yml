@@ -296,6 +296,27 @@ tests:
             exp_annotations:
               summary: "The watermark of a1 stands still, so nothing is acknowledged"
 
+  - name: a cluster that waits alerts with the shard, until it is halted
+    interval: 1m
+    input_series:
+      - {series: 'mako_raft_cluster_waits_for_shard{instance="a1"}', values: 0x4}
+      - {series: 'mako_raft_cluster_halted{instance="a1"}', values: 0 0 0 1 1}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MakoRaftClusterWaiting
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a1}
+            exp_annotations:
+              summary: "The cluster of a1 waits for shard 0, so nothing is acknowledged"
+      - {eval_time: 2m, alertname: MakoRaftClusterHalted, exp_alerts: []}
+      - {eval_time: 4m, alertname: MakoRaftClusterWaiting, exp_alerts: []}
+      - eval_time: 4m
+        alertname: MakoRaftClusterHalted
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a1}
+            exp_annotations:
+              summary: "The cluster of a1 is halted, and needs an operator"
+
   - name: timestamps alert from half of their limit
     interval: 1m
     input_series:

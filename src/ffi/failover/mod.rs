@@ -2,9 +2,11 @@
 //!
 //! - `callbacks.rs`: the host's callbacks, for the default shard and for handles. Start here
 //! - `default_shard.rs`: registration, promises and the watermark of the global functions
+//! - `cluster.rs`: what a host in a cluster of shards asks and reports
 //! - `gate.rs`: the gate for workers
 
 // The header keeps this order.
 pub mod callbacks;
+pub mod cluster;
 pub mod default_shard;
 pub mod gate;

@@ -442,6 +442,11 @@ impl Host for ForeignHost {
     fn undo(&self, cut: u64) -> Result<(), HostError> {
         Ok(self.failover.as_ref().ok_or("host.failover is null")?.undo(&self.context, cut)?)
     }
+
+    /// A C host asks its handle for the cluster.
+    fn join_cluster(&self, _: crate::Cluster) -> Result<(), HostError> {
+        Ok(())
+    }
 }
 
 /// Keeps the first error, so that a callback that ignores a status cannot report success.

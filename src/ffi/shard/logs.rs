@@ -7,6 +7,7 @@ use std::task::{Wake, Waker};
 
 use crate::ffi::boundary::reading;
 use crate::ffi::callbacks::Context;
+use crate::ffi::failover::cluster::mako_raft_cluster;
 use crate::ffi::{exiting, mako_raft_status};
 use crate::helper::{in_callback, inside_callback};
 use crate::{Applied, Error, Pending, Shard};
@@ -99,6 +100,16 @@ pub unsafe extern "C" fn mako_raft_shard_promise(
 pub unsafe extern "C" fn mako_raft_shard_watermark(shard: *const mako_raft_shard) -> u64 {
     // SAFETY: null or a live handle.
     reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.watermark()))
+}
+
+/// As mako_raft_get_cluster. It is null for null.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_get_cluster(
+    shard: *const mako_raft_shard,
+) -> *mut mako_raft_cluster {
+    // SAFETY: null or a live handle.
+    let cluster = || unsafe { shard.as_ref() }?.shard.cluster().cloned();
+    reading(std::ptr::null_mut(), || mako_raft_cluster::handle(cluster()))
 }
 
 /// A receipt has its outcome. It must not block, because it delays the partition's next log.

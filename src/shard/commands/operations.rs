@@ -43,6 +43,18 @@ impl Instance {
         answer.map_err(|why| unanswered("resume", &self.runtime, why))?.map_err(Error::Refused)
     }
 
+    /// Lets a cluster continue although one of its shards has lost data.
+    pub fn accept_loss(&self) -> Result<(), Error> {
+        let answer = self.runtime.ask(|replica| replica.accept_cluster_loss());
+        answer.map_err(|why| unanswered("accept-loss", &self.runtime, why))?.map_err(Error::Refused)
+    }
+
+    /// Begins a backup of the cluster, and returns its epoch.
+    pub fn request_cluster_backup(&self) -> Result<u64, Error> {
+        let answer = self.runtime.ask(|replica| replica.request_cluster_backup());
+        answer.map_err(|why| unanswered("the backup", &self.runtime, why))?.map_err(Error::Refused)
+    }
+
     /// Starts a snapshot, whose result appears in the status. With `adopt`, this replica's database
     /// replaces all others.
     pub fn request_snapshot(&self, adopt: bool) -> Result<(), Error> {

@@ -1,5 +1,7 @@
 //! The paths of the commands. Only the control socket accepts them.
 
+use std::sync::Arc;
+
 use crate::config::description;
 use crate::shard::backup::Backups;
 use crate::shard::Instance;
@@ -23,13 +25,26 @@ const CHECK: &str = "/check/";
 const INIT: &str = "/init";
 /// Lets a halted lineage continue.
 const RESUME: &str = "/resume";
+/// Lets a cluster continue although one of its shards has lost data. Only a leader accepts it.
+const ACCEPT_LOSS: &str = "/cluster/accept-loss";
+/// Begins a backup of the cluster, and answers with its epoch. Only a leader accepts it.
+const BEGIN_CLUSTER_BACKUP: &str = "/cluster/backup";
+/// The requests for a part of that backup.
+const CLUSTER_BACKUP: &str = "/cluster/backup/";
 /// The id of no site.
 const NOBODY: i32 = -1;
 
 /// Carries out the command with this path.
-pub(in crate::shard) fn execute(path: &str, instance: &Instance, backups: &mut Backups) -> Reply {
+pub(in crate::shard) fn execute(
+    path: &str,
+    instance: &Arc<Instance>,
+    backups: &mut Backups,
+) -> Reply {
     if let Some(request) = path.strip_prefix(BACKUP) {
         return backups.answer(request, &instance.runtime).map_or_else(Reply::Refused, Reply::Data);
+    }
+    if let Some(request) = path.strip_prefix(CLUSTER_BACKUP) {
+        return backups.retained.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);
     }
     if let Some(request) = path.strip_prefix(membership::PREFIX) {
         return match membership::parse(request) {
@@ -56,6 +71,11 @@ pub(in crate::shard) fn execute(path: &str, instance: &Instance, backups: &mut B
         INIT => once_saved(instance.runtime.initialize().into(), instance),
         description::ROUTE => Reply::Data(description::render(&instance.live.get()).into()),
         RESUME => instance.resume().into(),
+        BEGIN_CLUSTER_BACKUP => match instance.request_cluster_backup() {
+            Ok(epoch) => Reply::Data(epoch.to_le_bytes().into()),
+            Err(error) => Reply::Refused(error.to_string()),
+        },
+        ACCEPT_LOSS => instance.accept_loss().into(),
         FORCE => instance.force_new_cluster().into(),
         SNAPSHOT | ADOPT => instance.request_snapshot(path == ADOPT).into(),
         _ => {

@@ -7,6 +7,7 @@
 
 mod assessment;
 mod check;
+mod cluster;
 mod network;
 mod replica;
 mod snapshot;
@@ -17,6 +18,8 @@ use crate::types::status::words;
 
 #[doc(inline)]
 pub use crate::replica::output::{FlowLimit, WaitsFor};
+#[doc(inline)]
+pub use crate::types::cluster::ClusterState;
 #[doc(inline)]
 pub use crate::types::digest::CheckVerdict;
 #[doc(inline)]
@@ -29,6 +32,7 @@ pub use crate::types::status::{Role, Word};
 pub use crate::types::tls::TlsMode;
 pub use assessment::{Assessment, Stall, Voter, VoterProblem};
 pub use check::{Checks, Compared, Comparison};
+pub use cluster::ClusterReport;
 pub use network::{Link, Network, Peer, Tls};
 pub use replica::{Completeness, DiskLeft, Lineage, Partition, Replica, Survives, Watermark};
 pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
@@ -84,6 +88,9 @@ pub struct Report {
     /// `None`, and absent from the JSON, for a host without digests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,
+    /// Present if the shard belongs to a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterReport>,
 }
 
 impl Report {

@@ -57,6 +57,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
             .then(|| Membership { version: table.version.to_string(), table: table.to_text() }),
         bootstrap: settings.bootstrap.into(),
         checks: status.and_then(|status| status.check).map(Checks::of),
+        cluster: status.and_then(|status| status.cluster.as_ref()).map(watermark::cluster::compose),
     }
 }
 

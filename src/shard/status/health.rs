@@ -5,6 +5,7 @@ use crate::ids::ProcessId;
 use crate::replica::output::{Role, Status, WaitsFor};
 use crate::shard::report::Checks;
 use crate::types::assessment::Shortfall;
+use crate::types::cluster::ClusterState;
 
 use super::assessment::explanation;
 use super::sample::Sample;
@@ -31,10 +32,18 @@ pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
     match status.waits_for {
         WaitsFor::Restart => Err(status.advice.clone().unwrap_or_default()),
         _ if status.leader.is_none() => Err(format!("no leader; {}", waits(status))),
-        WaitsFor::Nothing => match status.watermark.and_then(|it| it.obstacle) {
-            Some(obstacle) => Err(obstacle.to_owned()),
-            None => Ok(()),
-        },
+        WaitsFor::Nothing => {
+            let cluster = status.cluster.as_ref();
+            // If this shard is the one that the cluster waits for, its own obstacle says more.
+            let is_cause = cluster.is_none_or(|it| {
+                it.waits_for.is_none_or(|shard| shard == it.place.shard)
+                    && it.state != ClusterState::Halted
+            });
+            match status.watermark.and_then(|it| it.obstacle).filter(|_| is_cause) {
+                Some(obstacle) => Err(obstacle.to_owned()),
+                None => cluster.map_or(Ok(()), super::watermark::cluster::check),
+            }
+        }
         // Only the leader knows what holds its submitters up.
         _ if sample.is_leader() => Err(waits(status)),
         _ => Ok(()),
@@ -53,6 +62,8 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         let advice = status.advice.as_deref().map(|advice| advice.trim_end_matches('.'));
         problems.extend(advice.map(|advice| format!("{name}: {advice}.")));
         problems.extend(split(status));
+        problems
+            .extend(status.cluster.iter().flat_map(|it| &it.problem).map(|it| format!("{it}.")));
         problems.extend(status.check.and_then(|it| Checks::of(it).problem()));
         let watermark = status.watermark.and_then(|it| it.problem().or_else(|| it.warning()));
         problems.extend(watermark.map(|text| text + "."));

@@ -113,6 +113,9 @@ pub(super) fn page(report: &Report, sample: &Sample<'_>, settings: &Settings) ->
     if let Some(tls) = &report.tls {
         super::tls::write(&mut metrics, tls);
     }
+    if let Some(cluster) = &report.cluster {
+        super::watermark::cluster::write(&mut metrics, cluster);
+    }
     if let Some(watermark) = &report.watermark {
         super::watermark::write(&mut metrics, watermark);
     }

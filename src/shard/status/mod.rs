@@ -211,6 +211,7 @@ impl Informant for Pages {
 
     fn look(&mut self) {
         self.backups.expire();
+        self.backups.retained.poll(&self.instance);
         self.history.look(&self.instance.runtime);
     }
 }

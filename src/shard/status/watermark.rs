@@ -1,5 +1,7 @@
 //! The watermark in the report and in the metrics.
 
+pub(super) mod cluster;
+
 use super::metrics::Metrics;
 use crate::shard::report::Watermark;
 use crate::types::status::WatermarkStatus;

@@ -8,15 +8,15 @@ use std::path::Path;
 use bytes::Bytes;
 use rustix::process::{getrlimit, Resource};
 
-use super::backup::Backups;
-use super::{Error, Instance};
+use super::Backups;
 use crate::backup::{self, BackupError, DirectorySource, Output, RunningReplica};
 use crate::ids::LogIndex;
 use crate::replica::output::Status;
+use crate::shard::{Error, Instance};
 use crate::sys::descriptors;
 
 /// Writes and commits a backup of the replica that has this `status`. Returns its last entry.
-pub(super) fn write(
+pub(in crate::shard) fn write(
     instance: &Instance,
     status: &Status,
     snapshot: &dyn Fn() -> Result<u64, Error>,
@@ -25,9 +25,15 @@ pub(super) fn write(
     let configuration = instance.live.get();
     let name = configuration.topology.name_of(configuration.topology.me);
     backup::check_role(name, Some(status.role_kind)).map_err(Error::Refused)?;
-    let replica = Local { instance, sessions: RefCell::default(), snapshot };
+    let replica = Local::new(instance, snapshot);
     let summary = backup::from_replica(&replica, &configuration.settings, output).map_err(error)?;
     output.commit().map_err(|cause| error(cause.into()))?;
+    if status.cluster.is_some() {
+        log::warn!(
+            "backup: it will not match the backups of the other shards; back up a cluster with \
+             mako-raft backup and the cluster file"
+        );
+    }
     if status.leader.is_none() {
         log::warn!("backup: {name} knows no leader, so other replicas may have committed more");
     }
@@ -41,10 +47,16 @@ fn error(cause: BackupError) -> Error {
     }
 }
 
-struct Local<'a> {
+pub(super) struct Local<'a> {
     instance: &'a Instance,
     sessions: RefCell<Backups>,
     snapshot: &'a dyn Fn() -> Result<u64, Error>,
+}
+
+impl<'a> Local<'a> {
+    pub fn new(instance: &'a Instance, snapshot: &'a dyn Fn() -> Result<u64, Error>) -> Self {
+        Self { instance, sessions: RefCell::default(), snapshot }
+    }
 }
 
 impl RunningReplica for Local<'_> {

@@ -3,6 +3,12 @@
 //! The command fetches one small piece per request, so a slow reader costs the replica no memory
 //! and holds up nothing. A session only keeps the snapshot's files open. A replica with a data
 //! directory names that instead, and the command reads it without involving the host's process.
+//!
+//! - `local.rs`: the backup that a host takes of its own replica
+//! - `retained.rs`: this shard's part of the backup of a cluster
+
+pub(super) mod local;
+pub(super) mod retained;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::os::unix::ffi::OsStrExt;
@@ -31,6 +37,7 @@ struct Session {
 pub(super) struct Backups {
     /// The most recently used one is last.
     sessions: VecDeque<Session>,
+    pub retained: retained::Retained,
 }
 
 impl Backups {

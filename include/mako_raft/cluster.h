@@ -1,0 +1,74 @@
+// For a FailoverHost whose transactions span several shards. See docs/cluster.md.
+// Header-only C++11 over the C ABI; it declares none of Mako's names.
+#ifndef MAKO_RAFT_CLUSTER_H
+#define MAKO_RAFT_CLUSTER_H
+
+#include <cstdint>
+#include <memory>
+#include <stdexcept>
+#include <string>
+
+#include "failover.h"
+
+namespace mako_raft {
+
+// The process that leads one shard in a cluster epoch.
+struct ShardLeader {
+  std::string name;
+  std::string host;
+  // The port on which it replicates.
+  uint16_t port;
+};
+
+// Any thread may use it, also after the shutdown. No method waits for the replica.
+class Cluster {
+ public:
+  // That of the default shard. Create it after `setup`.
+  Cluster() : Cluster(mako_raft_get_cluster()) {}
+  // Takes the result of mako_raft_shard_get_cluster.
+  explicit Cluster(mako_raft_cluster* handle) : handle_(handle, &mako_raft_cluster_free) {}
+
+  // False unless raft.cluster is set.
+  explicit operator bool() const { return handle_ != nullptr; }
+
+  // The number of this shard: its position in the cluster file, from 0.
+  uint32_t shard() const { return mako_raft_cluster_shard(handle_.get()); }
+  uint32_t shards() const { return mako_raft_cluster_shards(handle_.get()); }
+
+  // The epoch of the host's last start, which every call to another shard must carry. Ask in
+  // start_executing. Epoch 0 is the initial load, and has no such calls.
+  uint64_t epoch() const { return mako_raft_cluster_epoch(handle_.get()); }
+  // The leader in that epoch. Throws std::out_of_range in epoch 0, and for an unknown shard.
+  ShardLeader leader(uint32_t shard) const {
+    mako_raft_cluster_leader found;
+    if (!mako_raft_cluster_get_leader(handle_.get(), shard, &found)) {
+      throw std::out_of_range("shard " + std::to_string(shard) + " has no leader in this epoch");
+    }
+    return ShardLeader{found.name, found.host, found.port};
+  }
+
+  // Whether transactions of `epoch` can still be completed. Once it is false, stop_executing must
+  // not wait for other shards any more: it wakes the workers that do, and frees the locks that
+  // other shards hold here.
+  bool is_running(uint64_t epoch) const {
+    return mako_raft_cluster_is_running(handle_.get(), epoch);
+  }
+
+  // The highest timestamp that any shard is known to have used. Raise the host's clock to it before
+  // each promise, or an idle shard holds back the others.
+  uint64_t clock() const { return mako_raft_cluster_clock(handle_.get()); }
+
+  // A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards,
+  // and is ignored if that is over. Call it before the worker parks or promises.
+  void call_failed(uint64_t epoch) const { mako_raft_cluster_call_failed(handle_.get(), epoch); }
+
+  // The initial load is submitted, or there is none. Call it after every start in epoch 0.
+  void finish_load() const { mako_raft_cluster_finish_load(handle_.get()); }
+
+ private:
+  std::unique_ptr<mako_raft_cluster, void (*)(mako_raft_cluster*)> handle_;
+};
+
+}  // namespace mako_raft
+
+#endif  // MAKO_RAFT_CLUSTER_H

@@ -1,0 +1,135 @@
+//! The C ABI of [`Cluster`].
+
+use std::ffi::c_char;
+use std::ptr::null_mut;
+
+use crate::ffi::boundary::{infallible, reading};
+use crate::{helper, Cluster};
+
+/// The cluster of shards that a replica belongs to (docs/cluster.md). Any thread may use it, also
+/// after the shutdown. Its functions do not wait for the replica, and return 0 or false for null.
+pub struct mako_raft_cluster(Cluster);
+
+impl mako_raft_cluster {
+    pub(in crate::ffi) fn handle(cluster: Option<Cluster>) -> *mut Self {
+        cluster.map_or(null_mut(), |it| Box::into_raw(Box::new(Self(it))))
+    }
+}
+
+/// The process that leads one shard in a cluster epoch.
+#[repr(C)]
+pub struct mako_raft_cluster_leader {
+    /// Its name, followed by a NUL.
+    pub name: [c_char; 256],
+    /// Its host name or address, followed by a NUL.
+    pub host: [c_char; 256],
+    /// The port on which it replicates.
+    pub port: u16,
+}
+
+fn terminated(text: &str) -> [c_char; 256] {
+    let mut bytes = text.bytes().take(255);
+    [(); 256].map(|()| bytes.next().unwrap_or(0) as c_char)
+}
+
+/// # Safety
+/// `cluster` is null or a live handle.
+unsafe fn with<T: Default>(
+    cluster: *const mako_raft_cluster,
+    act: impl FnOnce(&Cluster) -> T,
+) -> T {
+    // SAFETY: the caller's.
+    reading(T::default(), || unsafe { cluster.as_ref() }.map(|it| act(&it.0)).unwrap_or_default())
+}
+
+/// Returns a new handle for the cluster of the default shard. It is null before mako_raft_setup, and
+/// unless raft.cluster is set. Such a shard needs a host with a watermark and an undo callback.
+#[no_mangle]
+pub extern "C" fn mako_raft_get_cluster() -> *mut mako_raft_cluster {
+    infallible(null_mut(), || mako_raft_cluster::handle(helper::cluster()))
+}
+
+/// Frees a handle. It does not affect the replica.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_free(cluster: *mut mako_raft_cluster) {
+    if !cluster.is_null() {
+        // SAFETY: a live handle, which `handle` has leaked.
+        drop(unsafe { Box::from_raw(cluster) });
+    }
+}
+
+/// The number of this shard: its position in the cluster file, from 0.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_shard(cluster: *const mako_raft_cluster) -> u32 {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, Cluster::shard) }
+}
+
+/// The number of shards.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_shards(cluster: *const mako_raft_cluster) -> u32 {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, Cluster::shards) }
+}
+
+/// The cluster epoch of the host's last start, which every call to another shard must carry. Ask in
+/// `start_executing`. Epoch 0 is the initial load, and has no such calls.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_epoch(cluster: *const mako_raft_cluster) -> u64 {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, |it| it.epoch().number) }
+}
+
+/// Writes the leader of `shard` in that epoch. Returns false in epoch 0, and for an unknown shard.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_get_leader(
+    cluster: *const mako_raft_cluster,
+    shard: u32,
+    leader: *mut mako_raft_cluster_leader,
+) -> bool {
+    // SAFETY: null or a live handle.
+    let found = unsafe { with(cluster, |it| it.epoch().leaders.get(shard as usize).cloned()) };
+    let Some(found) = found.filter(|_| !leader.is_null()) else { return false };
+    let (name, host) = (terminated(&found.name), terminated(&found.host));
+    // SAFETY: not null, so the caller's structure.
+    unsafe { leader.write(mako_raft_cluster_leader { name, host, port: found.port }) };
+    true
+}
+
+/// Whether transactions of `epoch` can still be completed. Once it is false, `stop_executing` must not
+/// wait for other shards any more: it wakes the workers that do, and frees the locks that other
+/// shards hold here.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_is_running(
+    cluster: *const mako_raft_cluster,
+    epoch: u64,
+) -> bool {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, |it| it.is_running(epoch)) }
+}
+
+/// The highest timestamp that any shard is known to have used. Raise the host's clock to it before
+/// each promise, or an idle shard holds back the others.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_clock(cluster: *const mako_raft_cluster) -> u64 {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, Cluster::clock) }
+}
+
+/// A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards, and
+/// is ignored if that is over. Call it before the worker parks or promises.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_call_failed(
+    cluster: *const mako_raft_cluster,
+    epoch: u64,
+) {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, |it| it.call_failed(epoch)) }
+}
+
+/// The initial load is submitted, or there is none. Call it after every start in epoch 0.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_cluster_finish_load(cluster: *const mako_raft_cluster) {
+    // SAFETY: null or a live handle.
+    unsafe { with(cluster, Cluster::finish_load) }
+}
