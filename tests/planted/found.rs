@@ -105,6 +105,21 @@ finds! {
     a_replay_that_does_not_wait_for_the_undo_is_found: ReplayBeforeUndo, Undo, 0..100;
     an_undo_after_a_lost_log_without_a_timestamp_is_found: UndoUntimedLoss, Undo, 0..200;
     an_undo_that_keeps_a_dropped_transaction_is_found: UndoAboveCut, Undo, 0..100;
+    a_shard_that_cuts_at_its_own_seal_is_found: CutAtOwnSeal, Cluster, 0..20;
+    a_cluster_that_cuts_at_its_highest_seal_is_found: CutAtHighestSeal, Cluster, 0..20;
+    a_cluster_that_acknowledges_up_to_its_fastest_shard_is_found: ReleaseAtFastestShard, Cluster, 0..20;
+    a_shard_that_replays_without_a_release_is_found: ReplayWithoutRelease, Cluster, 0..20;
+    a_log_that_moves_the_watermark_of_a_cluster_is_found: LogsAdvanceCluster, Cluster, 0..300;
+    a_cluster_that_ignores_a_failed_call_is_found: IgnoreFailedCall, Cluster, 0..100;
+}
+
+/// Another shard must open the next epoch while the seal cannot commit, which few seeds have.
+#[test]
+fn a_seal_that_is_reported_before_it_commits_is_found() {
+    plant(Some(Bug::SealBeforeCommit));
+    let result = (0..4).try_for_each(crate::cluster::seal_without_a_majority);
+    plant(None);
+    assert!(result.is_err());
 }
 
 /// Two campaigns meet in one term only where messages take long, which few seeds have.

@@ -60,6 +60,14 @@ bugs! {
     ReplayBeforeUndo,
     UndoUntimedLoss,
     UndoAboveCut,
+    // A rule of the cluster is broken.
+    CutAtOwnSeal,
+    CutAtHighestSeal,
+    ReleaseAtFastestShard,
+    ReplayWithoutRelease,
+    LogsAdvanceCluster,
+    SealBeforeCommit,
+    IgnoreFailedCall,
     // The host is started, or relied on, too early.
     PublishBeforeStart,
     ResumeBeforeLastBatch,

@@ -2,6 +2,7 @@
 
 mod bank;
 mod careless;
+mod cluster;
 mod dropped_links;
 mod long_ways;
 mod loaded_links;

@@ -28,6 +28,7 @@ pub mod reads;
 pub mod replacing;
 pub mod run;
 pub mod schedule;
+pub mod shards;
 pub mod snapshot;
 pub mod trace;
 pub mod transcript;

@@ -267,10 +267,12 @@ pub enum Profile {
     Promise,
     /// The bank with an undo callback.
     Undo,
+    /// Two to four shards of that bank, with transfers between them.
+    Cluster,
 }
 
 /// All profiles with the names that the command line knows.
-pub const PROFILES: [(Profile, &str); 19] = [
+pub const PROFILES: [(Profile, &str); 20] = [
     (Profile::Default, "default"),
     (Profile::Memory, "memory"),
     (Profile::Durable, "durable"),
@@ -290,6 +292,7 @@ pub const PROFILES: [(Profile, &str); 19] = [
     (Profile::Doubt, "doubt"),
     (Profile::Promise, "promise"),
     (Profile::Undo, "undo"),
+    (Profile::Cluster, "cluster"),
 ];
 
 impl Profile {
@@ -452,7 +455,7 @@ impl Plan {
         let durable = match profile {
             Profile::Memory | Profile::Replaced | Profile::Moving | Profile::Snapshots | Profile::Members => false,
             Profile::Mixed | Profile::Sick | Profile::Adoption | Profile::Careless => false,
-            Profile::Bank | Profile::Doubt | Profile::Promise | Profile::Undo => false,
+            Profile::Bank | Profile::Doubt | Profile::Promise | Profile::Undo | Profile::Cluster => false,
             Profile::Reckless => choose_reckless_disks(request.seed),
             Profile::Durable | Profile::OldCopy => true,
             Profile::Default | Profile::Calm => random.chance(350),

@@ -91,6 +91,9 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     if request.profile == Profile::Careless {
         return careless::run(request, detail);
     }
+    if request.profile == Profile::Cluster {
+        return super::shards::run(request, detail);
+    }
     if matches!(request.profile, Profile::Bank | Profile::Doubt | Profile::Promise | Profile::Undo) {
         return bank::run(request, detail);
     }

@@ -78,6 +78,11 @@ impl Schedule {
         self.heap.push(Reverse((self.now + delay_us, self.order, event)));
     }
 
+    /// When the next event happens.
+    pub fn next_at(&self) -> Option<u64> {
+        self.heap.peek().map(|Reverse((at, ..))| *at)
+    }
+
     /// The next event not after `until`; the clock moves to it.
     pub fn next(&mut self, until: u64) -> Option<Event> {
         let &Reverse((at, _, event)) = self.heap.peek()?;

@@ -198,6 +198,7 @@ impl World {
         }
         let life = &mut self.lives[id];
         match event {
+            Output::Epoch(_) => unreachable!("only the bank runs in a cluster"),
             Output::Gate(gate) => {
                 let has_closed_chunks = matches!(life.gate, Gate::Closed { .. }) && life.close_intakes();
                 life.gate = gate;
@@ -433,6 +434,7 @@ impl World {
 /// An event as a line of the transcript.
 pub(super) fn line(event: &Output) -> String {
     match event {
+        Output::Epoch(epoch) => format!("executes in {epoch:?}"),
         Output::Read(read, result) => format!("ends read {read}: {result:?}"),
         Output::SaveMembers(table) => format!("stores table {}", table.version),
         Output::SaveLineage(record) => format!("stores {record:?}"),

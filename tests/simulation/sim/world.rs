@@ -424,6 +424,7 @@ impl World {
             preferred: plan.preferred,
             campaign_at_start: !self.processes[process as usize].stands_back,
             restore: self.processes[process as usize].restore.clone(),
+            cluster: None,
             start: Default::default(),
             durable: plan.has_disk(process),
             older: None,

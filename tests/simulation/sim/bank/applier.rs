@@ -192,7 +192,7 @@ impl Applier {
             cx.minor(self.process, || format!("{verb} {batch:?} on {partition}, cut {cut:?}"));
             let kept = batch.partition_point(|it| cut.is_none_or(|cut| it.timestamp <= cut));
             for transaction in &batch[..kept] {
-                cx.audit.settle(transaction.id, commit);
+                cx.audit.deliver(transaction.id, commit);
             }
             if !executed_here {
                 host.replay(&batch, cut);

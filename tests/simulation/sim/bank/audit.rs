@@ -1,7 +1,7 @@
 //! The invariants of the bank's data. They follow from what the hosts have executed and have been
 //! told, and do not repeat the library's computation of the watermark.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mako_raft::ids::{LogIndex, Term};
 
@@ -47,9 +47,17 @@ impl Settled {
 pub struct Audit {
     executions: Vec<Execution>,
     settled: Settled,
+    acknowledged: BTreeSet<TransactionId>,
+    delivered: BTreeSet<TransactionId>,
+    /// Money also moves to and from other shards.
+    is_in_cluster: bool,
 }
 
 impl Audit {
+    pub fn new(is_in_cluster: bool) -> Self {
+        Self { is_in_cluster, ..Self::default() }
+    }
+
     /// Records a new transaction, and returns its number.
     pub fn execute(&mut self, term: Term, read_from: [Option<TransactionId>; 2]) -> TransactionId {
         self.executions.push(Execution { term, read_from });
@@ -60,9 +68,30 @@ impl Audit {
         self.executions.len() as TransactionId
     }
 
-    pub fn settle(&mut self, id: TransactionId, commit: LogIndex) {
+    fn settle(&mut self, id: TransactionId, commit: LogIndex) {
         let index = self.settled.0.entry(id).or_insert(commit);
         *index = commit.min(*index);
+    }
+
+    /// The host has answered a client because of the watermark.
+    pub fn acknowledge(&mut self, id: TransactionId, commit: LogIndex) {
+        self.settle(id, commit);
+        self.acknowledged.insert(id);
+    }
+
+    pub fn is_acknowledged(&self, id: TransactionId) -> bool {
+        self.acknowledged.contains(&id)
+    }
+
+    /// A cluster that accepts a loss keeps only what its shards have released.
+    pub fn accept_loss(&mut self) {
+        self.settled.0.retain(|id, _| self.delivered.contains(id));
+    }
+
+    /// A replica has been given the transaction, below any cut.
+    pub fn deliver(&mut self, id: TransactionId, commit: LogIndex) {
+        self.settle(id, commit);
+        self.delivered.insert(id);
     }
 
     pub fn settled(&self) -> &Settled {
@@ -77,7 +106,7 @@ impl Audit {
     /// Checks the database on which the leader of `term` starts to execute. That leader may already
     /// be deposed, so the transactions of later terms are not required.
     pub fn check_start(&self, process: u16, database: &Database, term: Term) -> Checked {
-        if database.surplus() != 0 {
+        if database.surplus() != 0 && !self.is_in_cluster {
             let text = format!("the balances of p{process} are off by {}", database.surplus());
             return Violation::new(MONEY_IS_CONSERVED, text);
         }

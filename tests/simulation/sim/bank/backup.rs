@@ -56,10 +56,15 @@ pub struct Backup {
 impl Backup {
     /// `None` if the library finds that this replica cannot supply a complete backup.
     pub fn take(process: &mut Process, cx: &Context) -> Option<Self> {
+        Self::take_through(process, cx, None)
+    }
+
+    /// The same for a backup of a cluster, which ends at the opening of `epoch`.
+    pub fn take_through(process: &mut Process, cx: &Context, epoch: Option<u64>) -> Option<Self> {
         let (holdings, mut file) = (process.replica.holdings()?, Vec::new());
         let required = holdings.commit;
         let mut source = ProcessSource { process, holdings, finished_parts: BTreeSet::new() };
-        let summary = backup::copy(&mut source, required, &mut file).ok()?;
+        let summary = backup::copy_through(&mut source, required, epoch, &mut file).ok()?;
         Some(Self { file, settled: cx.audit.settled().through(summary.last) })
     }
 

@@ -20,10 +20,11 @@ use crate::sim::life::frame;
 use crate::sim::network::{ConnId, Line, Network, Notice, Side};
 use crate::sim::plan::Datagram;
 use crate::sim::schedule::{Event, LifeId};
+use crate::sim::shards::teller::Message;
 use crate::sim::trace::Detail;
 
 /// The time that a shard without faults gets for anything that it must achieve.
-const LIVENESS_MS: u64 = 90_000;
+pub const LIVENESS_MS: u64 = 90_000;
 
 /// The end of a fault.
 #[derive(Clone, Copy, Debug)]
@@ -125,7 +126,22 @@ impl Cluster {
         self.with(id, |process, cx| process.input(cx, request))
     }
 
+    /// Delivers a call or a reply from another shard.
+    pub fn call(&mut self, id: u16, message: Message) {
+        self.last_active = id;
+        self.with(id, |process, cx| process.receive_call(message, cx));
+    }
+
+    pub fn last_active(&self) -> u16 {
+        self.last_active
+    }
+
     // Time.
+
+    /// For a caller that runs several shards on one clock.
+    pub fn handle_next(&mut self) -> Checked {
+        self.cx.schedule.next(u64::MAX).map_or(Ok(()), |event| self.handle(event))
+    }
 
     pub fn run_us(&mut self, us: u64) -> Checked {
         let end = self.cx.schedule.now + us;

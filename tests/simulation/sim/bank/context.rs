@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use mako_raft::replica::milestone::Milestone;
+use mako_raft::types::cluster::ShardReport;
 
 use super::audit::{Audit, DATABASES_ARE_EQUAL};
 use super::coverage::{Coverage, Situation};
@@ -12,6 +13,8 @@ use super::roster::Roster;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::random::Random;
 use crate::sim::schedule::Schedule;
+use crate::sim::shards::history::Part;
+use crate::sim::shards::teller::Message;
 use crate::sim::trace::{Detail, Trace};
 
 /// What the worker of a partition does on the executing host.
@@ -58,6 +61,10 @@ pub struct Context {
     pub ticks: u64,
     /// The entry of the newest takeover, and the number of transactions executed before it.
     pub last_takeover: Option<(u64, TransactionId)>,
+    /// In a cluster: what the last step has produced for the other shards and for the history.
+    pub messages: Vec<Message>,
+    pub report: Option<ShardReport>,
+    pub parts: Vec<Part>,
 }
 
 impl Context {
@@ -69,7 +76,7 @@ impl Context {
             schedule: Schedule::default(),
             random: Random::new(plan.seed),
             trace,
-            audit: Audit::default(),
+            audit: Audit::new(plan.place.is_some()),
             coverage: Coverage::default(),
             activities: vec![Activity::Busy; plan.partitions],
             has_notes: true,
@@ -80,6 +87,9 @@ impl Context {
             has_timestamps: false,
             ticks: 0,
             last_takeover: None,
+            messages: Vec::new(),
+            report: None,
+            parts: Vec::new(),
             plan,
         }
     }

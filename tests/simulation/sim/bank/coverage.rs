@@ -59,9 +59,22 @@ pub enum Situation {
     StartAfterUndo,
     CrashInUndo,
     TakeoverInUndo,
+    // These need a cluster.
+    CrossShardTransfer,
+    FailedCall,
+    FencedCall,
+    WorkerWoken,
+    StopAwaitsHelper,
+    EpochEnded,
+    Seal,
+    PlannedSeal,
+    FaultInEpochChange,
+    RegionLost,
+    ClusterRestored,
+    LossAccepted,
 }
 
-const NAMES: [&str; 53] = [
+const NAMES: [&str; 65] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -115,6 +128,18 @@ const NAMES: [&str; 53] = [
     "starts after an undo",
     "crashes during an undo",
     "further takeovers before an undo has ended",
+    "transfers across shards",
+    "failed calls",
+    "calls refused for their epoch",
+    "stops that woke a worker",
+    "steps of a stop that waited for a helper",
+    "hosts that left an epoch",
+    "seals reported",
+    "planned seals reported",
+    "faults during a change of epoch",
+    "losses of a region",
+    "restores of a cluster",
+    "accepted losses",
 ];
 
 /// How often each [`Situation`] has occurred.

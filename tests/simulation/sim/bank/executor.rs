@@ -13,6 +13,8 @@ use super::host::Host;
 use super::intake::Intakes;
 use super::plan::FRAGMENT_BYTES;
 use crate::sim::invariants::checks::{Checked, Violation};
+use crate::sim::shards::history::Part;
+use crate::sim::shards::teller::{Message, Mistake, Teller};
 
 pub const STAYS_STOPPED: &str = "a host is not started after one of its logs was lost or refused";
 
@@ -20,10 +22,13 @@ pub struct Executor {
     process: u16,
     has_watermark: bool,
     pub intakes: Intakes,
+    /// It is idle unless the shard belongs to a cluster.
+    pub teller: Teller,
     notifier: Notifier,
     /// The notifier has an input that its thread has not seen yet.
     is_woken: bool,
     is_pause_wanted: bool,
+    is_announced: bool,
     /// The term of the last announcement in a directive, and that term when the running call began.
     term: Term,
     call_term: Term,
@@ -47,10 +52,12 @@ impl Executor {
         Self {
             process: origin.process.0,
             intakes: Intakes::new(origin, partitions),
+            teller: Teller::new(origin.process.0),
             notifier: Notifier::new(has_watermark),
             has_watermark,
             is_woken: false,
             is_pause_wanted: false,
+            is_announced: false,
             term: Term(0),
             call_term: Term(0),
             is_stopping: false,
@@ -72,6 +79,11 @@ impl Executor {
     pub fn direct(&mut self, directive: Directive) {
         self.notifier.direct(directive);
         (self.is_woken, self.is_pause_wanted) = (true, directive.pause.is_some());
+        self.is_announced = directive.changes.leads();
+    }
+
+    pub fn is_announced(&self) -> bool {
+        self.is_announced
     }
 
     pub fn retire(&mut self) {
@@ -165,7 +177,12 @@ impl Executor {
     }
 
     fn flush_all(&mut self, host: &mut Host, cx: &mut Context) -> bool {
-        let blocked = (0..cx.plan.partitions).filter(|&it| !self.flush(it, host, cx)).count();
+        if !self.teller.stop(cx) {
+            return false;
+        }
+        self.submit_helper_logs(cx);
+        let blocked = self.teller.unsubmitted().len()
+            + (0..cx.plan.partitions).filter(|&it| !self.flush(it, host, cx)).count();
         self.is_stopping = blocked > 0;
         !self.is_stopping
     }
@@ -202,7 +219,8 @@ impl Executor {
     fn undo(&mut self, cut: u64, host: &mut Host, cx: &mut Context) {
         assert!(!host.is_executing() && !self.has_undone, "an undo follows a stop, once");
         let fails = std::mem::take(&mut self.fails_next_undo) || cx.host_fails(100);
-        let removed = host.undo(cut, fails);
+        let keeps_all = cx.plan.mistake == Some(Mistake::NoUndo);
+        let removed = host.undo(if keeps_all { u64::MAX } else { cut }, fails);
         cx.story(self.process, || {
             format!("undoes {removed} transfers above {cut}, fails: {fails}")
         });
@@ -219,6 +237,12 @@ impl Executor {
         cx.story(self.process, || format!("starts executing: {start:?}"));
         cx.coverage.count(Situation::Start);
         host.start(self.call_term, start);
+        if cx.plan.place.is_some() {
+            self.teller.start(start.epoch);
+            cx.parts.extend(
+                start.is_takeover.then(|| Part::Start(start.epoch, host.database().clone().into())),
+            );
+        }
         cx.audit.check_start(self.process, host.database(), self.call_term)
     }
 
@@ -254,6 +278,7 @@ impl Executor {
             _ if !host.is_executing() || self.is_stopping => {}
             _ if !self.has_watermark => self.submit_note(partition, host, cx),
             Activity::Stalled => {}
+            _ if cx.plan.place.is_some() => self.run_teller(partition, host, cx),
             Activity::Untimed => {
                 for _ in 0..3 {
                     self.submit_note(partition, host, cx);
@@ -265,6 +290,41 @@ impl Executor {
                 }
             }
             Activity::Busy => self.run_burst(partition, host, cx),
+        }
+    }
+
+    /// Only promises move the watermark of a cluster, so a busy worker makes them too.
+    fn run_teller(&mut self, partition: usize, host: &mut Host, cx: &mut Context) {
+        self.submit_helper_logs(cx);
+        for _ in 0..cx.random.within(1, 3) {
+            if host.batch_len(partition) < cx.plan.batch {
+                self.teller.work(partition, host, cx);
+            }
+        }
+        let is_due = host.batch_len(partition) >= cx.plan.batch || cx.random.chance(600);
+        if is_due && self.flush(partition, host, cx) {
+            if let Some(timestamp) = self.teller.promise(partition, host, cx) {
+                cx.coverage
+                    .count_if(self.intakes.promise(partition, timestamp), Situation::Promise);
+                cx.minor(self.process, || format!("promises {timestamp} on {partition}"));
+            }
+        }
+    }
+
+    /// A call or a reply from another shard.
+    pub fn receive(&mut self, message: Message, host: &mut Host, cx: &mut Context) {
+        cx.minor(self.process, || format!("gets {message:?}"));
+        self.teller.receive(message, host, cx);
+        self.submit_helper_logs(cx);
+    }
+
+    fn submit_helper_logs(&mut self, cx: &mut Context) {
+        for (partition, half) in std::mem::take(self.teller.unsubmitted()) {
+            if self.intakes.would_block(partition) {
+                self.teller.unsubmitted().push((partition, half));
+            } else {
+                self.submit(partition, &[half], cx);
+            }
         }
     }
 

@@ -187,7 +187,7 @@ impl<'a> Injector<'a> {
     }
 
     /// Kills, freezes or isolates a process for a while.
-    fn strike(&mut self, id: u16) {
+    pub fn strike(&mut self, id: u16) {
         let ms = self.cluster.cx.random.scale(200, 2_500);
         match self.within(0, 5) {
             0..=2 if tolerates_crash(self.cluster, id) => crash(self.cluster, id),
@@ -299,7 +299,7 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
-    fn restart_shard(&mut self) {
+    pub fn restart_shard(&mut self) {
         if self.cluster.cx.plan.durable {
             self.cluster.cx.coverage.count(Situation::ShardRestart);
             for id in self.cluster.ids() {
@@ -308,7 +308,7 @@ impl<'a> Injector<'a> {
         }
     }
 
-    fn interrupt_worker(&mut self, activity: Activity) {
+    pub fn interrupt_worker(&mut self, activity: Activity) {
         let (ms, cx) = (self.within(500, 8_000), &mut self.cluster.cx);
         let partition = cx.random.below(cx.plan.partitions);
         cx.activities[partition] = activity;

@@ -102,6 +102,16 @@ impl Host {
         let count = self.database.account_count();
         let from = random.below(count);
         let to = (from + 1 + random.below(count - 1)) % count;
+        self.transfer_between(partition, [from, to], audit, random);
+    }
+
+    pub fn transfer_between(
+        &mut self,
+        partition: usize,
+        [from, to]: [usize; 2],
+        audit: &mut Audit,
+        random: &mut Random,
+    ) -> TransactionId {
         let [payer, payee] = [from, to].map(|number| self.database.account(number));
         let amount = random.within(1, 1_000) as i64;
         let id = audit.execute(self.term(), [payer.writer, payee.writer]);
@@ -114,6 +124,44 @@ impl Host {
         worker.batch.push(transaction);
         self.undo_records.push((transaction, [payer, payee]));
         self.executed.push(id);
+        id
+    }
+
+    pub fn clock(&self, partition: usize) -> u64 {
+        self.workers[partition].clock
+    }
+
+    pub fn raise_clock(&mut self, partition: usize, timestamp: u64) {
+        self.workers[partition].clock = self.clock(partition).max(timestamp);
+    }
+
+    /// For a transfer from `account` to another shard, whose clock is `theirs`.
+    pub fn next_timestamp(&mut self, partition: usize, account: usize, theirs: u64) -> u64 {
+        let newest = self.clock(partition).max(self.database.account(account).timestamp);
+        self.raise_clock(partition, 1 + newest.max(theirs));
+        self.clock(partition)
+    }
+
+    /// Executes this shard's half of a transfer across shards. The caller logs it.
+    pub fn write(
+        &mut self,
+        number: usize,
+        amount: i64,
+        timestamp: u64,
+        audit: &mut Audit,
+    ) -> Transaction {
+        let account = self.database.account(number);
+        let id = audit.execute(self.term(), [account.writer, None]);
+        let half = Transaction { id, timestamp, writes: [(number, account.balance + amount); 2] };
+        self.database.apply(&half);
+        self.unacknowledged.push((timestamp, id));
+        self.undo_records.push((half, [account; 2]));
+        self.executed.push(id);
+        half
+    }
+
+    pub fn add_to_batch(&mut self, partition: usize, transaction: Transaction) {
+        self.workers[partition].batch.push(transaction);
     }
 
     /// Executes a transaction whose log has no timestamp.
@@ -156,7 +204,7 @@ impl Host {
     pub fn acknowledge(&mut self, watermark: u64, commit: LogIndex, audit: &mut Audit) {
         self.unacknowledged.retain(|&(timestamp, id)| {
             if timestamp <= watermark {
-                audit.settle(id, commit);
+                audit.acknowledge(id, commit);
             }
             timestamp > watermark
         });

@@ -4,7 +4,8 @@ use mako_raft::replica::output::Status;
 use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
 use mako_raft::types::snapshot::DatabaseState;
 
-use super::cluster::{Cluster, Repair};
+use super::cluster::{Cluster, Repair, LIVENESS_MS};
+use super::context::Activity;
 use super::coverage::Situation;
 use super::operator::votes;
 use super::process::Process;
@@ -111,12 +112,19 @@ pub fn tolerates_crash(cluster: &Cluster, id: u16) -> bool {
 
 /// After the faults: completes the command, and upgrades what keeps the bank from serving.
 pub fn finish(cluster: &mut Cluster) -> Checked {
-    cluster.expect("every process can be upgraded", |cluster| {
+    let upgrade_all = |cluster: &mut Cluster| {
         let needs_upgrade = |&id: &u16| cluster.cx.roster.software(id).needs_upgrade();
         let old: Vec<u16> = cluster.ids().into_iter().filter(needs_upgrade).collect();
         old.iter().for_each(|&id| upgrade(cluster, id));
         old.is_empty()
-    })?;
+    };
+    // With spilling off, a rebuild may need more entries than the log holds, and the replicas say so.
+    if cluster.cx.plan.spill_bytes == 0 && !cluster.poll(LIVENESS_MS, upgrade_all)? {
+        cluster.cx.activities.fill(Activity::Idle);
+        cluster.poll(LIVENESS_MS, upgrade_all)?;
+        cluster.cx.activities.fill(Activity::Busy);
+    }
+    cluster.expect("every process can be upgraded", upgrade_all)?;
     cluster.repair_all()
 }
 

@@ -12,14 +12,14 @@
 
 mod applier;
 pub mod audit;
-mod backup;
+pub mod backup;
 pub mod cluster;
 pub mod context;
 pub mod coverage;
-mod database;
+pub mod database;
 pub mod doubt;
 mod executor;
-mod faults;
+pub mod faults;
 pub mod host;
 mod intake;
 pub mod maintenance;
@@ -51,11 +51,7 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     let mut cluster = Cluster::new(plan, detail);
     let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster)));
     if let Ok(Err(_)) = result {
-        for id in cluster.ids() {
-            cluster.with(id, |it, cx| {
-                cx.story(id, || format!("at the end: {:?}", it.replica.status()))
-            });
-        }
+        note_statuses(&mut cluster);
     }
     let panicked = |panic: Box<_>| Violation::new("nothing panics", panic_text(&*panic));
     let violation = result.unwrap_or_else(panicked).err();
@@ -66,6 +62,13 @@ pub fn run(request: Request, detail: Detail) -> Outcome {
     Outcome { request, violation, trace, figures: figures(&cluster) }
 }
 
+pub fn note_statuses(cluster: &mut Cluster) {
+    for id in cluster.ids() {
+        cluster
+            .with(id, |it, cx| cx.story(id, || format!("at the end: {:?}", it.replica.status())));
+    }
+}
+
 pub fn play(cluster: &mut Cluster) -> Checked {
     operator::bootstrap(cluster)?;
     Injector::new(cluster).run()?;
@@ -73,7 +76,7 @@ pub fn play(cluster: &mut Cluster) -> Checked {
 }
 
 /// The figures for logs count transactions here.
-fn figures(cluster: &Cluster) -> Figures {
+pub fn figures(cluster: &Cluster) -> Figures {
     let cx = &cluster.cx;
     let (accepted, delivered) = (u64::from(cx.audit.executed()), cx.audit.settled().count());
     Figures {

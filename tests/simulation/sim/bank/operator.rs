@@ -152,7 +152,7 @@ pub fn status_is_zero(cluster: &Cluster) -> bool {
 
 /// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
 /// the command if any snapshot source remains. A shard on disk must recover by itself.
-fn adopt_last_database(cluster: &mut Cluster) {
+pub fn adopt_last_database(cluster: &mut Cluster) {
     let diverged =
         cluster.running().filter(|it| it.replica.database_state() == DatabaseState::Diverged);
     let last = diverged.max_by_key(|it| it.host.last_term()).map(|it| it.id);

@@ -2,11 +2,13 @@
 
 use mako_raft::ids::{Level, Levels, PartitionId};
 use mako_raft::replica::{Limits, Timing};
+use mako_raft::types::cluster::Place;
 use mako_raft::types::snapshot::SaveMode;
 
 use super::host::ReplayBug;
 use crate::sim::plan::choose_log_tail;
 use crate::sim::random::Random;
+use crate::sim::shards::teller::Mistake;
 use crate::sim::world::FIRST_PARTITION;
 
 pub const FRAGMENT_BYTES: usize = 512;
@@ -89,6 +91,12 @@ pub struct Plan {
     pub limits: Limits,
     /// Planted in every host.
     pub bug: Option<ReplayBug>,
+    /// Present in a cluster, which the remaining fields concern.
+    pub place: Option<Place>,
+    /// The share of transfers that go to another shard.
+    pub cross_permille: u64,
+    pub call_timeout_us: u64,
+    pub mistake: Option<Mistake>,
 }
 
 impl Plan {
@@ -146,6 +154,10 @@ impl Plan {
             without_spill: random.pick(&[None, None, None, Some(0), Some(2)]),
             long_permille: random.pick(&[100, 100, 100, 100, 900]),
             bug: None,
+            place: None,
+            cross_permille: 0,
+            call_timeout_us: 0,
+            mistake: None,
         }
     }
 

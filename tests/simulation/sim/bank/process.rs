@@ -11,6 +11,7 @@ use mako_raft::replica::output::{Event, Leadership, Outputs, WorkItem};
 use mako_raft::replica::payload::Origin;
 use mako_raft::replica::{Replica, ReplicaConfig};
 use mako_raft::storage::snapshot::SnapshotStore;
+use mako_raft::types::cluster::Seal;
 use mako_raft::types::digest::DigestTask;
 use mako_raft::types::members::MemberTable;
 use mako_raft::types::snapshot::{
@@ -27,6 +28,7 @@ use super::plan::{position, Software};
 use crate::sim::disk::Disk;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::schedule::{self, LifeId};
+use crate::sim::shards::teller::Message;
 use crate::sim::snapshot::spill::MemorySpill;
 use crate::sim::turn::line;
 
@@ -72,6 +74,7 @@ pub struct Process {
     needs_turn: bool,
     term: Term,
     acknowledged: u64,
+    reported_seal: Option<Seal>,
     last_write: u64,
     persisted: u64,
     /// What each read barrier must find in the database.
@@ -108,7 +111,7 @@ impl Process {
             voters: roster.voters().into_iter().map(ProcessId).collect(),
             learners: learners.map(ProcessId).collect(),
             former: None,
-            members: plan.changes_members.then(|| table.clone()),
+            members: (plan.changes_members || plan.place.is_some()).then(|| table.clone()),
             levels: software.levels(),
             partitions: plan.partition_ids(),
             own_partitions: plan.partition_ids(),
@@ -119,6 +122,7 @@ impl Process {
             older,
             spill: has_spill.then(|| Box::new(spill) as _),
             restore: None,
+            cluster: plan.place.clone(),
             start: Default::default(),
             timing: plan.timing.clone(),
             limits: plan.limits.clone(),
@@ -158,6 +162,7 @@ impl Process {
             needs_turn: true,
             term: Term(0),
             acknowledged: 0,
+            reported_seal: None,
             last_write: 0,
             persisted: 0,
             reads: BTreeMap::new(),
@@ -177,6 +182,12 @@ impl Process {
         self.needs_turn = true;
         self.schedule_threads(cx);
         input(&mut self.replica)
+    }
+
+    /// A call or a reply from another shard.
+    pub fn receive_call(&mut self, message: Message, cx: &mut Context) {
+        self.executor.receive(message, &mut self.host, cx);
+        self.input(cx, |_| ());
     }
 
     pub fn start_read(&mut self, cx: &mut Context) {
@@ -321,6 +332,14 @@ impl Process {
         let mut out = Outputs::default();
         self.replica.advance(&mut out);
         self.outgoing.append(&mut out.messages);
+        self.executor.teller.hear_clock(self.replica.cluster_clock());
+        if let Some(report) = out.cluster_report {
+            let is_new = std::mem::replace(&mut self.reported_seal, report.seal) != report.seal;
+            cx.coverage.count_if(is_new && report.seal.is_some(), Situation::Seal);
+            let is_planned = report.seal.is_some_and(Seal::is_planned) && report.opening.epoch > 0;
+            cx.coverage.count_if(is_new && is_planned, Situation::PlannedSeal);
+            cx.report = Some(report);
+        }
         for write in out.writes {
             self.last_write = write.id;
             disk.as_mut().expect("only a durable replica writes").write(write);
@@ -355,6 +374,7 @@ impl Process {
     fn feed(&mut self, cx: &mut Context) {
         let is_pause = |it: &Report| matches!(it, Report::Host(HostReport::Paused(_)));
         let everything = self.executor.is_retired() || self.applier.reports.iter().any(is_pause);
+        self.executor.teller.report_requests(&mut self.replica);
         self.executor.intakes.drain(&mut self.replica, everything);
         if self.executor.is_retired() {
             self.replica.host_retired();
@@ -383,6 +403,10 @@ impl Process {
                 cx.coverage.count_if(leader == Some(ProcessId(self.id)), Situation::Election);
             }
             Event::Leadership(Leadership::Gained { .. }) => self.announced(cx)?,
+            Event::Epoch(epoch) => {
+                cx.coverage.count_if(epoch.is_none(), Situation::EpochEnded);
+                self.executor.teller.set_epoch(epoch);
+            }
             Event::Level(level) => self.level = level,
             Event::Members(table) => {
                 cx.roster.table_adopted(&table);

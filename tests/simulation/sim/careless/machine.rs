@@ -117,6 +117,7 @@ impl Machine {
             older: None,
             spill: None,
             restore: None,
+            cluster: None,
             start: if self.has_earlier_release { StartConfig::default() } else { start },
             timing: Timing::default(),
             limits: Limits::default(),
