@@ -42,6 +42,8 @@ pub enum Command {
     Restore(Restore),
     /// Recovers a shard from one survivor after a majority of its voters is permanently lost
     ForceNewCluster(ForceNewCluster),
+    /// Lets a halted cluster continue although one of its shards has lost data
+    AcceptLoss(AcceptLoss),
     /// Inspects the Raft log in a data directory without changing it
     #[command(subcommand, after_help = "Example:  mako-raft log verify /data/p1")]
     Log(Log),
@@ -66,7 +68,7 @@ pub enum Command {
 #[derive(Args)]
 pub struct Shard {
     /// A configuration file of the shard; repeat -f for several. For a shard without files, a
-    /// replica's data directory or control socket
+    /// replica's data directory or control socket. Some commands also take a cluster file
     #[arg(short = 'f', long = "file", value_name = "FILE.yml|DIR|SOCKET", required = true)]
     pub files: Vec<String>,
 }
@@ -80,7 +82,9 @@ pub struct Shard {
     accepts logs, and a replica's database has diverged or a check has found a difference; 1 it \
     accepts none; 5 it is split into lineages that do not replicate to each other. With \
     --can-stop: 0 the process can be stopped; 3 the shard needs it, or it has rejected its TLS \
-    files; 1 and 5 as before.")]
+    files; 1 and 5 as before.\n\n\
+    With a cluster file, it shows one row for each shard, and exits with the worst status: 5, 1, 4 \
+    and then 3.")]
 pub struct Status {
     #[command(flatten)]
     pub shard: Shard,
@@ -138,7 +142,8 @@ pub struct Resume {
     lasts until another one is set or the Raft log is lost; set raft.preferred_leader to \
     make it permanent.\n\n\
     The command is refused if the process's callbacks hang, if it makes no progress, or if its \
-    data directory is not recoverable.")]
+    data directory is not recoverable.\n\n\
+    In a cluster, it moves the leaders of all shards to the processes of that name, once.")]
 pub struct Transfer {
     #[command(flatten)]
     pub shard: Shard,
@@ -157,7 +162,9 @@ pub struct Transfer {
     database differs from theirs. After the first check, versions without this command can no \
     longer join the shard.\n\n\
     Exit status: 0 every configured voter was compared and all agree; 4 two databases differ; 3 a \
-    voter was not compared, or the timeout has passed; 1 it failed, or an election cancelled it.")]
+    voter was not compared, or the timeout has passed; 1 it failed, or an election cancelled it.\n\n\
+    With a cluster file, it checks every shard, and exits with the worst status. A shard without a \
+    replica on this machine gives 3.")]
 pub struct CheckDatabases {
     #[command(flatten)]
     pub shard: Shard,
@@ -215,9 +222,27 @@ pub struct ForceNewCluster {
 }
 
 #[derive(Args)]
+#[command(after_help = "Example:  mako-raft accept-loss -f cluster.yml\n\n\
+    Run it on the machine of any leader, as the user that the replica runs as. Without --yes it changes nothing and says \
+    what would happen. Prefer restoring all shards from a backup of the cluster; see docs/cluster.md.")]
+pub struct AcceptLoss {
+    /// The cluster file
+    #[arg(short = 'f', long = "file", value_name = "FILE.yml")]
+    pub file: String,
+    /// Confirms that transactions across shards may be partial
+    #[arg(long)]
+    pub yes: bool,
+    /// How long to wait until the cluster serves, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
 #[command(after_help = "Example:  mako-raft backup -f shard.yml -P p1 -o monday.backup\n\n\
     Run it on the replica's machine, as the user that the replica runs as. Commits continue meanwhile. A replica in \
-    memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.")]
+    memory may first take a snapshot. With -r instead of -f, it reads the data directory of a stopped replica.\n\n\
+    With a cluster file, run it on the machine of any leader. The cluster pauses once, and the directory after -o gets a \
+    file for each shard. If a shard's leader is on another machine, it exits with 3 and prints the command to run there.")]
 pub struct Backup {
     /// A configuration file of the shard; repeat -f for several. For a shard without files, a
     /// replica's data directory or control socket
@@ -234,9 +259,12 @@ pub struct Backup {
     /// Reads this data directory instead of contacting a replica
     #[arg(short = 'r', long, value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
-    /// The backup, which must not exist yet; - for standard output
+    /// The backup, which must not exist yet; - for standard output. For a cluster, a directory
     #[arg(short, long, value_name = "FILE")]
     pub output: PathBuf,
+    /// Continues the backup of a cluster that has printed this epoch on another machine
+    #[arg(long, value_name = "NUMBER", conflicts_with = "data_dir")]
+    pub epoch: Option<u64>,
     /// How long to wait for the snapshot of a replica in memory, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub timeout: Duration,

@@ -1,6 +1,7 @@
 //! The part of `mako-raft config check` that loads the TLS files as the processes would.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use mako_raft::config::topology::Process;
 use mako_raft::config::Configuration;
@@ -26,7 +27,9 @@ pub fn run(configuration: &Configuration, only: Option<&Process>) -> Result<Stri
     let is_here = |files: &TlsFiles| files.key.symlink_metadata().is_ok();
     let has_any = all.iter().any(|(_, files)| is_here(files));
     let load = |(process, files): &(&Process, TlsFiles)| {
-        Tls::load(files.clone(), certificates::subject(configuration, process))
+        let subject = certificates::subject(configuration, process);
+        let cluster_ca = configuration.settings.cluster_ca.clone();
+        Tls::load_for_cluster(files.clone(), cluster_ca, subject, Duration::ZERO)
     };
     for entry @ (process, files) in &all {
         let name = &process.name;

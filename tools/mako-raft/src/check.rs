@@ -4,8 +4,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
 use mako_raft::shard::report::{CheckVerdict, Compared, Comparison};
+use serde_json::json;
 
 use crate::arguments::CheckDatabases;
+use crate::cluster::{self, Cluster};
 use crate::replicas::Replicas;
 use crate::snapshot::Target;
 use crate::status::printable;
@@ -15,11 +17,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub fn run(arguments: &CheckDatabases) -> Result<String, Unfinished> {
+    if let Some(cluster) = Cluster::named_by(&arguments.shard.files)? {
+        return run_on_cluster(&cluster, arguments);
+    }
     let replicas = Replicas::of(&arguments.shard)?;
     let target = Target::find(&replicas, arguments.process.as_deref())?;
-    let json = wait(&target, arguments.timeout)?;
-    let comparison: Comparison = serde_json::from_str(&json)
-        .map_err(|error| format!("{} sent an unreadable result: {error}", target.name()))?;
+    let (json, comparison) = compare(&target, arguments.timeout)?;
     let text = if arguments.json { json + "\n" } else { table(&comparison) + "\n" };
     match conclusion(&comparison) {
         Ok(_) if arguments.json => Ok(text),
@@ -29,6 +32,48 @@ pub fn run(arguments: &CheckDatabases) -> Result<String, Unfinished> {
             Err(problem)
         }
     }
+}
+
+/// The shards are checked at the same time, so that their leaders pause together.
+fn run_on_cluster(cluster: &Cluster, arguments: &CheckDatabases) -> Result<String, Unfinished> {
+    let compared = cluster.each(|number, shard| {
+        let target = Target::find(shard, arguments.process.as_deref())
+            .map_err(|problem| Unfinished::NotYet(problem.text().to_owned()))?;
+        cluster.difference(number, target.status()).map_or(Ok(()), Err)?;
+        compare(&target, arguments.timeout)
+    });
+    let mut rows = vec![["SHARD", "LEADER", "ENTRY", "VERDICT"].map(str::to_owned)];
+    let (mut documents, mut conclusions) = (Vec::new(), Vec::new());
+    for (number, result) in compared.into_iter().enumerate() {
+        let (json, cells) = match &result {
+            Ok((json, it)) => {
+                (json.clone(), [it.leader.clone(), it.index.to_string(), it.verdict.to_string()])
+            }
+            Err(problem) => (
+                json!({"error": problem.text()}).to_string(),
+                ["", "", "not checked"].map(Into::into),
+            ),
+        };
+        let [leader, index, verdict] = cells.map(|it| printable(&it));
+        rows.push([number.to_string(), leader, index, verdict]);
+        documents.push(json);
+        conclusions.push(result.and_then(|(_, comparison)| conclusion(&comparison)));
+    }
+    if arguments.json {
+        crate::print(&format!("[{}]\n", documents.join(",")));
+        return cluster::worst(&conclusions).map(|()| String::new());
+    }
+    crate::print(&(crate::table::format(&rows, 2) + "\n"));
+    cluster::worst(&conclusions)?;
+    Ok("In every shard, the databases of all voters are equal.\n".to_owned())
+}
+
+/// Returns the result as the replica has sent it, and parsed.
+fn compare(target: &Target, timeout: Duration) -> Result<(String, Comparison), Unfinished> {
+    let json = wait(target, timeout)?;
+    let comparison = serde_json::from_str(&json)
+        .map_err(|error| format!("{} sent an unreadable result: {error}", target.name()))?;
+    Ok((json, comparison))
 }
 
 /// Repeats the request, which keeps the check alive, until it has a result.

@@ -4,9 +4,11 @@ use std::fmt::Write as _;
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::SocketAddr;
 
+use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::topology::{Process, Role, Topology};
-use mako_raft::config::{self, settings::PreferredLeader, Configuration};
+use mako_raft::config::{self, settings::PreferredLeader, ConfigError, Configuration};
 use mako_raft::helper::certificates;
+use mako_raft::types::cluster::Place;
 
 use crate::arguments::Check;
 use crate::replicas::Replicas;
@@ -14,6 +16,31 @@ use crate::{certificate_check, Unfinished};
 
 pub fn run(arguments: &Check) -> Result<String, Unfinished> {
     let files = if arguments.files.is_empty() { &arguments.file } else { &arguments.files };
+    let invalid = |error: ConfigError| Unfinished::Failed(error.to_string());
+    let ([file], true) = (&files[..], files.iter().all(|it| ClusterFile::is_one(it))) else {
+        return Ok(check_shard(files, arguments)?.0);
+    };
+    let cluster = ClusterFile::read(file).map_err(invalid)?;
+    let mut text = String::new();
+    for (number, shard) in cluster.shards.iter().enumerate() {
+        let _ = writeln!(text, "shard {number}: {}", shard.files.join(", "));
+        let (description, place) = check_shard(&shard.files, arguments)?;
+        let (name, shards) = (cluster.name.clone(), cluster.shards.len() as u16);
+        let listed = Place { name, shard: number as u16, shards };
+        if place.as_ref() != Some(&listed) {
+            let own = place.map_or("is not set".to_owned(), |it| format!("makes it {it}"));
+            let files = shard.files.join(", ");
+            return Err(
+                format!("{file} lists {files} as {listed}, but its raft.cluster {own}").into()
+            );
+        }
+        text += &(description + "\n");
+    }
+    Ok(format!("{text}the cluster {:?} has {} shards\n", cluster.name, cluster.shards.len()))
+}
+
+/// Returns the description of the shard, and its place in a cluster.
+fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Place>), Unfinished> {
     let loaded = config::load_shard(files, &|name| std::env::var_os(name));
     let replicas = Replicas::new(loaded.map_err(|error| Unfinished::Failed(error.to_string()))?);
     let configuration = &replicas.configuration;
@@ -58,6 +85,10 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
         place.as_deref().unwrap_or("in memory only, unless -r names a data directory")
     );
     let _ = writeln!(text, "fingerprint: {:016x}", topology.fingerprint);
+    let cluster = ClusterFile::of(configuration).map_err(|error| error.to_string())?;
+    if let Some((_, place)) = &cluster {
+        let _ = writeln!(text, "cluster: {place}");
+    }
     configuration.former.iter().for_each(|former| text += &changes(former, topology));
     text += &certificate_check::run(configuration, only)?;
     let conflicts = conflicts(configuration);
@@ -68,7 +99,7 @@ pub fn run(arguments: &Check) -> Result<String, Unfinished> {
     warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");
     });
-    Ok(text)
+    Ok((text, cluster.map(|(_, place)| place)))
 }
 
 /// Reasons why a process would be left without its status port or its control socket.

@@ -11,6 +11,7 @@ use mako_raft::replica::payload::Payload;
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::{DiskError, RESTORE_DIRECTORY};
 use mako_raft::storage::snapshot::SnapshotSurvey;
+use mako_raft::types::cluster::{ClusterEntry, Opening};
 use mako_raft::types::digest;
 use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
@@ -262,6 +263,17 @@ fn content(entry: &Entry) -> String {
             Ok(Control::Prefer(_)) => "a change of the preferred leader".to_owned(),
             Ok(Control::Takeover) => "a takeover".to_owned(),
             Ok(Control::CleanStop) => "a clean stop".to_owned(),
+            Ok(Control::Cluster(entry)) => {
+                match entry {
+                    ClusterEntry::Join(place) => format!("the end of the initial load of {place}"),
+                    ClusterEntry::Open(Opening { epoch, cut, floor, .. }) => {
+                        format!("the opening of cluster epoch {epoch}, with cut {cut} and floor {floor}")
+                    }
+                    ClusterEntry::Release { released, .. } => {
+                        format!("a release up to timestamp {released}")
+                    }
+                }
+            }
             Ok(Control::Void) => "nothing".to_owned(),
             Ok(Control::Check(_)) => "the replicas hash their databases".to_owned(),
             Ok(Control::Finding(finding)) => match finding {

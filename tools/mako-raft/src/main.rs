@@ -10,6 +10,7 @@ mod certificate_check;
 #[cfg(feature = "tls")]
 mod certs;
 mod check;
+mod cluster;
 mod config_check;
 mod convert;
 mod force_new_cluster;
@@ -55,6 +56,27 @@ impl Unfinished {
         | Self::Split(text)) = self;
         text
     }
+
+    fn status(&self) -> u8 {
+        match self {
+            Self::Failed(_) => 1,
+            Self::Arguments(_) => 2,
+            Self::NotYet(_) => 3,
+            Self::Diverged(_) => 4,
+            Self::Split(_) => 5,
+        }
+    }
+
+    /// The same exit status with another text.
+    fn saying(&self, text: String) -> Self {
+        match self {
+            Self::Failed(_) => Self::Failed(text),
+            Self::Arguments(_) => Self::Arguments(text),
+            Self::NotYet(_) => Self::NotYet(text),
+            Self::Diverged(_) => Self::Diverged(text),
+            Self::Split(_) => Self::Split(text),
+        }
+    }
 }
 
 impl From<String> for Unfinished {
@@ -75,6 +97,7 @@ fn main() -> ExitCode {
         Command::Check(arguments) => check::run(&arguments),
         Command::Snapshot(arguments) => snapshot::run(&arguments),
         Command::ForceNewCluster(wish) => force_new_cluster::run(&wish),
+        Command::AcceptLoss(arguments) => cluster::accept_loss::run(&arguments),
         Command::Backup(arguments) => backup::create(&arguments),
         Command::Restore(arguments) => backup::restore(&arguments),
         Command::Log(wish) => log_files::run(&wish),
@@ -86,16 +109,14 @@ fn main() -> ExitCode {
         Command::Convert { words } => convert::run(&words),
         Command::Generate(wish) => generate::run(&wish),
     };
-    let (text, status) = match done {
-        Ok(text) => return print(&text),
-        Err(Unfinished::Failed(text)) => (text, 1),
-        Err(Unfinished::Arguments(text)) => (format!("{text}; see mako-raft --help"), 2),
-        Err(Unfinished::NotYet(text)) => (text, 3),
-        Err(Unfinished::Diverged(text)) => (text, 4),
-        Err(Unfinished::Split(text)) => (text, 5),
-    };
-    complain(&text);
-    ExitCode::from(status)
+    match done {
+        Ok(text) => print(&text),
+        Err(problem) => {
+            let hint = if problem.status() == 2 { "; see mako-raft --help" } else { "" };
+            complain(&format!("{}{hint}", problem.text()));
+            ExitCode::from(problem.status())
+        }
+    }
 }
 
 /// Unlike `eprintln!`, this does not panic if standard error is a closed pipe.

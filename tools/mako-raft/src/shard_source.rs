@@ -5,6 +5,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::Duration;
 
+use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::{self, description, Configuration};
 use mako_raft::helper::status::control_socket;
 
@@ -28,6 +29,15 @@ pub fn load(paths: &[String]) -> Result<Configuration, Unfinished> {
         }
         [path] if !Path::new(path).exists() && !path.to_ascii_lowercase().ends_with("ml") => {
             return Err(Unfinished::Arguments(format!("-f: cannot find {path:?}")));
+        }
+        files
+            if files.iter().any(|it| ClusterFile::is_one(it) && ClusterFile::read(it).is_ok()) =>
+        {
+            return Err(Unfinished::Arguments(
+                "-f: a cluster file must be the only file, and only status, check, transfer, backup, \
+                 accept-loss and config check take one; give the files of one shard"
+                    .to_owned(),
+            ));
         }
         files => config::load_shard(files, &|name| std::env::var_os(name)),
     };

@@ -63,6 +63,11 @@ impl Target {
         &self.socket
     }
 
+    /// As it was before the command.
+    pub fn status(&self) -> &Report {
+        &self.status
+    }
+
     pub fn role(&self) -> Option<Role> {
         self.status.role()
     }

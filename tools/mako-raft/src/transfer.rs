@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 use mako_raft::shard::report::{Report, Voter, VoterProblem};
 
 use crate::arguments::Transfer;
+use crate::ask::Socket;
+use crate::cluster::{self, Cluster};
 use crate::replicas::Replicas;
 use crate::reported::Reported;
-use crate::status::printable;
+use crate::status::{self, printable};
 use crate::{ask, Unfinished};
 
 /// Between two looks whether it leads.
@@ -16,22 +18,58 @@ const AGAIN: Duration = Duration::from_millis(200);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
+    if let Some(cluster) = Cluster::named_by(&wish.shard.files)? {
+        return move_leaders(&cluster, wish);
+    }
     let replicas = Replicas::of(&wish.shard)?;
+    if let Some(file) = &replicas.configuration.settings.cluster {
+        return move_leaders(&Cluster::read(&file.to_string_lossy())?, wish);
+    }
+    if replicas.any_control_socket().is_ok_and(|(_, status)| status.cluster.is_some()) {
+        let rule = "the leaders of a cluster move together; give the cluster file after -f";
+        return Err(Unfinished::Arguments(rule.to_owned()));
+    }
+    let socket = request(&replicas, &wish.to)?;
+    await_leader(&socket, wish)
+}
+
+/// One shard passes the request on to the others.
+fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished> {
+    let name = &wish.to;
+    let checked = cluster.each(|number, shard| {
+        let leader =
+            status::leader_of(shard, LEADER_TIMEOUT).ok_or("no leader was reached".to_owned())?;
+        cluster.difference(number, &leader).map_or(Ok(()), Err)?;
+        shard.updated_by(&leader).voter(name)?;
+        Ok(check_successor(name, &leader)?)
+    });
+    cluster::worst(&checked)?;
+    let local = cluster.shards.iter().find(|it| it.any_control_socket().is_ok());
+    request(local.unwrap_or(&cluster.shards[0]), name)?;
+    cluster.await_running(wish.timeout, |leader| leader.process == *name)?;
+    Ok(format!("{name} now leads every shard.\n"))
+}
+
+/// Returns the socket that has taken the request.
+fn request(replicas: &Replicas, name: &str) -> Result<Socket, Unfinished> {
     // Every replica passes the command on to the leader.
     let found = replicas.any_control_socket();
     let replicas =
         found.as_ref().map_or(replicas.clone(), |(_, status)| replicas.updated_by(status));
-    let target = replicas.voter(&wish.to)?;
-    let (name, (socket, status)) = (&target.name, found?);
+    let (target, (socket, status)) = (replicas.voter(name)?, found?);
     if let Some(leader) = leader_status(&replicas, status) {
         check_successor(name, &leader)?;
     }
     let site = target.sites.first().map_or(0, |site| site.0);
     ask::order(&socket, &format!("/preferred-leader/{site}"))?;
-    let until = Instant::now() + wish.timeout;
+    Ok(socket)
+}
+
+fn await_leader(socket: &Socket, wish: &Transfer) -> Result<String, Unfinished> {
+    let (name, until) = (&wish.to, Instant::now() + wish.timeout);
     loop {
         let left = until.saturating_duration_since(Instant::now()).max(AGAIN);
-        let reason = match ask::status_within(&socket, left) {
+        let reason = match ask::status_within(socket, left) {
             Ok(status) if status.leader() == Some(name) => {
                 return Ok(format!("{name} is now the leader and the preferred leader.\n"));
             }

@@ -201,7 +201,7 @@ fn metrics_without(shard: &Shard, process: &str, samples: &[&str], absent: &[&st
 }
 
 fn assert_has_all_that_is_queried(metrics: &str) {
-    // The test above covers the first, ctest/snapshots those of TLS, and the unit tests in
+    // The test above covers the first, ctest/snapshots those of TLS and clusters, and the unit tests in
     // src/shard/status the rest.
     let conditional = [
         "mako_raft_disk_left_seconds",
@@ -214,6 +214,8 @@ fn assert_has_all_that_is_queried(metrics: &str) {
         "mako_raft_watermark",
         "mako_raft_watermark_wait_seconds",
         "mako_raft_timestamp_limit",
+        "mako_raft_cluster_waits_for_shard",
+        "mako_raft_cluster_halted",
         "mako_raft_snapshot_age_seconds",
         "mako_raft_snapshot_last_duration_seconds",
         "mako_raft_snapshot_progress_bytes",

@@ -13,11 +13,18 @@ use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 use super::describe;
 use super::streams::{is_standard, Output};
 use crate::arguments::{Backup, Shard};
+use crate::cluster::{self, Cluster};
 use crate::replicas::Replicas;
 use crate::snapshot::Target;
 use crate::Unfinished;
 
 pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
+    if let Some(cluster) = Cluster::named_by(&arguments.files)? {
+        return cluster::backup::run(&cluster, arguments);
+    }
+    if arguments.epoch.is_some() {
+        return Err(Unfinished::Arguments("--epoch needs a cluster file".to_owned()));
+    }
     let mut output = Output::create(&arguments.output)?;
     let (summary, note) = match &arguments.data_dir {
         Some(data_dir) => from_directory(data_dir, &mut output)?,
@@ -64,6 +71,12 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, Str
     let replicas = &Replicas::of(&Shard { files: arguments.files.clone() })?;
     let target = &find_member(replicas, arguments.process.as_deref())?;
     let name = target.name();
+    if target.status().cluster.is_some() {
+        return Err(Unfinished::Arguments(format!(
+            "{name} belongs to a cluster, and a backup of one shard would not match the others; give \
+             the cluster file"
+        )));
+    }
     let remote = Remote { replicas, target, timeout: arguments.timeout };
     let summary = backup::from_replica(&remote, &replicas.configuration.settings, output)
         .map_err(|cause| format!("{name}: {}", String::from(cause)))?;

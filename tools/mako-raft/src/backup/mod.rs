@@ -19,6 +19,7 @@ use mako_raft::types::snapshot::Provenance;
 
 pub use create::run as create;
 pub use restore::run as restore;
+pub use streams::{is_standard, Output};
 
 /// Reads a whole backup, and describes it.
 pub fn verify(path: &Path) -> Result<String, String> {

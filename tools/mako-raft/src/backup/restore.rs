@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use mako_raft::backup::{
-    check_restored_entry, restored_log_start, sync_parent, Item, Reader, Summary,
+    check_restored_entry, joined_place, restored_log_start, sync_parent, Item, Reader, Summary,
 };
+use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::{self, topology::Role, Configuration};
 use mako_raft::ids::{LogIndex, MemberId, PartitionId, RunId};
@@ -21,6 +22,7 @@ use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::output::Write;
 use mako_raft::storage::disk::{self, DiskLog, DiskOptions, Prepare, RealFiles};
 use mako_raft::storage::snapshot::SnapshotStore;
+use mako_raft::types::cluster::Place;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
 use raft::eraftpb::{Entry, HardState};
 
@@ -48,6 +50,8 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         partitions: group.partitions.clone(),
         ..DiskOptions::new(topology.names_fingerprint, process.id, group.id)
     };
+    let cluster = ClusterFile::of(&replicas.configuration);
+    let cluster = cluster.map_err(|error| Unfinished::Arguments(error.to_string()))?;
     check_empty(data_dir)?;
     // A pipe can be read only once. If it turns out to be damaged, the staging directory goes.
     if !streams::is_standard(&arguments.backup) && arguments.backup.is_file() {
@@ -57,7 +61,11 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let reader = Reader::new(streams::open(&arguments.backup, "restoring")?).map_err(in_backup)?;
     check_partitions(&reader.summary().holdings.partitions, &options).map_err(in_backup)?;
     let staging = Staging::create(data_dir)?;
-    let summary = write_log(reader, &staging.path(), options).map_err(in_backup)?;
+    let (summary, place) = write_log(reader, &staging.path(), options).map_err(in_backup)?;
+    if let Some((theirs, ours)) = place.zip(cluster).filter(|(theirs, (_, ours))| theirs != ours) {
+        let cause = format!("it is a backup of {theirs}, but the files describe {}", ours.1);
+        return Err(in_backup(cause).into());
+    }
     staging.commit(&disk::group_directory(data_dir, group.id))?;
 
     let (summary, name, place) = (super::describe(&summary), &process.name, data_dir.display());
@@ -208,23 +216,28 @@ impl Drop for Staging {
     }
 }
 
+/// Also returns the place in a cluster that the backup records.
 pub(super) fn write_log(
     mut reader: Reader<impl Read>,
     directory: &Path,
     options: DiskOptions,
-) -> Result<Summary, String> {
-    let mut seed = Seed::create(directory, options)?;
+) -> Result<(Summary, Option<Place>), String> {
+    let (mut seed, mut place) = (Seed::create(directory, options)?, None);
     if let Some(manifest) = &reader.summary().holdings.snapshot {
+        place = manifest.start.timestamps.cluster().map(|it| it.place.clone());
         seed.begin_snapshot(manifest)?;
     }
     while let Some(item) = reader.next_item()? {
         match item {
-            Item::Entries(entries) => seed.append(entries)?,
+            Item::Entries(entries) => {
+                place = place.or_else(|| entries.iter().find_map(joined_place));
+                seed.append(entries)?;
+            }
             Item::Piece(partition, bytes) => seed.store.append(JOB, partition, &bytes)?,
         }
     }
     seed.finish(reader.summary().holdings.snapshot.is_some())?;
-    Ok(reader.summary().clone())
+    Ok((reader.summary().clone(), place))
 }
 
 fn random() -> u64 {

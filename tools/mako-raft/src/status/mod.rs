@@ -1,6 +1,7 @@
 //! `mako-raft status`: one table of all replicas. `discovery.rs` finds them, and `voters.rs` decides
-//! which voters count.
+//! which voters count. `cluster.rs` makes one table of all shards.
 
+mod cluster;
 mod discovery;
 mod voters;
 
@@ -15,6 +16,7 @@ use mako_raft::shard::report::{Completeness, DatabaseState, Report, Role, TlsMod
 use serde_json::json;
 
 use crate::arguments::Status;
+use crate::cluster::Cluster;
 use crate::replicas::Replicas;
 use crate::reported::Reported;
 use crate::Unfinished;
@@ -32,20 +34,84 @@ const SEE_MANUAL: &str = "See docs/recovery.md for troubleshooting.";
 /// The name of each process, with its status or the reason why it was not reached.
 type Answers<'a> = [(&'a str, Result<Reported, String>)];
 
+/// What one round of questions has found.
+struct Findings {
+    text: String,
+    /// It decides the exit status, and follows the text.
+    conclusion: Result<String, Unfinished>,
+}
+
+/// A shard whose members are followed from one round to the next.
+struct Observed {
+    files: Replicas,
+    replicas: Replicas,
+}
+
+impl Observed {
+    fn new(replicas: Replicas) -> Self {
+        Self { files: replicas.as_written(), replicas }
+    }
+
+    /// Asks the replicas, and passes their answers to `read`.
+    fn look<T>(
+        &mut self,
+        timeout: &dyn Fn() -> Duration,
+        must_be_fresh: bool,
+        read: impl FnOnce(&Replicas, &Answers<'_>) -> T,
+    ) -> T {
+        let survey;
+        (self.replicas, survey) =
+            discover(&self.replicas, &self.files, |it| ask(it, timeout(), must_be_fresh));
+        let (names, answers): (Vec<_>, Vec<_>) = survey.into_iter().unzip();
+        read(&self.replicas, &names.iter().map(String::as_str).zip(answers).collect::<Vec<_>>())
+    }
+}
+
+/// The status of the shard's leader, if one answers.
+pub fn leader_of(replicas: &Replicas, timeout: Duration) -> Option<Report> {
+    Observed::new(replicas.clone()).look(&|| timeout, false, |_, answers| leader(answers).cloned())
+}
+
 pub fn run(arguments: &Status) -> Result<String, Unfinished> {
-    let mut replicas = Replicas::of(&arguments.shard)?;
-    let files = replicas.as_written();
+    if let Some(cluster) = Cluster::named_by(&arguments.shard.files)? {
+        return cluster::run(&cluster, arguments);
+    }
+    let mut shard = Observed::new(Replicas::of(&arguments.shard)?);
+    let result = repeat(arguments, |timeout| {
+        shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| Findings {
+            text: if arguments.json { document(answers) } else { described(answers) },
+            conclusion: conclude(replicas, answers, arguments),
+        })
+    });
+    shard.replicas.note_if_stale(&shard.replicas.table());
+    result
+}
+
+fn conclude(
+    replicas: &Replicas,
+    answers: &Answers<'_>,
+    arguments: &Status,
+) -> Result<String, Unfinished> {
+    match &arguments.can_stop {
+        Some(name) => can_stop(answers, &printable(&replicas.process(name)?.name)),
+        None => health(answers).map(|()| String::new()),
+    }
+}
+
+/// Looks as often as `--watch` and `--wait` demand. `look` gets the time for an answer.
+fn repeat(
+    arguments: &Status,
+    mut look: impl FnMut(&(dyn Fn() -> Duration + Sync)) -> Findings,
+) -> Result<String, Unfinished> {
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let time_left = || deadline.map(|it| it.saturating_duration_since(Instant::now()));
+    let timeout =
+        || time_left().map_or(Duration::MAX, |left| left.max(TIMEOUT_MIN)).min(arguments.timeout);
     loop {
-        let survey;
-        (replicas, survey) = discover(&replicas, &files, |replicas| {
-            let timeout = time_left().map_or(Duration::MAX, |left| left.max(TIMEOUT_MIN));
-            ask(replicas, timeout.min(arguments.timeout), arguments.can_stop.is_some())
-        });
-        let (names, answers): (Vec<_>, Vec<_>) = survey.into_iter().unzip();
-        let answers: Vec<_> = names.iter().map(String::as_str).zip(answers).collect();
-        let text = if arguments.json { document(&answers) } else { described(&answers) };
+        let Findings { text, conclusion } = look(&timeout);
+        if let Err(wrong @ Unfinished::Arguments(_)) = conclusion {
+            return Err(wrong);
+        }
         if arguments.watch {
             // Home, and clear what was there.
             let clear = if arguments.json { "" } else { "\x1b[H\x1b[J" };
@@ -56,15 +122,10 @@ pub fn run(arguments: &Status) -> Result<String, Unfinished> {
             std::thread::sleep(WATCH_INTERVAL);
             continue;
         }
-        let conclusion = match &arguments.can_stop {
-            Some(name) => can_stop(&answers, &printable(&replicas.process(name)?.name)),
-            None => health(&answers).map(|()| String::new()),
-        };
         if let Some(left) = time_left().filter(|left| conclusion.is_err() && !left.is_zero()) {
             std::thread::sleep(left.min(WAIT_INTERVAL));
             continue;
         }
-        replicas.note_if_stale(&replicas.configuration.topology.member_table());
         return match conclusion {
             Ok(_) if arguments.json => Ok(text),
             Ok(conclusion) => Ok(text + &conclusion),
@@ -162,6 +223,9 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
     if let Some(problem) = leader(answers).and_then(|it| it.watermark.as_ref()?.problem.as_ref()) {
         return Err(Unfinished::NotYet(format!("{}.", printable(problem))));
     }
+    if let Some(problem) = reached(answers).find_map(cluster_problem) {
+        return Err(Unfinished::NotYet(problem));
+    }
     let problem = match voters(answers) {
         Some(voters) if !voters.is_healthy() => {
             let problems: Vec<&str> = voters.problems().collect();
@@ -176,6 +240,10 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
         _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
     };
     Err(Unfinished::NotYet(problem))
+}
+
+fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
+    Some(format!("{name}: {}.", printable(answer.cluster.as_ref()?.problem.as_ref()?)))
 }
 
 /// These replicas still trust their previous CA, and would not survive a restart.
@@ -282,6 +350,7 @@ fn described(answers: &Answers<'_>) -> String {
 fn notes(answers: &Answers<'_>) -> String {
     let mut text = difference(answers).map_or_else(String::new, |problem| problem + "\n");
     text.extend(last_executor(answers));
+    text.extend(leader(answers).and_then(|it| it.cluster.as_ref()).map(cluster::describe));
     if let Some(voters) = voters(answers) {
         text.extend(voters.problems().map(|problem| format!("{problem}\n")));
     }

@@ -1,0 +1,163 @@
+//! What the commands do with a cluster file. `status/cluster.rs` has the status.
+//!
+//! - `backup.rs`: a backup of all shards at one cut
+//! - `accept_loss.rs`: `mako-raft accept-loss`
+
+pub mod accept_loss;
+pub mod backup;
+
+use std::time::{Duration, Instant};
+
+use mako_raft::config::cluster::ClusterFile;
+use mako_raft::shard::report::{ClusterReport, ClusterState, Report, Role};
+
+use crate::arguments::Shard;
+use crate::ask::Socket;
+use crate::replicas::{Replicas, STATUS_TIMEOUT};
+use crate::reported::Reported;
+use crate::status::{self, printable};
+use crate::Unfinished;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A replica that is down must not use up the whole wait for the cluster.
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The exit statuses, from the least serious to the most.
+const SEVERITY: [u8; 5] = [3, 4, 1, 5, 2];
+
+/// A cluster as its files describe it.
+pub struct Cluster {
+    pub file: String,
+    pub name: String,
+    pub shards: Vec<Replicas>,
+}
+
+impl Cluster {
+    /// `None` unless `files` is a cluster file.
+    pub fn named_by(files: &[String]) -> Result<Option<Self>, Unfinished> {
+        match files {
+            [file] if ClusterFile::is_one(file) => Self::read(file).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    pub fn read(file: &str) -> Result<Self, Unfinished> {
+        let read = ClusterFile::read(file).map_err(|it| Unfinished::Arguments(it.to_string()))?;
+        let shards = read.shards.into_iter().map(|it| Replicas::of(&Shard { files: it.files }));
+        Ok(Self { file: file.into(), name: read.name, shards: shards.collect::<Result<_, _>>()? })
+    }
+
+    /// Runs `act` for all shards at the same time.
+    pub fn each<T: Send>(&self, act: impl Fn(usize, &Replicas) -> T + Sync) -> Vec<T> {
+        let act = &act;
+        std::thread::scope(|scope| {
+            let spawn = |(number, shard)| scope.spawn(move || act(number, shard));
+            let threads: Vec<_> = self.shards.iter().enumerate().map(spawn).collect();
+            let join = |it: std::thread::ScopedJoinHandle<T>| {
+                it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            };
+            threads.into_iter().map(join).collect()
+        })
+    }
+
+    /// How the replica's own place in a cluster differs from what this file says.
+    pub fn difference(&self, number: usize, report: &Report) -> Option<String> {
+        let process = printable(&report.process);
+        let Some(ClusterReport { name, shard, shards, .. }) = &report.cluster else {
+            let has_answered = report.replica.is_some();
+            return has_answered.then(|| format!("{process} runs without raft.cluster."));
+        };
+        let theirs = (name, usize::from(*shard), usize::from(*shards));
+        (theirs != (&self.name, number, self.shards.len())).then(|| {
+            format!(
+                "{process} runs as shard {shard} of {shards} in the cluster {name:?}, but {} makes it \
+                 shard {number} of {} in {:?}.",
+                self.file,
+                self.shards.len(),
+                self.name
+            )
+        })
+    }
+
+    /// The control socket of any shard's leader on this machine, and its status.
+    fn local_leader(&self) -> Result<(Socket, Reported), Unfinished> {
+        let leads = |it: &Report| it.role() == Some(Role::Leader) && it.cluster.is_some();
+        let find = |number, shard: &Replicas| {
+            let shard = shard.updated_by(&shard.any_control_socket().ok()?.1);
+            let found = shard.first_socket((leads, "it does not lead"), STATUS_TIMEOUT).ok()?;
+            Some(self.difference(number, &found.1).map_or(Ok(found), Err))
+        };
+        let found = self.each(find).into_iter().flatten().next();
+        Ok(found.ok_or_else(|| {
+            "No leader accepts commands on this machine. Run this on a leader's machine, as root or \
+             as the user that the replica runs as; mako-raft status names the leaders."
+                .to_owned()
+        })??)
+    }
+
+    /// Waits until every shard runs an epoch, under a leader that `is_wanted`.
+    pub fn await_running(
+        &self,
+        timeout: Duration,
+        is_wanted: impl Fn(&Report) -> bool + Sync,
+    ) -> Result<(), Unfinished> {
+        let deadline = Instant::now() + timeout;
+        let obstacle = |number, shard: &Replicas| {
+            let reason = match status::leader_of(shard, POLL_TIMEOUT) {
+                None => "no leader was reached".to_owned(),
+                Some(it) if is_running(&it) && is_wanted(&it) => return None,
+                Some(it) => it.reason.clone().unwrap_or_else(|| format!("{} leads", it.process)),
+            };
+            Some(format!("shard {number}: {}", printable(&reason)))
+        };
+        while let Some(reason) = self.each(obstacle).into_iter().flatten().next() {
+            if Instant::now() >= deadline {
+                let seconds = timeout.as_secs();
+                return Err(Unfinished::NotYet(format!(
+                    "The cluster has not got there after {seconds} s ({reason}). See mako-raft status."
+                )));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+}
+
+fn is_running(report: &Report) -> bool {
+    report.cluster.as_ref().is_some_and(|it| it.state == ClusterState::Running)
+}
+
+/// The most serious exit status among the results of the shards, with a line for each problem.
+pub fn worst<'a, T: 'a>(
+    results: impl IntoIterator<Item = &'a Result<T, Unfinished>>,
+) -> Result<(), Unfinished> {
+    let results = results.into_iter().enumerate();
+    let problems: Vec<_> = results.filter_map(|(at, it)| Some((at, it.as_ref().err()?))).collect();
+    let severity = |it: &Unfinished| SEVERITY.iter().position(|&status| status == it.status());
+    let Some((_, worst)) = problems.iter().max_by_key(|(_, it)| severity(it)) else {
+        return Ok(());
+    };
+    let lines = problems.iter().map(|(at, it)| format!("Shard {at}: {}", it.text()));
+    Err(worst.saying(lines.collect::<Vec<_>>().join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_worst_exit_status_wins_and_every_problem_is_named() {
+        use Unfinished::{Diverged, Failed, NotYet, Split};
+        let mut results = vec![Ok(())];
+        assert!(worst(&results).is_ok());
+        for (problem, status) in [(NotYet as fn(_) -> _, 3), (Diverged, 4), (Failed, 1), (Split, 5)]
+        {
+            results.push(Err(problem(status.to_string())));
+            results.push(Err(NotYet(String::new())));
+            assert_eq!(worst(&results).unwrap_err().status(), status);
+        }
+        assert!(worst(&results)
+            .unwrap_err()
+            .text()
+            .starts_with("Shard 1: 3\nShard 2: \nShard 3: 4"));
+    }
+}

@@ -1,0 +1,78 @@
+//! `mako-raft status` with a cluster file: one row for each shard.
+
+use std::sync::Mutex;
+
+use mako_raft::shard::report::ClusterReport;
+
+use super::{
+    accepts, conclude, document, leader, printable, reached, repeat, split, verdict, voters, word,
+    Answers, Findings, Observed,
+};
+use crate::arguments::Status;
+use crate::cluster::{worst, Cluster};
+use crate::Unfinished;
+
+const HEADS: [&str; 8] =
+    ["SHARD", "LEADER", "EPOCH", "STATE", "WATERMARK", "REACHED", "TOLERANCE", "WAITS FOR"];
+
+pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> {
+    let observe = |_, replicas: &_| Mutex::new(Observed::new(Clone::clone(replicas)));
+    let shards = cluster.each(observe);
+    repeat(arguments, |timeout| {
+        let findings = cluster.each(|number, _| {
+            let mut shard = shards[number].lock().expect("a panic ends the command");
+            shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| {
+                let difference =
+                    reached(answers).find_map(|(_, it)| cluster.difference(number, it));
+                let conclusion = match difference {
+                    Some(difference) => Err(Unfinished::Failed(difference)),
+                    None if !accepts(answers) && split(answers).is_none() => {
+                        Err(verdict(answers).into())
+                    }
+                    None => conclude(replicas, answers, arguments),
+                };
+                (row(number, answers), document(answers), conclusion)
+            })
+        });
+        let text = if arguments.json {
+            let documents: Vec<_> = findings.iter().map(|(_, it, _)| it.trim_end()).collect();
+            format!("[{}]\n", documents.join(","))
+        } else {
+            let rows = findings.iter().map(|(row, ..)| row.clone());
+            let rows: Vec<_> = [HEADS.map(str::to_owned)].into_iter().chain(rows).collect();
+            crate::table::format(&rows, 4) + "\n"
+        };
+        let summary = || match &arguments.can_stop {
+            Some(name) => format!("{} can be stopped in every shard.\n", printable(name)),
+            None => format!("The cluster {:?} accepts transactions.\n", cluster.name),
+        };
+        Findings { text, conclusion: worst(findings.iter().map(|(.., it)| it)).map(|()| summary()) }
+    })
+}
+
+fn row(number: usize, answers: &Answers<'_>) -> [String; HEADS.len()] {
+    let leader = leader(answers);
+    let known =
+        || reached(answers).filter_map(|(_, it)| it.cluster.as_ref()).max_by_key(|it| it.epoch);
+    let cluster = leader.and_then(|it| it.cluster.as_ref());
+    let cell = |value: Option<String>| value.unwrap_or_default();
+    [
+        number.to_string(),
+        leader.map_or_else(|| "none".to_owned(), |it| word(&it.process)),
+        cell(cluster.or_else(known).map(|it| it.epoch.to_string())),
+        cell(cluster.map(|it| word(&it.state))),
+        cell(cluster.or_else(known).map(|it| it.watermark.to_string())),
+        format!("{} of {}", reached(answers).count(), answers.len()),
+        cell(voters(answers).map(|it| it.tolerance().to_string())),
+        cell(cluster.and_then(|it| it.waits_for).map(|shard| format!("shard {shard}"))),
+    ]
+}
+
+/// The line about the cluster in the status of one shard.
+pub fn describe(it: &ClusterReport) -> String {
+    let ClusterReport { name, shard, shards, epoch, watermark, .. } = it;
+    format!(
+        "Shard {shard} of {shards} in the cluster {name:?}: epoch {epoch}, {}, watermark {watermark}.\n",
+        word(&it.state)
+    )
+}
