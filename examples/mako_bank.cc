@@ -4,7 +4,8 @@
 //
 // Whichever replica leads moves money between the accounts of a branch, as fast as it can. An
 // account exists only while its balance is not zero. Each worker numbers its transactions, and
-// reports every REPORT_EVERY of them (default 100,000) once they are durable.
+// reports every REPORT_EVERY of them (default 100,000) once they are durable. In a cluster, the
+// accounts of each branch are spread over the shards.
 #include <mako_raft/worker.h>
 
 #include <chrono>
@@ -33,7 +34,8 @@ constexpr unsigned kAccountsPerBranch = 8;
 
 struct Bank {
   mako_raft::Database& database;
-  Table& accounts;
+  // By shard.
+  std::vector<Table*> accounts;
   // For each worker, the number of its last transaction.
   Table& journal;
   int64_t report_every;
@@ -43,15 +45,24 @@ int64_t number_in(const std::optional<std::string>& value) {
   return value ? std::stoll(*value) : 0;
 }
 
-std::string account_key(unsigned branch, unsigned account) {
-  return std::to_string(branch) + '/' + std::to_string(account % kAccountsPerBranch);
+struct Account {
+  Table& table;
+  std::string key;
+};
+
+Account find_account(const Bank& bank, unsigned branch, unsigned number) {
+  return {*bank.accounts[number % bank.accounts.size()],
+          std::to_string(branch) + '/' + std::to_string(number)};
 }
 
-void deposit(Txn& txn, Table& accounts, const std::string& key, int64_t amount,
-             const std::string& memo) {
-  const int64_t balance = number_in(txn.get(accounts, key)) + amount;
-  if (balance == 0) return txn.remove(accounts, key);
-  txn.put(accounts, key, std::to_string(balance) + ' ' + memo);
+int64_t balance_of(Txn& txn, const Account& account) {
+  return number_in(txn.get(account.table, account.key));
+}
+
+void deposit(Txn& txn, const Account& account, int64_t amount, const std::string& memo) {
+  const int64_t balance = balance_of(txn, account) + amount;
+  if (balance == 0) return txn.remove(account.table, account.key);
+  txn.put(account.table, account.key, std::to_string(balance) + ' ' + memo);
 }
 
 // A service would keep each client's reply here, and send it once the outcome is final.
@@ -113,11 +124,11 @@ void work(const Bank& bank, unsigned id) {
     int64_t number = 0;
     int64_t total = 0;
     const std::optional<Receipt> receipt = worker.execute([&](Txn& txn) {
-      deposit(txn, bank.accounts, account_key(branch, payer), -1, memo);
-      deposit(txn, bank.accounts, account_key(branch, payee), 1, memo);
+      deposit(txn, find_account(bank, branch, payer), -1, memo);
+      deposit(txn, find_account(bank, branch, payee), 1, memo);
       total = 0;
       for (unsigned account = 0; account < kAccountsPerBranch; ++account) {
-        total += number_in(txn.get(bank.accounts, account_key(branch, account)));
+        total += balance_of(txn, find_account(bank, branch, account));
       }
       number = number_in(txn.get(bank.journal, std::to_string(id))) + 1;
       txn.put(bank.journal, std::to_string(id), std::to_string(number));
@@ -140,7 +151,11 @@ void run(const std::vector<std::string>& arguments) {
   settings.setNthreads(std::stoul(arguments[3]));
 
   const std::shared_ptr<mako_raft::Database> database = mako_raft::Database::open();
-  const Bank bank = {*database, database->open_table("accounts"), database->open_table("journal"),
+  std::vector<Table*> accounts;
+  for (unsigned shard = 0; shard < mako_raft::Database::shards(); ++shard) {
+    accounts.push_back(&database->open_table("accounts", shard));
+  }
+  const Bank bank = {*database, accounts, database->open_table("journal"),
                      arguments.size() > 4 ? std::stoll(arguments[4]) : 100'000};
   database->start();
   std::vector<std::thread> workers;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <deque>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -14,6 +15,7 @@
 #include "batch.h"
 #include "rows.h"
 #include "settings.h"
+#include "validation.h"
 
 struct str_arena {
   void reset() {}
@@ -46,13 +48,26 @@ struct abstract_ordered_index {
 
   virtual ~abstract_ordered_index() = default;
   virtual int get_table_id() const = 0;
-  virtual bool get(void*, const lcdf::Str& key, std::string& value) = 0;
-  virtual const char* put(void*, const lcdf::Str& key, const std::string& stored) = 0;
-  virtual void remove(void*, const lcdf::Str& key) = 0;
+  virtual bool get(void*, lcdf::Str key, std::string& value, size_t = 0) = 0;
+  virtual const char* put(void*, lcdf::Str key, const std::string& stored) = 0;
+  virtual void remove(void*, lcdf::Str key) = 0;
   virtual void shard_scan(const std::string& from, const std::string* before, scan_callback&) = 0;
   virtual void scan(void*, const std::string& from, const std::string* before,
                     scan_callback& callback, str_arena*) {
     shard_scan(from, before, callback);
+  }
+
+  // Only a table of another shard gets these calls.
+  virtual const char* insert(void*, lcdf::Str, const std::string&) { std::abort(); }
+  virtual void scanRemoteOne(void*, const std::string&, const std::string&, std::string&) {
+    std::abort();
+  }
+  virtual void rscan(void*, const std::string&, const std::string*, scan_callback&, str_arena*) {
+    std::abort();
+  }
+  virtual const char* put_mbta(void*, lcdf::Str, bool (*)(const std::string&, const std::string&),
+                               const std::string&) {
+    std::abort();
   }
 };
 
@@ -60,24 +75,26 @@ class mbta_ordered_index : public abstract_ordered_index {
  public:
   using mbta_type = stand_in::Tree;
 
-  mbta_ordered_index(const std::string&, int id, void*) : id_(id) {}
+  mbta_ordered_index(const std::string&, int id, void*, bool = false) : id_(id) {}
 
   int get_table_id() const override { return id_; }
   size_t size() { return mbta.rows().by_key.size(); }
 
-  bool get(void*, const lcdf::Str& key, std::string& value) override {
+  bool get(void*, lcdf::Str key, std::string& value, size_t = 0) override {
+    if (!stand_in::versions.observe({this, key})) TThread::transget_without_throw = true;
     const versioned_str_struct* const row = mbta.rows().find(key);
+    const std::lock_guard<std::mutex> guard(mbta.rows().mutex);
     if (row == nullptr || stand_in::is_tombstone(row->copy())) return false;
     value.assign(row->data(), row->length() - mako::EXTRA_BITS_FOR_VALUE);
     return true;
   }
 
-  const char* put(void*, const lcdf::Str& key, const std::string& stored) override {
+  const char* put(void*, lcdf::Str key, const std::string& stored) override {
     stand_in::pending_writes.push_back({this, key, stored});
     return nullptr;
   }
 
-  void remove(void*, const lcdf::Str& key) override {
+  void remove(void*, lcdf::Str key) override {
     if (mbta.rows().find(key) != nullptr) stand_in::pending_writes.push_back({this, key, {}});
   }
 
@@ -141,7 +158,8 @@ struct abstract_db {
 class mbta_wrapper : public abstract_db {
  public:
   void init() {
-    for (int id = 0; id <= mako::NUM_TABLES_PER_SHARD; ++id) {
+    const auto shards = static_cast<int>(BenchmarkConfig::getInstance().getNshards());
+    for (int id = 0; id <= shards * mako::NUM_TABLES_PER_SHARD; ++id) {
       global_table_instances.push_back(&tables_.emplace_back("", id, this));
     }
   }
@@ -149,8 +167,10 @@ class mbta_wrapper : public abstract_db {
   abstract_ordered_index* get_index_by_table_id(int id) override {
     return global_table_instances.at(id);
   }
-  abstract_ordered_index* open_index(const std::string&, int) override {
-    return &tables_.at(++opened_tables_);
+  abstract_ordered_index* open_index(const std::string& name, int shard) override {
+    std::map<std::string, int>& ids = opened_tables_[shard];
+    const int next = shard * mako::NUM_TABLES_PER_SHARD + static_cast<int>(ids.size()) + 1;
+    return global_table_instances.at(ids.emplace(name, next).first->second);
   }
 
   void thread_init(bool is_loader, int) override {
@@ -161,16 +181,24 @@ class mbta_wrapper : public abstract_db {
 
   void* new_txn(uint64_t, str_arena&, void*, TxnProfileHint = HINT_DEFAULT) override {
     static thread_local stand_in::Transaction transaction;
-    transaction_mutex_.lock();
+    if (is_serial()) transaction_mutex_.lock();
+    stand_in::pending_checks.clear();
+    TThread::transget_without_throw = false;
     transaction = {};
     TThread::txn = &transaction;
     return nullptr;
   }
 
   bool commit_txn(void*) override {
+    for (const stand_in::PendingWrite& write : stand_in::pending_writes) {
+      if (!stand_in::versions.try_lock({write.table, write.key})) throw abstract_abort_exception();
+    }
     if (!stand_in::pending_writes.empty()) {
       TThread::txn->tid_unique_ =
           __sync_fetch_and_add(&sync_util::sync_logger::local_replica_id, 1);
+    }
+    for (const auto& check : stand_in::pending_checks) {
+      if (!check()) throw abstract_abort_exception();
     }
     const std::vector<stand_in::Write> writes = install();
     if (!writes.empty())
@@ -187,8 +215,8 @@ class mbta_wrapper : public abstract_db {
     return true;
   }
 
-  void abort_txn(void*) override { abort(); }
-  void abort_txn_local(void*) override { abort(); }
+  void abort_txn(void*) override { end(/*has_written=*/false); }
+  void abort_txn_local(void*) override { end(/*has_written=*/false); }
 
  protected:
   std::vector<mbta_ordered_index*> global_table_instances;
@@ -196,25 +224,29 @@ class mbta_wrapper : public abstract_db {
  private:
   std::vector<stand_in::Write> install() {
     std::vector<stand_in::Write> writes;
-    for (const auto& [table, key, stored] : std::exchange(stand_in::pending_writes, {})) {
+    for (const auto& [table, key, stored] : stand_in::pending_writes) {
       table->install(key, stored);
       const auto id =
           static_cast<uint16_t>(table->get_table_id() | (stored ? 0 : stand_in::kDeletion));
       writes.push_back(
           {id, key, stored ? stored->substr(0, stored->size() - mako::EXTRA_BITS_FOR_VALUE) : "B"});
     }
-    transaction_mutex_.unlock();
+    end(/*has_written=*/true);
     return writes;
   }
 
-  void abort() {
-    stand_in::pending_writes.clear();
-    transaction_mutex_.unlock();
+  void end(bool has_written) {
+    for (const stand_in::PendingWrite& write : std::exchange(stand_in::pending_writes, {})) {
+      stand_in::versions.unlock_if_held({write.table, write.key}, has_written);
+    }
+    if (is_serial()) transaction_mutex_.unlock();
   }
+
+  static bool is_serial() { return BenchmarkConfig::getInstance().getNshards() == 1; }
 
   std::mutex transaction_mutex_;
   std::deque<mbta_ordered_index> tables_;
-  int opened_tables_ = 0;
+  std::map<int, std::map<std::string, int>> opened_tables_;
   int started_workers_ = 0;
 };
 

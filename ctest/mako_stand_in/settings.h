@@ -5,6 +5,7 @@
 #include <atomic>
 #include <cstdint>
 #include <cstdlib>
+#include <fstream>
 #include <string>
 #include <type_traits>
 #include <utility>
@@ -49,6 +50,10 @@ constexpr int EXTRA_BITS_FOR_VALUE = sizeof(uint32_t) + sizeof(Node);
 constexpr int NUM_TABLES_PER_SHARD = 4;
 inline uint32_t getCurrentTimeMillis() { return 0; }
 inline void stop_erpc_server() {}
+inline void stop_helper() {}
+inline int convertCluster(const std::string& process) {
+  return process == "localhost" ? 0 : process.back() - '0';
+}
 inline std::string Encode(const std::string& value) {
   return value + std::string(EXTRA_BITS_FOR_VALUE, '\0');
 }
@@ -74,10 +79,22 @@ inline void disable_multiversion() { keeps_versions = false; }
 }  // namespace TThread
 
 namespace transport {
+struct ShardAddress {
+  std::string host;
+  std::string port;
+};
+
+// Its file has the number of shards, and the host of all their processes.
 struct Configuration {
   Configuration() = default;
-  explicit Configuration(const std::string&) {}
+  explicit Configuration(const std::string& file) { std::ifstream(file) >> nshards >> host; }
+
+  ShardAddress shard(int number, int process) const {
+    return {host, std::to_string(9000 + 10 * number + process)};
+  }
+
   size_t nshards = 1;
+  std::string host;
   bool multi_shard_mode = false;
 };
 }  // namespace transport
@@ -91,7 +108,7 @@ class BenchmarkConfig {
 
   const transport::Configuration* getConfig() const { return mako_config_; }
   size_t getNshards() const { return shards_; }
-  static size_t getShardIndex() { return 0; }
+  size_t getShardIndex() const { return shard_; }
   size_t getNthreads() const { return threads_; }
   std::string getPaxosProcName() const { return process_; }
   const std::vector<std::string>& getPaxosConfigFile() const { return files_; }
@@ -99,6 +116,7 @@ class BenchmarkConfig {
 
   void setConfig(const transport::Configuration* value) { mako_config_ = value; }
   void setNshards(size_t value) { shards_ = value; }
+  void setShardIndex(size_t value) { shard_ = value; }
   void setNthreads(size_t value) { threads_ = value; }
   void setPaxosProcName(std::string value) { process_ = std::move(value); }
   void setPaxosConfigFile(std::vector<std::string> value) { files_ = std::move(value); }
@@ -110,6 +128,7 @@ class BenchmarkConfig {
  private:
   const transport::Configuration* mako_config_ = nullptr;
   size_t shards_ = 1;
+  size_t shard_ = 0;
   size_t threads_ = 2;
   std::string process_;
   std::vector<std::string> files_;

@@ -1,5 +1,6 @@
-// A replicated Mako database with one shard, for any application. It fails over, undoes the
-// transactions of a deposed leader, saves and loads snapshots, and answers `mako-raft check`.
+// One shard of a replicated Mako database, for any application. It fails over, undoes the
+// transactions of a deposed leader, saves and loads snapshots, and answers `mako-raft check`. In a
+// cluster, its transactions can use the tables of the other shards.
 //
 // docs/mako.md has the edits that Mako needs, and examples/mako_bank.cc is a whole application. It
 // needs C++17 and the names of Mako's tree of November 2025. mako_raft::detail is internal.
@@ -8,7 +9,9 @@
 
 #include <chrono>
 #include <cstdint>
+#include <deque>
 #include <mako.hh>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -22,6 +25,8 @@
 #include "database/host.h"
 #include "database/outcomes.h"
 #include "database/process.h"
+#include "database/shards/caller.h"
+#include "database/shards/remote_table.h"
 #include "digest.h"
 #include "failover.h"
 #include "streamed_snapshots.h"
@@ -55,8 +60,17 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   }
 
   // Mako numbers tables in the order of these calls, so it must be the same on all replicas and in
-  // all later versions of the application.
-  Table& open_table(const std::string& name) { return *open_index(name, 0); }
+  // all later versions of the application. In a cluster, every shard has a table of this name.
+  Table& open_table(const std::string& name) { return open_table(name, shard()); }
+  Table& open_table(const std::string& name, uint32_t shard) {
+    if (shard >= shards()) throw std::runtime_error("there is no shard " + std::to_string(shard));
+    for (uint32_t each = 0; each < shards(); ++each) open_index(name, static_cast<int>(each));
+    return *open_index(name, static_cast<int>(shard));
+  }
+
+  // The number of this shard, from 0.
+  static uint32_t shard() { return BenchmarkConfig::getInstance().getShardIndex(); }
+  static uint32_t shards() { return BenchmarkConfig::getInstance().getNshards(); }
 
   // Joins the shard. It returns at once, whether or not this replica is going to lead.
   void start() {
@@ -69,7 +83,8 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     register_streamed_snapshots(
         0, SaveMode::kLiveScan, [host](SnapshotWriter& writer) { host->save(writer); },
         [host](SnapshotReader& reader) { host->load(reader); });
-    register_digest(0, detail::kDigestVersion, [host] { return host->digest(); });
+    register_digest(0, shards() > 1 ? detail::kClusterDigestVersion : detail::kDigestVersion,
+                    [host] { return host->digest(); });
     if (::setup2(0, 0) != 0) {
       throw std::runtime_error("the replica could not start; see the message above");
     }
@@ -110,6 +125,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     BenchmarkConfig::getInstance().setRunning(false);
     host().outcomes().end_leadership(0, Outcome::kUnknown);
     host().gate().end();
+    host().stop_serving_shards();
     for (std::thread& timer : std::exchange(timers_, {})) timer.join();
     if (const char* const failure = host().failure()) return failure;
     if (!is_clean) return detail::kReplicaFailed;
@@ -117,6 +133,15 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   }
 
   // The methods of abstract_db. Mako never frees a worker, so each thread begins and ends once.
+
+  using mbta_wrapper::open_index;
+  abstract_ordered_index* open_index(const std::string& name, int shard) override {
+    abstract_ordered_index* const table = mbta_wrapper::open_index(name, shard);
+    if (shard < 0 || static_cast<uint32_t>(shard) == this->shard()) return table;
+    const int id = table->get_table_id();
+    global_table_instances[id] = &remote_tables_.try_emplace(id, name, id, this).first->second;
+    return global_table_instances[id];
+  }
 
   void thread_init(bool is_loader, int source = 0) override {
     if (is_loader) throw std::runtime_error("insert the initial rows with ordinary transactions");
@@ -127,12 +152,16 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     mbta_wrapper::thread_init(false, source);
     ++started_workers_;
     this_worker().partition = &host().partitions().at(TThread::getPartitionID());
+    if (shards() > 1) {
+      detail::this_caller = &callers_.emplace_back(host().epoch(), TThread::getPartitionID());
+    }
   }
 
   void thread_end() override {
     leave();
     detail::Partition* const partition = std::exchange(this_worker().partition, nullptr);
     if (partition == nullptr) return;
+    detail::this_caller = nullptr;
     const std::lock_guard<std::mutex> guard(*partition);
     detail::submit_batch(pending_batch, TThread::getPartitionID());
     partition->set_batch(nullptr);
@@ -144,7 +173,9 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     if (this_worker().partition != nullptr) {
       while (!try_enter() && wait_until_executing()) continue;
     }
-    return mbta_wrapper::new_txn(flags, arena, buffer, hint);
+    void* const transaction = mbta_wrapper::new_txn(flags, arena, buffer, hint);
+    if (detail::this_caller != nullptr) detail::this_caller->begin();
+    return transaction;
   }
 
   bool commit_txn(void* transaction) override {
@@ -152,6 +183,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     if (worker.partition == nullptr) return mbta_wrapper::commit_txn(transaction);
     if (!worker.is_inside) throw abstract_abort_exception();
     mbta_wrapper::commit_txn(transaction);
+    if (detail::this_caller != nullptr) detail::this_caller->install();
     // One that only reads may have got none. Its reads are certain once a later entry is committed.
     const uint64_t own = uint64_t{TThread::txn->tid_unique_} * detail::kTimestampStep;
     worker.receipt = {host_->outcomes().leadership(), own != 0 ? own : detail::take_timestamp()};
@@ -179,7 +211,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     detail::set_up_library(BenchmarkConfig::getInstance());
     initWithDB();  // sets up Mako's allocator; the empty database that it returns is not needed
     init();
-    check_edits(needs_new_edits);
+    check_edits(needs_new_edits || shards() > 1);
   }
 
   virtual std::unique_ptr<detail::Host> create_host() {
@@ -238,6 +270,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   static void leave() {
     WorkerState& worker = this_worker();
     if (!std::exchange(worker.is_inside, false)) return;
+    if (detail::this_caller != nullptr) detail::this_caller->abort();
     worker.partition->set_batch(pending_batch);
     if (worker.partition->is_flush_due()) worker.partition->flush();
     worker.partition->unlock();
@@ -247,7 +280,10 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   bool has_new_edits_ = false;
   std::unique_ptr<detail::Host> host_;
   std::vector<std::thread> timers_;
-  uint32_t started_workers_ = 0;  // guarded by thread_init_mutex
+  std::map<int, detail::RemoteTable> remote_tables_;
+  // These two are guarded by thread_init_mutex.
+  uint32_t started_workers_ = 0;
+  std::deque<detail::Caller> callers_;
 };
 
 }  // namespace mako_raft

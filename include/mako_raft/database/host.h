@@ -8,6 +8,7 @@
 #include <deque>
 #include <mako.hh>
 #include <mutex>
+#include <optional>
 #include <stdexcept>
 #include <string_view>
 
@@ -18,6 +19,7 @@
 #include "outcomes.h"
 #include "partition.h"
 #include "process.h"
+#include "shards/server.h"
 #include "snapshot.h"
 #include "tables.h"
 
@@ -40,13 +42,20 @@ class Host : public FailoverHost {
   // `has_new_edits`: Mako can undo, and has wide timestamps.
   Host(abstract_db& database, bool has_new_edits)
       : has_new_edits_(has_new_edits), tables_(database) {
-    for (uint32_t id = 0; id < mako_raft_partitions(); ++id) partitions_.emplace_back(id);
+    for (uint32_t id = 0; id < mako_raft_partitions(); ++id) partitions_.emplace_back(id, epoch_);
     set_wide(false);
+    if (epoch_.cluster()) server_.emplace(database, gate_, epoch_);
   }
 
   Gate& gate() { return gate_; }
+  Epoch& epoch() { return epoch_; }
   Outcomes& outcomes() { return outcomes_; }
   std::deque<Partition>& partitions() { return partitions_; }
+
+  // Call it after the library's shutdown.
+  void stop_serving_shards() {
+    if (server_) server_->stop();
+  }
 
   // Why the process must exit, or null.
   const char* failure() const { return failure_; }
@@ -87,15 +96,16 @@ class Host : public FailoverHost {
     if (committed.timestamp == 0) note_stored(newest);
     Tables::attach_thread(kFirstApplyThread + committed.partition);
     for_each_write(log, newest, [&](int table, const RowView& row) {
-      if (row.timestamp <= committed.cut) tables_.put_if_newer(table, row);
+      if (row.timestamp <= committed.cut) tables_.put_if_newer(table - id_offset_, row);
     });
   }
 
   void start_executing(uint64_t after, bool is_takeover) override {
     continue_after(std::max<uint64_t>(after, newest_stored_));
+    epoch_.begin();
     if (is_takeover) {
       outcomes_.begin_leadership();
-      for (Partition& partition : partitions_) take_kept_batches(partition);
+      for (Partition& partition : partitions_) partition.take_kept_batches();
       keep_rows_so_far();
     }
     start_workers();
@@ -103,6 +113,7 @@ class Host : public FailoverHost {
 
   void stop_executing() override {
     gate_.set_open(false);
+    if (server_) server_->wait_until_idle();
     for (Partition& partition : partitions_) {
       const std::lock_guard<std::mutex> guard(partition);
       partition.flush();
@@ -115,10 +126,10 @@ class Host : public FailoverHost {
     Tables::attach_thread(kUndoThread);
     const uint64_t kept = std::max(cut, undo_floor_.load());
     for (Partition& partition : partitions_) {
-      for (const Partition::KeptBatch& batch : take_kept_batches(partition)) {
+      for (const Partition::KeptBatch& batch : partition.take_kept_batches()) {
         if (batch.newest_timestamp <= kept) continue;
         for_each_write(batch.bytes, batch.newest_timestamp, [&](int table, const RowView& row) {
-          if (row.timestamp > kept) tables_.rewind(table, row.key, kept);
+          if (row.timestamp > kept) tables_.rewind(table - id_offset_, row.key, kept);
         });
       }
     }
@@ -150,7 +161,11 @@ class Host : public FailoverHost {
   }
 
  protected:
-  virtual void start_workers() { gate_.set_open(true); }
+  // In a cluster, the workers and the helpers wait until every shard has its initial rows.
+  virtual void start_workers() {
+    if (epoch_.cluster() && epoch_.number() == 0) return epoch_.cluster().finish_load();
+    gate_.set_open(true);
+  }
 
   // An early cut lies below the timestamps of the rows that no worker has written.
   void keep_rows_so_far() { undo_floor_ = latest_timestamp(); }
@@ -159,11 +174,6 @@ class Host : public FailoverHost {
   std::atomic<bool> is_populated_{false};
 
  private:
-  static std::deque<Partition::KeptBatch> take_kept_batches(Partition& partition) {
-    const std::lock_guard<std::mutex> guard(partition);
-    return partition.take_kept_batches();
-  }
-
   void note_watermark(const CommittedLog& own) {
     if (own.cut == MAKO_RAFT_NO_CUT) outcomes_.note_durable(own.timestamp);
     // Row versions are freed below these.
@@ -172,6 +182,8 @@ class Host : public FailoverHost {
   }
 
   void set_wide(bool is_wide) {
+    // No replica of a cluster has ever had narrow timestamps.
+    is_wide = is_wide || static_cast<bool>(epoch_.cluster());
     if (is_wide && !has_new_edits_) {
       throw std::runtime_error(
           "the shard has passed 420 million transactions, so this Mako needs the edits for wide "
@@ -198,14 +210,17 @@ class Host : public FailoverHost {
   void note_stored(uint64_t newest) { newest_stored_ = std::max(newest_stored_.load(), newest); }
 
   const bool has_new_edits_;
+  const int id_offset_ = table_id_offset();
   Tables tables_;
   Gate gate_;
+  Epoch epoch_;
   Outcomes outcomes_;
   std::deque<Partition> partitions_;
   std::atomic<bool> is_wide_{false};
   std::atomic<uint64_t> newest_stored_{0};
   std::atomic<uint64_t> undo_floor_{0};
   std::atomic<const char*> failure_{nullptr};
+  std::optional<Server> server_;
 };
 
 }  // namespace mako_raft::detail

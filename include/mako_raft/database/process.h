@@ -5,12 +5,14 @@
 #include <semaphore.h>
 #include <signal.h>
 
+#include <cstdint>
 #include <mako.hh>
 #include <stdexcept>
 #include <string>
 #include <vector>
 
 #include "../../mako_raft.h"
+#include "../cluster.h"
 
 namespace mako_raft::detail {
 
@@ -37,13 +39,40 @@ class ExitRequest {
   static inline sem_t requested_;
 };
 
-inline void set_up_library(const BenchmarkConfig& settings) {
+// Makes Mako the shard that the cluster file says.
+inline void take_place_in_cluster(BenchmarkConfig& settings) {
+  // Each helper, worker and apply thread needs one of Mako's thread ids, and a few others do.
+  constexpr uint32_t kOtherThreads = 8;
+  const Cluster cluster;
+  const std::string shards = std::to_string(settings.getNshards());
+  if (!cluster) {
+    if (settings.getNshards() == 1 && settings.getShardIndex() == 0) return;
+    throw std::runtime_error("Mako's file has " + shards +
+                             " shards, but raft.cluster is not set; see docs/mako.md");
+  }
+  if (settings.getNshards() != cluster.shards()) {
+    throw std::runtime_error("Mako's file has " + shards + " shards, but the cluster file has " +
+                             std::to_string(cluster.shards()));
+  }
+  if (settings.getShardIndex() != 0 && settings.getShardIndex() != cluster.shard()) {
+    throw std::runtime_error("--shard-index is " + std::to_string(settings.getShardIndex()) +
+                             ", but the cluster file makes this shard " +
+                             std::to_string(cluster.shard()));
+  }
+  if ((cluster.shards() + 1) * mako_raft_partitions() + kOtherThreads > MAX_THREADS ||
+      cluster.shards() * mako::NUM_TABLES_PER_SHARD > INT16_MAX) {
+    throw std::runtime_error("Mako has too few thread ids or table ids for " + shards +
+                             " shards with this many partitions");
+  }
+  settings.setShardIndex(cluster.shard());
+}
+
+inline void set_up_library(BenchmarkConfig& settings) {
   if (settings.getConfig() == nullptr) throw std::runtime_error("--shard-config is missing");
-  if (settings.getNshards() != 1 || settings.getShardIndex() != 0 ||
-      settings.getConfig()->multi_shard_mode) {
+  if (settings.getConfig()->multi_shard_mode) {
     throw std::runtime_error(
-        "failover across shards is not supported, but Mako is configured with several shards. "
-        "Configure one shard, or build Mako without the headers of mako_raft");
+        "several shards in one process are not supported, because they would share Mako's clock; "
+        "start a process for each");
   }
 
   std::vector<std::string> words = {"mako", "-b", "-P", settings.getPaxosProcName()};
@@ -63,6 +92,7 @@ inline void set_up_library(const BenchmarkConfig& settings) {
                              ", but it must equal the number of partitions in site.server, " +
                              std::to_string(mako_raft_partitions()));
   }
+  take_place_in_cluster(settings);
 }
 
 }  // namespace mako_raft::detail

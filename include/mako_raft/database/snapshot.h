@@ -23,6 +23,8 @@ constexpr uint32_t kNarrowFormat = 0x4d4b0001;
 constexpr uint32_t kWideFormat = 0x4d4b0002;
 // A digest covers the snapshot in the shard's format, which all replicas change at the same log.
 constexpr uint32_t kDigestVersion = 1;
+// A shard of a cluster is wide from its start.
+constexpr uint32_t kClusterDigestVersion = 2;
 
 // The replicated state besides the rows.
 struct ShardFlags {

@@ -18,8 +18,13 @@
 
 namespace mako_raft::detail {
 
+// These numbers count within a shard. Mako's ids, as in its logs, count across the shards.
 constexpr int kFirstTable = 1;
 constexpr int kLastTable = mako::NUM_TABLES_PER_SHARD;
+
+inline int table_id_offset() {
+  return static_cast<int>(BenchmarkConfig::getInstance().getShardIndex()) * kLastTable;
+}
 
 // The numbers for Tables::attach_thread.
 constexpr uint32_t kSaveThread = 0;
@@ -165,7 +170,7 @@ class Tables {
     if (table < kFirstTable || table > kLastTable) {
       throw std::runtime_error("table " + std::to_string(table) + " is not in this shard");
     }
-    return *database_.get_index_by_table_id(table);
+    return *database_.get_index_by_table_id(table + id_offset_);
   }
 
   void commit(void* transaction) {
@@ -178,6 +183,7 @@ class Tables {
   void* begin() { return database_.new_txn(0, unused_arena_, nullptr); }
 
   abstract_db& database_;
+  const int id_offset_ = table_id_offset();
   std::vector<StripedLock> locks_;
   str_arena unused_arena_;
 };

@@ -8,7 +8,7 @@
 
 namespace mako_raft::detail {
 
-// A timestamp is Mako's transaction counter times this, plus an epoch that is 0 with one shard.
+// A timestamp is Mako's transaction counter times this, plus Mako's own epoch, which stays 0.
 constexpr uint32_t kTimestampStep = 10;
 
 // The limits of a 32-bit timestamp and of a 48-bit counter. Both leave a margin for the
@@ -30,10 +30,13 @@ inline uint64_t take_timestamp() {
   return counter * kTimestampStep;
 }
 
-// Call it while no transaction runs.
+// Every timestamp that is taken afterwards is above this one.
 inline void continue_after(uint64_t timestamp) {
   const uint64_t next = timestamp / kTimestampStep + 1;
-  if (next > next_counter()) sync_util::sync_logger::local_replica_id = static_cast<Counter>(next);
+  for (uint64_t seen = next_counter(); seen < next; seen = next_counter()) {
+    __sync_bool_compare_and_swap(&sync_util::sync_logger::local_replica_id,
+                                 static_cast<Counter>(seen), static_cast<Counter>(next));
+  }
 }
 
 // Mako's logs keep only the low 32 bits of a timestamp. `newer` is a whole one that is not older,

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <chrono>
+#include <condition_variable>
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
@@ -32,8 +33,11 @@ class Workload : public Database {
     // This opens the tables, but starts no worker yet.
     runner_ = start_workers_tpcc(1, this, static_cast<int>(settings.getNthreads()));
     runner_->f_mode = 1;  // populate() runs the loaders instead
-    // These threads poll for requests from other shards, and there are none.
+    // The calls between shards need neither Mako's servers nor its helpers.
     mako::stop_erpc_server();
+    mako::stop_helper();
+    std::unique_lock<std::mutex> lock(detail::thread_init_mutex);
+    mako_helper_ended_.wait(lock, [this] { return mako_helpers_ == 0; });
   }
 
   // Mako prints its report once the workers have exited. That takes a second, so it comes after the
@@ -95,7 +99,7 @@ class Workload : public Database {
 
     void release_workers() {
       Host::start_workers();
-      workload_.start_benchmark();
+      if (gate().is_open()) workload_.start_benchmark();
     }
 
     Workload& workload_;
@@ -144,6 +148,11 @@ class Workload : public Database {
 
   void thread_init(bool is_loader, int source) override {
     if (!is_loader) return Database::thread_init(false, source);
+    if (source == kMakoHelper) {
+      // It borrows the id of one of our helpers, which start after it has ended.
+      is_mako_helper_ = true;
+      return detail::Tables::attach_thread(detail::helper_thread(mako_helpers_++));
+    }
     if (detail::is_loader_thread) return;  // one thread runs all loaders
     const std::lock_guard<std::mutex> guard(detail::thread_init_mutex);
     mbta_wrapper::thread_init(true, source);  // NOLINT(bugprone-parent-virtual-call)
@@ -152,6 +161,12 @@ class Workload : public Database {
   }
 
   void thread_end() override {
+    if (is_mako_helper_) {
+      abort_txn_local(nullptr);
+      const std::lock_guard<std::mutex> guard(detail::thread_init_mutex);
+      --mako_helpers_;
+      return mako_helper_ended_.notify_all();
+    }
     if (!detail::is_loader_thread) return Database::thread_end();
     detail::submit_batch(pending_batch, kLoaderPartition);
   }
@@ -164,6 +179,7 @@ class Workload : public Database {
 
   abstract_ordered_index* open_index(const std::string& name, int shard) override {
     abstract_ordered_index* const table = Database::open_index(name, shard);
+    if (shard >= 0 && static_cast<uint32_t>(shard) != this->shard()) return table;
     const int id = table->get_table_id();
     if (name.rfind("district", 0) == 0) tables_.district.insert(id);
     if (name.rfind("history", 0) == 0) tables_.history.insert(id);
@@ -175,6 +191,12 @@ class Workload : public Database {
   }
 
   static constexpr int kLoaderPartition = 0;
+  // The `source` of the threads that Mako starts for the calls of other shards.
+  static constexpr int kMakoHelper = 1;
+
+  static inline thread_local bool is_mako_helper_ = false;
+  std::atomic<uint32_t> mako_helpers_{0};
+  std::condition_variable mako_helper_ended_;
 
   bench_runner* runner_ = nullptr;
   TpccTables tables_;

@@ -1,0 +1,208 @@
+// The parts of one worker's transaction that lie in other shards.
+#ifndef MAKO_RAFT_DATABASE_SHARDS_CALLER_H
+#define MAKO_RAFT_DATABASE_SHARDS_CALLER_H
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <mako.hh>
+#include <map>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "commit_step.h"
+#include "connection.h"
+#include "epoch.h"
+#include "messages.h"
+
+namespace mako_raft::detail {
+
+// Reads go to the helper in the other shard at once, and writes wait for the commit. That locks the
+// rows in all shards, validates the reads, takes a timestamp above all their clocks, and installs.
+class Caller {
+ public:
+  Caller(Epoch& epoch, uint32_t partition)
+      : epoch_(epoch), partition_(partition), peers_(epoch.cluster().shards()) {}
+
+  // Call it directly after Mako has begun the transaction.
+  void begin() {
+    abort();
+    is_doomed_ = false;
+    written_bytes_ = 0;
+    prepare_step_.add_to_transaction();
+  }
+
+  // Returns kDone with the value, or kAbsent. A conflict or a failure aborts the transaction.
+  Message read(uint32_t shard, const Message& request) {
+    involve(shard);
+    Message reply = {Kind::kRefused};
+    if (!is_doomed_ && send(shard, request)) reply = receive(shard);
+    if (reply.kind != Kind::kRefused) return reply;
+    is_doomed_ = true;
+    throw abstract_db::abstract_abort_exception();
+  }
+
+  // The last write of a row counts, but an insert does not replace a value.
+  void write(uint32_t shard, int table, WriteKind kind, std::string key, std::string value) {
+    written_bytes_ += key.size() + value.size() + kWriteOverhead;
+    if (written_bytes_ > kMaxMessageBytes - kWriteOverhead) {
+      throw std::invalid_argument("a transaction can write 8,000,000 bytes to other shards");
+    }
+    const auto [row, is_first] = involve(shard).writes.try_emplace({table, std::move(key)});
+    if (!is_first && kind == WriteKind::kInsert) {
+      if (row->second.first != WriteKind::kRemove) return;
+      kind = WriteKind::kPut;
+    }
+    row->second = {kind, std::move(value)};
+  }
+
+  // Call it once Mako has committed, and before the worker leaves the gate. No reply is needed:
+  // a helper that does not get this ends the epoch, and the cut then lies below the transaction.
+  void install() {
+    for (const uint32_t shard : std::exchange(involved_, {})) {
+      if (std::exchange(peers_[shard].writes, {}).empty()) continue;
+      send(shard, Message{Kind::kInstall}.add_number(uint64_t{TThread::txn->tid_unique_}));
+    }
+  }
+
+  void abort() {
+    for (const uint32_t shard : std::exchange(involved_, {})) {
+      peers_[shard].writes.clear();
+      if (is_connected(peers_[shard])) send(shard, {Kind::kAbort});
+    }
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  // An upper bound of the bytes that a message needs for a write, or for its header.
+  static constexpr size_t kWriteOverhead = 16;
+
+  struct Peer {
+    std::unique_ptr<Connection> connection;
+    uint64_t epoch = 0;
+    std::map<std::pair<int, std::string>, std::pair<WriteKind, std::string>> writes;
+    // While connections fail in `epoch`: when to log that.
+    Clock::time_point warn_at;
+  };
+
+  Peer& involve(uint32_t shard) {
+    if (std::find(involved_.begin(), involved_.end(), shard) == involved_.end()) {
+      involved_.push_back(shard);
+    }
+    return peers_.at(shard);
+  }
+
+  // Mako has locked this shard's rows, and validates its reads afterwards.
+  bool prepare() {
+    if (involved_.empty()) return true;
+    const bool is_one = involved_.size() == 1;
+    const auto lock = [&](uint32_t shard) {
+      Message request = {is_one ? Kind::kLockAndValidate : Kind::kLock};
+      for (const auto& [row, write] : peers_[shard].writes) {
+        request.add_number(write.first).add_number(row.first);
+        request.add_text(row.second).add_text(write.second);
+      }
+      return request;
+    };
+    const auto validate = [](uint32_t) { return Message{Kind::kValidate}; };
+    if (is_doomed_ || !ask_all(lock) || (!is_one && !ask_all(validate))) return false;
+    TThread::txn->tid_unique_ = take_timestamp() / kTimestampStep;
+    return true;
+  }
+
+  template <class Request>
+  bool ask_all(const Request& request_for) {
+    size_t sent = 0;
+    while (sent < involved_.size() && send(involved_[sent], request_for(involved_[sent]))) ++sent;
+    bool is_done = sent == involved_.size();
+    for (size_t i = 0; i < sent; ++i) is_done &= receive(involved_[i]).kind == Kind::kDone;
+    return is_done;
+  }
+
+  Patience patience() const { return {epoch_.cluster(), epoch_.number()}; }
+
+  bool is_connected(const Peer& peer) const {
+    return peer.connection != nullptr && peer.epoch == epoch_.number();
+  }
+
+  // After a failed call the epoch does not run, so nothing more is sent in it.
+  bool send(uint32_t shard, const Message& message) {
+    Peer& peer = peers_[shard];
+    if (!epoch_.is_running() || (!is_connected(peer) && !connect(shard))) return false;
+    try {
+      peer.connection->send(message, patience());
+      return true;
+    } catch (const std::runtime_error& error) {
+      fail(shard, error);
+      return false;
+    }
+  }
+
+  Message receive(uint32_t shard) {
+    try {
+      return peers_[shard].connection->receive(patience());
+    } catch (const std::runtime_error& error) {
+      fail(shard, error);
+      return {Kind::kRefused};
+    }
+  }
+
+  void fail(uint32_t shard, const std::runtime_error& error) {
+    if (epoch_.is_running()) {
+      warn("a call to shard " + std::to_string(shard) + " has failed: " + error.what());
+    }
+    epoch_.cluster().call_failed(epoch_.number());
+    peers_[shard].connection.reset();
+  }
+
+  // A failure has no effect there, so it only aborts the transaction. That leader may start a
+  // moment after this one.
+  bool connect(uint32_t shard) {
+    Peer& peer = peers_[shard];
+    if (std::exchange(peer.epoch, epoch_.number()) != epoch_.number()) {
+      peer.warn_at = Clock::now() + std::chrono::seconds(1);
+    }
+    const CallAddress address(shard, epoch_.cluster().leader(shard).name);
+    const Greeting greeting = {Greeting::kProtocol, epoch_.cluster().shard(), shard, partition_,
+                               peer.epoch};
+    try {
+      peer.connection = Connection::dial(address, patience());
+      peer.connection->send(Message{Kind::kHello}.add_number(greeting), patience());
+      const Message reply = peer.connection->receive_first(patience());
+      if (reply.kind != Kind::kDone) throw CallError(reply.fields);
+      return true;
+    } catch (const std::runtime_error& error) {
+      peer.connection.reset();
+      if (Clock::now() >= peer.warn_at && epoch_.is_running()) {
+        peer.warn_at = Clock::now() + std::chrono::seconds(10);
+        warn("transactions with shard " + std::to_string(shard) + " abort, because its leader at " +
+             address.text() + " takes no calls: " + error.what());
+      }
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+      return false;
+    }
+  }
+
+  static void warn(const std::string& text) { mako_raft_log(/*level=*/2, text.c_str()); }
+
+  Epoch& epoch_;
+  const uint32_t partition_;
+  std::vector<Peer> peers_;
+  std::vector<uint32_t> involved_;
+  size_t written_bytes_ = 0;
+  // A helper has dropped the reads so far, so they cannot be validated.
+  bool is_doomed_ = false;
+  const CommitStep prepare_step_{[this] { return prepare(); }};
+};
+
+// That of this thread, if it is a worker in a cluster.
+inline thread_local Caller* this_caller = nullptr;
+
+}  // namespace mako_raft::detail
+
+#endif  // MAKO_RAFT_DATABASE_SHARDS_CALLER_H

@@ -1,0 +1,224 @@
+// Executes this shard's part of the transactions of one worker of another shard.
+#ifndef MAKO_RAFT_DATABASE_SHARDS_HELPER_H
+#define MAKO_RAFT_DATABASE_SHARDS_HELPER_H
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <mako.hh>
+#include <mutex>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "../batch.h"
+#include "../gate.h"
+#include "commit_step.h"
+#include "connection.h"
+#include "epoch.h"
+#include "messages.h"
+
+namespace mako_raft::detail {
+
+// The part is an ordinary transaction of Mako, whose commit waits for the worker twice: when its
+// rows are locked, and when its reads are validated. One thread calls `serve`.
+class Helper {
+ public:
+  Helper(abstract_db& database, const Gate& gate, Epoch& epoch)
+      : database_(database), gate_(gate), epoch_(epoch) {}
+
+  // Returns when the connection has ended.
+  void serve(Connection& connection, uint64_t epoch) {
+    connection_ = &connection;
+    connection_epoch_ = epoch;
+    try {
+      for (;;) {
+        const Message request = next_request();
+        const std::lock_guard<std::mutex> guard(busy_);
+        handle(request);
+      }
+    } catch (const std::runtime_error&) {
+      // It holds no lock. A worker that still wants something from it ends the epoch.
+      const std::lock_guard<std::mutex> guard(busy_);
+      abort();
+    }
+  }
+
+  // Call it after the gate has closed. The helper then changes no row until the gate opens.
+  void wait_until_idle() { const std::lock_guard<std::mutex> guard(busy_); }
+
+ private:
+  using Conflict = abstract_db::abstract_abort_exception;
+
+  // That of Mako's own helpers.
+  static constexpr size_t kMaxScannedRows = 512;
+
+  // An open transaction keeps Masstree from freeing rows, so it must not outlast its epoch.
+  Message next_request() {
+    try {
+      if (is_open_) return connection_->receive(patience().without_limit());
+    } catch (const CallError&) {
+      if (epoch_.cluster().is_running(connection_epoch_)) throw;
+      // The connection stays open, because a failed call would spoil a planned stop.
+      const std::lock_guard<std::mutex> guard(busy_);
+      abort();
+    }
+    return connection_->receive(Patience());
+  }
+
+  void handle(const Message& request) {
+    if (request.kind == Kind::kAbort) return abort();
+    owes_reply_ = true;
+    try {
+      if (!gate_.admits() || !epoch_.cluster().is_running(connection_epoch_)) throw Conflict();
+      if (!std::exchange(is_open_, true)) {
+        arena_.reset();
+        transaction_ = database_.new_txn(0, arena_, nullptr);
+        locked_step_.add_to_transaction();
+      }
+      execute(request);
+    } catch (const Conflict&) {
+      abort();
+      if (owes_reply_) reply({Kind::kRefused});
+    } catch (const std::runtime_error&) {
+      // The rows that it has inserted must be gone before it counts as idle.
+      abort();
+      throw;
+    }
+  }
+
+  void execute(const Message& request) {
+    ByteReader fields(request.fields);
+    switch (request.kind) {
+      case Kind::kGet:
+        return get(fields);
+      case Kind::kGetMiddle:
+        return get_middle(fields);
+      case Kind::kLock:
+      case Kind::kLockAndValidate:
+        validates_at_once_ = request.kind == Kind::kLockAndValidate;
+        return commit(fields);
+      default:
+        throw CallError("a message is out of turn");
+    }
+  }
+
+  void abort() {
+    if (std::exchange(is_open_, false)) database_.abort_txn_local(transaction_);
+  }
+
+  Patience patience() const { return {epoch_.cluster(), connection_epoch_}; }
+
+  void reply(const Message& message) {
+    owes_reply_ = false;
+    connection_->send(message, patience());
+  }
+
+  abstract_ordered_index& read_table(ByteReader& fields) {
+    const auto id = fields.number<int>();
+    const auto shard = static_cast<int>(epoch_.cluster().shard());
+    if (id < 1 || (id - 1) / mako::NUM_TABLES_PER_SHARD != shard) {
+      throw CallError("a table is not in this shard");
+    }
+    return *database_.get_index_by_table_id(id);
+  }
+
+  static std::string read_key(ByteReader& fields) {
+    std::string key = read_text(fields);
+    if (!is_valid_key(key)) throw CallError("a key has a wrong length");
+    return key;
+  }
+
+  void get(ByteReader& fields) {
+    abstract_ordered_index& table = read_table(fields);
+    Message answer = {Kind::kDone};
+    if (!table.get(transaction_, read_key(fields), answer.fields)) answer = {Kind::kAbsent};
+    // Mako reports this conflict without an exception.
+    if (TThread::transget_without_throw) throw Conflict();
+    reply(answer);
+  }
+
+  void get_middle(ByteReader& fields) {
+    struct Rows : abstract_ordered_index::scan_callback {
+      std::vector<std::string> values;
+      bool invoke(const char*, size_t, const std::string& value) override {
+        values.push_back(value);
+        return values.size() < kMaxScannedRows;
+      }
+    } rows;
+    abstract_ordered_index& table = read_table(fields);
+    const std::string from = read_text(fields);
+    const std::string before = read_text(fields);
+    if (std::max(from.size(), before.size()) > kMaxKeyBytes) throw CallError("a key is too long");
+    table.scan(transaction_, from, &before, rows, nullptr);
+    if (TThread::transget_without_throw || rows.values.empty()) throw Conflict();
+    reply({Kind::kDone, rows.values[(rows.values.size() - 1) / 2]});
+  }
+
+  void commit(ByteReader& writes) {
+    std::optional<Epoch::Hold> hold;
+    has_writes_ = !writes.at_end();
+    if (has_writes_) hold.emplace(epoch_);
+    // Mako refers to the values until the commit.
+    std::deque<std::string> values;
+    while (!writes.at_end()) {
+      const auto kind = writes.number<WriteKind>();
+      abstract_ordered_index& table = read_table(writes);
+      const std::string key = read_key(writes);
+      const std::string& value = values.emplace_back(read_text(writes));
+      if (kind == WriteKind::kRemove) {
+        table.remove(transaction_, key);
+      } else if (!is_valid_value(value)) {
+        throw CallError("a value has a wrong length");
+      } else if (kind == WriteKind::kInsert) {
+        table.insert(transaction_, key, value);
+      } else {
+        table.put(transaction_, key, value);
+      }
+    }
+    validated_step_.add_to_transaction();
+    database_.commit_txn(transaction_);
+    is_open_ = false;
+    submit_batch(pending_batch, TThread::getPartitionID());
+  }
+
+  // Replies, and returns whether the worker goes on with a message of this kind.
+  bool await(Kind kind) {
+    try {
+      reply({Kind::kDone});
+      if (kind == Kind::kInstall && !has_writes_) return true;
+      const Message next = connection_->receive(patience());
+      if (next.kind == Kind::kAbort) return false;
+      if (next.kind != kind) throw CallError("a message is out of turn");
+      owes_reply_ = kind == Kind::kValidate;
+      if (!owes_reply_) TThread::txn->tid_unique_ = ByteReader(next.fields).number<uint64_t>();
+      return true;
+    } catch (const std::runtime_error&) {
+      // The worker may have committed. This comes before the promises are let go.
+      epoch_.cluster().call_failed(connection_epoch_);
+      return false;
+    }
+  }
+
+  abstract_db& database_;
+  const Gate& gate_;
+  Epoch& epoch_;
+  std::mutex busy_;
+  Connection* connection_ = nullptr;
+  uint64_t connection_epoch_ = 0;
+  bool owes_reply_ = false;
+
+  bool is_open_ = false;
+  void* transaction_ = nullptr;
+  str_arena arena_;
+  bool validates_at_once_ = false;
+  bool has_writes_ = false;
+  const CommitStep locked_step_{[this] { return validates_at_once_ || await(Kind::kValidate); }};
+  const CommitStep validated_step_{[this] { return await(Kind::kInstall); }};
+};
+
+}  // namespace mako_raft::detail
+
+#endif  // MAKO_RAFT_DATABASE_SHARDS_HELPER_H

@@ -1,0 +1,89 @@
+// A table of another shard, as a worker uses it.
+#ifndef MAKO_RAFT_DATABASE_SHARDS_REMOTE_TABLE_H
+#define MAKO_RAFT_DATABASE_SHARDS_REMOTE_TABLE_H
+
+#include <cstdint>
+#include <mako.hh>
+#include <stdexcept>
+#include <string>
+
+#include "caller.h"
+#include "messages.h"
+
+namespace mako_raft::detail {
+
+// As with Mako's local tables, a transaction does not read its own writes.
+class RemoteTable : public mbta_ordered_index {
+ public:
+  RemoteTable(const std::string& name, int id, mbta_wrapper* database)
+      : mbta_ordered_index(name, id, database, /*is_remote=*/true),
+        shard_((id - 1) / mako::NUM_TABLES_PER_SHARD) {}
+
+  bool get(void*, lcdf::Str key, std::string& value, size_t) override {
+    Message reply = caller().read(shard_, request(Kind::kGet).add_text(text_of(key)));
+    value = std::move(reply.fields);
+    return reply.kind == Kind::kDone;
+  }
+
+  // As in Mako, it reads the middle row of the range, and aborts if there is none.
+  void scanRemoteOne(void*, const std::string& from, const std::string& before,
+                     std::string& value) override {
+    // Either bound may be empty.
+    if (from.size() > kMaxKeyBytes || before.size() > kMaxKeyBytes) refuse("such a long key");
+    value = caller().read(shard_, request(Kind::kGetMiddle).add_text(from).add_text(before)).fields;
+  }
+
+  const char* put(void*, lcdf::Str key, const std::string& value) override {
+    return write(WriteKind::kPut, key, value);
+  }
+  const char* insert(void*, lcdf::Str key, const std::string& value) override {
+    return write(WriteKind::kInsert, key, value);
+  }
+  void remove(void*, lcdf::Str key) override { write(WriteKind::kRemove, key, ""); }
+
+  // Mako would use an empty local copy for these.
+
+  void scan(void*, const std::string&, const std::string*, scan_callback&, str_arena*) override {
+    refuse("scan");
+  }
+  void rscan(void*, const std::string&, const std::string*, scan_callback&, str_arena*) override {
+    refuse("rscan");
+  }
+  const char* put_mbta(void*, lcdf::Str, bool (*)(const std::string&, const std::string&),
+                       const std::string&) override {
+    refuse("put_mbta");
+  }
+
+ private:
+  static Caller& caller() {
+    if (this_caller == nullptr) throw std::runtime_error("only a worker can use another shard");
+    return *this_caller;
+  }
+
+  [[noreturn]] static void refuse(const std::string& what) {
+    throw std::invalid_argument("a table of another shard does not support " + what);
+  }
+
+  // The helper would close the connection, and that would end the epoch in all shards.
+  static std::string text_of(const lcdf::Str& key) {
+    std::string text(key.data(), key.length());
+    if (!is_valid_key(text)) refuse("a key that is empty or has more than 1,024 bytes");
+    return text;
+  }
+
+  Message request(Kind kind) { return Message{kind}.add_number(get_table_id()); }
+
+  const char* write(WriteKind kind, const lcdf::Str& key, const std::string& value) {
+    if (kind != WriteKind::kRemove && !is_valid_value(value)) {
+      refuse("a value that is empty or has more than 65,535 bytes");
+    }
+    caller().write(shard_, get_table_id(), kind, text_of(key), value);
+    return nullptr;
+  }
+
+  const uint32_t shard_;
+};
+
+}  // namespace mako_raft::detail
+
+#endif  // MAKO_RAFT_DATABASE_SHARDS_REMOTE_TABLE_H
