@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Runs three replicas of a bank that executes first, as Mako does, on this machine. The leader is killed under load, returns
-# after the others have compacted their logs, and loads a snapshot. Later it undoes a log that was refused.
-# Then `mako-raft check` compares the databases.
+# Runs two shards of a bank that executes first, as Mako does, on this machine. A leader is killed under load, and later a whole
+# region. Then an audit adds up the money of both shards, and `mako-raft check` compares the databases.
 # Installs cmake and a C++ compiler if they are missing.
 set -euo pipefail
 # shellcheck source=scripts/tools.sh

@@ -25,6 +25,7 @@
 #
 # Or failover with the watermark, on a bank:
 #   scripts/soak.sh --bank [MINUTES]     random faults, checks and restored backups (default 30)
+#   scripts/soak.sh --cluster [MINUTES]  ten shards under random faults, with audits across them (default 30)
 #   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
 #
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
@@ -32,7 +33,7 @@
 # check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
-case "${1:-}" in --recovery | --backups | --faults | --busy | --upgrade | --bank | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
+case "${1:-}" in --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
 cd "$root_dir"
 
 # Runs the campaign and exits. Its files can be large, so they are kept only after a failure.
@@ -155,7 +156,7 @@ step=$(mktemp)
 trap 'rm -f "$failures" "$step"' EXIT
 cargo build --quiet --locked --workspace --example simulate
 while :; do
-    for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo doubt promise; do
+    for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise; do
         if [ "$(date +%s)" -ge "$end" ]; then break 2; fi
         # Not through a pipe: its status would hide that the simulator itself failed.
         if ! scripts/simulate.sh --profile "$profile" --first "$first" --seeds 50 >"$step" 2>&1; then

@@ -17,6 +17,8 @@
 #       its host is examples/replica.c.
 #   scripts/soak.sh --bank [disk|memory] [MINUTES] [--seed N]
 #       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
+#   scripts/soak.sh --cluster [disk|memory] [MINUTES] [--seed N]
+#       Ten shards of the bank under random faults (default 30 minutes). The variants run one after the other.
 #   scripts/soak.sh --slow-scan
 #       The bank with 24 partitions, always on disk and on 50 ms links. A follower scans for a minute, and
 #       one is elected late in another scan.
@@ -31,7 +33,7 @@ set -euo pipefail
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
 releases=(6391976 d8e1c2c d6cc33e ee264b32) build_type=Release cargo_profile=release
 case $mode in
-  --recovery | --backups | --faults | --busy | --upgrade | --bank) shift ;;
+  --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster) shift ;;
   --slow-scan) rtt=50 && shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
@@ -43,8 +45,8 @@ while [ $# -gt 0 ]; do
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
     *:--rtt) whole_number "${@:1:2}" && rtt=$2 && shift ;;
     --faults:pause | --faults:reload) hosts=("$1") ;;
-    --faults:[0-9]* | --busy:[0-9]* | --bank:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
-    --faults:--seed | --bank:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
+    --faults:[0-9]* | --busy:[0-9]* | --bank:[0-9]* | --cluster:[0-9]*) whole_number MINUTES "$1" && minutes=$1 ;;
+    --faults:--seed | --bank:--seed | --cluster:--seed) whole_number "${@:1:2}" && seed=$2 && shift ;;
     --upgrade:--from)
       [ $# -gt 1 ] || wrong_line "--from needs a value"
       releases=("$2")
@@ -137,6 +139,12 @@ case $mode in
   --slow-scan) drive slow-scan ;;
   --bank) bank || { echo "A run failed; its report is above." && exit 1; } ;;
   --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;
+  --cluster)
+    for storage in "${storages[@]}"; do
+      echo "== $storage"
+      drive cluster "$storage" 10 "$minutes" "$seed"
+    done
+    ;;
   --busy)
     for storage in "${storages[@]}"; do
       echo "== $storage"

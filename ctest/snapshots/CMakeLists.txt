@@ -18,5 +18,11 @@ foreach(case IN LISTS cases)
   mako_raft_driver_test(snapshots.${case} TIMEOUT 180 LABELS snapshots)
 endforeach()
 
+# A cluster of shards of the bank.
+mako_raft_driver_cases(cases shards)
+foreach(case IN LISTS cases)
+  mako_raft_driver_test(shards.${case} TIMEOUT 180 LABELS shards)
+endforeach()
+
 # This test idles for 25 s, so it starts first and overlaps with the others.
 set_tests_properties(snapshots.a_source_whose_save_hangs_is_replaced PROPERTIES COST 1000)

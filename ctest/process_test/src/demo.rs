@@ -1,72 +1,67 @@
-//! The main job as a timeline: replicate, fail over, rebuild the former leader, undo, and compare.
+//! The main job as a timeline: two shards replicate, lose a leader and a region, and are compared.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::bank::{self, Acknowledged, MONEY};
+use crate::bank::Acknowledged;
 use crate::shard::Plan;
+use crate::shards::{self, Shards};
 
-/// Returns how long the former leader took from its start to a complete database.
-pub fn run(plan: Plan) -> Duration {
+pub fn run(plan: Plan) {
     println!(
-        "Three processes on this machine replicate a bank with 6 partitions, with logs on disk.\n\
-         Like Mako, it executes transfers before it submits them in batches.\n\
-         Transfers read across partitions, and the balances must always add up to {MONEY}.\n"
+        "Six processes on this machine replicate a bank of two shards, with logs on disk.\n\
+         Like Mako, it executes transfers before it submits them in batches, and many span the shards.\n\
+         Each shard has a replica in the regions localhost, p1 and p2.\n"
     );
-    let mut shard = bank::plan(plan)
-        .unset(&["preferred_leader"])
-        .set("max_log_bytes", "1MiB")
-        .knobs("log_bytes=16384 undo=1")
-        .start();
-    shard.wait("the preferred leader", || shard[0].get("leads") == 1);
-    shard.say("localhost leads, and acknowledges the transfers up to the watermark");
-    bank::await_transfers(&shard, 2_000);
+    let mut shards = Shards::start(&shards::plan(plan).knobs("log_bytes=8192"), 2);
+    let region = shards.await_region();
+    let name = shards[0][region].name().to_owned();
+    shards.say(&format!("both shards are led from {name}, and acknowledge transfers"));
 
-    shard[0].kill();
-    let (killed, acknowledged) = (Instant::now(), Acknowledged::read(&shard));
-    let count = acknowledged.transfers();
-    shard.say(&format!("localhost is killed (kill -9) after {count} acknowledged transfers"));
-    let successor = shard.leader();
-    let name = shard[successor].name().to_owned();
-    shard.say(&format!("{name} executes, {} ms after the kill", killed.elapsed().as_millis()));
-    assert_eq!(acknowledged.missing_on(&shard[successor]), 0, "acknowledged transfers were lost");
-    let dropped = shard[successor].get("dropped");
-    shard.say(&format!("it has all {count}, and has dropped {dropped} above the watermark"));
-    bank::await_transfers(&shard, 500);
-    shard.await_compaction();
-    shard.say("p1 and p2 have stored a snapshot and compacted the entries that localhost lacks");
+    fail(&mut shards, "the leader of shard 1 is killed", |it| it[1][region].kill());
+    let region = shards.await_region();
+    let name = shards[0][region].name().to_owned();
+    shards.say(&format!("the leaders have gathered in {name}"));
+    shards[1].await_compaction();
+    shards
+        .say("shard 1 has stored a snapshot and compacted the entries that the dead replica lacks");
+    shards.start_all();
+    shards.say("that replica has been started again, and has loaded the snapshot");
 
-    let restarted = Instant::now();
-    shard.start(0);
-    shard.say("localhost is started again");
-    shard.wait("the recovery", || {
-        shard[0].part(|it| it.snapshot).counters.fetches > 0 && shard[0].get("complete") == 1
-    });
-    let recovery = restarted.elapsed();
-    assert!(shard[0].get("loads") > 0);
-    shard.say(&format!("it has fetched and loaded a snapshot in {} ms", recovery.as_millis()));
-    shard.wait("the transfer back", || shard[0].get("leads") == 1);
-    shard.say(&format!("{name} has parked its workers and transferred leadership back"));
-    bank::await_transfers(&shard, 1_000);
+    let event = format!("the region {name} is killed, with both leaders");
+    fail(&mut shards, &event, |it| it.iter_mut().for_each(|shard| shard[region].kill()));
+    shards.start_all();
+    shards.say("the region has been started again");
 
-    shard[0].tell("scripted=1 transfer=0 submit_oversized=0 scripted=0");
-    shard.say("localhost executes a transfer whose log is refused, because it is too long");
-    shard.wait("the undo", || shard[0].get("undos") > 0);
-    let undone = shard[0].get("undone");
-    shard.say(&format!(
-        "it has undone the {undone} transfers above the watermark, without a snapshot"
-    ));
-    bank::await_transfers(&shard, 1_000);
-    let verdict = bank::audit(&mut shard);
-    shard.say("the load has stopped; money is conserved, and no acknowledged transfer is lost");
-    assert_eq!(shard[successor].get("loads"), 0, "a planned transfer needs no reload");
-
-    println!("\n  replica    transfers      money   saves   loads");
-    for replica in shard.up() {
-        let [transfers, money, saves, loads] =
-            ["transfers", "money", "finished_saves", "loads"].map(|field| replica.get(field));
-        println!("  {:9} {transfers:10} {money:10} {saves:7} {loads:7}", replica.name());
+    let verdict = shards.audit();
+    let money = shards.money();
+    shards.say(&format!("the audit has passed: the shards hold {money} together, as at the start"));
+    println!("\n  shard  replica    transfers      money   saves   loads");
+    for (number, shard) in shards.iter().enumerate() {
+        for replica in shard.up() {
+            let state = replica.tell("");
+            let [transfers, money, saves, loads] =
+                ["transfers", "money", "finished_saves", "loads"].map(|it| state[it].to_string());
+            let name = replica.name();
+            println!("  {number:5}  {name:9} {transfers:>10} {money:>10} {saves:>7} {loads:>7}");
+        }
     }
-    print!("\n$ mako-raft check -f shard.yml\n{verdict}");
-    shard.all().rev().for_each(|i| shard[i].shut_down());
-    recovery
+    print!("\n$ mako-raft status -f cluster.yml\n{}", shards.await_status());
+    print!("\n$ mako-raft check -f cluster.yml\n{verdict}");
+}
+
+/// Kills processes with `kill`, and waits until the cluster serves without them.
+fn fail(shards: &mut Shards, event: &str, kill: impl FnOnce(&mut Shards)) {
+    let epoch = shards.epoch();
+    kill(shards);
+    let (killed, acknowledged): (_, Vec<_>) =
+        (Instant::now(), shards.iter().map(Acknowledged::read).collect());
+    let count: u64 = acknowledged.iter().map(Acknowledged::transfers).sum();
+    shards.say(&format!("{event} (kill -9), after {count} acknowledged transfers"));
+    shards.await_service(epoch);
+    shards.say(&format!("both shards serve again, {} ms later", killed.elapsed().as_millis()));
+    for (shard, acknowledged) in shards.iter().zip(&acknowledged) {
+        let missing = acknowledged.missing_on(&shard[shard.leader()]);
+        assert_eq!(missing, 0, "acknowledged transfers were lost");
+    }
+    shards.say(&format!("they have all {count}, and have dropped those above the watermark"));
 }

@@ -3,6 +3,7 @@
 //! - `harness/`: processes, addresses, directories and waits, for every host. Start here
 //! - `shard/`: shards of the hosts in `ctest/snapshots`
 //! - `bank.rs`: the waits and invariants for the second host, `ctest/snapshots/bank`
+//! - `shards.rs`: a cluster of such shards
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
 //! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
@@ -19,6 +20,7 @@ mod harness;
 mod network;
 mod node;
 mod shard;
+mod shards;
 mod soak;
 mod terminals;
 
@@ -40,13 +42,15 @@ Usage: process-test list
        process-test faults disk|memory pause|reload MINUTES SEED
        process-test busy disk|memory MINUTES
        process-test bank disk|memory MINUTES SEED
+       process-test cluster disk|memory SHARDS MINUTES SEED
+       process-test cluster-figures
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
        process-test disk MINUTES MEGABYTES SEED
        process-test rebuild MEGABYTES
        process-test transfer MEGABYTES
        process-test kv PROGRAM
-       process-test --rtt MS recovery|faults|busy|bank|upgrade ...";
+       process-test --rtt MS recovery|faults|busy|bank|cluster|upgrade ...";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -70,7 +74,7 @@ fn run(arguments: &[&str]) -> Option<()> {
         }
         ["list"] => cases::all().iter().for_each(|test| println!("{}", test.name)),
         ["test", name] => (cases::all().into_iter().find(|test| test.name == name)?.run)(),
-        ["demo"] => _ = demo::run(plan),
+        ["demo"] => demo::run(plan),
         ["campaign", "--planted"] => campaign::find_planted_bugs(),
         ["campaign", ref options @ ..] => campaign::run(campaign::Options::parse(options)?),
         ["recovery", place] => soak::recovery::run(plan.storage(storage(place)?)),
@@ -88,6 +92,12 @@ fn run(arguments: &[&str]) -> Option<()> {
             let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
             soak::bank::run(plan.storage(storage(place)?), minutes, seed);
         }
+        ["cluster", place, count, minutes, seed] => {
+            let count = count.parse().ok().filter(|it| (2..=10).contains(it))?;
+            let (minutes, seed) = (minutes.parse().ok()?, seed.parse().ok()?);
+            soak::shards::run(plan.storage(storage(place)?), count, minutes, seed);
+        }
+        ["cluster-figures"] => soak::cluster_figures::run(plan),
         ["slow-scan"] => cases::network::slow_scan::run_whole_minute(plan),
         ["disk", minutes, megabytes, seed] => {
             let [minutes, megabytes, seed] = [minutes, megabytes, seed].map(|it| it.parse().ok());

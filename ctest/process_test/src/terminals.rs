@@ -49,10 +49,15 @@ impl Terminals {
 
     /// Replaces the configuration file.
     pub fn configure(&self, replicas: usize, partitions: usize) {
+        self.configure_shard(0, replicas, partitions);
+    }
+
+    /// The same with the ports of this shard of a cluster.
+    pub fn configure_shard(&self, shard: u16, replicas: usize, partitions: usize) {
         let member = |(i, port): (usize, u16)| Member {
             name: topology::process_name(i),
             host: address(i).to_string(),
-            port,
+            port: port + 1_000 * shard,
         };
         let members: Vec<_> = (0..replicas).zip([17_101, 17_201, 17_301]).map(member).collect();
         let sections = topology::yaml(&members, partitions);

@@ -23,6 +23,9 @@ struct Account {
 
 // A session is what one partition executes between a start and a stop. Its transfers are numbered
 // from 1. No session is ever continued, so later transfers cannot hide a lost one.
+//
+// A transfer between two shards is one of these in each, with `from` equal to `to`. The payee's has
+// session 0, which is not counted.
 struct Transfer {
   uint64_t timestamp;
   uint64_t session;
@@ -70,11 +73,38 @@ class Ledger {
     return {clock_, session, ++tables_.sessions[session], from, to, payer.balance, payee.balance};
   }
 
+  // In a cluster, a transfer locks its accounts first. It will get a timestamp above `*clock`.
+  bool try_lock(uint32_t number, uint64_t* clock = nullptr) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (clock != nullptr) *clock = clock_;
+    return locks_.emplace(number, clock_).second;
+  }
+
+  void unlock(uint32_t number) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    locks_.erase(number);
+  }
+
+  // The payer's half of a transfer to a shard whose clock is `theirs`.
+  Transfer pay(uint64_t session, uint32_t number, int64_t amount, uint64_t theirs) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    Transfer half = post(session, number, -amount, std::max(clock_, theirs) + 1);
+    half.number = ++tables_.sessions[session];
+    return half;
+  }
+
+  Transfer receive(uint32_t number, int64_t amount, uint64_t timestamp) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return post(0, number, amount, timestamp);
+  }
+
   void replay(const Transfer& transfer) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    uint64_t& count = tables_.sessions[transfer.session];
-    require(transfer.number <= count + 1, "a transfer is replayed without its predecessor");
-    count = std::max(count, transfer.number);
+    if (transfer.session != 0) {
+      uint64_t& count = tables_.sessions[transfer.session];
+      require(transfer.number <= count + 1, "a transfer is replayed without its predecessor");
+      count = std::max(count, transfer.number);
+    }
     write_if_newer(transfer.from, {transfer.from_balance, transfer.timestamp});
     write_if_newer(transfer.to, {transfer.to_balance, transfer.timestamp});
   }
@@ -83,12 +113,14 @@ class Ledger {
   uint64_t undo(uint64_t cut) {
     const std::lock_guard<std::mutex> lock(mutex_);
     uint64_t count = 0;
-    for (; !undo_records_.empty() && undo_records_.back().timestamp > cut; ++count) {
+    for (; !undo_records_.empty(); undo_records_.pop_back()) {
       const UndoRecord& record = undo_records_.back();
+      if (record.timestamp <= cut) continue;
       tables_.accounts.at(record.from) = record.payer;
       tables_.accounts.at(record.to) = record.payee;
-      if (--tables_.sessions.at(record.session) == 0) tables_.sessions.erase(record.session);
-      undo_records_.pop_back();
+      const bool is_last = record.session != 0 && --tables_.sessions.at(record.session) == 0;
+      if (is_last) tables_.sessions.erase(record.session);
+      ++count;
     }
     return count;
   }
@@ -116,6 +148,14 @@ class Ledger {
     return clock_;
   }
 
+  // The same for those that other shards have begun here. `fastest` is the clock of the cluster.
+  uint64_t promisable(uint64_t fastest) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    uint64_t lowest = clock_ = std::max(clock_, fastest);
+    for (const auto& held : locks_) lowest = std::min(lowest, held.second);
+    return lowest;
+  }
+
   Account account(uint32_t number) const {
     const std::lock_guard<std::mutex> lock(mutex_);
     return tables_.accounts.at(number);
@@ -140,6 +180,15 @@ class Ledger {
     Account payer, payee;
   };
 
+  Transfer post(uint64_t session, uint32_t number, int64_t amount, uint64_t timestamp) {
+    Account& account = tables_.accounts.at(number);
+    require(timestamp > account.written_at, "a transfer is not above the one that it overwrites");
+    undo_records_.push_back({timestamp, session, number, number, account, account});
+    account = {account.balance + amount, timestamp};
+    clock_ = std::max(clock_, timestamp);
+    return {timestamp, session, 0, number, number, account.balance, account.balance};
+  }
+
   void write_if_newer(uint32_t number, Account value) {
     Account& account = tables_.accounts.at(number);
     if (value.written_at > account.written_at) account = value;
@@ -148,6 +197,7 @@ class Ledger {
   mutable std::mutex mutex_;
   Tables tables_;
   std::deque<UndoRecord> undo_records_;
+  std::map<uint32_t, uint64_t> locks_;  // The clock at which each account was locked.
   uint64_t clock_ = 0;
 };
 

@@ -19,11 +19,15 @@ std::map<std::string, int64_t> default_knobs() {
   return {
       {"log_bytes", 8192},  // Logs are padded to this size. Read at the start.
       {"rate", 0},          // Logs per second of each busy partition.
-      {"scripted", 0},      // The partitions below this number act only on commands.
-      {"save_ms", 100},     // The duration of a scan.
-      {"undo", 0},          // It offers the undo callback. Read at the start.
-      {"fail_undo", 0},     // That callback throws.
-      {"ignore_cut", 0},    // A planted bug: replay every committed transfer.
+      {"tick_ms", 10},      // The workers act once in this time. Read at the start.
+      {"eager", 0},         // They submit and promise in each tick, as they always do in a cluster.
+      {"markers", 1},       // They sometimes submit a log without a timestamp.
+      {"cross_percent", 30},  // In a cluster: the share of transfers to other shards.
+      {"scripted", 0},        // The partitions below this number act only on commands.
+      {"save_ms", 100},       // The duration of a scan.
+      {"undo", 0},            // It offers the undo callback. Read at the start.
+      {"fail_undo", 0},       // That callback throws.
+      {"ignore_cut", 0},      // A planted bug: replay every committed transfer.
       {"replay_error", 0},  // A planted bug: replay moves this much more money than the leader did.
   };
 }
@@ -93,7 +97,8 @@ class Bank : public mako_raft::FailoverHost {
   void start_executing(uint64_t after, bool is_takeover) override {
     require(!is_executing_.exchange(true), "a host that executes is started");
     require(!is_saving_ && !is_loading_, "the host is started during a scan or a load");
-    require(knobs_["ignore_cut"] || ledger_.tables().money() == kAccounts * kOpeningBalance,
+    require(knobs_["ignore_cut"] || workers_.is_in_cluster() ||
+                ledger_.tables().money() == kAccounts * kOpeningBalance,
             "the host is started on a database in which money is not conserved");
     if (is_takeover) ledger_.forget_through(UINT64_MAX);
     ledger_.continue_after(after);
@@ -173,6 +178,8 @@ class Bank : public mako_raft::FailoverHost {
       workers_.act(value, [](Partition& it) { it.promise(); });
     } else if (name == "measure_gap") {
       gap_ms_ = gaps_.take_longest_ms();
+    } else if (name == "measure_latency") {
+      latency_us_ = workers_.service().take_median_us();
     } else if (name == "list_sessions") {
       lists_sessions_ = true;
     } else {
@@ -207,6 +214,12 @@ class Bank : public mako_raft::FailoverHost {
     field("finished_saves", finished_saves_);
     field("loads", loads_);
     field("gap_ms", gap_ms_);
+    field("latency_us", latency_us_);
+    const Service::Period served = workers_.service().period();
+    field("served_epoch", served.epoch);
+    field("first_served_us", served.first_us);
+    field("last_served_us", served.last_us);
+    field("served_gap_us", served.longest_gap_us);
     std::cout << "}\n" << std::flush;
   }
 
@@ -239,7 +252,7 @@ class Bank : public mako_raft::FailoverHost {
   std::atomic<uint64_t> saves_{0}, finished_saves_{0}, loads_{0}, undos_{0}, undone_{0};
   std::atomic<uint64_t> dropped_{0};  // Committed transfers above a cut.
   DeliveryGaps gaps_;
-  uint64_t gap_ms_ = 0;
+  uint64_t gap_ms_ = 0, latency_us_ = 0;
   uint32_t payer_ = 0;
   bool lists_sessions_ = false;  // In the next answer.
 };

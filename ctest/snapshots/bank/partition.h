@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "ledger.h"
+#include "service.h"
 
 // A log is a count, that many transfers, and padding.
 inline std::string encode_log(const std::vector<Transfer>& transfers, size_t least_bytes) {
@@ -40,11 +41,12 @@ class Partition {
       : id_(id), log_bytes_(log_bytes), ledger_(ledger) {}
 
   // After a takeover, the outcome of the transfers that were not acknowledged stays unknown.
-  void begin_session(uint64_t session, bool is_takeover) {
+  void begin_session(uint64_t session, bool is_takeover, uint64_t epoch) {
     const std::lock_guard<std::mutex> lock(mutex_);
     require(batch_.empty(), "a worker has parked with a batch");
     if (is_takeover) unacknowledged_.clear();
     session_ = session;
+    epoch_ = epoch;
     promised_ = ledger_->clock();
   }
 
@@ -52,8 +54,16 @@ class Partition {
   size_t execute(uint32_t from, uint32_t to, int64_t amount) {
     const std::lock_guard<std::mutex> lock(mutex_);
     batch_.push_back(ledger_->execute(session_, from, to, amount));
-    unacknowledged_.push_back(batch_.back());
+    unacknowledged_.push_back({batch_.back(), now_us(), 0});
     return batch_.size();
+  }
+
+  // This shard's half of a transfer to another, whose clock is `theirs`. Returns its timestamp.
+  uint64_t pay(uint32_t from, int64_t amount, uint64_t theirs) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    batch_.push_back(ledger_->pay(session_, from, amount, theirs));
+    unacknowledged_.push_back({batch_.back(), now_us(), epoch_});
+    return batch_.back().timestamp;
   }
 
   // Like Mako, the bank does not learn whether the log was accepted.
@@ -78,21 +88,24 @@ class Partition {
     add_log_to_nc(log.data(), static_cast<int>(log.size()), id_);
   }
 
-  void promise() {
+  // `fastest` is the clock of the cluster.
+  void promise(uint64_t fastest = 0) {
     const std::lock_guard<std::mutex> lock(mutex_);
-    const uint64_t now = ledger_->clock();
+    const uint64_t now = ledger_->promisable(fastest);
     if (batch_.empty() && now > promised_ && mako_raft::promise(id_, now)) promised_ = now;
   }
 
   // Appends "SESSION NUMBER" to a file that outlives this process, and that the driver reads.
-  void acknowledge() {
+  void acknowledge(Service* service) {
     const std::lock_guard<std::mutex> lock(mutex_);
     const uint64_t watermark = mako_raft::watermark();
     ledger_->forget_through(watermark);
     std::map<uint64_t, uint64_t> newest;
-    while (!unacknowledged_.empty() && unacknowledged_.front().timestamp <= watermark) {
-      newest[unacknowledged_.front().session] = unacknowledged_.front().number;
-      unacknowledged_.pop_front();
+    for (; !unacknowledged_.empty(); unacknowledged_.pop_front()) {
+      const Waiting& client = unacknowledged_.front();
+      if (client.transfer.timestamp > watermark) break;
+      newest[client.transfer.session] = client.transfer.number;
+      service->acknowledged(client.executed_us, client.epoch);
     }
     for (const auto& session : newest) {
       // One write of a size that divides a page, so that a kill cannot tear it.
@@ -103,14 +116,21 @@ class Partition {
   }
 
  private:
+  struct Waiting {
+    Transfer transfer;
+    uint64_t executed_us;
+    uint64_t epoch;  // 0 for a transfer within the shard.
+  };
+
   const uint32_t id_;
   const size_t log_bytes_;
   Ledger* const ledger_;
   std::mutex mutex_;
   uint64_t session_ = 0;
+  uint64_t epoch_ = 0;
   uint64_t promised_ = 0;
   std::vector<Transfer> batch_;
-  std::deque<Transfer> unacknowledged_;
+  std::deque<Waiting> unacknowledged_;
   std::ofstream clients_{"acknowledged", std::ios::app};
 };
 

@@ -14,6 +14,7 @@ macro_rules! cases {
 mod cluster;
 mod examples;
 pub mod network;
+mod shards;
 pub mod snapshots;
 mod surface;
 mod wan;
@@ -32,6 +33,7 @@ pub fn all() -> Vec<Test> {
         Network::start();
         case(Plan::default());
     }));
+    tests.extend(group("shards", shards::all(), |case| case(Plan::default())));
     tests.extend(group("snapshots", snapshots::all(), |case| case(Plan::default())));
     tests.extend(group("examples", examples::CASES, |case| case()));
     tests.extend(group("surface", surface::all(), |case| case()));

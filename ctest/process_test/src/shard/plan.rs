@@ -11,6 +11,8 @@ use crate::harness::{programs, status_port, Scratch};
 use crate::network::Network;
 
 const FIRST_PORT: u16 = 19_000;
+/// Ten shards fit below the first of their status ports.
+const FIRST_CLUSTER_PORT: u16 = 10_000;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Storage {
@@ -115,6 +117,15 @@ impl Plan {
         Self { first_port: self.first_port + 1_000, ..self }
     }
 
+    pub fn with_first_port(self, first_port: u16) -> Self {
+        Self { first_port, ..self }
+    }
+
+    /// Uses the ports of this shard of a cluster.
+    pub fn in_cluster(self, number: u16) -> Self {
+        self.with_first_port(FIRST_CLUSTER_PORT + 1_000 * number)
+    }
+
     /// Logs per second and partition.
     pub fn rate(self, rate: u64) -> Self {
         Self { rate, ..self }
@@ -160,7 +171,7 @@ impl Plan {
         self.rate
     }
 
-    pub(super) fn wait_timeout(&self) -> Duration {
+    pub fn wait_timeout(&self) -> Duration {
         self.patience
     }
 

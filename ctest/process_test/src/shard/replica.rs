@@ -206,6 +206,16 @@ impl Replica {
         self.process.memory_bytes("VmHWM")
     }
 
+    /// The CPU time of those of its threads whose names begin with `prefix`.
+    pub fn cpu_time(&self, prefix: &str) -> Duration {
+        let nanoseconds = |thread: PathBuf| {
+            let read = |file| fs::read_to_string(thread.join(file)).ok();
+            read("comm").filter(|name| name.starts_with(prefix))?;
+            read("schedstat")?.split(' ').next()?.parse::<u64>().ok()
+        };
+        Duration::from_nanos(list(&self.proc("task")).into_iter().filter_map(nanoseconds).sum())
+    }
+
     fn proc(&self, name: &str) -> PathBuf {
         format!("/proc/{}/{name}", self.process.pid()).into()
     }

@@ -2,9 +2,11 @@
 
 pub mod backups;
 pub mod bank;
+pub mod cluster_figures;
 pub mod faults;
 pub mod first_release;
 pub mod kv;
 pub mod recovery;
+pub mod shards;
 pub mod table;
 pub mod upgrade;

@@ -3,13 +3,14 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
+use crate::bank;
 use crate::shard::{Plan, Shard};
 
 cases! {
     two_replaced_disks_keep_every_log_after_the_third_is_lost,
     a_gap_in_a_data_directory_is_reported_and_closed,
     a_follower_with_an_outdated_snapshot_recovers_as_fast_as_a_wiped_one,
-    the_recovery_in_the_demo_is_prompt,
+    a_former_leader_recovers_promptly_and_leads_again,
 }
 
 /// Allows for a busy machine, and rules out waiting for a timeout of 5 s or more.
@@ -107,7 +108,24 @@ fn recover(shard: &mut Shard, i: usize) -> Duration {
 }
 
 /// The goal is 2 s.
-fn the_recovery_in_the_demo_is_prompt(plan: Plan) {
-    let recovery = crate::demo::run(plan);
+fn a_former_leader_recovers_promptly_and_leads_again(plan: Plan) {
+    let plan = bank::plan(plan).unset(&["preferred_leader"]).knobs("log_bytes=16384 undo=1");
+    let mut shard = plan.set("max_log_bytes", "1MiB").start();
+    shard.wait("the preferred leader", || shard[0].get("leads") == 1);
+    bank::await_transfers(&shard, 500);
+    shard[0].kill();
+    let successor = shard.leader();
+    shard.await_compaction();
+
+    let restarted = Instant::now();
+    shard.start(0);
+    shard.wait("the recovery", || shard[0].get("loads") > 0 && shard[0].get("complete") == 1);
+    let recovery = restarted.elapsed();
+    shard.wait("the transfer back", || shard[0].get("leads") == 1);
+    shard[0].tell("scripted=1 transfer=0 submit_oversized=0 scripted=0");
+    shard.wait("the undo of the refused log", || shard[0].get("undos") > 0);
+    bank::await_transfers(&shard, 500);
+    bank::audit(&mut shard);
+    assert_eq!(shard[successor].get("loads"), 0, "a planned transfer needs no reload");
     assert!(recovery < Duration::from_secs(1) + ALLOWANCE, "the recovery took {recovery:?}");
 }

@@ -1,18 +1,21 @@
 //! Runs the headers for Mako on `ctest/mako_stand_in`. A leader aborts if its database is
 //! inconsistent.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::process::Command;
 
 use rustix::process::Signal;
 
-use crate::harness::{programs, wait};
-use crate::terminals::Terminals;
+use crate::harness::{programs, topology, wait};
+use crate::terminals::{others, Terminals, ALL};
 
 cases! {
     a_worker_executes_on_a_stand_in,
     dbtest_header_failover_on_a_stand_in,
     a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
+    the_example_bank_spans_three_shards_on_a_stand_in,
 }
 
 const EXECUTES: &str = "executes";
@@ -35,7 +38,7 @@ fn dbtest_header_failover_on_a_stand_in() {
     shard.set("MAKO_RAFT_ELECTION_MS", 3000);
     shard.configure(3, 2);
     for (arguments, message) in [
-        (["2", "2"], "failover across shards is not supported"),
+        (["2", "2"], "2 shards, but raft.cluster is not set"),
         (["1", "3"], "must equal the number of partitions"),
     ] {
         let mut command = command(&shard, 0, WIDE);
@@ -108,6 +111,86 @@ fn numbers<'a>(lines: &'a [String], what: &'a str) -> impl Iterator<Item = u64> 
     })
 }
 
+/// Waits until one of the replicas has new durable transactions, and checks that it has lost none of
+/// those in `lines`. Returns that replica.
+fn await_durable(shard: &Terminals, replicas: &[usize], lines: &mut Vec<String>) -> usize {
+    let highest = numbers(lines, "durable through").max().unwrap_or(0);
+    let first = lines.len();
+    let leader = wait::for_value("a leader with durable transactions", shard.timeout(), || {
+        replicas.iter().copied().find(|&i| {
+            let known = lines.len();
+            lines.extend(shard.take_lines(i));
+            numbers(&lines[known..], "durable through").any(|it| it > highest)
+                && numbers(&lines[first..], "continues after").next().is_some()
+        })
+    });
+    let resumed = numbers(&lines[first..], "continues after").next().unwrap();
+    assert!(resumed >= highest, "the leader continues after {resumed}, before {highest}");
+    leader
+}
+
+/// Sends a call without a greeting to a replica of shard 0. Its clock would use up all timestamps.
+fn send_stray_call(replica: usize) {
+    let mut stream = TcpStream::connect((topology::loopback(1), 9_050 + replica as u16)).unwrap();
+    let clock = ((1_u64 << 48) - 1) * 10;
+    stream.write_all(&[&9_u32.to_ne_bytes()[..], &[1], &clock.to_ne_bytes()].concat()).unwrap();
+    assert_eq!(stream.read_to_end(&mut Vec::new()).unwrap_or(0), 0);
+}
+
+/// Every transaction reads all accounts of a branch, and aborts the process unless they add up.
+fn the_example_bank_spans_three_shards_on_a_stand_in() {
+    let mut shards = [0, 1, 2].map(|_| Terminals::create());
+    let files = shards.each_ref().map(|it| it.path("shard.yml"));
+    let start = |shard: &mut Terminals, i: usize| {
+        let mut command = shard.command(i, programs::path("mako_bank"));
+        shard[i].start(command.args([
+            &topology::process_name(i),
+            "shard.yml",
+            "mako.txt",
+            "2",
+            "50",
+        ]));
+    };
+    for (number, shard) in (0..).zip(&mut shards) {
+        shard.configure_shard(number, 3, 2);
+        let cluster = format!("cluster: {{name: bank, shards: {files:?}}}");
+        std::fs::write(shard.path("cluster.yml"), cluster).unwrap();
+        std::fs::write(shard.path("mako.txt"), format!("3 {}", topology::loopback(1))).unwrap();
+        shard.set("MAKO_RAFT_CLUSTER", "cluster.yml");
+        shard.set("MAKO_RAFT_ELECTION_MS", 2000);
+        shard.set("MAKO_RAFT_BUSY_POLL_US", 0);
+    }
+    // One shard's clock takes the others past 32 bits.
+    shards[2].set("STAND_IN_COUNTER", 429_496_000);
+    shards.iter_mut().for_each(|shard| ALL.into_iter().for_each(|i| start(shard, i)));
+    let mut lines = [Vec::new(), Vec::new(), Vec::new()];
+    let leader = await_durable(&shards[0], &ALL, &mut lines[0]);
+    await_durable(&shards[1], &ALL, &mut lines[1]);
+    shards.iter().for_each(|shard| shard.tool("status --wait 60"));
+    ALL.into_iter().for_each(send_stray_call);
+
+    shards[0][leader].signal(Signal::STOP);
+    lines[0].extend(shards[0].take_lines(leader));
+    await_durable(&shards[0], &others(leader), &mut lines[0]);
+    shards[0][leader].signal(Signal::CONT);
+    shards[0].await_log(leader, "the host has undone its dropped transactions");
+    shards[0].tool("transfer --to p2");
+    shards.iter().for_each(|shard| shard.tool("status --wait 60"));
+
+    shards[1][2].kill();
+    lines[1].extend(ALL.into_iter().flat_map(|i| shards[1].take_lines(i)));
+    await_durable(&shards[1], &others(2), &mut lines[1]);
+    start(&mut shards[1], 2);
+    shards[2].tool("transfer --to p1");
+    for shard in &shards {
+        shard.tool("status --wait 60");
+        shard.tool("check");
+        assert!(ALL.into_iter().all(|i| !shard[i].log().contains("diverged")));
+    }
+    shards.iter_mut().for_each(|shard| ALL.into_iter().for_each(|i| shard[i].signal(Signal::TERM)));
+    shards.iter_mut().for_each(Terminals::shut_down_all);
+}
+
 fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
     let mut shard = Terminals::create();
     shard.set("MAKO_RAFT_ELECTION_MS", 1000);
@@ -119,16 +202,6 @@ fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
         command.args([shard[i].name(), "shard.yml", "unused.yml", "2", "1000"]);
         shard[i].start(&command);
     }
-    let await_durable = |shard: &Terminals, replicas: &[usize], lines: &mut Vec<String>| {
-        let highest = numbers(lines, "durable through").max().unwrap_or(0);
-        let first = lines.len();
-        wait::for_value("a leader with durable transactions", shard.timeout(), || {
-            lines.extend(replicas.iter().flat_map(|&i| shard.take_lines(i)));
-            numbers(&lines[first..], "durable through").find(|&it| it > highest)
-        });
-        let resumed = numbers(&lines[first..], "continues after").next().unwrap();
-        assert!(resumed >= highest, "the leader continues after {resumed}, before {highest}");
-    };
     let mut lines = Vec::new();
     await_durable(&shard, &[0], &mut lines);
     shard.tool("status --wait 60");

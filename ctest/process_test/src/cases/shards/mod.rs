@@ -1,0 +1,10 @@
+//! The tests of a cluster of shards of the bank. [`crate::shards::Shards::audit`] has the invariants.
+
+mod failures;
+mod operator;
+
+use super::snapshots::Case;
+
+pub fn all() -> impl Iterator<Item = &'static Case> {
+    failures::CASES.iter().chain(operator::CASES)
+}
