@@ -47,5 +47,6 @@ fn identity() -> Identity {
         former: None,
         levels: Levels::OURS,
         required: None,
+        claims: Default::default(),
     }
 }

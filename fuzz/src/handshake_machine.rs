@@ -5,8 +5,9 @@ use std::io::ErrorKind;
 
 use mako_raft::ids::{Level, Levels, ProcessId, RunId, Time};
 use mako_raft::transport::handshake::{
-    Action, Dial, Environment, Established, Greeting, Identity, Input, LinkState, Machine, Policy,
-    Purpose, Role, Stage, TlsMode, GREETING_BYTES, OTHER_SHARD,
+    compare_files, Action, Claims, Dial, Environment, Established, Greeting, Identity, Input,
+    LinkState, Machine, NameTag, Policy, Purpose, Role, Stage, TlsMode, ANYONE, GREETING_BYTES,
+    OTHER_SHARD,
 };
 
 const ME: ProcessId = ProcessId(1);
@@ -20,12 +21,13 @@ const PEER_RUN: RunId = RunId(4);
 pub fn run(bytes: &[u8]) {
     let Some((&[kind, settings, facts], steps)) = bytes.split_first_chunk() else { return };
     let (dial, policy) = (dial(kind), policy(settings));
-    let mut world = World { policy, dial, facts, is_encrypted: false, now: Time(0) };
+    let mut world =
+        World { policy, dial, facts, is_encrypted: false, their_name: None, now: Time(0) };
     let mut machine = match dial {
         Some(dial) => Machine::dialled(dial, world.now),
         None => Machine::accepted(policy.timeout_ms, world.now),
     };
-    let (mut script, mut received) = (valid_greeting(dial, policy.identity), Vec::new());
+    let (mut script, mut received) = (valid_messages(dial, policy), Vec::new());
     let mut has_result = false;
     for &[step, value] in steps.as_chunks().0 {
         let (stage, garbage) = (machine.stage(), [value; 4_096]);
@@ -48,10 +50,12 @@ pub fn run(bytes: &[u8]) {
                 continue;
             }
             (position, _) => {
-                script[usize::from(position - 16)] = value;
+                let message =
+                    &mut script.as_chunks_mut::<GREETING_BYTES>().0[usize::from(step >> 6 & 1)];
+                message[usize::from(position - 16)] = value;
                 if step < 128 {
-                    let checksum = crc32c::crc32c(&script[..44]);
-                    script[44..].copy_from_slice(&checksum.to_le_bytes());
+                    let checksum = crc32c::crc32c(&message[..44]);
+                    message[44..].copy_from_slice(&checksum.to_le_bytes());
                 }
                 continue;
             }
@@ -63,9 +67,13 @@ pub fn run(bytes: &[u8]) {
         }
         let action = machine.handle(input, &world);
         assert!(!has_result || matches!(action, Action::Continue | Action::Close(_)), "{action:?}");
-        has_result |= !matches!(action, Action::Continue | Action::StartTls | Action::Send(_));
-        let theirs = received[..].try_into().ok().and_then(|bytes| Greeting::decode(bytes).ok());
-        world.check(&action, theirs);
+        has_result |= !matches!(
+            action,
+            Action::Continue | Action::StartTls | Action::Send(_) | Action::SendName(_)
+        );
+        let messages = || received.as_chunks().0.iter();
+        world.their_name = messages().find_map(NameTag::decode);
+        world.check(&action, messages().find_map(|bytes| Greeting::decode(bytes).ok()));
         let is_overdue =
             dial.is_none() && !has_result && world.now >= Time(0).plus_millis(policy.timeout_ms);
         assert!(!is_overdue || machine.timeout(world.now).is_some(), "a stranger gained time");
@@ -86,6 +94,7 @@ fn dial(kind: u8) -> Option<Dial> {
 }
 
 fn policy(settings: u8) -> Policy {
+    let name = (settings & 32 != 0).then(|| NameTag::of(&"shard".parse().unwrap()));
     let identity = Identity {
         me: ME,
         run: RunId(5),
@@ -93,10 +102,24 @@ fn policy(settings: u8) -> Policy {
         former: (settings & 4 != 0).then_some(FORMER_FINGERPRINT),
         levels: Levels::OURS,
         required: (settings & 8 != 0).then_some(Level(1)),
+        claims: Claims {
+            is_named: name.is_some(),
+            has_lineage: (settings & 64 != 0).then_some(settings & 128 != 0),
+        },
     };
     let tls = [TlsMode::Off, TlsMode::Optional, TlsMode::Required][usize::from(settings & 3) % 3];
     let role = if settings & 16 == 0 { Role::Control } else { Role::Single };
-    Policy { identity, tls, role, timeout_ms: 2_000, claim_ms: 300 }
+    Policy { identity, name, tls, role, timeout_ms: 2_000, claim_ms: 300 }
+}
+
+/// The peer's greeting and its name tag, in the order in which it would send them.
+fn valid_messages(dial: Option<Dial>, policy: Policy) -> Vec<u8> {
+    let greeting = valid_greeting(dial, policy.identity);
+    let tag = policy.name.map_or(greeting, |name| name.encode());
+    match dial.map(|dial| dial.purpose) {
+        Some(Purpose::Link { .. } | Purpose::Inquiry) => [tag, greeting].concat(),
+        _ => [greeting, tag].concat(),
+    }
 }
 
 fn valid_greeting(dial: Option<Dial>, ours: Identity) -> [u8; GREETING_BYTES] {
@@ -113,6 +136,7 @@ struct World {
     /// One bit for each answer of the [`Environment`].
     facts: u8,
     is_encrypted: bool,
+    their_name: Option<NameTag>,
     now: Time,
 }
 
@@ -122,7 +146,20 @@ impl World {
     }
 
     fn check(&self, action: &Action, theirs: Option<Greeting>) {
-        let claimed = self.dial.map(|dial| dial.peer).or(theirs.map(|theirs| theirs.sender));
+        // The id of a named process with other files means nothing here.
+        let sender = |it: Greeting| {
+            let is_unknown = it.claims.is_named
+                && it.refusal.is_none()
+                && it.sender != OTHER_SHARD
+                && matches!(it.role, Role::Single | Role::Control)
+                && compare_files(&it, self.policy.identity).is_none();
+            if is_unknown {
+                ANYONE
+            } else {
+                it.sender
+            }
+        };
+        let claimed = self.dial.map(|dial| dial.peer).or(theirs.map(sender));
         let is_authenticated = if self.is_encrypted {
             claimed.is_none_or(|process| self.check_certificate(process).is_ok())
         } else {
@@ -131,6 +168,7 @@ impl World {
         match *action {
             Action::StartTls => assert_ne!(self.policy.tls, TlsMode::Off),
             Action::Send(_) => assert!(is_authenticated && self.dial.is_some()),
+            Action::SendName(name) => assert!(is_authenticated && Some(name) == self.policy.name),
             Action::Refuse(Some(refusal), _) => {
                 let anonymous = Greeting::anonymous_refusal(refusal.refusal.unwrap());
                 assert!(is_authenticated || refusal == anonymous);
@@ -148,7 +186,20 @@ impl World {
         let is_ours = |it| it == FINGERPRINT || Some(it) == identity.former;
         let is_same_shard = is_ours(theirs.fingerprint) || is_ours(theirs.holder);
         assert_eq!(theirs.refusal, None);
+        let has_same_name = self.their_name.is_some() && self.their_name == self.policy.name;
+        if matches!(established, Established::Link(_) | Established::Inquiry(_)) {
+            let nameless = [identity.claims, theirs.claims].into_iter().filter(|it| !it.is_named);
+            assert!(
+                has_same_name
+                    || match nameless.collect::<Vec<_>>()[..] {
+                        [] => false,
+                        [only] => only.has_lineage != Some(false),
+                        _ => true,
+                    }
+            );
+        }
         match established {
+            Established::Inquiry(ANYONE) if has_same_name => return,
             Established::Inquiry(from) => return assert!(is_same_shard && from == theirs.sender),
             Established::Cluster => return assert_eq!(theirs.sender, OTHER_SHARD),
             Established::Link(greeting) => {

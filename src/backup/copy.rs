@@ -13,6 +13,7 @@ use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::Holdings;
 use crate::types::cluster::ClusterEntry;
 use crate::types::control::Control;
+use crate::types::members::ShardName;
 use crate::types::snapshot::Epoch;
 
 /// A snapshot and entries that stay consistent while they are read.
@@ -22,6 +23,10 @@ pub trait Source {
     /// Whether some of its entries are known to need level 7, before they have been read.
     fn has_timed_entries(&self) -> bool {
         false
+    }
+    /// The name of its shard, if that has one.
+    fn shard_name(&self) -> Option<ShardName> {
+        None
     }
     /// At least one of the entries that follow `after`.
     fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String>;
@@ -85,6 +90,7 @@ pub fn copy_through(
         (manifest.start.checks, manifest.start.origin) = Default::default();
     }
     let mut writer = Writer::new(output, &header, source.has_timed_entries());
+    writer.set_shard_name(source.shard_name());
     let end = epoch.map_or(LogIndex(u64::MAX), |_| required);
     let snapshot = holdings.snapshot.as_ref();
     let mut epoch = snapshot.map_or_else(Epoch::default, |it| it.start.epoch);

@@ -9,6 +9,7 @@ use raft::eraftpb::Entry;
 
 use super::history::{is_compacted_without_snapshot, History};
 use super::{membership, Source};
+use crate::config::members::{shard_name_in, ShardName};
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::survey::Survey;
 use crate::storage::disk::{self, RealFiles};
@@ -26,6 +27,7 @@ pub struct DirectorySource {
     parts: BTreeMap<PartitionId, PartReader>,
     idle_time: Option<Duration>,
     has_timed_entries: bool,
+    shard_name: Option<ShardName>,
 }
 
 impl DirectorySource {
@@ -72,6 +74,7 @@ impl DirectorySource {
             parts: parts.unwrap_or_default(),
             idle_time,
             has_timed_entries,
+            shard_name: shard_name_in(data_dir),
         })
     }
 
@@ -116,6 +119,10 @@ fn survey(directory: &Path, mut required: Option<LogIndex>) -> Result<Survey, St
 impl Source for DirectorySource {
     fn holdings(&self) -> &Holdings {
         &self.holdings
+    }
+
+    fn shard_name(&self) -> Option<ShardName> {
+        self.shard_name.clone()
     }
 
     fn has_timed_entries(&self) -> bool {

@@ -3,6 +3,7 @@
 //! ```text
 //! record = kind u8 | length u32 | body | checksum u64
 //! HEADER   creation time u64 (seconds since 1970) | Holdings::encode
+//! NAME     in version 3, after the header: the name of the shard
 //! ENTRIES  encode_entries; they begin after the snapshot, or at entry 1 without one
 //! TIMED    the same, if an entry needs level 7: a timed log, a promise, a takeover or a clean stop
 //! PIECE    partition u32 | the next bytes of that part of the snapshot
@@ -14,7 +15,8 @@
 //! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
 //!
 //! The line names version 2 if the snapshot or any entry needs level 7. If the first such entry
-//! is committed while the backup is written, earlier releases refuse it at its TIMED record.
+//! is committed while the backup is written, earlier releases refuse it at its TIMED record. Only
+//! the backup of a named shard has version 3.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -27,11 +29,13 @@ use twox_hash::XxHash3_64;
 
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::{decode_entries, encode_entries, Holdings};
+use crate::types::members::ShardName;
 use crate::types::payload::needs_watermark_level;
 
 const MAGIC: &[u8] = b"mako-raft backup ";
 const VERSION: &[u8] = b"1\n";
 const VERSION_2: &[u8] = b"2\n";
+const VERSION_3: &[u8] = b"3\n";
 /// A piece of a snapshot has at most 16 MiB, and a batch of entries less.
 const BODY_BYTES_MAX: usize = 32 << 20;
 /// No shard gets near this index or term, and the restored one must be able to count on.
@@ -42,6 +46,7 @@ const ENTRIES: u8 = 2;
 const PIECE: u8 = 3;
 const END: u8 = 4;
 const TIMED: u8 = 5;
+const NAME: u8 = 6;
 
 fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
@@ -53,6 +58,8 @@ pub struct Summary {
     created_at: u64,
     /// What the replica had when the backup was begun.
     pub holdings: Holdings,
+    /// The name of the shard, if it has one.
+    pub shard_name: Option<ShardName>,
     /// The last entry that the backup includes.
     pub last: LogIndex,
     entry_bytes: u64,
@@ -61,7 +68,7 @@ pub struct Summary {
 impl Summary {
     fn new(holdings: Holdings, created_at: u64) -> Self {
         let last = holdings.snapshot_index();
-        Self { created_at, holdings, last, entry_bytes: 0 }
+        Self { created_at, holdings, shard_name: None, last, entry_bytes: 0 }
     }
 
     /// The seconds since the backup was begun.
@@ -112,14 +119,25 @@ impl<W: Write> Writer<W> {
         }
     }
 
+    /// Call it before the first record.
+    pub fn set_shard_name(&mut self, name: Option<ShardName>) {
+        self.summary.shard_name = name;
+    }
+
     /// Writes what precedes the record of the kind `first`, on which the version depends.
     fn begin(&mut self, first: u8) -> io::Result<()> {
-        let Summary { created_at, holdings, .. } = &self.summary;
+        let Summary { created_at, holdings, shard_name, .. } = self.summary.clone();
         let is_level_7 = first == TIMED
             || self.expects_timed
             || holdings.snapshot.as_ref().is_some_and(|it| it.start.needs_watermark_level());
-        self.output.write_all(&[MAGIC, if is_level_7 { VERSION_2 } else { VERSION }].concat())?;
-        self.record(HEADER, &created_at.to_le_bytes(), &holdings.encode())
+        let version = match shard_name {
+            Some(_) => VERSION_3,
+            None if is_level_7 => VERSION_2,
+            None => VERSION,
+        };
+        self.output.write_all(&[MAGIC, version].concat())?;
+        self.record(HEADER, &created_at.to_le_bytes(), &holdings.encode())?;
+        shard_name.map_or(Ok(()), |name| self.record(NAME, &[], name.as_str().as_bytes()))
     }
 
     /// The last entry that the backup includes so far.
@@ -185,7 +203,8 @@ impl<R: Read> Reader<R> {
         let parts = holdings.snapshot.iter().flat_map(|manifest| manifest.partitions());
         let parts = parts.map(|partition| (partition, (0, XxHash3_64::new()))).collect();
         let term = holdings.snapshot.as_ref().map_or(1, |manifest| manifest.start.term.0);
-        let summary = Summary::new(holdings, created_at);
+        let shard_name = records.has_name.then(|| records.name()).transpose()?;
+        let summary = Summary { shard_name, ..Summary::new(holdings, created_at) };
         if term.max(summary.last.0) > NUMBER_MAX {
             return Err(records.damaged("its snapshot has an impossible index or term"));
         }
@@ -257,6 +276,7 @@ impl<R: Read> Reader<R> {
 /// Splits the input into records with a correct checksum.
 struct Records<R> {
     input: R,
+    has_name: bool,
     checksum: u64,
     /// Where the last record began, and where the next one does.
     offset: u64,
@@ -268,16 +288,24 @@ impl<R: Read> Records<R> {
         let (mut line, length) = (Vec::new(), (MAGIC.len() + VERSION.len()) as u64);
         input.by_ref().take(length).read_to_end(&mut line).map_err(|error| error.to_string())?;
         match line.strip_prefix(MAGIC) {
-            Some(VERSION | VERSION_2) => {
-                Ok(Self { input, checksum: 0, offset: 0, next_offset: length })
+            Some(version @ (VERSION | VERSION_2 | VERSION_3)) => {
+                let has_name = version == VERSION_3;
+                Ok(Self { input, has_name, checksum: 0, offset: 0, next_offset: length })
             }
-            Some(b"1\r" | b"2\r") => {
+            Some(b"1\r" | b"2\r" | b"3\r") => {
                 Err("its line endings were converted; copy it as a binary file".into())
             }
             Some([_, _]) => Err("it is damaged, or is the backup of a later version".into()),
             _ if line.is_empty() => Err("it is empty".into()),
             _ => Err("it is not a mako-raft backup; if it is compressed, decompress it".into()),
         }
+    }
+
+    fn name(&mut self) -> Result<ShardName, String> {
+        let (kind, body) = self.next()?;
+        let name = str::from_utf8(&body).ok().filter(|_| kind == NAME);
+        name.and_then(|it| it.parse().ok())
+            .ok_or_else(|| self.damaged("it has no valid shard name"))
     }
 
     fn next(&mut self) -> Result<(u8, Bytes), String> {

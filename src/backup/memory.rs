@@ -13,6 +13,7 @@ use super::{temporary, Source};
 use crate::ids::{LogIndex, PartitionId};
 use crate::storage::disk::{FileSystem, RealFiles};
 use crate::types::backup::{decode_entries, Holdings};
+use crate::types::members::ShardName;
 
 /// Sends the request with this path below `/backup/` to the replica, and returns its answer.
 pub type Fetch<'a> = &'a dyn Fn(&str) -> Result<Bytes, String>;
@@ -75,6 +76,11 @@ impl<'a> MemorySource<'a> {
 impl Source for MemorySource<'_> {
     fn holdings(&self) -> &Holdings {
         &self.holdings
+    }
+
+    /// An earlier release refuses the request, and has no name.
+    fn shard_name(&self) -> Option<ShardName> {
+        str::from_utf8(&(self.fetch)("name").ok()?).ok()?.parse().ok()
     }
 
     /// An earlier release refuses the request, and has no such entries.

@@ -66,6 +66,12 @@ impl Builder {
         }
     }
 
+    /// Names the shard. The members then only help a new process to find it, and need not include
+    /// that process. This is recommended for production.
+    pub fn shard_name(self, name: &str) -> Self {
+        self.set("shard_name", name)
+    }
+
     /// Sets a fixed election timeout. By default it follows the measured round trip.
     pub fn election_timeout(self, timeout: Duration) -> Self {
         self.set("election_ms", &timeout.as_millis().to_string())
@@ -126,7 +132,8 @@ impl Builder {
         if !(1..=most).contains(&(self.partitions as usize)) {
             return Err(refused("partitions", self.partitions.to_string(), format!("1 to {most}")));
         }
-        if !self.members.iter().any(|(name, _)| *name == self.me) {
+        let is_named = self.settings.contains_key("shard_name");
+        if !self.members.iter().any(|(name, _)| is_named || *name == self.me) {
             let expected = "the name of this replica among the members".to_owned();
             return Err(refused("member", format!("no {}", quote(&self.me)), expected));
         }

@@ -43,6 +43,7 @@ pub fn render(configuration: &Configuration) -> String {
     for (key, value) in [
         (PROCESS, Some(topology.name_of(topology.me).to_owned())),
         (DEFAULT_STATUS_PORTS, arguments.control.then(|| "on".to_owned())),
+        ("shard_name", settings.shard_name.as_ref().map(ToString::to_string)),
         ("control_port", listen_port.or(settings.control_port).map(|port| port.to_string())),
         ("status_listen", (!has_endpoint).then(|| "off".to_owned())),
         ("control_socket", settings.control_socket.as_ref().map(socket)),

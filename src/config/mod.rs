@@ -63,6 +63,12 @@ impl Configuration {
         self.status_port_of(self.topology.process(self.topology.me))
     }
 
+    /// In a named shard: neither the files nor a saved table list this process, so `topology.me` is another one. A start then
+    /// waits for a member table that lists it.
+    pub fn is_unlisted(&self) -> bool {
+        self.settings.shard_name.is_some() && self.topology.processes.iter().all(|it| it.name != self.arguments.process)
+    }
+
     /// That of `process`, if it was started with the same arguments.
     pub fn status_port_of(&self, process: &topology::Process) -> Option<u16> {
         let mako = || process.listen_port.checked_add(10_000).filter(|_| self.arguments.control);
@@ -151,7 +157,13 @@ fn configure(
     environment: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Configuration, ConfigError> {
     let mut warnings = std::mem::take(&mut sections.warnings);
-    let (mut topology, odd) = shard::topology(&sections, me)?;
+    // The files of a named shard need not list the process. It then finds itself in the member table.
+    let is_named = sections.raft.contains_key("shard_name") || environment("MAKO_RAFT_SHARD_NAME").is_some();
+    let (topology, unlisted) = match shard::topology(&sections, me) {
+        Err(error) if is_named => (shard::topology(&sections, None)?, Some(error)),
+        topology => (topology?, None),
+    };
+    let (mut topology, odd) = topology;
     misplaced::check(&sections, &topology)?;
     warnings.extend(odd);
     warnings.extend(mode::warnings(&sections.mode));
@@ -161,6 +173,15 @@ fn configure(
     }
     let (settings, odd) = Settings::read(&sections.raft, environment, &arguments, &topology)?;
     warnings.extend(odd);
+    match (&settings.shard_name, unlisted) {
+        (None, Some(error)) => return Err(error),
+        (Some(_), _) if topology.groups().len() > 1 => {
+            let place = Place::whole(&arguments.files.join(", "));
+            let expected = "no name, because only a shard with one set of voters has a member table";
+            return Err(ConfigError::new(place, "raft.shard_name", "a name for partitions with different voters", expected));
+        }
+        _ => {}
+    }
     misplaced::check_bootstrap(&sections, settings.bootstrap)?;
     if let Some(replication) = arguments.replication.as_deref().filter(|name| !name.eq_ignore_ascii_case("raft")) {
         let replication = error::quoted(replication);

@@ -184,7 +184,7 @@ fn prepare(arguments: &[String]) -> Result<Prepared, HelperError> {
     configuration.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     config::mistyped_variables(variables).for_each(|warning| log::warn!("{warning}"));
-    Ok(Prepared::open(configuration)?)
+    Ok(crate::shard::prepare(configuration)?)
 }
 
 /// Contract 3.4: binds, starts to connect and elect, and returns without waiting for peers. `action` 1: do

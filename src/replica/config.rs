@@ -91,6 +91,10 @@ pub struct StartConfig {
     pub proposes_table: bool,
     /// `raft.preferred_leader` is `designated`.
     pub prefers_designated: bool,
+    /// The shard has a name, so an empty process takes its id from the member table of that shard.
+    pub is_named: bool,
+    /// The files do not list this process, so its address in [`ReplicaConfig::members`] is made up.
+    pub is_unlisted: bool,
 }
 
 /// The members according to the shard's previous configuration files.
@@ -132,6 +136,14 @@ impl ReplicaConfig {
             self.designated = self.voters.first().copied();
         }
         self.designated = table.substitute_designated().or(self.designated);
+    }
+
+    /// This process becomes `me` of `table`, which numbers the processes differently than `before`.
+    pub(super) fn renumber(&mut self, before: Option<&MemberTable>, table: &MemberTable, me: ProcessId) {
+        (self.me, self.designated) = (me, table.members.iter().find(|it| it.is_voter()).map(|it| it.id));
+        self.set_members(table);
+        let same = |process| Some(table.named(&before?.get(process)?.name)?.id);
+        self.preferred = if self.start.prefers_designated { self.designated } else { self.preferred.and_then(same) };
     }
 
     /// The voting processes of the present and the former files.

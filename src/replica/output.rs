@@ -264,6 +264,9 @@ pub enum Event {
     /// Another member table is in effect: connect to these processes and no others, or to none if
     /// [`super::Replica::is_fenced`].
     Members(Arc<MemberTable>),
+    /// This empty process is that member of that table's shard, whatever its files say. End all
+    /// connections; [`Event::Members`] follows.
+    Renumbered(Arc<MemberTable>, ProcessId),
     /// This table belongs to the replica's lineage: store it.
     SaveMembers(Arc<MemberTable>),
     /// Store this in the data directory.
@@ -412,6 +415,18 @@ pub struct Status {
     pub survives: Option<Survives>,
     /// On the leader: the judgement of each voter, from which `survives` follows.
     pub assessment: Option<Assessment>,
+    /// Why this replica would not count, by its own judgement.
+    pub own_shortfall: Option<crate::types::assessment::Shortfall>,
+    /// The leader's host can submit logs, as far as this replica knows.
+    pub leader_accepts_logs: bool,
+    /// The host has been told that it leads, and has not stepped down since.
+    pub is_announced: bool,
+    /// The operator is about to stop it, so it avoids leadership.
+    pub is_drained: bool,
+    /// The level of the shard.
+    pub level: Option<Level>,
+    /// The preferred leader, even if it cannot lead now. A cluster has none.
+    pub preferred: Option<ProcessId>,
     /// With a data directory: whether that alone rebuilds the database.
     pub is_recoverable: Option<bool>,
     /// The host's database on its way.

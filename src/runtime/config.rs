@@ -14,6 +14,7 @@ use crate::replica::{FormerMembers, Limits, ReplicaConfig, RestoreOrder, StartCo
 use crate::storage::disk::{Durability, MovedFrom};
 use crate::transport::{ClusterPeers, FormerFiles, PeerAddress, TransportConfig, TransportLimits};
 use crate::types::link::Compression;
+use crate::types::members::ShardName;
 use crate::types::snapshot::OnStepDown;
 
 /// One Raft group of this process.
@@ -59,6 +60,8 @@ pub struct RuntimeConfig {
     pub seed: u64,
     /// Identifies the shard in the handshake.
     pub fingerprint: u64,
+    /// The same, if the shard has a name.
+    pub shard_name: Option<ShardName>,
     /// The levels that this process supports.
     pub levels: Levels,
     /// Identifies the topology, without its addresses, in a data directory.
@@ -169,6 +172,7 @@ impl RuntimeConfig {
             cluster: self.cluster.as_ref().map(|(_, peers)| peers.place.clone()),
             start: StartConfig {
                 inquires: true,
+                is_named: self.shard_name.is_some(),
                 unix_ms: UNIX_EPOCH.elapsed().ok().map(|time| time.as_millis() as u64),
                 ..self.start.clone()
             },

@@ -17,10 +17,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::ids::GroupId;
+use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::Write;
 use crate::storage::disk::{DiskError, DiskLog, RoomLeft};
 use crate::types::histogram::{Durations, Histogram};
+use crate::types::members::ShardId;
 
 use super::threads::sync::locked;
 use super::log_writer::disk_pace::DiskPace;
@@ -171,6 +172,11 @@ impl LogWriter {
         let took = begun.elapsed();
         self.forget_synced();
         Ok(took)
+    }
+
+    /// Loop: see [`DiskLog::set_owner`]. It waits for the disk, once, when the process joins a shard.
+    pub(super) fn set_owner(&self, shard: ShardId, process: ProcessId) -> Result<(), DiskError> {
+        locked(&self.disk).as_mut().map_or(Ok(()), |disk| disk.set_owner(shard, process))
     }
 
     /// The last write that is on disk with all before it.

@@ -12,6 +12,14 @@ use crate::types::members::{MemberRecord, MemberTable};
 pub trait MemberObserver: Send + Sync {
     /// This table is in effect.
     fn members_changed(&self, table: &Arc<MemberTable>);
+    /// This empty process has become `me` of this table. [`Self::members_changed`] follows.
+    fn renumbered(&self, _table: &Arc<MemberTable>, _me: ProcessId) {}
+    /// A process of a named shard is about to write its first seat. This one method blocks until
+    /// the table in effect is stored, and returns it.
+    ///
+    /// # Errors
+    /// Why the table cannot be stored.
+    fn store_members(&self) -> Result<Arc<MemberTable>, String>;
     /// The next start should use this table.
     fn save_members(&self, _table: &Arc<MemberTable>) {}
     /// The next start should find this record.

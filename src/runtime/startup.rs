@@ -100,6 +100,7 @@ pub(super) fn bind(
     for (layout, storage) in config.groups.iter().zip(storage.into_groups()) {
         groups.push(parts.add_group(config, layout, storage)?);
     }
+    transport.set_has_lineage(groups.first().is_some_and(|it| it.replica().has_lineage()));
     parts.partitions.sort_by_key(|partition| partition.id());
 
     let Parts { handle, partitions, notifier, .. } = &parts;
@@ -151,6 +152,9 @@ fn listen(
     let registry = poller.registry().map_err(StartError::System)?;
     let mut transport = Transport::bind(config.transport(), registry, FIRST_TRANSPORT_TOKEN)
         .map_err(StartError::Transport)?;
+    if let Some(name) = &config.shard_name {
+        transport.set_shard_name(name);
+    }
     let tls = config.tls.as_ref().map(|tls| TlsThreads::new(tls, &mut transport, poller.wakeup()));
     let tls = tls.transpose().map_err(StartError::System)?;
     let offload = OffloadThreads::new(config.compression, config.log_memory_bytes(), tls);

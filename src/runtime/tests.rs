@@ -35,6 +35,7 @@ fn config(data: &Path) -> RuntimeConfig {
         seed: 1,
         fingerprint: 7,
         levels: Levels::OURS,
+        shard_name: None,
         shard_fingerprint: 7,
         addressed_fingerprint: 8,
         moved_from: None,

@@ -20,7 +20,7 @@ use super::pending::pending;
 use super::state::{State, StateWatch};
 use super::{run_id, status, unanswered, Lifecycle};
 use super::{Applied, DatabaseState, Error, Host, Instance, MemberChange, MemberTable};
-use super::{Pending, Prepared, Role};
+use super::{Pending, Role};
 
 /// How often the progress of an administrative operation is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -82,7 +82,8 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Starts a replica, and returns without waiting for its peers.
+    /// Starts a replica, and returns without waiting for its peers. Only if the configuration of a
+    /// named shard does not list this process, it first waits for a member table that does.
     ///
     /// # Errors
     /// [`Error::Invalid`] for wrong TLS files or a log that does not fit the configuration, and
@@ -100,8 +101,8 @@ impl Shard {
         for warning in &configuration.warnings {
             log::warn!("{warning}");
         }
-        let partitions = configuration.topology.partitions.len() as u32;
-        let mut prepared = Prepared::open(configuration)?;
+        let mut prepared = super::search::prepare(configuration)?;
+        let partitions = prepared.live.get().topology.partitions.len() as u32;
         let state = Arc::new(StateWatch::new(prepared.live.clone()));
         let adapter = Adapter::new(host, partitions, state.clone());
         let links = adapter.links();

@@ -1,6 +1,6 @@
 //! What a running replica consists of, and the steps by which it starts.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
 use crate::config::members::read_lineage;
@@ -12,6 +12,7 @@ use crate::runtime::{
 use crate::storage::disk;
 use crate::transport::ClusterPeers;
 
+use super::last_backup::LastBackup;
 use super::live_configuration::LiveConfiguration;
 use super::{certificates, run_id, runtime_config, Error};
 
@@ -20,6 +21,9 @@ pub(crate) struct Instance {
     pub live: Arc<LiveConfiguration>,
     pub runtime: Runtime,
     pub cluster: Option<Cluster>,
+    pub last_backup: LastBackup,
+    /// Why it has no control socket, although that is not turned off.
+    pub control_problem: OnceLock<String>,
 }
 
 /// A replica whose certificates are loaded and whose storage is open. It has no port or thread yet.
@@ -31,7 +35,21 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    pub fn open(configuration: Configuration) -> Result<Self, Error> {
+    /// For the temporary replica of `search.rs`.
+    pub(super) fn of_unlisted(stand_in: Configuration) -> Result<Self, Error> {
+        let mut prepared = Self::load(stand_in)?;
+        prepared.config.start.is_unlisted = true;
+        Ok(prepared)
+    }
+
+    pub(super) fn of_listed(configuration: Configuration) -> Result<Self, Error> {
+        let prepared = Self::load(configuration)?;
+        let _scope = prepared.live.names().enter();
+        describe(&prepared.live.get(), &prepared.config);
+        Ok(prepared)
+    }
+
+    fn load(configuration: Configuration) -> Result<Self, Error> {
         let live = Arc::new(LiveConfiguration::new(configuration));
         let (_scope, configuration) = (live.names().enter(), live.get());
         let tls =
@@ -46,14 +64,14 @@ impl Prepared {
         };
         if let Some(((directory, _), group)) = config.disk.as_ref().zip(config.groups.first()) {
             let log = disk::group_directory(directory, group.id);
-            disk::reassign_unused(&log, &live.table(), config.me).map_err(StartError::Disk)?;
+            disk::reassign_unused(&log, &live.table(), config.me, config.shard_name.is_some())
+                .map_err(StartError::Disk)?;
         }
         let storage = Some(Storage::open(&config)?);
         if let Some((directory, _)) = &config.disk {
             config.start.record = read_lineage(directory).map_err(Error::Invalid)?;
             live.save_description(directory);
         }
-        describe(&configuration, &config);
         Ok(Self { live, config, storage })
     }
 
@@ -75,7 +93,14 @@ impl Prepared {
         let _scope = self.live.names().enter();
         let storage = self.storage.take().map_or_else(|| Storage::open(&self.config), Ok)?;
         let (runtime, threads) = Bound::new(self.config.clone(), storage, host)?.split();
-        Ok((Instance { live: self.live.clone(), runtime, cluster: self.cluster() }, threads))
+        let instance = Instance {
+            live: self.live.clone(),
+            last_backup: LastBackup::open(runtime.data_dir.as_deref()),
+            runtime,
+            cluster: self.cluster(),
+            control_problem: OnceLock::new(),
+        };
+        Ok((instance, threads))
     }
 }
 
@@ -94,6 +119,9 @@ fn describe(configuration: &Configuration, config: &RuntimeConfig) {
     let me = topology.process(topology.me);
     let processes = topology.processes.iter();
     let processes = processes.map(|it| format!("{} at {}", it.name, it.peer_address()));
+    if let Some(name) = &config.shard_name {
+        log::info!("the shard's name: {name}");
+    }
     log::info!("the shard's processes: {}", processes.collect::<Vec<_>>().join(", "));
     let place = config.disk.as_ref().map(|(directory, _)| format!("in {}", directory.display()));
     log::info!(

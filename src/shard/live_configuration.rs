@@ -7,6 +7,7 @@ use std::thread::JoinHandle;
 
 use crate::config::members::{self, Address, MemberTable};
 use crate::config::{description, Configuration};
+use crate::ids::ProcessId;
 use crate::runtime::MemberObserver;
 use crate::sys::descriptors;
 use crate::types::introduction::LineageRecord;
@@ -15,8 +16,8 @@ use crate::types::names::{Names, Scope};
 /// The configuration with the present members.
 pub(crate) struct LiveConfiguration {
     current: RwLock<(Arc<Configuration>, Arc<MemberTable>)>,
-    /// The table with which this process was started.
-    first: Arc<MemberTable>,
+    /// The table with which this process was started, or from which it has taken its id.
+    first: Mutex<Arc<MemberTable>>,
     /// The thread of the last save, which first waits for the one before it.
     saver: Mutex<Option<JoinHandle<()>>>,
     names: Names,
@@ -30,7 +31,7 @@ impl LiveConfiguration {
         names.extend(processes.map(|process| (process.id, process.name.clone())));
         let (table, has_one_group) = (topology.member_table(), topology.groups().len() == 1);
         let current = RwLock::new((Arc::new(configuration), table.clone()));
-        Self { current, first: table, saver: Mutex::default(), names, has_one_group }
+        Self { current, first: Mutex::new(table), saver: Mutex::default(), names, has_one_group }
     }
 
     /// The scope in which messages use the names of this shard's processes.
@@ -51,6 +52,10 @@ impl LiveConfiguration {
     /// The newest member table.
     pub fn table(&self) -> Arc<MemberTable> {
         self.current.read().unwrap_or_else(PoisonError::into_inner).1.clone()
+    }
+
+    fn first(&self) -> Arc<MemberTable> {
+        self.first.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns once the newest table has been stored.
@@ -109,11 +114,32 @@ impl MemberObserver for LiveConfiguration {
             (configuration, table.clone());
 
         // An empty process stores no table otherwise. This one gives it its new id at the next start.
-        let started_at = self.first.get(before.id).map(|me| &me.address);
+        let first = self.first();
+        let started_at = first.get(before.id).map(|me| &me.address);
         let successor = table.named(&before.name).filter(|it| it.id > before.id);
         if successor.zip(started_at).is_some_and(|(it, address)| it.address.is_same(address)) {
             self.save_members(table);
         }
+    }
+
+    fn renumbered(&self, table: &Arc<MemberTable>, me: ProcessId) {
+        self.names.replace(table.members.iter().map(|member| (member.id, member.name.clone())));
+        log::info!("the member table of the shard takes precedence over the files");
+        *self.first.lock().unwrap_or_else(PoisonError::into_inner) = table.clone();
+        let configuration = Arc::new(self.get().with_members(table.clone(), me));
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) =
+            (configuration, table.clone());
+    }
+
+    fn store_members(&self) -> Result<Arc<MemberTable>, String> {
+        self.wait_until_saved();
+        let (configuration, table) = (self.get(), self.table());
+        if let Some(path) = &configuration.members_file {
+            members::save_named(path, &table, configuration.settings.shard_name.as_ref()).map_err(
+                |error| format!("cannot store the member table in {}: {error}", path.display()),
+            )?;
+        }
+        Ok(table)
     }
 
     fn save_members(&self, table: &Arc<MemberTable>) {
@@ -128,14 +154,15 @@ impl MemberObserver for LiveConfiguration {
         let host = |table: &MemberTable| {
             Some(Address::comparable_host(&table.get(configuration.topology.me)?.address.host))
         };
-        if host(table).is_some() && host(table) != host(&self.first) {
+        if host(table).is_some() && host(table) != host(&self.first()) {
             return;
         }
-        let (table, is_other_lineage) = (table.clone(), self.first.supersedes(table));
+        let (table, is_other_lineage) = (table.clone(), self.first().supersedes(table));
         self.in_background(move || {
+            let name = configuration.settings.shard_name.as_ref();
             let cleared =
-                if is_other_lineage { members::remove_others(&path, &table) } else { Ok(()) };
-            if let Err(error) = members::save(&path, &table).and(cleared) {
+                if is_other_lineage { members::remove_others(&path, &table, name) } else { Ok(()) };
+            if let Err(error) = members::save_named(&path, &table, name).and(cleared) {
                 log::error!(
                     "cannot store the member table in {}: {error}. Restart this process only with \
                      the output of mako-raft member list --yaml",

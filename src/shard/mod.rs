@@ -5,9 +5,10 @@
 // - `saver.rs`: calls the host to save, on an apply worker or beside it
 // - `pending.rs`, `receipts.rs`, `state.rs`: results that arrive later
 // - `instance.rs`, `lifecycle.rs`: what a running replica consists of, and how it starts and ends
+// - `search.rs`: how a process that its files do not list finds itself in the member table
 // - `commands/`: the commands of the host and the operator
 // - `runtime_config.rs`, `memory_plan.rs`, `certificates.rs`: from a configuration to the runtime's
-// - `backup/`: backups for the command, for the host and for a cluster
+// - `backup/`, `last_backup.rs`: backups for the command, for the host and for a cluster
 // - `live_configuration.rs`: the configuration as membership changes leave it
 // - `report/`: the types of the full status
 // - `status/`: the status endpoint and the control socket
@@ -22,6 +23,7 @@ mod error;
 mod handle;
 mod host;
 mod instance;
+mod last_backup;
 mod lifecycle;
 mod live_configuration;
 mod memory_plan;
@@ -31,6 +33,7 @@ pub mod report;
 mod run_id;
 mod runtime_config;
 mod saver;
+mod search;
 mod state;
 #[doc(hidden)]
 pub mod status;
@@ -62,3 +65,4 @@ pub(crate) use commands::unanswered;
 pub(crate) use instance::{Instance, Prepared};
 pub(crate) use lifecycle::Lifecycle;
 pub(crate) use live_configuration::LiveConfiguration;
+pub(crate) use search::prepare;

@@ -36,6 +36,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         run,
         seed: run_id::random(),
         fingerprint: topology.greeted_fingerprint(),
+        shard_name: settings.shard_name.clone(),
         levels: offered_levels(settings.level_max),
         shard_fingerprint: topology.names_fingerprint,
         addressed_fingerprint: topology.fingerprint,
@@ -215,6 +216,7 @@ mod tests {
             former: None,
             levels: config.levels,
             required: None,
+            claims: Default::default(),
         };
         let ours = identity(&configured("localhost", "--raft-groups=multi"));
         let alike = identity(&configured("p1", "--raft-groups=single"));

@@ -58,6 +58,11 @@ impl Dialler {
         self.targets.insert(peer, target);
     }
 
+    /// Call it while there are no peers.
+    pub fn set_me(&mut self, me: ProcessId) {
+        self.me = me;
+    }
+
     pub fn remove(&mut self, peer: ProcessId) {
         self.targets.remove(&peer);
     }

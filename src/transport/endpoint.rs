@@ -15,7 +15,7 @@ use super::events::NoticeLevel::Warning;
 use super::events::{EventQueue, SendOutcome, Topic, TransportEvent};
 use super::handshake::{
     compare_files, Context, Dial, Established, FailedHandshake, Failure, Greeting, Handshake,
-    Handshakes, Policy, Purpose, TlsMode,
+    Handshakes, NameTag, Policy, Purpose, TlsMode,
 };
 use super::inquiry::{Inquiries, InquiryEvent};
 use super::links::{Links, LostLink, Offload, SendError};
@@ -29,6 +29,7 @@ use super::settings::{
 use crate::ids::{Files, Level, ProcessId, Time};
 use crate::types::cluster::{ShardMember, ShardReport};
 use crate::types::link::LinkStatus;
+use crate::types::members::ShardName;
 use crate::types::wire::Frame;
 
 /// [`Transport::bind`] waits this long for the peers' names. Ticks collect later answers.
@@ -114,6 +115,28 @@ impl Transport {
         self.local.policy.tls =
             if encryption.is_required() { TlsMode::Required } else { TlsMode::Optional };
         (self.local.encryption, self.local.name) = (Some(encryption), name.to_owned());
+    }
+
+    /// Refuses the processes of other shard names. Call it before the first tick.
+    pub fn set_shard_name(&mut self, name: &ShardName) {
+        self.local.policy.name = Some(NameTag::of(name));
+        self.local.policy.identity.claims.is_named = true;
+    }
+
+    /// Tells every process that it greets whether this one takes part in a lineage.
+    pub fn set_has_lineage(&mut self, has_lineage: bool) {
+        self.local.policy.identity.claims.has_lineage = Some(has_lineage);
+    }
+
+    /// Ends all connections, and continues as the process `me` of the shard with this fingerprint.
+    /// It has no peers until [`Transport::set_peers`].
+    pub fn renumber(&mut self, me: ProcessId, fingerprint: u64) {
+        self.set_peers(Vec::new());
+        self.handshakes.clear();
+        self.inquiries = Inquiries::default();
+        self.dialler.set_me(me);
+        let identity = &mut self.local.policy.identity;
+        (identity.me, identity.fingerprint, identity.former) = (me, fingerprint, None);
     }
 
     /// Connects to these processes from now on, and refuses all others. A peer whose address has

@@ -94,6 +94,10 @@ pub struct Report {
     pub credit: Option<Credit>,
     /// From a member, to a leader of level 6 or later.
     pub health: Option<Health>,
+    /// From a leader, to processes of level 8 and later: its host cannot submit logs now.
+    pub accepts_no_logs: bool,
+    /// To processes of level 8 and later: the operator is about to stop the sender.
+    pub is_drained: bool,
 }
 
 /// How much a follower can take.

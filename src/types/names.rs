@@ -63,6 +63,11 @@ impl Names {
         let mut tables = TABLES.write().unwrap_or_else(PoisonError::into_inner);
         tables.entry(self.0).or_default().extend(names);
     }
+
+    /// The ids have another meaning from now on.
+    pub fn replace(&self, names: impl Iterator<Item = (ProcessId, String)>) {
+        TABLES.write().unwrap_or_else(PoisonError::into_inner).insert(self.0, names.collect());
+    }
 }
 
 impl Drop for Names {

@@ -84,6 +84,8 @@ const HAS_A_START: u8 = 2;
 const IS_WITNESS: u8 = 4;
 const HAS_CREDIT: u8 = 8;
 const HAS_HEALTH: u8 = 16;
+const ACCEPTS_NO_LOGS: u8 = 32;
+const IS_DRAINED: u8 = 64;
 
 /// A message's bytes, ready for one gathering write. Large payloads are shared, not copied.
 #[derive(Debug, Clone, Default)]
@@ -371,6 +373,8 @@ impl Encoder {
                     (report.is_witness, IS_WITNESS),
                     (report.credit.is_some(), HAS_CREDIT),
                     (report.health.is_some(), HAS_HEALTH),
+                    (report.accepts_no_logs, ACCEPTS_NO_LOGS),
+                    (report.is_drained, IS_DRAINED),
                 ];
                 w.tail.put_u8(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum());
                 if has_a_start {
@@ -668,7 +672,7 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         RAFT => r.raft()?,
         REPORT => {
             let (delivered, droppable, flags) = (LogIndex(r.u64()?), LogIndex(r.u64()?), r.u8()?);
-            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT | HAS_HEALTH) != 0 {
+            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT | HAS_HEALTH | ACCEPTS_NO_LOGS | IS_DRAINED) != 0 {
                 return Err(WireError("a report with an unknown flag"));
             }
             let start = LogIndex(if flags & HAS_A_START != 0 { r.u64()? } else { 0 });
@@ -678,7 +682,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let (lost_accepted, is_witness) = (flags & LOST_ACCEPTED != 0, flags & IS_WITNESS != 0);
             let credit = if flags & HAS_CREDIT != 0 { Some(Credit { bytes: r.u64()?, received: LogIndex(r.u64()?) }) } else { None };
             let health = if flags & HAS_HEALTH != 0 { Some(r.health()?) } else { None };
-            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health })
+            let (accepts_no_logs, is_drained) = (flags & ACCEPTS_NO_LOGS != 0, flags & IS_DRAINED != 0);
+            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health, accepts_no_logs, is_drained })
         }
         STATE => PeerMessage::State(r.u64()?, r.state()?),
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),

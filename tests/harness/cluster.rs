@@ -191,6 +191,7 @@ impl Shard {
             seed: run,
             fingerprint: 7,
             levels: Levels::OURS,
+            shard_name: None,
             shard_fingerprint: 7,
             addressed_fingerprint: 8,
             moved_from: None,

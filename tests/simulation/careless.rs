@@ -10,6 +10,7 @@ use crate::sim::careless::cleanup;
 use crate::sim::careless::fleet::{Fleet, TICK_MS};
 use crate::sim::careless::machine::{address_of, MachineId};
 use crate::sim::careless::process::Process;
+use crate::sim::careless::templates::{self, ShardName};
 
 const TIMEOUT_MS: u64 = 20_000;
 /// The first machine is the preferred leader, and receives the commands.
@@ -206,4 +207,55 @@ fn a_replacement_that_is_moved_again_while_it_catches_up_keeps_its_seat() {
         start_with_current_file(fleet, machine);
         machine
     });
+}
+
+/// Three voters that serve, and two more machines. All five have a file for five.
+fn rendered_for_five(shard_name: Option<ShardName>) -> Fleet {
+    let mut fleet = Fleet::scripted(3);
+    fleet.shard_name = shard_name;
+    for machine in 0..3 {
+        fleet.machines[machine].shard_name = shard_name;
+        fleet.start(machine).unwrap();
+    }
+    run_until(&mut fleet, |it| it.scene().processes().all(|(_, it)| it.serving_since.is_some()));
+    fleet.run_ms(4_000).unwrap();
+    for name in ["p3", "p4"] {
+        fleet.add_machine(name);
+    }
+    let file = templates::render(&[0, 1, 2, 3, 4], &fleet.machines);
+    fleet.machines.iter_mut().for_each(|machine| machine.file = Some(file.clone()));
+    fleet
+}
+
+#[test]
+fn an_empty_majority_of_a_larger_template_does_not_bootstrap() {
+    for shard_name in [None, Some(ShardName::Production)] {
+        let mut fleet = rendered_for_five(shard_name);
+        fleet.wipe(2);
+        (2..5).for_each(|machine| fleet.start(machine).unwrap());
+        fleet.run_ms(TIMEOUT_MS).unwrap();
+        assert_eq!(fleet.history.lineages().count(), 1);
+        assert_eq!(process(&fleet, 2).serving_since.is_some(), shard_name.is_some());
+        let advice = process(&fleet, 3).status.advice.clone().unwrap();
+        assert!(advice.contains("mako-raft member add p3 m3:7003"), "{advice}");
+    }
+}
+
+#[test]
+fn a_waiting_process_takes_the_id_under_which_it_is_added() {
+    let mut fleet = rendered_for_five(Some(ShardName::Production));
+    (3..5).for_each(|machine| fleet.start(machine).unwrap());
+    fleet.run_ms(3_000).unwrap();
+    for (machine, id) in [(4, 3), (3, 4)] {
+        let change = MemberChange::Add(format!("p{machine}"), address_of(machine));
+        assert_eq!(command(&mut fleet, change), Verdict::Done);
+        run_until(&mut fleet, |fleet| process(fleet, machine).serving_since.is_some());
+        assert_eq!(process(&fleet, machine).id, ProcessId(id));
+        fleet.run_ms(2_000).unwrap();
+    }
+    for machine in 0..5 {
+        fleet.stop(machine);
+        fleet.start(machine).unwrap();
+    }
+    run_until(&mut fleet, |it| (0..5).all(|machine| process(it, machine).serving_since.is_some()));
 }

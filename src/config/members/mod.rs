@@ -21,11 +21,12 @@ pub(super) use resolve::{drop_removed_preference, embedded, resolve};
 pub use saved::save;
 #[doc(hidden)]
 pub use saved::verify_directory;
-pub(crate) use saved::{read_lineage, remove_others, replace_file};
+pub(crate) use saved::{read_lineage, remove_others, replace_file, save_named, shard_name_in};
 
 #[doc(inline)]
 pub use crate::types::members::{
-    Address, MemberChange, MemberRecord, MemberRequest, MemberTable, ShardId, SiteRecord, Version,
+    Address, MemberChange, MemberRecord, MemberRequest, MemberTable, ShardId, ShardName,
+    SiteRecord, Version,
 };
 
 /// The members in the sections `site`, `process` and `host` of these files.

@@ -2,19 +2,20 @@
 //!
 //! The files are the authority until the first membership change. After that, the newest table wins,
 //! whether it is in the files' `membership` section or was saved by an earlier run. A data directory
-//! keeps the table of its own lineage, whatever another one has written into the files.
+//! keeps the table of its own lineage, whatever another one has written into the files. That of a
+//! named shard has a table from the start, and so opens with any files that have the name.
 
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use super::saved::{read_lineage, Location};
+use super::saved::{read_lineage, Location, Saved};
 use crate::config::error::quoted;
 use crate::config::sections::Sections;
 use crate::config::settings::{BootstrapMode, MovedFrom};
 use crate::config::topology::Topology;
 use crate::config::yaml::Value;
 use crate::config::{ConfigError, Configuration, Place};
-use crate::types::members::{MemberChange, MemberTable, ShardId};
+use crate::types::members::{MemberChange, MemberTable, ShardId, ShardName};
 
 const KEY: &str = "membership.table";
 const PRINT: &str = "mako-raft member list --yaml";
@@ -61,45 +62,56 @@ pub fn resolve(
     // An observer may lack the right to read them, and can ask a replica instead.
     let saved = if is_process { saved? } else { saved.unwrap_or_default() };
 
+    let shard_name = files.settings.shard_name.clone();
+    let is_durable = files.settings.data_dir.is_some();
+    if let Some(found) = saved.first().filter(|_| is_process && is_durable) {
+        check_name(found, shard_name.as_ref())?;
+    }
+
     let layouts = [seed.layout()].into_iter().chain(former_layout(&files)).collect::<Vec<_>>();
-    let belongs = |table: &MemberTable| {
-        table.shard == shard
-            || embedded.is_none() && layouts.iter().any(|&layout| table.has_had(layout))
-            || is_taken_over(&files, table)
+    let belongs = |Saved { table, shard_name: its_name, .. }: &Saved| match its_name {
+        Some(_) => *its_name == shard_name,
+        None => {
+            table.shard == shard
+                || embedded.is_none() && layouts.iter().any(|&layout| table.has_had(layout))
+                || is_taken_over(&files, table)
+        }
     };
     // The lineage that has removed this process may be gone, and the files cannot start another.
-    let may_ask_again = is_process
-        && files.settings.data_dir.is_none()
-        && files.settings.bootstrap == BootstrapMode::Manual;
-    let name = files.topology.name_of(files.topology.me);
-    let applies = |table: &MemberTable| match table.is_seed() {
-        // It was saved only to override the table in the files.
-        true => embedded.is_some(),
-        false => !may_ask_again || table.named(name).is_some(),
+    let may_ask_again =
+        is_process && !is_durable && files.settings.bootstrap == BootstrapMode::Manual;
+    let name = files.arguments.process.clone();
+    let applies = |Saved { table, shard_name, .. }: &Saved| match table.is_seed() {
+        // It was saved only to override other files.
+        true => embedded.is_some() || shard_name.is_some() && *table != *seed,
+        false => !may_ask_again || table.named(&name).is_some(),
     };
-    let saved: Vec<_> = saved.into_iter().filter(|(_, it)| belongs(it) && applies(it)).collect();
-    let lineage = match (&location, saved.first()) {
-        (Some(Location::DataDir(directory)), Some((_, table))) => {
+    let saved: Vec<_> = saved.into_iter().filter(|it| belongs(it) && applies(it)).collect();
+    let (lineage, named_shard) = match (&location, saved.first()) {
+        (Some(Location::DataDir(directory)), Some(Saved { table, shard_name, .. })) => {
             let record = read_lineage(directory).ok().flatten();
-            record.map(|record| record.lineage as u32).or(table.owner())
+            let lineage = record.map(|record| record.lineage as u32).or(table.owner());
+            (lineage, shard_name.as_ref().map(|_| table.shard))
         }
-        _ => None,
+        _ => (None, None),
     };
-    let is_ours =
-        |table: &MemberTable| table.owner().zip(lineage).is_none_or(|(its, ours)| its == ours);
+    let is_ours = |table: &MemberTable| {
+        table.owner().zip(lineage).is_none_or(|(its, ours)| its == ours)
+            && named_shard.is_none_or(|ours| table.shard == ours)
+    };
     let candidates = embedded.clone().filter(is_ours).map(|table| (None, table)).into_iter();
-    let candidates = candidates.chain(saved.into_iter().map(|(path, table)| (Some(path), table)));
+    let candidates = candidates.chain(saved.into_iter().map(|it| (Some(it.path), it.table)));
     let newest =
         candidates.reduce(|best, next| if next.1.supersedes(&best.1) { next } else { best });
     let Some((source, mut table)) = newest else {
-        files.members_file = location.map(|location| location.file(&seed, files.topology.me.0));
+        files.members_file = location.map(|location| location.file(&files));
         return Ok(files);
     };
     let source = source.map_or("the membership section".into(), |path| path.display().to_string());
 
     if let Some(moved) = translate_move(&files, &seed, &table, embedded.is_some())? {
         table = moved;
-    } else if table.layout() != seed.layout() {
+    } else if table.layout() != seed.layout() && shard_name.is_none() {
         files.warnings.push(format!(
             "the sections site, process and host differ from version {} of the member table in \
              {source}, which takes precedence; replace them with the output of {PRINT}. To start \
@@ -107,19 +119,41 @@ pub fn resolve(
             table.version
         ));
     }
-    let name = files.topology.name_of(files.topology.me);
+    let name = if is_process { &name } else { files.topology.name_of(files.topology.me) };
     let me = match table.named(name) {
         Some(member) => member.id,
-        None if !is_process => table.members[0].id,
+        // Without data, a process of a named shard waits until it has been added.
+        None if !is_process || shard_name.is_some() && lineage.is_none() => table.members[0].id,
         None => {
             let found =
                 format!("{} is not a member of the shard, according to {source}", quoted(name));
-            let expected = format!("a member; add it with mako-raft member add, and start it with the output of {PRINT}");
+            let start = match shard_name {
+                Some(_) => "an empty data directory".to_owned(),
+                None => format!("the output of {PRINT}"),
+            };
+            let expected =
+                format!("a member; add it with mako-raft member add, and start it with {start}");
             return Err(ConfigError::new(Place::CommandLine, "-P", found, expected));
         }
     };
-    files.members_file = location.map(|location| location.file(&table, me.0));
-    Ok(files.with_members(Arc::new(table), me))
+    let mut resolved = files.with_members(Arc::new(table), me);
+    resolved.members_file = location.map(|location| location.file(&resolved));
+    Ok(resolved)
+}
+
+/// A data directory may gain a name, but never loses or changes it.
+fn check_name(saved: &Saved, configured: Option<&ShardName>) -> Result<(), ConfigError> {
+    let Some(name) = saved.shard_name.as_ref().filter(|&name| Some(name) != configured) else {
+        return Ok(());
+    };
+    let configured = configured.map_or("no name".to_owned(), |it| quoted(it.as_str()));
+    let name = quoted(name.as_str());
+    Err(ConfigError::new(
+        Place::whole(&saved.path.display().to_string()),
+        "raft.shard_name",
+        format!("this data directory belongs to the shard {name}, but {configured} is configured"),
+        format!("{name}, or another data directory. To rename a shard, restore its backup"),
+    ))
 }
 
 fn former_layout(files: &Configuration) -> Option<u64> {

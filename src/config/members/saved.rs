@@ -8,14 +8,24 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use super::{embedded, render};
+use super::{embedded, quote, render};
 use crate::config::sections::Sections;
-use crate::config::{ConfigError, Settings};
+use crate::config::yaml::Value;
+use crate::config::{ConfigError, Configuration, Settings};
 use crate::sys::descriptors;
 use crate::types::introduction::LineageRecord;
-use crate::types::members::MemberTable;
+use crate::types::members::{MemberTable, ShardName};
 
 const SUFFIX: &str = ".members.yml";
+/// The key beside the table that holds the name of its shard. Earlier releases ignore it.
+const NAME_KEY: &str = "shard_name";
+
+/// A table that a member has saved.
+pub(super) struct Saved {
+    pub path: PathBuf,
+    pub table: MemberTable,
+    pub shard_name: Option<ShardName>,
+}
 
 /// Where the tables of this machine are.
 pub(super) enum Location {
@@ -45,18 +55,21 @@ impl Location {
     }
 
     /// The file of one process.
-    pub fn file(&self, table: &MemberTable, process: u16) -> PathBuf {
+    pub fn file(&self, configuration: &Configuration) -> PathBuf {
+        let Configuration { topology, settings, arguments, .. } = configuration;
+        let stem = match &settings.shard_name {
+            Some(name) => name.file_stem(&arguments.process),
+            None => format!("{:016x}-{}", topology.fingerprint, topology.me.0),
+        };
         match self {
             Self::DataDir(directory) => directory.join(MemberTable::FILE_NAME),
-            Self::StateDir(directory) => {
-                directory.join(format!("{:016x}-{process}{SUFFIX}", table.shard.fingerprint))
-            }
+            Self::StateDir(directory) => directory.join(stem + SUFFIX),
         }
     }
 
     /// Every table that is saved here, of any shard. A file that cannot be read is an error only
     /// if it may belong to the shard with this fingerprint.
-    pub fn tables(&self, fingerprint: u64) -> Result<Vec<(PathBuf, MemberTable)>, ConfigError> {
+    pub fn tables(&self, fingerprint: u64) -> Result<Vec<Saved>, ConfigError> {
         let (directory, suffix, own) = match self {
             Self::DataDir(directory) => {
                 (directory, MemberTable::FILE_NAME, MemberTable::FILE_NAME.into())
@@ -67,7 +80,7 @@ impl Location {
         for entry in descriptors::read_dir(directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
             match name.ends_with(suffix).then(|| read(&entry.path())) {
-                Some(Ok(table)) => tables.push((entry.path(), table)),
+                Some(Ok(saved)) => tables.push(saved),
                 Some(Err(error)) if name.starts_with(&own) => return Err(error),
                 Some(Err(_)) | None => {}
             }
@@ -76,12 +89,19 @@ impl Location {
     }
 }
 
-fn read(path: &Path) -> Result<MemberTable, ConfigError> {
+fn read(path: &Path) -> Result<Saved, ConfigError> {
     let name = path.display().to_string();
-    let table = Sections::read(std::slice::from_ref(&name)).and_then(|it| embedded(&it));
+    let parse = |sections: Sections| {
+        let shard_name = match sections.membership.get(NAME_KEY).map(|it| &it.node.value) {
+            Some(Value::Scalar(name)) => name.parse().ok(),
+            _ => None,
+        };
+        Ok(embedded(&sections)?.map(|table| Saved { path: path.to_owned(), table, shard_name }))
+    };
+    let saved = Sections::read(std::slice::from_ref(&name)).and_then(parse);
     let found =
-        table.as_ref().map_or_else(|error| error.found.clone(), |_| "no member table".into());
-    table.ok().flatten().ok_or_else(|| {
+        saved.as_ref().map_or_else(|error| error.found.clone(), |_| "no member table".into());
+    saved.ok().flatten().ok_or_else(|| {
         let remedy = "the member table that a replica saved; replace this file with the output of \
                       mako-raft member list --yaml";
         ConfigError::new(crate::config::Place::whole(&name), "", found, remedy)
@@ -93,18 +113,31 @@ fn read(path: &Path) -> Result<MemberTable, ConfigError> {
 /// # Errors
 /// The system's.
 pub fn save(path: &Path, table: &MemberTable) -> io::Result<()> {
+    save_named(path, table, None)
+}
+
+/// The same with the name of the shard, if it has one.
+pub fn save_named(path: &Path, table: &MemberTable, name: Option<&ShardName>) -> io::Result<()> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     DirBuilder::new().mode(0o700).recursive(true).create(directory)?;
-    replace_file(path, &render(table))
+    let name = name.map(|name| format!("  {NAME_KEY}: {}\n", quote(name.as_str())));
+    replace_file(path, &(render(table) + &name.unwrap_or_default()))
+}
+
+/// The name of the shard that a data directory belongs to, if it has one.
+pub fn shard_name_in(data_dir: &Path) -> Option<ShardName> {
+    read(&data_dir.join(MemberTable::FILE_NAME)).ok()?.shard_name
 }
 
 /// Removes the tables beside `path` that an earlier lineage of the shard has left in a state
 /// directory, and that would outrank `table` at the next start.
-pub fn remove_others(path: &Path, table: &MemberTable) -> io::Result<()> {
+pub fn remove_others(path: &Path, table: &MemberTable, name: Option<&ShardName>) -> io::Result<()> {
     let directory = Location::StateDir(path.parent().ok_or(io::ErrorKind::InvalidInput)?.into());
-    for (other_path, other) in directory.tables(table.shard.fingerprint).unwrap_or_default() {
+    for saved in directory.tables(table.shard.fingerprint).unwrap_or_default() {
+        let Saved { path: other_path, table: other, shard_name } = saved;
+        let is_same_shard = shard_name.map_or(other.shard == table.shard, |it| Some(&it) == name);
         let is_ours = other.owner().is_some() && other.owner() == table.owner();
-        if other.shard == table.shard && other.supersedes(table) && !is_ours {
+        if is_same_shard && other.supersedes(table) && !is_ours {
             // Another process on this machine may be doing the same.
             match fs::remove_file(other_path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

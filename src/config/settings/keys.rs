@@ -33,6 +33,7 @@ pub(super) enum Kind {
     Directory { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     Durability,
     Bootstrap,
+    ShardName,
     Compression,
     File { field: fn(&mut Settings) -> &mut Option<PathBuf> },
     TlsMode,
@@ -90,6 +91,13 @@ pub const KEYS: &[Key] = &[
         about: "How this process compresses the entries and snapshots that it sends. Replicas may use different values. A peer \
                 that does not support compression receives uncompressed data.",
         kind: Kind::Compression,
+    },
+    Key {
+        name: "shard_name",
+        default: "",
+        about: "The [name of the shard](deployment.md#name-the-shard), which no other shard in the network may have. With a name, \
+                the files only help a process to find the shard. It is recommended for production.",
+        kind: Kind::ShardName,
     },
     Key {
         name: "bootstrap",
@@ -361,8 +369,8 @@ pub const KEYS: &[Key] = &[
         default: "",
         about: "Declares that the shard's hosts, ports or processes have [changed](membership.md#change-members-by-editing-the-files). If it names the former \
                 files, relative to this file, processes with the old and the new files form one shard. If it is a fingerprint, \
-                it only lets the process open a data directory with that fingerprint, which the error about the directory \
-                gives. In both cases the directory is updated to the new fingerprint.",
+                it only lets the process open a data directory with that fingerprint, and only if nothing but hosts and ports \
+                has changed. In both cases the directory is updated to the new fingerprint.",
         kind: Kind::MovedFrom,
     },
     Key {
@@ -394,6 +402,7 @@ impl Key {
             Kind::ElectionCodes => "a map of first, gained and lost to a number other than 2, 3, 4, or null".to_owned(),
             Kind::OnStepDown => "unknown, undo, reload or saves_as_leader".to_owned(),
             Kind::Directory { .. } => "the path of a directory".to_owned(),
+            Kind::ShardName => crate::types::members::ShardName::RULE.to_owned(),
             Kind::Bootstrap => "auto or manual".to_owned(),
             Kind::Durability => "fsync or os".to_owned(),
             Kind::Compression => "off, lz4 or zstd".to_owned(),

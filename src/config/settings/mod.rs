@@ -104,6 +104,8 @@ pub struct Settings {
     pub check_interval_ms: u64,
     /// The directory for temporary files without a data directory; `None` chooses one.
     pub spill_dir: Option<PathBuf>,
+    /// The name of the shard, if it has one.
+    pub shard_name: Option<crate::types::members::ShardName>,
     /// The cluster file, if the shard belongs to a cluster.
     pub cluster: Option<PathBuf>,
     /// `raft.tls.cluster_ca`.
@@ -257,6 +259,7 @@ impl Default for Settings {
             pause_timeout_ms: 0,
             check_interval_ms: 0,
             spill_dir: None,
+            shard_name: None,
             cluster: None,
             cluster_ca: None,
             state_dir: None,

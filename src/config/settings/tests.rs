@@ -21,6 +21,7 @@ fn read(raft: &str) -> Settings {
 #[test]
 fn the_defaults_are_those_of_the_contract() {
     let expected = Settings {
+        shard_name: None,
         cluster: None,
         cluster_ca: None,
         tick_ms: 10,
@@ -71,7 +72,7 @@ fn the_defaults_are_those_of_the_contract() {
 
 #[test]
 fn every_key_of_the_table_can_be_given_in_the_file() {
-    let text = "  tick_ms: 5\n  heartbeat_ms: 25\n  election_ms: 150\n  fast_failover: off\n  compression: ZSTD\n  bootstrap: manual\n  form_wait_ms: 0\n  absent_ms: 10000\n  \
+    let text = "  tick_ms: 5\n  heartbeat_ms: 25\n  election_ms: 150\n  fast_failover: off\n  compression: ZSTD\n  shard_name: prod.orders\n  bootstrap: manual\n  form_wait_ms: 0\n  absent_ms: 10000\n  \
                 slow_member_ms: 100\n  drain_ms: 1\n  submit_wait_ms: 2\n  busy_poll_us: 0\n  preferred_leader: s202\n  grouping: partition\n  \
                 election_codes: {first: null, gained: 0, lost: ~}\n  queue_bytes: 1MiB\n  log_memory_bytes: 2 GiB\n  \
                 max_log_bytes: 4096\n  fragment_bytes: \"64 KiB\"\n  state_bytes_per_s: 1 MiB\n  log_disk_bytes: 2 GiB\n  data_dir: /var/lib/a shard\n  durability: os\n  \
@@ -83,6 +84,7 @@ fn every_key_of_the_table_can_be_given_in_the_file() {
         assert!(text.contains(&format!("  {}: ", key.name.trim_start_matches("tls."))), "{} is in the text", key.name);
     }
     let expected = Settings {
+        shard_name: "prod.orders".parse().ok(),
         cluster: Some("/cluster.yml".into()),
         cluster_ca: Some("/others".into()),
         tick_ms: 5,

@@ -45,7 +45,7 @@ impl TlsSettings {
         let files = [("tls.ca", &self.ca), ("tls.cert", &self.cert), ("tls.key", &self.key)];
         let missing = files.iter().filter(|(_, path)| path.is_none()).map(|(name, _)| *name);
         let missing: Vec<&str> = missing.collect();
-        let for_peers = files.iter().map(|(name, _)| *name).chain(["tls.mode"]);
+        let for_peers = files.iter().map(|(name, _)| *name).chain(["tls.mode", "tls.cluster_ca"]);
         let for_peers = for_peers.filter(|_| self.mode != TlsMode::Off);
         let mut askers = for_peers.chain((self.status != StatusTls::Off).then_some("tls.status"));
         match askers.find_map(|name| given.get(name)).filter(|_| !missing.is_empty()) {
@@ -123,6 +123,7 @@ mod tests {
             ("  tls: {ca: a, cert: b}", "raft.tls.ca: TLS without raft.tls.key"),
             ("  tls: {mode: required}", "raft.tls.mode: TLS without raft.tls.ca, raft.tls.cert"),
             ("  tls: {status: on}", "raft.tls.status: TLS without"),
+            ("  tls: {cluster_ca: a}", "raft.tls.cluster_ca: TLS without"),
             ("  tls: true", "a map with ca, cert and key"),
             ("  tls:\n  ca: a", "indented below it"),
             ("  tick_ms: 10\ntls: {ca: a}", "indented below raft"),

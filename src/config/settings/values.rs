@@ -85,6 +85,12 @@ pub(super) fn set(
                 _ => return Err(refused()),
             }
         }
+        Kind::ShardName => {
+            settings.shard_name = match &node.value {
+                Value::Null => None,
+                _ => Some(text(node).and_then(|name| name.parse().ok()).ok_or_else(refused)?),
+            }
+        }
         Kind::Bootstrap => {
             settings.bootstrap = match word(node).as_deref() {
                 Some("auto") => BootstrapMode::Auto,

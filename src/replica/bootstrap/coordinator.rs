@@ -67,8 +67,12 @@ pub enum Obstacle {
     Survivor(ProcessId),
     /// `raft.bootstrap` is `manual`.
     Init,
-    /// A member table, or a process that was added by one, proves that the shard has existed.
+    /// A member table proves that the shard has existed.
     Table,
+    /// A process that the files lack has just dialled this one, and may have a lineage.
+    Stranger,
+    /// At the address of this peer runs a member of a shard with other files or another name.
+    OtherShard(ProcessId),
     /// This voter may be running, and has not reported its lineage.
     Unanswered(ProcessId),
     /// A majority is not enough this time.
@@ -98,7 +102,7 @@ pub struct Bootstrap {
     init: Option<(Time, Time)>,
     /// When the same command to another process lapses.
     peers_init_end: Option<Time>,
-    /// When a process of this shard that the files lack last dialled this one.
+    /// When a process that the files lack last dialled this one.
     stranger_seen: Option<Time>,
     last_write: u64,
 }
@@ -125,6 +129,12 @@ impl Bootstrap {
             stranger_seen: None,
             last_write,
         }
+    }
+
+    /// For a process that has just taken the member table of a lineage.
+    pub fn of_existing_shard(view: &View, last_write: u64) -> Self {
+        let members_met = view.peers.all().map(|(process, _)| process).collect();
+        Self { members_met, ..Self::new(view, last_write) }
     }
 
     pub fn last_write(&self) -> u64 {
@@ -200,7 +210,7 @@ impl Bootstrap {
         self.has_init(now) || self.peers_init_end.is_some_and(|end| now < end)
     }
 
-    /// A process of this shard that the files lack has dialled this one, so it was added to a lineage.
+    /// A process that the files lack has dialled this one, and may have a lineage of this shard.
     pub fn stranger_dialled(&mut self, now: Time) {
         self.stranger_seen = Some(now);
     }
@@ -286,13 +296,16 @@ impl Bootstrap {
             let survivor = self.survivor.filter(|_| self.members_met.is_empty());
             return Some(survivor.map_or(Obstacle::Admission, Obstacle::Survivor));
         }
+        if let Some(peer) = evidence::peer_in_other_shard(view) {
+            return Some(Obstacle::OtherShard(peer));
+        }
         let begins_empty = !view.config.durable && self.paxos.all_unformed(unformed);
         let overridden: &[Presence] = match view.config.start.bootstrap {
-            _ if self.is_commanded(view.now) => &[Presence::Silent],
+            _ if self.is_commanded(view.now) => &[Presence::Silent, Presence::OtherFiles],
             BootstrapMode::Manual => return Some(Obstacle::Init),
             _ if view.registry.has_seen_table() && !begins_empty => return Some(Obstacle::Table),
             _ if self.stranger_seen.is_some_and(|at| view.ms_since(at) < STRANGER_MS) => {
-                return Some(Obstacle::Table)
+                return Some(Obstacle::Stranger)
             }
             BootstrapMode::Auto => &[],
         };

@@ -27,6 +27,13 @@ pub fn peer_beside_voter(view: &View) -> Option<ProcessId> {
     })
 }
 
+/// A listed peer whose address answers with a lineage, but with other files or another shard name.
+/// That may be this very shard, before someone edited the files.
+pub fn peer_in_other_shard(view: &View) -> Option<ProcessId> {
+    let mut peers = view.peers.all().map(|(process, _)| process);
+    peers.find(|&peer| view.contacts.presence(peer) == Some(Presence::OtherShard))
+}
+
 /// No link shows what runs at the address of `peer`. A process of that name may have dialled in from
 /// another machine.
 pub fn is_unknown(peer: ProcessId, view: &View) -> bool {

@@ -29,8 +29,9 @@ impl Hold {
 
     /// Returns whether the hold is over.
     pub fn tick(&mut self, node: &Node, view: &View) -> bool {
+        use Presence::{EarlierRelease, OtherFiles, OtherShard, Silent};
         let unasked =
-            evidence::unanswered_voter(view, &[Presence::Silent, Presence::EarlierRelease]);
+            evidence::unanswered_voter(view, &[Silent, EarlierRelease, OtherFiles, OtherShard]);
         let is_clear = unasked.is_none() && Self::cause(node, view).is_none();
         self.clear_since = is_clear.then(|| self.clear_since.unwrap_or(view.now));
         self.clear_since

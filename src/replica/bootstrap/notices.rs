@@ -3,6 +3,7 @@
 use super::coordinator::{unformed, Bootstrap, Obstacle};
 use crate::ids::ProcessId;
 use crate::replica::lineage::{Kinship, Lineage};
+use crate::replica::membership::listing::{self, Listing};
 use crate::replica::membership::View;
 use crate::replica::output::Severity;
 
@@ -16,9 +17,57 @@ pub fn exists(lineage: u64) -> String {
     format!("the shard exists already, with lineage {lineage:016x}")
 }
 
+/// The command that gives this process its address in the member table.
+fn member_command(verb: &str, view: &View) -> String {
+    let own = listing::own_record(view);
+    let name = own.map_or_else(|| view.config.me.name(), |it| it.name.clone());
+    let address = own.filter(|_| !view.config.start.is_unlisted).map(|it| it.address.to_string());
+    format!("mako-raft member {verb} {name} {}", address.as_deref().unwrap_or("HOST:PORT"))
+}
+
+/// Why the member table of a named shard has no place for this empty process.
+pub fn unlisted(view: &View) -> Option<String> {
+    Some(match listing::find(view) {
+        Some(Listing::Missing) => format!(
+            "waiting to be added: the shard exists, and this process is not a member; run `{}` \
+             on the machine of a member",
+            member_command("add", view)
+        ),
+        Some(Listing::Elsewhere(address)) => format!(
+            "waiting to be moved: the shard has this process at {address}; correct the files, or \
+             run `{}` on the machine of a member",
+            member_command("update", view)
+        ),
+        Some(Listing::OtherPartitions(count)) => format!(
+            "cannot join: the files give this process other partitions than the shard of this name \
+             does, which has {count}; correct the files or raft.shard_name, and restart it"
+        ),
+        None if view.config.start.is_unlisted => "waiting for the member table: the files do not \
+             list this process, and no member of the shard has answered; check its name, and \
+             start a member that the files list"
+            .to_owned(),
+        None | Some(Listing::Current | Listing::Renumbered(..)) => return None,
+    })
+}
+
+/// A member of a shard with other files or another name runs at the address of `peer`.
+pub fn other_shard(peer: ProcessId, view: &View) -> String {
+    let advice = match view.config.start.is_named {
+        true => "check raft.shard_name, and that address or its DNS record".to_owned(),
+        false => format!(
+            "to join that shard, use its files and its raft.shard_name. A new process first needs \
+             `{}`, and then the file that this command writes. Otherwise correct the address",
+            member_command("add", view)
+        ),
+    };
+    format!("the address of {peer} belongs to a shard with other files or another name; {advice}")
+}
+
 /// Why an empty process refuses `mako-raft init`.
 pub fn init_refusal(bootstrap: &Bootstrap, view: &View) -> Option<String> {
     Some(match bootstrap.obstacle(view) {
+        _ if view.config.start.is_unlisted => "the files do not list this process".to_owned(),
+        Obstacle::OtherShard(peer) => other_shard(peer, view),
         Obstacle::Admission => format!(
             "the shard exists already: {} belongs to it. If that shard is gone for good, \
              start all voters without data and repeat the command",

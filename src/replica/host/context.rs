@@ -41,6 +41,7 @@ pub struct View<'a> {
     pub has_faulty_link: bool,
     /// It has been restored, and may not lead yet.
     pub is_on_hold: bool,
+    pub is_drained: bool,
     pub is_transferring: bool,
     /// The members that have lost the election of a transfer, and until when that counts.
     pub unelected: &'a BTreeMap<MemberId, Time>,

@@ -87,6 +87,11 @@ impl Host {
         }
     }
 
+    /// An empty process has taken another id.
+    pub fn set_me(&mut self, me: ProcessId) {
+        self.me = me;
+    }
+
     pub fn database(&self) -> &Database {
         &self.database
     }

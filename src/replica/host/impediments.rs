@@ -128,6 +128,13 @@ impediments! {
         leader: Leader::YieldsOnceAnnounced,
         reason: "this process is being removed",
     }
+    /// The operator is about to stop this process.
+    Drained {
+        candidacy: Candidacy::Slow,
+        leader: Leader::YieldsOnceAnnounced,
+        transfer: Transfer::Refused,
+        reason: "this process is drained",
+    }
     Learner { request: Some(NeverLeads::Learner) }
     ShuttingDown {
         request: Some(NeverLeads::Leaving),
@@ -274,6 +281,7 @@ impl<'a> Impediments<'a> {
         match impediment {
             Removed => shard.is_removed(),
             BeingRemoved => shard.registry.is_leaving(shard.config.me),
+            Drained => view.is_drained,
             Learner => !shard.may_vote(),
             ShuttingDown => shard.is_leaving,
             Excluded => shard.exclusion.is_some(),

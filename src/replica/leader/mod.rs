@@ -2,7 +2,7 @@
 //!
 //! - `role.rs`: [`Leading`], which owns that state and is dropped with the term. Read this first
 //! - `followers.rs`: what the other members need of the log, and the facts for the assessment
-//! - `progress.rs`: which followers keep up, and whether commits have stalled
+//! - `progress.rs`: whether commits have stalled
 //! - `pacing.rs`: slows the log down for a learner that the majority needs
 //! - `absence.rs`: the members that have been silent for long
 

@@ -13,11 +13,12 @@ use crate::replica::reads::Confirmation;
 use crate::replica::snapshot::Sources;
 use crate::replica::timing::delivery_lag::Sample;
 use crate::replica::timing::follower_progress::Observation;
+use crate::replica::timing::marks::Marks;
 use crate::replica::transfer::Resignation;
 
 use super::absence::AbsentMembers;
 use super::pacing::Pacing;
-use super::progress::{CommitWatch, Marks};
+use super::progress::CommitWatch;
 
 /// One term of leadership. The public fields are components with private state of their own.
 pub struct Leading {

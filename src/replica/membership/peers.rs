@@ -114,7 +114,8 @@ impl Peer {
     pub fn is_repeated(&self, message: &PeerMessage) -> bool {
         match message {
             PeerMessage::Standing(standing) => self.standing.as_ref().is_some_and(|earlier| standing.repeats(earlier)),
-            PeerMessage::Report(report) => self.report == Some(*report),
+            // Only the status depends on whether the leader accepts logs.
+            PeerMessage::Report(report) => self.report.is_some_and(|it| Report { accepts_no_logs: report.accepts_no_logs, ..it } == *report),
             PeerMessage::Snapshot(_, message) => matches!(**message, SnapshotMessage::Advert(_)),
             PeerMessage::Raft(_, message) => {
                 matches!(message.get_msg_type(), MessageType::MsgHeartbeat | MessageType::MsgHeartbeatResponse)

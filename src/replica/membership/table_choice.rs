@@ -5,13 +5,21 @@
 
 use std::sync::Arc;
 
+use super::registry::Exclusion;
 use super::view::{Acquaintance, View};
 use crate::types::members::MemberTable;
 
 /// A table to use instead of the current one.
 pub fn better_table(view: &View) -> Option<Arc<MemberTable>> {
     let (current, me) = (view.registry.current()?, view.config.me);
-    let leaders = view.acquaintances().filter(Acquaintance::leads);
+    // With a name, `listing.rs` deals with other ids, and a process waits until it has been added.
+    let fits = |table: &Arc<MemberTable>| {
+        !view.config.start.is_named
+            || table.shard == current.shard
+                && view.registry.exclusion_by(table, me, None) != Some(Exclusion::Removed)
+    };
+    let acquaintances = || view.acquaintances().filter(|it| it.table.is_none_or(fits));
+    let leaders = acquaintances().filter(Acquaintance::leads);
     let inviting = leaders
         .filter_map(|leader| table_of_member(leader.table, view))
         .filter(|table| view.registry.exclusion_by(table, me, None).is_none());
@@ -20,7 +28,7 @@ pub fn better_table(view: &View) -> Option<Arc<MemberTable>> {
         it.standing.member.is_some()
             && it.standing.details.is_some_and(|its| !its.is_active_voter && !its.is_live)
     };
-    let tables = view.acquaintances().filter(|it| !is_leftover(it)).filter_map(|it| it.table);
+    let tables = acquaintances().filter(|it| !is_leftover(it)).filter_map(|it| it.table);
     // A table from before the addition of this process does not show that it was removed.
     let newer = tables.filter(|table| {
         table.version >= current.version && table.supersedes(current) && me.0 < table.next_process

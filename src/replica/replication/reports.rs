@@ -19,6 +19,8 @@ pub struct Own {
     pub is_unfit_to_lead: bool,
     pub refuses_appends: bool,
     pub health: Health,
+    pub accepts_logs: bool,
+    pub is_drained: bool,
 }
 
 /// What the peers were last told, and when.
@@ -95,6 +97,8 @@ impl Reporter {
             is_witness: !view.has_database,
             credit,
             health,
+            accepts_no_logs: node.is_leader() && !own.accepts_logs,
+            is_drained: own.is_drained,
         };
         if node.is_leader() {
             view.peers.connected().map(|(process, _)| (process, report)).collect()
@@ -142,6 +146,7 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
             }
         }
         PeerMessage::Check(_, message) => message.remove_origins(),
+        PeerMessage::Report(report) => (report.accepts_no_logs, report.is_drained) = (false, false),
         _ => {}
     }
     if let PeerMessage::Standing(standing) = message {

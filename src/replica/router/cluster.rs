@@ -242,7 +242,9 @@ impl Replica {
     fn describe_members(&mut self) -> bool {
         let followers = self.followers().filter(|_| self.cluster_view().leading.is_some());
         let Some(assessment) = followers.map(|it| it.assessment()) else { return false };
-        let can_lead = |&&it: &&ProcessId| assessment.counts(it) && !self.registry.is_leaving(it);
+        let can_lead = |&&it: &&ProcessId| {
+            assessment.counts(it) && !self.registry.is_leaving(it) && !self.is_drained(it)
+        };
         let voters = self.config.voters.iter().filter(can_lead);
         let regions = voters.map(|&it| self.shard_member(it).name).collect();
         let me = self.shard_member(self.config.me);

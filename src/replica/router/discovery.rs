@@ -24,6 +24,11 @@ impl Replica {
         Introduction { standing, table }
     }
 
+    /// Whether it takes part in a lineage that has begun, which even a refusal reveals.
+    pub fn has_lineage(&self) -> bool {
+        self.node().is_some_and(|node| !node.is_blank()) && !self.is_excluded()
+    }
+
     /// What the other side of an inquiry has sent. `from` need not be a peer.
     pub fn introduced(&mut self, from: ProcessId, introduction: Introduction) {
         let Introduction { standing, table } = introduction.clone();
@@ -48,7 +53,7 @@ impl Replica {
         self.contacts.inquiry_ended(peer, presence, self.now());
     }
 
-    /// The transport has refused a process of this shard because the member table here lacks it.
+    /// The transport has refused a process that may have a lineage of this shard, and is no peer.
     pub fn stranger_dialled(&mut self, process: ProcessId) {
         // A lower id belongs to a removed process, and a higher one was given out by a later table.
         let is_newer = self.registry.current().is_none_or(|table| process.0 >= table.next_process);

@@ -96,6 +96,7 @@ impl Replica {
             callback_stall_ms: self.callbacks.stalled_ms(),
             has_faulty_link: self.links.is_suspected(),
             is_on_hold: self.hold.is_some(),
+            is_drained: self.incarnation.is_drained,
             is_transferring: self.transfer.is_active(),
             unelected: self.transfer.unelected(),
             cluster: self.cluster_facts(),

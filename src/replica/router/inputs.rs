@@ -113,6 +113,7 @@ impl Replica {
                 self.clock.last_tick(),
             );
         }
+        self.observe_own_progress();
         self.election.tick();
         self.send_transfer_request();
         self.send_reports();
@@ -147,6 +148,8 @@ impl Replica {
             is_unfit_to_lead: self.impediments().refuses_transfer(),
             refuses_appends: self.refuses_appends(),
             health: self.health(),
+            accepts_logs: self.leads() && self.leader_accepts_logs(),
+            is_drained: self.incarnation.is_drained,
         };
         let (view, parts) = self.with_view();
         let Some(node) = parts.phase.node() else { return };

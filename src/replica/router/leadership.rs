@@ -24,6 +24,27 @@ impl Replica {
         self.transfer_requests.request(self.config.origin(), preferred);
     }
 
+    /// A drained replica leads only if no other can. This lasts until its process ends.
+    pub fn set_drained(&mut self, is_drained: bool) {
+        self.clock.mark_active();
+        if std::mem::replace(&mut self.incarnation.is_drained, is_drained) != is_drained {
+            let text = match is_drained {
+                true => "drained: this process avoids leadership until it is restarted",
+                false => "the drain has been cancelled",
+            };
+            self.log(Severity::Info, text);
+            self.reporter.expedite();
+        }
+    }
+
+    /// Only a leader knows this about other processes.
+    pub(super) fn is_drained(&self, process: ProcessId) -> bool {
+        match self.peers.get(process) {
+            Some(peer) => peer.report.is_some_and(|report| report.is_drained),
+            None => self.incarnation.is_drained,
+        }
+    }
+
     /// Whether this process can become the leader before it is restarted.
     ///
     /// # Errors
@@ -118,8 +139,9 @@ impl Replica {
         if self.cluster_epoch().is_some() {
             return self.gathering_target();
         }
-        let stays =
-            |&it: &ProcessId| !self.registry.is_leaving(it) && !self.registry.is_removed(it);
+        let stays = |&it: &ProcessId| {
+            !self.registry.is_leaving(it) && !self.registry.is_removed(it) && !self.is_drained(it)
+        };
         self.transfer_requests.preferred().filter(stays)
     }
 

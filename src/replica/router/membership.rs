@@ -4,16 +4,21 @@ use std::sync::Arc;
 
 use super::Replica;
 use crate::ids::{Level, LogIndex, ProcessId};
+use crate::replica::bootstrap::Bootstrap;
 use crate::replica::control::Control;
 use crate::replica::leader::Lag;
 use crate::replica::membership::admission::{self, Admission, Change};
-use crate::replica::membership::registry::{pending, Decision, LeaderView};
+use crate::replica::membership::contacts::Contacts;
+use crate::replica::membership::listing::{self, Listing};
+use crate::replica::membership::peers::Peers;
+use crate::replica::membership::registry::{pending, Decision, LeaderView, Registry};
 use crate::replica::membership::{health, moving, relay, table_choice, Exclusion, Leader};
 use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
 use crate::replica::snapshot::serves_snapshot;
+use crate::replica::transfer::TransferRequests;
 use crate::types::members::{MemberMessage, MemberRequest, MemberTable, Verdict};
 
 const WELCOME_REPEAT_MS: u64 = 200;
@@ -102,9 +107,32 @@ impl Replica {
 
     /// A process without a lineage uses the table that is most likely to get it admitted.
     pub(super) fn choose_member_table(&mut self) {
-        if self.phase.bootstrap().is_some() {
-            self.replace_member_table(table_choice::better_table(&self.view()));
+        if self.phase.bootstrap().is_none() {
+            return;
         }
+        match listing::find(&self.view()) {
+            Some(Listing::Renumbered(table, me)) => self.renumber(table, me),
+            _ => self.replace_member_table(table_choice::better_table(&self.view())),
+        }
+    }
+
+    /// Continues as if this empty process had been started with `table`, in which it is `me`.
+    fn renumber(&mut self, table: Arc<MemberTable>, me: ProcessId) {
+        self.peers.connected_processes().into_iter().for_each(|peer| self.peer_down(peer));
+        self.out.messages.clear();
+        self.out.inquiries.clear();
+        self.config.renumber(self.registry.current().map(Arc::as_ref), &table, me);
+        (self.peers, self.contacts) = (Peers::new(std::iter::empty()), Contacts::default());
+        self.registry = Registry::default();
+        self.registry.learn(&table);
+        self.host.set_me(me);
+        self.transfer_requests =
+            TransferRequests::new(self.config.preferred, self.config.voters.clone());
+        self.out.events.push(Event::Renumbered(table, me));
+        self.adopt_members();
+        let last_write = self.phase.bootstrap().map_or(0, Bootstrap::last_write);
+        let bootstrap = Bootstrap::of_existing_shard(&self.view(), last_write);
+        self.phase = Phase::Bootstrapping(Box::new(bootstrap));
     }
 
     /// Takes the table of the lineage to which `leader` admits this process.
@@ -138,7 +166,10 @@ impl Replica {
             self.send_member_table(peer);
         }
         self.store_lineage_record();
-        let table = self.registry.current().filter(|_| self.registry.has_seen_table());
+        // The data directory of a named shard must open with any files.
+        let is_needed =
+            self.registry.has_seen_table() || self.config.start.is_named && self.config.durable;
+        let table = self.registry.current().filter(|_| is_needed);
         self.out.events.extend(table.cloned().map(Event::SaveMembers));
     }
 

@@ -9,6 +9,7 @@
 //! - `host.rs`: the gate for the host's logs, takeovers, clean stops and held logs
 //! - `cluster.rs`: the seals, openings and releases of a shard in a cluster
 //! - `health.rs`: this replica's own disk, callbacks and links
+//! - `readiness.rs`: whether it would count, by its own judgement
 //! - `lineage.rs`: how this process joins and leaves a lineage
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
 //! - `membership.rs`: the member table, and how the members change
@@ -28,6 +29,7 @@ mod leadership;
 mod lineage;
 mod membership;
 mod memory;
+mod readiness;
 mod snapshots;
 mod turn;
 
@@ -66,12 +68,15 @@ use super::timing::callback_monitor::CallbackMonitor;
 use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
 use super::timing::link_monitor::LinkMonitor;
+use super::timing::own_progress::OwnProgress;
 use super::transfer::{Transfer, TransferRequests};
 
 /// Facts about this start of the process.
 #[derive(Default)]
 struct Incarnation {
     is_shutting_down: bool,
+    /// `mako-raft drain` has announced that the operator will stop it.
+    is_drained: bool,
     /// It has met a later generation of its lineage, and has stopped serving.
     is_superseded: bool,
     /// Why the member table has no place for it. Every message and submission asks, so it is cached.
@@ -122,6 +127,7 @@ pub struct Replica {
     transfer: Transfer,
     disk: DiskMonitor,
     callbacks: CallbackMonitor,
+    own_progress: OwnProgress,
     links: LinkMonitor,
     outbox: Outbox,
     dispatcher: Dispatcher,
@@ -171,6 +177,7 @@ impl Replica {
             transfer: Transfer::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
             callbacks: CallbackMonitor::default(),
+            own_progress: OwnProgress::default(),
             links: LinkMonitor::default(),
             outbox: Outbox::new(&config.partitions),
             dispatcher: Dispatcher::new(&config),
@@ -202,6 +209,15 @@ impl Replica {
         Status {
             watermark,
             cluster: self.cluster_status(),
+            own_shortfall: self.own_shortfall(),
+            leader_accepts_logs: self.leader_accepts_logs(),
+            is_announced: self.host.gate().is_announced(),
+            is_drained: self.incarnation.is_drained,
+            level: self.node().map(Node::level),
+            preferred: self
+                .transfer_requests
+                .preferred()
+                .filter(|&it| self.cluster.is_none() && self.config.voters.contains(&it)),
             ..Status { check: self.check_status(), ..status::report(&self.status_view()) }
         }
     }

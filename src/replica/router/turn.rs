@@ -298,6 +298,7 @@ impl Replica {
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
         self.host.end_tenure();
+        self.own_progress = Default::default();
         self.history.keep_after(None);
         self.checks.log_restarted(start.checks);
         self.follow_findings();

@@ -6,6 +6,7 @@ use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
 use crate::replica::output::WaitsFor;
 use crate::replica::timing::round_trips;
+use crate::types::introduction::Presence;
 
 use super::view::View;
 
@@ -71,7 +72,9 @@ pub fn explain(view: &View, what: WaitsFor, lasted_ms: u64) -> String {
         return explain_exclusion(view, exclusion).to_owned();
     }
     match (view.phase.bootstrap(), view.phase.node()) {
-        (Some(bootstrap), _) => explain_bootstrap(view, bootstrap),
+        (Some(bootstrap), _) => {
+            notices::unlisted(&view.shard).unwrap_or_else(|| explain_bootstrap(view, bootstrap))
+        }
         (_, Some(node)) => explain_member(view, what, node, lasted_ms),
         (None, None) => String::new(),
     }
@@ -190,6 +193,22 @@ fn explain_bootstrap(view: &View, bootstrap: &Bootstrap) -> String {
              with mako-raft init",
             if missing.is_empty() { "a voter with its data" } else { &missing }
         ),
+        Obstacle::Stranger => format!(
+            "waiting to be admitted: a process that the files do not list keeps dialling this one, \
+             so the shard may exist ({here} and empty); start this process with the shard's \
+             current files, or stop that process, whose address is in the log"
+        ),
+        Obstacle::OtherShard(peer) => {
+            format!("waiting to be admitted: {}", notices::other_shard(peer, &view.shard))
+        }
+        Obstacle::Unanswered(voter)
+            if view.shard.contacts.presence(voter) == Some(Presence::OtherFiles) =>
+        {
+            format!(
+                "waiting to bootstrap: {here}; {voter} was started with other files, and may hold \
+                 the shard; give all processes the same files"
+            )
+        }
         Obstacle::Unanswered(voter) => format!(
             "waiting to bootstrap: {here}; {voter} has not reported whether it holds the shard, \
              and may be frozen; resume or stop it, or create a new shard with mako-raft init"

@@ -22,7 +22,11 @@ pub fn waits_for(view: &View) -> WaitsFor {
             WaitsFor::Restart
         }
         Phase::Bootstrapping(bootstrap) => match bootstrap.obstacle(&view.shard) {
-            Obstacle::Admission | Obstacle::Init | Obstacle::Table => WaitsFor::Admission,
+            Obstacle::Admission
+            | Obstacle::Init
+            | Obstacle::Table
+            | Obstacle::Stranger
+            | Obstacle::OtherShard(_) => WaitsFor::Admission,
             Obstacle::Survivor(_) => WaitsFor::Survivor,
             Obstacle::Unanswered(voter) if view.shard.contacts.presence(voter).is_none() => {
                 WaitsFor::MajorityToForm
@@ -98,6 +102,11 @@ impl WaitLog {
         let lasted_ms = patience_ms.and_then(|ms| self.due_warning(subject, ms, now));
         let warning = lasted_ms.map(|ms| (Severity::Warning, explain(view, what, ms)));
         ended.into_iter().chain(warning).collect()
+    }
+
+    /// As of the last tick.
+    pub fn is_waiting(&self) -> bool {
+        self.what != WaitsFor::Nothing
     }
 
     /// The next warning names another lineage, so it is not held back as a repetition.

@@ -5,6 +5,8 @@
 //! - `disk_monitor.rs`, `callback_monitor.rs`, `link_monitor.rs`: this replica's disk, callbacks
 //!   or entries make no progress
 //! - `follower_progress.rs`: the same for a follower, as its leader sees it
+//! - `own_progress.rs`: the same as the follower sees it, for `/ready`
+//! - `marks.rs`: where the log was a moment ago
 //! - `delivery_lag.rs`: whether a follower's host could take over soon
 //! - `backoff.rs`: the delay before an operation that has failed is tried again
 
@@ -15,5 +17,7 @@ pub(super) mod delivery_lag;
 pub(super) mod disk_monitor;
 pub(super) mod follower_progress;
 pub(super) mod link_monitor;
+pub(super) mod marks;
+pub(super) mod own_progress;
 mod pace;
 pub(super) mod round_trips;

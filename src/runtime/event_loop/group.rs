@@ -45,6 +45,10 @@ pub struct Group {
     /// The voters and learners.
     members: Vec<ProcessId>,
     observer: Option<Arc<dyn MemberObserver>>,
+    /// The data directory of a named shard records its owner just before the first seat.
+    needs_owner: bool,
+    /// This process only looks for the member table, and must get no link.
+    is_unlisted: bool,
     partitions: Partitions,
     disk: Option<Disk>,
     snapshots: Executor,
@@ -69,6 +73,8 @@ impl Group {
     pub fn new(config: &RuntimeConfig, layout: &GroupConfig, parts: GroupParts) -> Self {
         let mut group = Self {
             me: config.me,
+            needs_owner: config.shard_name.is_some() && parts.replica.role() == Role::Unformed,
+            is_unlisted: config.start.is_unlisted,
             replica: parts.replica,
             state: parts.state,
             members: replica::processes(&layout.voters, &layout.learners, layout.former.as_ref()),
@@ -212,6 +218,9 @@ impl Group {
         may_write: bool,
     ) {
         self.replica.advance(outputs);
+        if self.needs_owner && !outputs.writes.is_empty() {
+            outputs.events.extend(self.record_owner().err().map(Event::Fatal));
+        }
         if let Some(at) = outputs.events.iter().position(|event| matches!(event, Event::Fatal(_))) {
             // No other output of a failed replica may take effect.
             let fatal = outputs.events.swap_remove(at);
@@ -242,6 +251,9 @@ impl Group {
         }
         for peer in outputs.inquiries.drain(..) {
             network.transport_mut().inquire(peer);
+        }
+        if self.published.is_some() {
+            network.transport_mut().set_has_lineage(self.replica.has_lineage());
         }
         if changes_leader {
             self.publish_state();
@@ -279,6 +291,13 @@ impl Group {
                 self.state.digests().handle(task, self.partitions.iter().count())
             }
             Event::Members(table) => self.set_members(&table, network),
+            Event::Renumbered(table, me) => {
+                (self.me, self.needs_owner) = (me, true);
+                self.observe(|it| it.renumbered(&table, me));
+                if !self.is_unlisted {
+                    network.transport_mut().renumber(me, table.shard.handshake);
+                }
+            }
             Event::SaveMembers(table) => self.observe(|it| it.save_members(&table)),
             Event::SaveLineage(record) => self.observe(|it| it.save_lineage(record)),
             Event::Disconnect(peer) => {
@@ -325,6 +344,16 @@ impl Group {
             |it: &MemberRecord| ShardMember::new(&it.name, &it.address.host, it.address.port);
         let voters = table.members.iter().filter(|member| member.is_voter());
         network.transport_mut().set_cluster_voters(voters.map(voter).collect());
+    }
+
+    /// After a crash, the stored table tells the process under which id it has written its log.
+    fn record_owner(&mut self) -> Result<(), String> {
+        self.needs_owner = false;
+        let Some((observer, disk)) = self.observer.as_ref().zip(self.disk.as_ref()) else {
+            return Ok(());
+        };
+        let shard = observer.store_members()?.shard;
+        disk.writer().set_owner(shard, self.me).map_err(|error| error.to_string())
     }
 
     fn observe(&self, call: impl FnOnce(&dyn MemberObserver)) {

@@ -28,6 +28,7 @@ pub(in crate::shard) fn write(
     let replica = Local::new(instance, snapshot);
     let summary = backup::from_replica(&replica, &configuration.settings, output).map_err(error)?;
     output.commit().map_err(|cause| error(cause.into()))?;
+    instance.last_backup.record();
     if status.cluster.is_some() {
         log::warn!(
             "backup: it will not match the backups of the other shards; back up a cluster with \
@@ -61,7 +62,7 @@ impl<'a> Local<'a> {
 
 impl RunningReplica for Local<'_> {
     fn fetch(&self, request: &str) -> Result<Bytes, String> {
-        self.sessions.borrow_mut().answer(request, &self.instance.runtime).map(Bytes::from)
+        self.sessions.borrow_mut().answer(request, self.instance).map(Bytes::from)
     }
 
     fn take_snapshot(&self) -> Result<(), String> {

@@ -19,7 +19,7 @@ use crate::runtime::Runtime;
 use crate::storage::snapshot::PartReader;
 use crate::types::backup::{encode_entries, Holdings};
 
-use super::run_id;
+use super::{run_id, Instance};
 
 const SESSIONS_MAX: usize = 4;
 /// The session of a command that was killed ends after this time.
@@ -48,11 +48,14 @@ impl Backups {
     /// | `holdings` | the encoded [`Holdings`] |
     /// | `directory` | the absolute path of the data directory, or nothing |
     /// | `timed` | one byte, which is 1 if the entries may need level 7 |
+    /// | `name` | the name of the shard, or nothing |
+    /// | `done` | nothing, and the replica notes the time |
     /// | `begin` | the session's id (u64), and the holdings whose snapshot it keeps open |
     /// | `ID/entries/INDEX` | a batch of the entries after that one |
     /// | `ID/part/PARTITION` | the next piece of that part, or nothing at its end |
     /// | `ID/end` | nothing |
-    pub fn answer(&mut self, path: &str, runtime: &Runtime) -> Result<Vec<u8>, String> {
+    pub fn answer(&mut self, path: &str, instance: &Instance) -> Result<Vec<u8>, String> {
+        let runtime = &instance.runtime;
         let unknown = || "unknown backup request".to_owned();
         let number = |text: &str| text.parse::<u64>().map_err(|_| unknown());
         match *path.split('/').collect::<Vec<_>>() {
@@ -66,6 +69,14 @@ impl Backups {
             ["timed"] => {
                 let is_timed = runtime.ask(|replica| replica.has_timed_entries());
                 Ok(vec![is_timed.map_err(|silence| silence.to_string())?.into()])
+            }
+            ["name"] => {
+                let name = &instance.live.get().settings.shard_name;
+                Ok(name.as_ref().map(|name| name.as_str().into()).unwrap_or_default())
+            }
+            ["done"] => {
+                instance.last_backup.record();
+                Ok(Vec::new())
             }
             ["begin"] => self.begin(runtime),
             [id, "entries", after] => {

@@ -86,6 +86,7 @@ impl Retained {
             ("", None) => Ok(0_u64.to_le_bytes().into()),
             ("", Some(file)) => Ok(file.metadata().map_err(unreadable)?.len().to_le_bytes().into()),
             ("end", _) => {
+                instance.last_backup.record();
                 self.discard();
                 Ok(Vec::new())
             }

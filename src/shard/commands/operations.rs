@@ -37,6 +37,12 @@ impl Instance {
         })
     }
 
+    /// A drained replica avoids leadership, and leaves the preferred leader as it is.
+    pub fn set_drained(&self, is_drained: bool) -> Result<(), Error> {
+        let answer = self.runtime.ask(move |replica| replica.set_drained(is_drained));
+        answer.map_err(|why| unanswered("drain", &self.runtime, why))
+    }
+
     /// Lets a halted lineage continue.
     pub fn resume(&self) -> Result<(), Error> {
         let answer = self.runtime.lift_halt();

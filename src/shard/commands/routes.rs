@@ -23,6 +23,10 @@ const ADOPT: &str = "/snapshot/adopt";
 const CHECK: &str = "/check/";
 /// Creates the shard. The client repeats it for as long as the answer is 202.
 const INIT: &str = "/init";
+/// Makes this replica avoid leadership until it is restarted.
+const DRAIN: &str = "/drain";
+/// Ends that.
+const CANCEL_DRAIN: &str = "/drain/cancel";
 /// Lets a halted lineage continue.
 const RESUME: &str = "/resume";
 /// Lets a cluster continue although one of its shards has lost data. Only a leader accepts it.
@@ -41,7 +45,7 @@ pub(in crate::shard) fn execute(
     backups: &mut Backups,
 ) -> Reply {
     if let Some(request) = path.strip_prefix(BACKUP) {
-        return backups.answer(request, &instance.runtime).map_or_else(Reply::Refused, Reply::Data);
+        return backups.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);
     }
     if let Some(request) = path.strip_prefix(CLUSTER_BACKUP) {
         return backups.retained.answer(request, instance).map_or_else(Reply::Refused, Reply::Data);
@@ -70,6 +74,7 @@ pub(in crate::shard) fn execute(
     match path {
         INIT => once_saved(instance.runtime.initialize().into(), instance),
         description::ROUTE => Reply::Data(description::render(&instance.live.get()).into()),
+        DRAIN | CANCEL_DRAIN => instance.set_drained(path == DRAIN).into(),
         RESUME => instance.resume().into(),
         BEGIN_CLUSTER_BACKUP => match instance.request_cluster_backup() {
             Ok(epoch) => Reply::Data(epoch.to_le_bytes().into()),

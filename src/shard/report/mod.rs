@@ -46,12 +46,17 @@ pub struct Report {
     pub process: String,
     /// The fingerprint of the shard, as 16 hexadecimal digits.
     pub shard: String,
+    /// `raft.shard_name`, if it is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard_name: Option<String>,
     /// The version of the library.
     pub version: String,
     /// Whether this process can continue by itself, as `/live` says.
     pub live: bool,
     /// Whether the shard accepts logs as far as this process knows, as `/health` says.
     pub shard_accepts_logs: bool,
+    /// Whether this replica would count, as `/ready` says. `None` from an earlier release.
+    pub ready: Option<bool>,
     /// Why the process is not live, or else why the shard accepts no logs.
     pub reason: Option<String>,
     /// The overall judgement.
@@ -81,10 +86,15 @@ pub struct Report {
     pub tls: Option<Tls>,
     /// On a leader whose commits have stalled: the causes.
     pub stalls: Option<Vec<Stall>>,
-    /// `None` before the first membership change.
+    /// `None` before the first membership change, unless the shard has a name.
     pub membership: Option<Membership>,
     /// The setting `raft.bootstrap`.
     pub bootstrap: Word<BootstrapMode>,
+    /// The time since a backup was last taken from this replica.
+    pub last_backup_age_seconds: Option<u64>,
+    /// Why the replica has no control socket, although that is not turned off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub control_socket_error: Option<String>,
     /// `None`, and absent from the JSON, for a host without digests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,

@@ -56,6 +56,12 @@ pub struct Replica {
     pub advice: Option<String>,
     /// The id of another live lineage that it can reach.
     pub rival: Option<String>,
+    /// The level of the shard. `None` until it belongs to one, and from an earlier release.
+    pub level: Option<u16>,
+    /// The process that should lead. A cluster has none.
+    pub preferred_leader: Option<String>,
+    /// Whether `mako-raft drain` keeps leadership away from it.
+    pub drained: bool,
 }
 
 /// The bootstrap of the shard that a replica descends from.

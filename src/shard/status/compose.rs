@@ -19,12 +19,16 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         None => Health::Degraded,
     };
     let assessment = status.and_then(|status| status.assessment.as_ref());
+    let is_named_member =
+        settings.shard_name.is_some() && status.is_some_and(|it| it.lineage.is_some());
     Report {
         process: name(sample.topology.me).to_owned(),
         shard: format!("{:016x}", sample.topology.fingerprint),
+        shard_name: settings.shard_name.as_ref().map(ToString::to_string),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         live: health::check_process(sample).is_ok(),
         shard_accepts_logs: reason.is_none(),
+        ready: Some(health::check_ready(sample).is_ok()),
         reason,
         health: health.into(),
         problems,
@@ -53,9 +57,11 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
             warnings: certificates.warnings,
         }),
         stalls: status.map(|status| snapshot::compose::stalls(status, name)),
-        membership: (!table.is_seed())
+        membership: (!table.is_seed() || is_named_member)
             .then(|| Membership { version: table.version.to_string(), table: table.to_text() }),
         bootstrap: settings.bootstrap.into(),
+        last_backup_age_seconds: None,
+        control_socket_error: None,
         checks: status.and_then(|status| status.check).map(Checks::of),
         cluster: status.and_then(|status| status.cluster.as_ref()).map(watermark::cluster::compose),
     }
@@ -88,6 +94,9 @@ fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
         shutting_down: status.leaving,
         advice: status.advice.clone(),
         rival: status.rival.map(|id| format!("{id:016x}")),
+        level: status.level.map(|level| level.0),
+        preferred_leader: status.preferred.as_ref().map(name),
+        drained: status.is_drained,
     }
 }
 

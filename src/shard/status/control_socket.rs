@@ -59,8 +59,36 @@ pub fn connect(path: &Path, timeout: Duration) -> io::Result<std::os::unix::net:
 }
 
 impl ControlSocket {
-    /// Listens in the first of `directories` that is usable. The error lists each path and its fault.
-    pub(super) fn open_in(directories: &[PathBuf], name: &str) -> Result<Self, String> {
+    /// Listens at the configured path or a default one. The error lists each path and its fault.
+    pub(super) fn open_for(configuration: &Configuration) -> Result<Self, String> {
+        let Configuration { topology, settings, .. } = configuration;
+        let configured = settings.control_socket.as_ref();
+        if let Some(path) = configured.and_then(|it| it.path_for(topology.name_of(topology.me))) {
+            match Self::open(path.clone()) {
+                // Two shards on one machine often have processes of the same name.
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                    log::warn!(
+                        "no control socket at {}: {error}; using a default path",
+                        path.display()
+                    );
+                }
+                opened => return opened.map_err(|error| format!("{}: {error}", path.display())),
+            }
+        }
+        let name = &location::names(configuration, topology.me)[0];
+        Self::open_in(&location::directories(), name).or_else(|failures| {
+            // On a read-only root file system, only the data directory may be writable.
+            let Some(path) = settings.data_dir.as_ref().map(|it| it.join(name)) else {
+                return Err(failures);
+            };
+            std::path::absolute(&path)
+                .and_then(Self::open)
+                .map_err(|error| format!("{failures}; {}: {error}", path.display()))
+        })
+    }
+
+    /// Listens in the first of `directories` that is usable.
+    fn open_in(directories: &[PathBuf], name: &str) -> Result<Self, String> {
         let mut failures = Vec::new();
         for directory in directories {
             let path = directory.join(name);
@@ -136,7 +164,7 @@ fn remove_stale(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => fs::remove_file(path),
         // `WouldBlock` means that the backlog is full, as when the owner is frozen.
         Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
-        _ => Err(io::Error::other("another process listens there")),
+        _ => Err(io::Error::new(io::ErrorKind::AddrInUse, "another process listens there")),
     }
 }
 

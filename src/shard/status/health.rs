@@ -42,11 +42,46 @@ pub(super) fn check_shard(sample: &Sample<'_>) -> Result<(), String> {
             match status.watermark.and_then(|it| it.obstacle).filter(|_| is_cause) {
                 Some(obstacle) => Err(obstacle.to_owned()),
                 None => cluster.map_or(Ok(()), super::watermark::cluster::check),
-            }
+            }?;
+            check_leader(sample, status)
         }
         // Only the leader knows what holds its submitters up.
         _ if sample.is_leader() => Err(waits(status)),
+        _ => check_leader(sample, status),
+    }
+}
+
+/// A Raft leader is not enough: its host must have been told, and must not be held up.
+fn check_leader(sample: &Sample<'_>, status: &Status) -> Result<(), String> {
+    match status.leader {
+        Some(_) if sample.is_leader() && !status.is_announced => {
+            Err("the host of the leader has not been started yet".to_owned())
+        }
+        Some(leader) if !sample.is_leader() && !status.leader_accepts_logs => {
+            Err(format!("the leader, {}, accepts no logs; see its status", sample.name(leader)))
+        }
         _ => Ok(()),
+    }
+}
+
+/// Whether this replica would count towards the failure tolerance, or else why not.
+pub(super) fn check_ready(sample: &Sample<'_>) -> Result<(), String> {
+    let status = check_process(sample)?;
+    match (status.own_shortfall, &status.advice) {
+        (None, _) => Ok(()),
+        (Some(_), Some(advice)) => Err(advice.clone()),
+        (Some(_), None) if status.leader.is_none() => Err(format!("no leader; {}", waits(status))),
+        (Some(shortfall), None) => Err(format!("{} {shortfall}", sample.name(sample.topology.me))),
+    }
+}
+
+/// Whether the host of this replica accepts logs, or else why not. A full queue only delays them.
+pub(super) fn check_leads(sample: &Sample<'_>) -> Result<(), String> {
+    let status = check_process(sample)?;
+    match status.leader {
+        Some(_) if sample.is_leader() && status.is_announced && !status.leaving => Ok(()),
+        Some(leader) if !sample.is_leader() => Err(format!("{} leads", sample.name(leader))),
+        _ => check_shard(sample).and(Err("it is shutting down".to_owned())),
     }
 }
 

@@ -6,8 +6,10 @@
 
 use crate::config::Configuration;
 use crate::ids::ProcessId;
+use crate::types::members::ShardName;
 
 const SHARD: &str = "Mako-Raft-Shard";
+const SHARD_NAME: &str = "Mako-Raft-Shard-Name";
 const PROCESS: &str = "Mako-Raft-Process";
 
 /// One process of one shard.
@@ -15,6 +17,7 @@ const PROCESS: &str = "Mako-Raft-Process";
 pub struct Identity {
     /// The shard's fingerprint, followed by that of the files in `raft.moved_from`.
     shards: Vec<String>,
+    shard_name: Option<ShardName>,
     process: String,
 }
 
@@ -26,6 +29,7 @@ impl Identity {
         let topologies = [&configuration.topology].into_iter().chain(&configuration.former);
         Self {
             shards: topologies.map(|topology| format!("{:016x}", topology.fingerprint)).collect(),
+            shard_name: configuration.settings.shard_name.clone(),
             process: configuration.topology.name_of(process).to_owned(),
         }
     }
@@ -42,7 +46,9 @@ impl Identity {
 
     /// The header lines for a request to this replica, or for a reply from it.
     pub fn headers(&self) -> String {
-        format!("{SHARD}: {}\r\n{PROCESS}: {}\r\n", self.shards.join(", "), self.process)
+        let name = self.shard_name.as_ref().map(|name| format!("{SHARD_NAME}: {name}\r\n"));
+        let (shards, name) = (self.shards.join(", "), name.unwrap_or_default());
+        format!("{SHARD}: {shards}\r\n{name}{PROCESS}: {}\r\n", self.process)
     }
 
     /// Checks the headers of an HTTP request or reply.
@@ -53,12 +59,20 @@ impl Identity {
         let process = header(message, PROCESS).unwrap_or(&self.process);
         let shards = header(message, SHARD).map(|list| list.split(',').map(str::trim).collect());
         let shards: Vec<&str> = shards.unwrap_or_else(|| vec![self.shards[0].as_str()]);
-        let (theirs, ours) = (shards[0], self.shards[0].as_str());
-        // During a move, either side may be the one that already has the new files.
-        if !shards.contains(&ours) && !self.shards.iter().any(|shard| shard == theirs) {
+        let (theirs, ours, is_same) = match header(message, SHARD_NAME)
+            .zip(self.shard_name.as_ref())
+        {
+            Some((theirs, ours)) => (theirs, ours.as_str(), theirs == ours.as_str()),
+            None => {
+                let (theirs, ours) = (shards[0], self.shards[0].as_str());
+                // During a move, either side may be the one that already has the new files.
+                (theirs, ours, shards.contains(&ours) || self.shards.iter().any(|it| it == theirs))
+            }
+        };
+        if !is_same {
             let expected = &self.process;
             return Err(format!(
-                "{process:.255} of shard {theirs:.16}, not to {expected} of shard {ours}"
+                "{process:.255} of shard {theirs:.128}, not to {expected} of shard {ours}"
             ));
         }
         if process != self.process {
@@ -87,7 +101,8 @@ mod tests {
     use super::*;
 
     fn identity(process: &str, shards: &[&str]) -> Identity {
-        Identity { shards: shards.iter().map(|&it| it.into()).collect(), process: process.into() }
+        let shards = shards.iter().map(|&it| it.into()).collect();
+        Identity { shards, shard_name: None, process: process.into() }
     }
 
     fn check(own: &Identity, named: &Identity) -> Result<(), String> {
@@ -103,6 +118,18 @@ mod tests {
         assert_eq!(error, "p1 of shard b, not to p1 of shard a");
         own.check("\r\nGET / HTTP/1.0\nmako-raft-process:p2\n\n").unwrap_err();
         own.check("HTTP/1.1 200 OK\r\n\r\nMako-Raft-Process: p2\r\n").expect("not a header");
+    }
+
+    #[test]
+    fn names_decide_if_both_sides_have_one() {
+        let named = |name: &str, shard| Identity {
+            shard_name: name.parse().ok(),
+            ..identity("p1", &[shard])
+        };
+        assert_eq!(check(&named("x", "a"), &named("x", "b")), Ok(()));
+        assert_eq!(check(&named("x", "a"), &identity("p1", &["a"])), Ok(()));
+        let error = check(&named("x", "a"), &named("y", "a")).unwrap_err();
+        assert_eq!(error, "p1 of shard y, not to p1 of shard x");
     }
 
     #[test]

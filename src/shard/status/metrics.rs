@@ -134,6 +134,11 @@ fn identity(metrics: &mut Metrics, report: &Report) {
         "The name of this process, and the fingerprint of its shard's topology.",
         [(format!("process=\"{}\",fingerprint=\"{fingerprint}\"", label(process)), 1)],
     );
+    metrics.labelled(
+        "shard_name_info",
+        "The name of the shard, if it has one.",
+        report.shard_name.as_ref().map(|name| (format!("shard_name=\"{name}\""), 1)),
+    );
     let lineage = report.lineage();
     metrics.labelled(
         "lineage_info",
@@ -173,6 +178,16 @@ fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {
         "1 while the process can continue without intervention.",
         Some(u8::from(lives)),
     );
+    metrics.one(
+        "ready",
+        "1 while this replica counts towards the failure tolerance, by its own judgement.",
+        report.ready.map(u8::from),
+    );
+    metrics.one(
+        "last_backup_age_seconds",
+        "The time since a backup was last taken from this replica.",
+        report.last_backup_age_seconds,
+    );
     metrics.one("shard_accepts_logs", "1 while the shard accepts logs.", Some(u8::from(accepts)));
     metrics.one(
         "database_complete",
@@ -180,6 +195,17 @@ fn of_replica(metrics: &mut Metrics, report: &Report, sample: &Sample<'_>) {
         database.map(|it| u8::from(it == Completeness::Complete)),
     );
     let Some(status) = &report.replica else { return };
+    metrics.one("level", "The level of the shard.", status.level);
+    metrics.labelled(
+        "preferred_leader_info",
+        "The process that should lead, if there is one.",
+        status.preferred_leader.as_ref().map(|it| (format!("process=\"{}\"", label(it)), 1)),
+    );
+    metrics.one(
+        "drained",
+        "1 while mako-raft drain keeps leadership away from this replica.",
+        Some(u8::from(status.drained)),
+    );
     let survives = status.survives.as_ref();
     let mut one = |name: &str, help: &str, value: u64| metrics.one(name, help, Some(value));
     one("has_leader", "1 while a leader is known.", u64::from(status.leader.is_some()));

@@ -42,7 +42,7 @@ use super::backup::Backups;
 use super::{commands, Instance, Report};
 pub use client::Protocol;
 pub use connection::Https;
-use control_socket::{location, ControlSocket};
+use control_socket::ControlSocket;
 use endpoint::{Informant, StatusEndpoint};
 use history::History;
 use identity::Identity;
@@ -53,6 +53,8 @@ use sample::Sample;
 /// What is there, for those who ask for something else.
 const PAGES: &str = "/         status page\n\
                      /live     200 while this process can continue without intervention\n\
+                     /ready    200 while this replica counts towards the failure tolerance\n\
+                     /leader   200 while the host of this replica accepts logs\n\
                      /health   200 while the shard accepts logs\n\
                      /status   JSON\n\
                      /metrics  Prometheus metrics\n\
@@ -72,7 +74,10 @@ pub(super) fn open(
         log::warn!("no status endpoint: {error}");
         Vec::new()
     });
-    let control = open_control(configuration);
+    let control = open_control(configuration).unwrap_or_else(|why| {
+        log::error!("{}", instance.control_problem.get_or_init(|| why));
+        None
+    });
     if ports.is_empty() && control.is_none() {
         return None;
     }
@@ -114,7 +119,12 @@ fn observe<'a>(instance: &Instance, configuration: &'a Configuration) -> (Report
     // A thread of the host does not know the names of this shard's processes.
     let _scope = instance.live.names().enter();
     let sample = Sample::take(&instance.runtime, &configuration.topology);
-    (compose::report(&sample, &configuration.settings, &instance.live.table()), sample)
+    let report = Report {
+        last_backup_age_seconds: instance.last_backup.age_seconds(),
+        control_socket_error: instance.control_problem.get().cloned(),
+        ..compose::report(&sample, &configuration.settings, &instance.live.table())
+    };
+    (report, sample)
 }
 
 /// Where the others find it, for the operator.
@@ -127,26 +137,19 @@ fn place(configuration: &Configuration, addresses: &[SocketAddr]) -> Option<Stri
     Some(me.host_address().with_port(first.port()))
 }
 
-fn open_control(configuration: &Configuration) -> Option<ControlSocket> {
-    let opened = match &configuration.settings.control_socket {
-        Some(place) => {
-            let path = place.path_for(configuration.topology.name_of(configuration.topology.me))?;
-            ControlSocket::open(path.clone())
-                .map_err(|error| format!("{}: {error}", path.display()))
-        }
-        None => {
-            let names = location::names(configuration, configuration.topology.me);
-            ControlSocket::open_in(&location::directories(), &names[0])
-        }
-    };
-    match &opened {
-        Ok(socket) => log::info!("control socket: {}", socket.path().display()),
-        Err(why) => log::error!(
+/// `None` if the socket is turned off.
+fn open_control(configuration: &Configuration) -> Result<Option<ControlSocket>, String> {
+    if configuration.settings.control_socket.as_ref().is_some_and(|it| it.path().is_none()) {
+        return Ok(None);
+    }
+    let socket = ControlSocket::open_for(configuration).map_err(|why| {
+        format!(
             "no control socket at {why}. This process accepts no commands; give it a path of its \
              own in raft.control_socket, in which {{process}} stands for its name"
-        ),
-    }
-    opened.ok()
+        )
+    })?;
+    log::info!("control socket: {}", socket.path().display());
+    Ok(Some(socket))
 }
 
 /// Where to listen; nowhere where no port is known.
@@ -196,8 +199,10 @@ impl Informant for Pages {
                 let (report, sample) = observe(&self.instance, configuration);
                 overview::page(&report, sample.disk.as_ref(), configuration, &self.history)
             }
-            "/live" => probe(report(&self.instance), |report| report.live),
-            "/health" => probe(report(&self.instance), |report| report.shard_accepts_logs),
+            "/live" => probe(&self.instance, |sample| health::check_process(sample).map(drop)),
+            "/ready" => probe(&self.instance, health::check_ready),
+            "/leader" => probe(&self.instance, health::check_leads),
+            "/health" => probe(&self.instance, health::check_shard),
             "/metrics" => {
                 let (report, sample) = observe(&self.instance, configuration);
                 metrics::page(&report, &sample, &configuration.settings)
@@ -216,9 +221,10 @@ impl Informant for Pages {
     }
 }
 
-fn probe(report: Report, passes: fn(&Report) -> bool) -> Page {
-    match passes(&report) {
-        true => Page::text(200, "ok\n"),
-        false => Page::text(503, report.reason.unwrap_or_default() + "\n"),
+fn probe(instance: &Instance, check: fn(&Sample<'_>) -> Result<(), String>) -> Page {
+    let (_scope, configuration) = (instance.live.names().enter(), instance.live.get());
+    match check(&Sample::take(&instance.runtime, &configuration.topology)) {
+        Ok(()) => Page::text(200, "ok\n"),
+        Err(reason) => Page::text(503, reason + "\n"),
     }
 }

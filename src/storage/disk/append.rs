@@ -23,7 +23,8 @@ use super::room::RoomLeft;
 use super::recovery::{self, Checkpoint, Found};
 use super::segment::{self, Segment, RECORDS_START};
 use super::{DiskOptions, Durability, Prepare};
-use crate::ids::{Level, MemberId};
+use crate::ids::{Level, MemberId, ProcessId};
+use crate::types::members::ShardId;
 use crate::types::durable::Recovered;
 use crate::types::lineage::Lineage;
 use crate::types::log_start::LogStart;
@@ -386,6 +387,16 @@ impl DiskLog {
             Ok(()) => self.preparer.remove_before(segment),
             Err(reason) => log::warn!("old segments stay until the next compaction: {reason}"),
         }
+    }
+
+    /// Gives the directory to another process or shard, before its first write for that one.
+    pub fn set_owner(&mut self, shard: ShardId, process: ProcessId) -> Result<(), DiskError> {
+        let meta = self.meta.clone().owned_by(shard, process);
+        if meta != self.meta {
+            meta.write(&self.shared.directory)?;
+            (self.meta, self.meta_file) = (meta, open_meta(&self.shared.directory)?);
+        }
+        Ok(())
     }
 
     /// Before something is written that earlier versions don't know, `META` says that it may be there.

@@ -171,6 +171,7 @@ impl Handshake {
             Action::Continue => {}
             Action::StartTls => self.start_tls(context).map_err(Failure::Io)?,
             Action::Send(hello) => self.send(Some(hello)).map_err(Failure::Io)?,
+            Action::SendName(name) => self.write(&name.encode()).map_err(Failure::Io)?,
             Action::Establish(answer, established) => {
                 self.send(answer).map_err(Failure::Io)?;
                 return Ok(Some(established));
@@ -202,10 +203,13 @@ impl Handshake {
         Ok(())
     }
 
-    /// The buffer of a new socket always has space for a whole greeting.
     fn send(&mut self, greeting: Option<Greeting>) -> io::Result<()> {
-        let Some(greeting) = greeting else { return Ok(()) };
-        match self.channel.send(&[IoSlice::new(&greeting.encode())])? {
+        greeting.map_or(Ok(()), |greeting| self.write(&greeting.encode()))
+    }
+
+    /// The buffer of a new socket always has space for a whole message.
+    fn write(&mut self, message: &[u8; GREETING_BYTES]) -> io::Result<()> {
+        match self.channel.send(&[IoSlice::new(message)])? {
             GREETING_BYTES => self.channel.flush(),
             count => {
                 Err(io::Error::other(format!("only {count} bytes of the handshake were sent")))

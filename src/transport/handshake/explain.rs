@@ -28,6 +28,11 @@ pub fn explain_failure(failure: &Failure, policy: &Policy) -> Option<String> {
             AuthenticationError::OtherProtocol => format!("{OTHER_PROTOCOL}, and {TLS_REQUIRED}"),
             AuthenticationError::Tls(reason) => reason.clone(),
         },
+        Failure::OtherName(theirs, _) => format!(
+            "it belongs to the shard {theirs}, and this process to {}; check raft.shard_name, and \
+             the address or its DNS record",
+            policy.name?
+        ),
         Failure::Refused(refused, theirs) => {
             explain_refusing(*refused, policy.identity, theirs.as_ref(), policy.claim_ms)
         }
@@ -73,6 +78,7 @@ pub fn explain_refusing(
     match refused.reason {
         Refusal::Version => explain_versions(ours, theirs),
         Refusal::Fingerprint => fingerprints(ours, theirs),
+        Refusal::Name => missing_name(ours),
         Refusal::UnknownProcess => {
             let remedy = match compare_files(theirs, ours) {
                 Some(Files::Later) => {
@@ -120,6 +126,7 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
         }
         Refusal::Version => explain_versions(ours, theirs),
         Refusal::Fingerprint => fingerprints(ours, theirs),
+        Refusal::Name => missing_name(ours),
         Refusal::UnknownProcess if ours.former == Some(theirs.fingerprint) => format!(
             "it still has the former files, which have no {}: restart it with the new ones; a new \
              process starts when all others have them",
@@ -142,7 +149,21 @@ pub fn explain_refused(reason: Refusal, ours: Identity, theirs: &Greeting) -> St
     }
 }
 
+fn missing_name(ours: Identity) -> String {
+    let (named, nameless) =
+        if ours.claims.is_named { ("this process", "it") } else { ("it", "this process") };
+    format!(
+        "{named} has a shard name, and {nameless} has neither a name nor data; if both belong to \
+         one shard, give them the same raft.shard_name"
+    )
+}
+
 fn fingerprints(ours: Identity, theirs: &Greeting) -> String {
+    if ours.claims.is_named && theirs.claims.is_named {
+        return "the two were started with files that list different members. An empty process \
+                joins by itself once mako-raft member add has added it; see mako-raft status"
+            .to_owned();
+    }
     format!(
         "our topology has fingerprint {:016x}, theirs has {:016x}: the two processes were \
          started with different configuration files, or belong to different shards, or one runs \

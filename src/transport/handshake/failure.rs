@@ -3,6 +3,7 @@
 use std::io;
 
 use super::greeting::{Greeting, Refusal, Refused};
+use super::name_tag::NameTag;
 
 /// Why a connection was not established.
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub enum Failure {
         omits_former_files: bool,
     },
     Unauthenticated(AuthenticationError),
+    /// The other side's shard has this name, and ours has another. Its greeting is included.
+    OtherName(NameTag, Greeting),
     /// This process has refused the other side, whose greeting is included if it was readable.
     Refused(Refused, Option<Greeting>),
     RefusedByPeer(Refusal, Greeting),
@@ -50,6 +53,7 @@ impl Failure {
             self,
             Self::NeedsOtherFingerprint { .. }
                 | Self::Unauthenticated(_)
+                | Self::OtherName(..)
                 | Self::Refused(..)
                 | Self::RefusedByPeer(..)
         )

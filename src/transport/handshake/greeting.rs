@@ -1,8 +1,9 @@
 //! The wire format of the handshake. Its layout is the same in all releases.
 //!
-//! The upper six bits of byte 11 are reserved for features of a link: all releases send 0 and
-//! ignore them. A link may use such a feature if both greetings announce it.
+//! Byte 11 has the [`Role`] in two bits and the [`Claims`] in three. The other bits are reserved for
+//! features of a link: all releases send 0 and ignore them.
 
+use super::name_tag;
 use crate::ids::{Level, Levels, ProcessId, RunId};
 use crate::types::checksum::crc32c;
 
@@ -45,6 +46,8 @@ pub enum Refusal {
     Plaintext = 9,
     /// The sender's certificate is not valid for the process that it claims to be.
     Certificate = 10,
+    /// The shards have different names, or an empty process lacks the name.
+    Name = 11,
 }
 
 impl Refusal {
@@ -61,6 +64,7 @@ impl Refusal {
             Claimed,
             Plaintext,
             Certificate,
+            Name,
         ]
         .into_iter()
         .find(|refusal| *refusal as u8 == number)
@@ -80,6 +84,34 @@ pub enum Role {
     BulkToDialler = 3,
 }
 
+/// What a greeting reveals even to a process that refuses it. Earlier releases send the default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Claims {
+    /// The sender has `raft.shard_name`.
+    pub is_named: bool,
+    /// Whether it takes part in a lineage that has begun.
+    pub has_lineage: Option<bool>,
+}
+
+impl Claims {
+    const NAMED: u8 = 4;
+    const KNOWS_LINEAGE: u8 = 8;
+    const HAS_LINEAGE: u8 = 16;
+
+    fn bits(self) -> u8 {
+        let lineage = |has| Self::KNOWS_LINEAGE | if has { Self::HAS_LINEAGE } else { 0 };
+        self.has_lineage.map_or(0, lineage) | if self.is_named { Self::NAMED } else { 0 }
+    }
+
+    fn from_bits(bits: u8) -> Self {
+        let has = |bit| bits & bit != 0;
+        Self {
+            is_named: has(Self::NAMED),
+            has_lineage: has(Self::KNOWS_LINEAGE).then(|| has(Self::HAS_LINEAGE)),
+        }
+    }
+}
+
 /// What this process says about itself in its greetings.
 #[derive(Debug, Clone, Copy)]
 pub struct Identity {
@@ -95,6 +127,8 @@ pub struct Identity {
     pub levels: Levels,
     /// The shard's level, once it is known. Peers must support it.
     pub required: Option<Level>,
+    /// Whether it has a name and a lineage.
+    pub claims: Claims,
 }
 
 /// The one message that each side sends in a handshake.
@@ -119,6 +153,8 @@ pub struct Greeting {
     pub levels: Levels,
     /// What the connection is for.
     pub role: Role,
+    /// Whether the sender has a name and a lineage.
+    pub claims: Claims,
 }
 
 impl Greeting {
@@ -134,6 +170,7 @@ impl Greeting {
             holder: identity.former.map_or(0, |_| identity.fingerprint),
             levels: identity.levels,
             role: Role::Single,
+            claims: identity.claims,
         }
     }
 
@@ -188,6 +225,7 @@ impl Greeting {
             former: None,
             levels,
             required: None,
+            claims: Claims::default(),
         };
         Self::refusal(blank, nobody, reason.into())
     }
@@ -198,7 +236,7 @@ impl Greeting {
         bytes[0..8].copy_from_slice(&MAGIC);
         bytes[8..10].copy_from_slice(&self.version.to_le_bytes());
         bytes[10] = self.refusal.map_or(0, |refusal| refusal as u8);
-        bytes[11] = self.role as u8;
+        bytes[11] = self.role as u8 | self.claims.bits();
         bytes[12..14].copy_from_slice(&self.sender.0.to_le_bytes());
         bytes[14..16].copy_from_slice(&self.receiver.0.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.fingerprint.to_le_bytes());
@@ -240,6 +278,7 @@ impl Greeting {
             levels,
             role: [Role::Single, Role::Control, Role::BulkFromDialler, Role::BulkToDialler]
                 [usize::from(bytes[11] & 3)],
+            claims: Claims::from_bits(bytes[11]),
         })
     }
 
@@ -253,10 +292,10 @@ fn field<const N: usize>(bytes: &[u8; GREETING_BYTES], at: usize) -> [u8; N] {
     bytes[at..at + N].try_into().expect("every field lies within the greeting")
 }
 
-/// Whether a greeting can begin with these bytes. Other protocols are refused without waiting.
+/// Whether a greeting or a name tag can begin with these bytes. Other protocols are refused without waiting.
 pub fn may_become_greeting(have: &[u8]) -> bool {
     let seen = have.len().min(MAGIC.len());
-    have[..seen] == MAGIC[..seen]
+    have[..seen] == MAGIC[..seen] || have[..seen] == name_tag::MAGIC[..seen]
 }
 
 /// A refusal with the details for its message.

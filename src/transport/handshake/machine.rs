@@ -6,6 +6,8 @@
 //! after a refusal by this side:                   Draining -> Done
 //! ```
 //!
+//! If both sides have a shard name, they exchange name tags between the hello and its answer.
+//!
 //! With TLS, the dialling side checks the name in the certificate before it sends its hello. The
 //! accepting side learns the claimed name from that hello, and checks it before it answers.
 
@@ -16,8 +18,9 @@ use super::greeting::{
     may_become_greeting, Greeting, Identity, Refusal, Refused, Role, ANYONE, GREETING_BYTES,
     OTHER_SHARD,
 };
+use super::name_tag::NameTag;
 use super::policy::{Dial, Environment, Purpose, TlsMode, BULK_TIMEOUT_MS};
-use super::rules::{compare_files, judge};
+use super::rules::{compare_files, judge, may_mix};
 use crate::ids::{ProcessId, Time};
 use crate::tls;
 
@@ -68,6 +71,7 @@ pub enum Action {
     Continue,
     StartTls,
     Send(Greeting),
+    SendName(NameTag),
     /// Send the answer, if there is one, and pass the connection on.
     Establish(Option<Greeting>, Established),
     /// Send the refusal, if there is one, shut down the sending side, and continue to read.
@@ -81,10 +85,8 @@ pub enum Established {
     /// The first connection of a link, with the peer's greeting.
     Link(Greeting),
     /// A bulk connection, on which this process either sends or receives.
-    Bulk {
-        peer: ProcessId,
-        sends: bool,
-    },
+    Bulk { peer: ProcessId, sends: bool },
+    /// [`ANYONE`] if the other side has the same name but other files, which number it differently.
     Inquiry(ProcessId),
     /// With a process of another shard. Its certificate may be good for nothing else.
     Cluster,
@@ -97,6 +99,9 @@ pub struct Machine {
     stage: Stage,
     is_encrypted: bool,
     received: [u8; GREETING_BYTES],
+    /// The hello whose answer waits for the sender's name tag.
+    unanswered: Option<Greeting>,
+    their_name: Option<NameTag>,
     timer_started_at: Time,
     timeout_ms: u64,
 }
@@ -109,6 +114,8 @@ impl Machine {
             stage: Stage::Detecting,
             is_encrypted: false,
             received: [0; GREETING_BYTES],
+            unanswered: None,
+            their_name: None,
             timer_started_at: now,
             timeout_ms,
         }
@@ -149,7 +156,7 @@ impl Machine {
         let action = self.decide(input, env);
         match action {
             Action::Continue => {}
-            Action::StartTls | Action::Send(_) => {
+            Action::StartTls | Action::Send(_) | Action::SendName(_) => {
                 if let Some(dial) = self.dial {
                     let is_bulk = matches!(dial.purpose, Purpose::Bulk { .. });
                     self.timeout_ms =
@@ -252,7 +259,12 @@ impl Machine {
             self.stage = Stage::Greeting { missing: GREETING_BYTES - end };
             return Action::Continue;
         }
-        let decoded = Greeting::decode(&self.received);
+        let tag = NameTag::decode(&self.received).filter(|_| self.awaits_name(env));
+        let decoded = match (self.unanswered, tag) {
+            (Some(hello), Some(_)) => Ok(hello),
+            (Some(_), None) => Err(Refusal::Damaged),
+            (None, _) => Greeting::decode(&self.received),
+        };
         if env.policy().tls == TlsMode::Required && !self.is_encrypted {
             let error = match decoded {
                 Err(Refusal::NotAGreeting) => AuthenticationError::OtherProtocol,
@@ -261,14 +273,49 @@ impl Machine {
             return self.reject(Some(Refusal::Plaintext), error);
         }
         // The dialling side checks again, because the CAs may have changed since its hello.
-        let claimed = self.dial.map(|dial| dial.peer).or(decoded.ok().map(|it| it.sender));
+        let sender = decoded.ok().map(|hello| sender_of(&hello, env.policy().identity));
+        let claimed = self.dial.map(|dial| dial.peer).or(sender);
         if let Some(Err(error)) = claimed.map(|process| self.check_certificate(process, env)) {
             return self.reject(Some(Refusal::Certificate), error);
         }
-        match (decoded, self.dial) {
-            (Ok(hello), None) => self.on_hello(hello, env),
-            (Ok(answer), Some(dial)) => self.on_answer(answer, dial, env),
-            (Err(reason), _) => self.refuse(reason.into(), None, env),
+        self.their_name = self.their_name.or(tag);
+        match (decoded, self.dial, env.policy().name) {
+            (_, Some(_), Some(name)) if tag.is_some() => self.send_name(name),
+            (Ok(hello), None, Some(name)) if tag.is_none() && announces_name(&hello) => {
+                self.unanswered = Some(hello);
+                self.send_name(name)
+            }
+            (Ok(hello), None, _) => self.on_hello(hello, env),
+            (Ok(answer), Some(dial), _) => self.on_answer(answer, dial, env),
+            (Err(reason), ..) => self.refuse(reason.into(), None, env),
+        }
+    }
+
+    fn awaits_name(&self, env: &impl Environment) -> bool {
+        let compares = |it: Dial| matches!(it.purpose, Purpose::Link { .. } | Purpose::Inquiry);
+        let has_announced = self.dial.is_some_and(compares) && env.policy().name.is_some();
+        self.their_name.is_none() && (has_announced || self.unanswered.is_some())
+    }
+
+    fn send_name(&mut self, name: NameTag) -> Action {
+        self.stage = AWAITING_GREETING;
+        Action::SendName(name)
+    }
+
+    /// The refusal of a link or an inquiry, unless the names allow it.
+    fn check_names(&self, theirs: Greeting, env: &impl Environment) -> Option<Action> {
+        let policy = env.policy();
+        let refusal = Greeting::refusal(policy.identity, theirs.sender, Refusal::Name.into());
+        let are_both_named = policy.name.is_some() && theirs.claims.is_named;
+        match self.their_name {
+            Some(name) if Some(name) == policy.name => None,
+            Some(name) if theirs.refusal.is_some() => {
+                Some(Action::Close(Failure::OtherName(name, theirs)))
+            }
+            Some(name) => Some(self.fail(Some(refusal), Failure::OtherName(name, theirs))),
+            None if theirs.refusal.is_some() => None,
+            None if !are_both_named && may_mix(policy.identity.claims, theirs.claims) => None,
+            None => Some(self.refuse(Refusal::Name.into(), Some(theirs), env)),
         }
     }
 
@@ -280,9 +327,11 @@ impl Machine {
             Action::Establish(Some(Greeting::between_shards(identity)), Established::Cluster)
         } else if matches!(hello.role, Role::BulkFromDialler | Role::BulkToDialler) {
             self.establish_bulk(hello, env)
-        } else if hello.receiver == ANYONE && compare_files(&hello, identity).is_some() {
-            let answer = Greeting::answer(identity, &hello);
-            Action::Establish(Some(answer), Established::Inquiry(hello.sender))
+        } else if let Some(refusal) = self.check_names(hello, env) {
+            refusal
+        } else if let Some(inquiry) = self.inquiry(&hello, env).filter(|_| hello.receiver == ANYONE)
+        {
+            Action::Establish(Some(Greeting::answer(identity, &hello)), inquiry)
         } else {
             self.establish_link(hello, env)
         }
@@ -291,6 +340,11 @@ impl Machine {
     fn on_answer(&self, answer: Greeting, dial: Dial, env: &impl Environment) -> Action {
         let identity = env.policy().identity;
         let is_same_shard = compare_files(&answer, identity).is_some();
+        if let Purpose::Link { .. } | Purpose::Inquiry = dial.purpose {
+            if let Some(refusal) = self.check_names(answer, env) {
+                return refusal;
+            }
+        }
         match (dial.purpose, answer.refusal) {
             (Purpose::Link { .. }, Some(Refusal::Fingerprint))
                 if is_same_shard && identity.former.is_some() =>
@@ -308,15 +362,22 @@ impl Machine {
             (Purpose::Bulk { .. }, None) => {
                 self.refuse(Refusal::WrongReceiver.into(), Some(answer), env)
             }
-            (Purpose::Inquiry, None) if is_same_shard => {
-                Action::Establish(None, Established::Inquiry(answer.sender))
-            }
+            (Purpose::Inquiry, None) => match self.inquiry(&answer, env) {
+                Some(inquiry) => Action::Establish(None, inquiry),
+                None => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
+            },
             (Purpose::Cluster, None) if answer.sender == OTHER_SHARD => {
                 Action::Establish(None, Established::Cluster)
             }
-            (Purpose::Inquiry | Purpose::Cluster, None) => {
-                self.refuse(Refusal::Fingerprint.into(), Some(answer), env)
-            }
+            (Purpose::Cluster, None) => self.refuse(Refusal::Fingerprint.into(), Some(answer), env),
+        }
+    }
+
+    /// An inquiry needs the same files or the same name. [`Self::check_names`] comes first.
+    fn inquiry(&self, theirs: &Greeting, env: &impl Environment) -> Option<Established> {
+        match compare_files(theirs, env.policy().identity) {
+            Some(_) => Some(Established::Inquiry(theirs.sender)),
+            None => self.their_name.map(|_| Established::Inquiry(ANYONE)),
         }
     }
 
@@ -396,5 +457,24 @@ impl Machine {
                 Action::Close(failure)
             }
         }
+    }
+}
+
+/// The hello of a link or an inquiry, from a process that has a shard name.
+fn announces_name(hello: &Greeting) -> bool {
+    hello.claims.is_named
+        && hello.refusal.is_none()
+        && hello.sender != OTHER_SHARD
+        && matches!(hello.role, Role::Single | Role::Control)
+}
+
+/// The process that a hello claims to come from. Other files may use its id for another process,
+/// and such a sender gets no link.
+fn sender_of(hello: &Greeting, ours: Identity) -> ProcessId {
+    let has_other_files = announces_name(hello) && compare_files(hello, ours).is_none();
+    if has_other_files {
+        ANYONE
+    } else {
+        hello.sender
     }
 }

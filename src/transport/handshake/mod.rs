@@ -10,6 +10,7 @@
 //! | `machine.rs` | the state machine, without I/O. Read this first |
 //! | `policy.rs`, `failure.rs` | what it is told, and how it can fail |
 //! | `greeting.rs`, `rules.rs` | the wire format; which processes may connect |
+//! | `name_tag.rs` | how two named shards compare their names |
 //! | `driver.rs` | runs the machine on a socket |
 //! | `pending.rs` | all unfinished handshakes, and the limit on them |
 //! | `explain.rs`, `report.rs` | the log messages |
@@ -19,6 +20,7 @@ mod explain;
 mod failure;
 mod greeting;
 mod machine;
+mod name_tag;
 mod pending;
 mod policy;
 mod report;
@@ -29,14 +31,15 @@ pub(super) use explain::explain_failure;
 pub use explain::{explain_levels, explain_refused, explain_refusing};
 pub use failure::{AuthenticationError, Failure};
 pub use greeting::{
-    may_become_greeting, Greeting, Identity, Refusal, Refused, Role, ANYONE, GREETING_BYTES,
-    OTHER_SHARD, PROTOCOL_VERSION,
+    may_become_greeting, Claims, Greeting, Identity, Refusal, Refused, Role, ANYONE,
+    GREETING_BYTES, OTHER_SHARD, PROTOCOL_VERSION,
 };
 pub use machine::{Action, Established, Input, Machine, Stage};
+pub use name_tag::NameTag;
 pub(super) use pending::Handshakes;
 pub use policy::{Dial, Environment, LinkState, Policy, Purpose, TlsMode};
 pub(super) use report::FailedHandshake;
-pub use rules::{compare_files, judge};
+pub use rules::{compare_files, judge, may_mix, presence_after_refusal};
 
 #[cfg(test)]
 mod tests;

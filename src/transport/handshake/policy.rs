@@ -1,6 +1,7 @@
 //! What a handshake knows about this process and about its own purpose.
 
-use super::greeting::{Identity, Role};
+use super::greeting::{Claims, Identity, Role};
+use super::name_tag::NameTag;
 use crate::ids::{ProcessId, RunId, Time};
 use crate::transport::settings::TransportConfig;
 
@@ -21,6 +22,7 @@ pub enum TlsMode {
 #[derive(Debug, Clone, Copy)]
 pub struct Policy {
     pub identity: Identity,
+    pub name: Option<NameTag>,
     pub tls: TlsMode,
     /// [`Role::Control`] if it supports bulk connections, and otherwise [`Role::Single`].
     pub role: Role,
@@ -30,12 +32,14 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Without TLS, and before the shard's level is known.
+    /// Without TLS or a name, and before the shard's level is known.
     pub fn new(config: &TransportConfig) -> Self {
         let TransportConfig { me, run, fingerprint, levels, ref limits, .. } = *config;
         let former = config.former.as_ref().map(|former| former.fingerprint);
+        let claims = Claims::default();
         Self {
-            identity: Identity { me, run, fingerprint, former, levels, required: None },
+            identity: Identity { me, run, fingerprint, former, levels, required: None, claims },
+            name: None,
             tls: TlsMode::Off,
             role: if limits.bulk_connections_max > 0 { Role::Control } else { Role::Single },
             timeout_ms: limits.handshake_ms,

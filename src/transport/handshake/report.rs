@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::driver::Context;
 use super::explain::explain_failure;
 use super::failure::Failure;
-use super::greeting::Refusal;
+use super::greeting::{Refusal, ANYONE};
 use super::policy::{Dial, Policy, Purpose};
 use super::rules::compare_files;
 use crate::ids::{Files, ProcessId};
@@ -21,11 +21,19 @@ pub struct FailedHandshake {
 }
 
 impl FailedHandshake {
-    /// The process that has dialled with this shard's files, if it was refused as unknown.
+    /// The process that has dialled with this shard's files, if it was refused as unknown. It is
+    /// [`ANYONE`] for a process that may have a lineage of this shard under other files.
     pub fn stranger(&self, policy: &Policy) -> Option<ProcessId> {
         let Failure::Refused(refused, Some(hello)) = &self.failure else { return None };
-        let is_ours = compare_files(hello, policy.identity) == Some(Files::Same);
-        (refused.reason == Refusal::UnknownProcess && is_ours).then_some(hello.sender)
+        match refused.reason {
+            Refusal::UnknownProcess => {
+                (compare_files(hello, policy.identity) == Some(Files::Same)).then_some(hello.sender)
+            }
+            Refusal::Fingerprint | Refusal::Name => {
+                (hello.claims.has_lineage != Some(false)).then_some(ANYONE)
+            }
+            _ => None,
+        }
     }
 
     pub fn log(&self, events: &mut EventQueue, context: &Context) {
@@ -70,7 +78,7 @@ impl FailedHandshake {
             Failure::RefusedByPeer(..) => {
                 format!("{peer} refused our connection: {cause}; trying again")
             }
-            Failure::Unauthenticated(_) => {
+            Failure::Unauthenticated(_) | Failure::OtherName(..) => {
                 format!("cannot connect to {peer}: {cause}; trying again")
             }
             // The link that this connection was to replace is still up.

@@ -1,7 +1,8 @@
 //! Which processes may have a link, as far as their greetings decide it.
 
-use super::greeting::{Greeting, Identity, Refusal, Refused, PROTOCOL_VERSION};
+use super::greeting::{Claims, Greeting, Identity, Refusal, Refused, PROTOCOL_VERSION};
 use crate::ids::{Files, Level, ProcessId};
+use crate::types::introduction::Presence;
 
 /// How the sender's configuration files relate to ours, or `None` if it belongs to another shard.
 /// Equal former files are not enough, because each side may have replaced the same process
@@ -16,6 +17,25 @@ pub fn compare_files(hello: &Greeting, ours: Identity) -> Option<Files> {
         Some(Files::Later)
     } else {
         None
+    }
+}
+
+/// A shard gains its name one process at a time, so a process without the name is accepted if it may
+/// belong to the shard already. An empty one could as well come from a copy of the files.
+pub fn may_mix(ours: Claims, theirs: Claims) -> bool {
+    let nameless = if ours.is_named { theirs } else { ours };
+    ours.is_named == theirs.is_named || nameless.has_lineage != Some(false)
+}
+
+/// What the refusal of an inquiry says about the process that has sent it.
+pub fn presence_after_refusal(refusal: &Greeting, ours: Identity) -> Presence {
+    let is_same_shard = compare_files(refusal, ours).is_some();
+    match (refusal.refusal, refusal.claims.has_lineage) {
+        (Some(Refusal::Fingerprint | Refusal::Name), Some(true)) => Presence::OtherShard,
+        (Some(Refusal::Name), _) => Presence::Absent,
+        _ if is_same_shard => Presence::EarlierRelease,
+        (Some(Refusal::Fingerprint), None) => Presence::OtherFiles,
+        _ => Presence::Absent,
     }
 }
 

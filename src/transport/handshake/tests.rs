@@ -11,6 +11,7 @@ fn identity(me: u16) -> Identity {
         former: None,
         levels: levels(0, 1),
         required: None,
+        claims: Default::default(),
     }
 }
 

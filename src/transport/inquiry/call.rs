@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::exchange::Exchange;
 use crate::ids::{ProcessId, Time};
 use crate::transport::handshake::{
-    self, compare_files, Context, Dial, Established, Failure, Handshake, Purpose,
+    self, presence_after_refusal, Context, Dial, Established, Failure, Handshake, Purpose,
 };
 use crate::transport::poller::Source;
 use crate::transport::socket;
@@ -81,10 +81,9 @@ impl Call {
                 Stage::Handshake => match self.connection.advance(context)? {
                     Ok(Established::Inquiry(from)) => Stage::Established(from),
                     Err(Failure::NeedsPlaintext) => return Some(Outcome::NeedsPlaintext),
-                    Err(Failure::RefusedByPeer(_, answer))
-                        if compare_files(&answer, context.policy.identity).is_some() =>
-                    {
-                        return Some(Outcome::NotIntroduced(Presence::EarlierRelease));
+                    Err(Failure::RefusedByPeer(_, answer) | Failure::OtherName(_, answer)) => {
+                        let presence = presence_after_refusal(&answer, context.policy.identity);
+                        return Some(Outcome::NotIntroduced(presence));
                     }
                     _ => return Some(ABSENT),
                 },

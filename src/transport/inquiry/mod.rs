@@ -62,7 +62,7 @@ impl Inquiries {
         self.wake();
     }
 
-    /// A process with this shard's files was refused a link, because it is not a peer.
+    /// A process that may have a lineage of this shard was refused, because it is not a peer.
     pub fn stranger_refused(&mut self, process: ProcessId) {
         self.stranger = self.stranger.max(Some(process));
     }

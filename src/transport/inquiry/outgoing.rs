@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::call::{Call, Outcome};
 use crate::ids::{ProcessId, Time};
-use crate::transport::handshake::Context;
+use crate::transport::handshake::{Context, ANYONE};
 use crate::types::introduction::Presence;
 
 /// The result of an inquiry.
@@ -20,7 +20,7 @@ pub enum InquiryEvent {
     Introduced(ProcessId, Bytes),
     /// The inquiry at this peer is over. An introduction comes before this event.
     Ended(ProcessId, Presence),
-    /// A process with this shard's files has asked for a link, and was refused because it is not a peer.
+    /// A process that is not a peer has dialled this one, and may have a lineage of this shard.
     Stranger(ProcessId),
 }
 
@@ -98,9 +98,13 @@ impl Outgoing {
                         .is_ok();
                 }
                 Some(Outcome::NotIntroduced(found)) => self.presence = found.max(self.presence),
+                Some(Outcome::Introduced(ANYONE, body)) => {
+                    events.push(InquiryEvent::Introduced(self.peer, body));
+                    self.presence = self.presence.max(Presence::OtherFiles);
+                }
                 Some(Outcome::Introduced(from, body)) => {
                     events.push(InquiryEvent::Introduced(from, body));
-                    self.presence = Presence::Introduced;
+                    self.presence = self.presence.max(Presence::Introduced);
                 }
             }
             false

@@ -21,6 +21,7 @@ pub(super) fn hello(sender: u16, receiver: u16) -> Greeting {
         former: None,
         levels: Levels::OURS,
         required: None,
+        claims: Default::default(),
     };
     Greeting::hello(identity, ProcessId(receiver))
 }

@@ -12,26 +12,34 @@ fn introduction(of: ProcessId) -> Bytes {
     vec![of.0 as u8; 70_000].into()
 }
 
-/// Runs until an inquiry of the first node ends, and checks the introductions on the way.
-fn result(nodes: &mut [&mut Node]) -> Presence {
-    let (mut presence, mut introduced) = (None, 0);
+/// Runs until an inquiry of the first node ends. Also returns whether it got an introduction.
+fn outcome(nodes: &mut [&mut Node]) -> (Presence, bool) {
+    let (mut presence, mut introduced) = (None, [0; 2]);
     until("the inquiry ends", nodes, |nodes| {
-        for node in nodes {
+        for (node, count) in nodes.iter_mut().zip(&mut introduced) {
             let me = node.transport.identity().me;
             for event in node.transport.poll_inquiries(&|| introduction(me)) {
                 match event {
                     InquiryEvent::Ended(_, found) => presence = Some(found),
                     InquiryEvent::Introduced(from, body) => {
                         assert!(from != me && body == introduction(from));
-                        introduced += 1;
+                        *count += 1;
                     }
                     InquiryEvent::Stranger(_) => {}
                 }
             }
         }
-        presence.is_some_and(|it| introduced == if it == Presence::Introduced { 2 } else { 0 })
+        presence.is_some_and(|it| it != Presence::Introduced || introduced == [1, 1])
     });
-    presence.unwrap()
+    // The side that is asked learns nothing from a process with other files.
+    assert_eq!(introduced[1], usize::from(presence == Some(Presence::Introduced)));
+    (presence.unwrap(), introduced[0] == 1)
+}
+
+fn result(nodes: &mut [&mut Node]) -> Presence {
+    let (presence, is_introduced) = outcome(nodes);
+    assert_eq!(is_introduced, presence == Presence::Introduced);
+    presence
 }
 
 /// The first node inquires at process 1.
@@ -42,12 +50,60 @@ pub(super) fn ask(nodes: &mut [&mut Node]) -> Presence {
 
 #[test]
 fn a_process_of_the_same_shard_answers_even_if_it_does_not_list_the_asker() {
-    for (fingerprint, expected) in [(FINGERPRINT, Presence::Introduced), (7, Presence::Absent)] {
+    for (fingerprint, expected) in [(FINGERPRINT, Presence::Introduced), (7, Presence::OtherFiles)]
+    {
         let shard = Shard::new(2);
         let mut one =
             Node::start(TransportConfig { peers: Vec::new(), fingerprint, ..shard.config(1) });
         assert_eq!(ask(&mut [&mut shard.node(0), &mut one]), expected);
         assert_eq!(one.ups(0), 0);
+    }
+}
+
+fn claiming(
+    shard: &Shard,
+    me: u16,
+    (name, fingerprint, has_lineage): (&str, u64, Option<bool>),
+) -> Node {
+    let mut node = Node::start(TransportConfig { fingerprint, ..shard.config(me) });
+    if let Ok(name) = name.parse() {
+        node.transport.set_shard_name(&name);
+    }
+    if let Some(has_lineage) = has_lineage {
+        node.transport.set_has_lineage(has_lineage);
+    }
+    node
+}
+
+#[test]
+fn the_names_and_the_files_decide_what_an_empty_process_learns() {
+    let (long, empty, member) = ("a".repeat(100), Some(false), Some(true));
+    for (own_name, theirs, expected) in [
+        ("", ("", 7, empty), Presence::Absent),
+        ("", ("", 7, member), Presence::OtherShard),
+        ("", ("a", FINGERPRINT, member), Presence::OtherShard),
+        ("a", ("a", FINGERPRINT, member), Presence::Introduced),
+        ("a", ("a", 7, member), Presence::OtherFiles),
+        ("a", ("b", FINGERPRINT, empty), Presence::Absent),
+        ("a", ("b", FINGERPRINT, member), Presence::OtherShard),
+        (&long, (&long[1..], FINGERPRINT, member), Presence::OtherShard),
+        ("a", ("", FINGERPRINT, empty), Presence::Absent),
+        ("a", ("", FINGERPRINT, member), Presence::Introduced),
+        ("a", ("", FINGERPRINT, None), Presence::Introduced),
+    ] {
+        let shard = Shard::new(2);
+        let (mut zero, mut one) =
+            (claiming(&shard, 0, (own_name, FINGERPRINT, empty)), claiming(&shard, 1, theirs));
+        let has_link = expected == Presence::Introduced;
+        let learns = has_link || !own_name.is_empty() && own_name == theirs.0;
+        zero.transport.inquire(ProcessId(1));
+        let found = outcome(&mut [&mut zero, &mut one]);
+        assert_eq!(found, (expected, learns), "{own_name:?} asks {theirs:?}");
+        until("a link or a refusal", &mut [&mut zero, &mut one], |nodes| match has_link {
+            true => nodes[0].is_up(1) && nodes[1].is_up(0),
+            false => nodes[0].transport.counters().handshakes_refused > 0,
+        });
+        assert_eq!(zero.ups(1) > 0, has_link, "{own_name:?} and {theirs:?}");
     }
 }
 

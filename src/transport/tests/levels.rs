@@ -71,6 +71,7 @@ fn an_earlier_version_reads_the_shards_level_as_another_protocol_whoever_dials()
             former: None,
             levels: HELD_BACK,
             required: None,
+            claims: Default::default(),
         };
         Greeting::hello(identity, ProcessId(receiver))
     };

@@ -59,6 +59,7 @@ fn an_earlier_version_with_the_present_files_is_greeted_by_them_after_it_has_ref
         former: None,
         levels: Levels::default(),
         required: None,
+        claims: Default::default(),
     };
     let refusal = Greeting::refusal(earlier, ProcessId(1), Refusal::Fingerprint.into()).encode();
     let listener = TcpListener::bind((shard.host.as_str(), NEW_PORT)).unwrap();

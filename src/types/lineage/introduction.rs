@@ -36,10 +36,15 @@ pub enum Presence {
     Absent,
     /// The connection stayed open without an answer, as with a frozen process.
     Silent,
+    /// The process has other files. Either it has this shard's name, or its release does not say
+    /// whether it has a lineage.
+    OtherFiles,
     /// A process of this shard refused, because its release knows no inquiries.
     EarlierRelease,
     /// The process has sent its introduction.
     Introduced,
+    /// The process has a lineage, but another fingerprint or another shard name.
+    OtherShard,
 }
 
 /// What each side of an inquiry sends.

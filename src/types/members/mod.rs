@@ -5,6 +5,7 @@ mod change;
 mod encoding;
 mod host_address;
 mod message;
+mod shard_name;
 mod table;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -13,4 +14,5 @@ pub use annotations::Placement;
 pub use change::{Address, MemberChange};
 pub use host_address::HostAddress;
 pub use message::{MemberMessage, MemberRequest, Verdict};
+pub use shard_name::ShardName;
 pub use table::{is_learner, MemberRecord, MemberTable, ShardId, SiteRecord, Version};

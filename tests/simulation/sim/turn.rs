@@ -199,6 +199,7 @@ impl World {
         let life = &mut self.lives[id];
         match event {
             Output::Epoch(_) => unreachable!("only the bank runs in a cluster"),
+            Output::Renumbered(..) => unreachable!("only the careless operator names a shard"),
             Output::Gate(gate) => {
                 let has_closed_chunks = matches!(life.gate, Gate::Closed { .. }) && life.close_intakes();
                 life.gate = gate;
@@ -437,6 +438,7 @@ pub(super) fn line(event: &Output) -> String {
         Output::Epoch(epoch) => format!("executes in {epoch:?}"),
         Output::Read(read, result) => format!("ends read {read}: {result:?}"),
         Output::SaveMembers(table) => format!("stores table {}", table.version),
+        Output::Renumbered(_, me) => format!("becomes {me}"),
         Output::SaveLineage(record) => format!("stores {record:?}"),
         Output::Disconnect(peer) => format!("disconnects the replaced p{}", peer.0),
         Output::Members(table) => {

@@ -31,11 +31,13 @@ pub(crate) fn directories() -> Vec<PathBuf> {
     parents.map(|parent| parent.join("mako-raft")).chain([fallback]).collect()
 }
 
-/// The default file names of a process's socket. A replica uses the first. It has the second while
-/// it still runs with the files in `raft.moved_from`.
+/// The default file names of a process's socket. A replica uses the first. It has another while it
+/// still runs without the shard's name, or with the files in `raft.moved_from`.
 pub(crate) fn names(configuration: &Configuration, process: ProcessId) -> Vec<String> {
     let identity = Identity::of(configuration, process);
-    identity.shards().iter().map(|shard| format!("{shard}-{}.sock", process.0)).collect()
+    let name = configuration.settings.shard_name.iter().map(|it| it.file_stem(identity.process()));
+    let numbered = identity.shards().iter().map(|shard| format!("{shard}-{}", process.0));
+    name.chain(numbered).map(|stem| stem + ".sock").collect()
 }
 
 /// Creates a default directory, or checks that no other user can replace a socket in it.
@@ -59,13 +61,23 @@ pub fn candidates(
     configuration: &Configuration,
     process: ProcessId,
 ) -> Result<Vec<PathBuf>, String> {
-    if let Some(place) = &configuration.settings.control_socket {
-        let path = place.path_for(configuration.topology.name_of(process));
-        return Ok(vec![path.ok_or("raft.control_socket is off")?]);
-    }
+    let Some(place) = &configuration.settings.control_socket else {
+        return default_candidates(configuration, process);
+    };
+    let path = place.path_for(configuration.topology.name_of(process));
+    let path = path.ok_or("raft.control_socket is off")?;
+    // A replica uses a default path if the configured one is taken.
+    let defaults = default_candidates(configuration, process).unwrap_or_default();
+    Ok([path].into_iter().chain(defaults).collect())
+}
+
+fn default_candidates(
+    configuration: &Configuration,
+    process: ProcessId,
+) -> Result<Vec<PathBuf>, String> {
     let names = names(configuration, process);
     let mut paths = Vec::new();
-    for directory in directories() {
+    for directory in directories().iter().chain(&configuration.settings.data_dir) {
         paths.extend(names.iter().map(|name| directory.join(name)));
     }
     let table = descriptors::with_standard_taken(|| fs::read("/proc/net/unix")).ok();

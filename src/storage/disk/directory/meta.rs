@@ -8,6 +8,7 @@ use std::path::Path;
 
 use crate::types::checksum::crc32c;
 use crate::ids::ProcessId;
+use crate::types::members::ShardId;
 
 use crate::storage::disk::directory::Directory;
 use crate::storage::disk::error::DiskError;
@@ -58,6 +59,11 @@ impl Meta {
             partitions: Some(layout::partitions(&options.partitions)),
             incarnation: 0,
         }
+    }
+
+    /// The same for another process or shard.
+    pub fn owned_by(self, shard: ShardId, process: ProcessId) -> Meta {
+        Meta { fingerprint: shard.fingerprint, shard: Some(shard.names), process: process.0.into(), ..self }
     }
 
     fn text(&self) -> String {

@@ -19,6 +19,7 @@ const STABLE_MS: u64 = 2_000;
 pub fn run(fleet: &mut Fleet) -> Checked {
     fleet.note(|| "the faults end".to_owned());
     for machine in 0..fleet.machines.len() {
+        fleet.end_twin(machine);
         fleet.set_zone(machine, 0);
         fleet.set_frozen(machine, false);
         fleet.machines[machine].has_earlier_release = false;

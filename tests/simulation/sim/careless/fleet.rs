@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use mako_raft::ids::{ProcessId, RunId, SiteId, Time};
+use mako_raft::ids::{RunId, Time};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Event, Leadership, Outputs};
 use mako_raft::types::lineage::introduction::BootstrapMode;
-use mako_raft::types::members::{MemberRecord, MemberTable, SiteRecord, Verdict};
+use mako_raft::types::members::{MemberRecord, MemberTable, Verdict};
 
 use super::history::{History, Origin};
 use super::inquiries::Inquiries;
 use super::invariants::{self, Scene};
-use super::machine::{address_of, Machine, MachineId, Settings, Storage};
+use super::machine::{Machine, MachineId, Settings, Storage};
 use super::network::Network;
-use super::process::{Process, PARTITION};
+use super::process::Process;
 use super::situations::Situation;
+use super::templates::{self, Match, ShardName};
 use crate::sim::describe::describe;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::random::Random;
@@ -31,6 +32,8 @@ pub struct Fleet {
     pub settings: Settings,
     pub history: History,
     pub random: Random,
+    /// The name in the files that the operator hands out from now on.
+    pub shard_name: Option<ShardName>,
     network: Network,
     inquiries: Inquiries,
     earlier_release_permille: u64,
@@ -41,16 +44,10 @@ pub struct Fleet {
 }
 
 fn original_table(voters: u16, learners: u16) -> MemberTable {
-    let member = |id: u16| MemberRecord {
-        id: ProcessId(id),
-        name: if id < voters { format!("p{id}") } else { format!("learner{id}") },
-        address: address_of(id.into()),
-        is_leaving: false,
-        sites: vec![SiteRecord { id: SiteId(id), partition: PARTITION, name: format!("s{id}") }],
-    };
-    let count = voters + learners;
-    let members = (0..count).map(member).collect();
-    MemberTable { members, next_process: count, next_site: count, ..MemberTable::default() }
+    let name = |id| if id < voters { format!("p{id}") } else { format!("learner{id}") };
+    let machine = |id| Machine { name: name(id), ..Machine::default() };
+    let machines: Vec<Machine> = (0..voters + learners).map(machine).collect();
+    Arc::unwrap_or_clone(templates::render(&Vec::from_iter(0..machines.len()), &machines))
 }
 
 fn describe_table(table: &MemberTable) -> String {
@@ -59,8 +56,9 @@ fn describe_table(table: &MemberTable) -> String {
         format!(" {}={}@{}{leaving}", it.id.0, it.name, it.address.host)
     };
     format!(
-        "table {} of {:08x}:{}",
+        "table {} of {:x}/{:08x}:{}",
         table.version,
+        table.shard.fingerprint,
         table.owner().unwrap_or(0),
         table.members.iter().map(member).collect::<String>()
     )
@@ -79,14 +77,17 @@ impl Fleet {
             has_preferred_leader: random.chance(500),
         };
         let network = Network::new(one_way_ms, random.fork(1));
+        let shard_name = random.chance(400).then_some(ShardName::Production);
+        let has_one_release = is_manual || shard_name.is_some();
         let mut fleet = Self {
-            // Earlier releases do not know `raft.bootstrap`.
-            earlier_release_permille: if is_manual { 0 } else { random.pick(&[0, 0, 400]) },
+            shard_name,
+            // Earlier releases know neither `raft.bootstrap` nor names.
+            earlier_release_permille: if has_one_release { 0 } else { random.pick(&[0, 0, 400]) },
             clock_error_ms: random.pick(&[0, 0, 20_000, 100_000_000]),
             trace: Trace::new(detail),
             ..Self::without_machines(table, settings, network, one_way_ms, random)
         };
-        fleet.note(|| format!("{settings:?}, round trip {} ms", 2 * one_way_ms));
+        fleet.note(|| format!("{settings:?}, {shard_name:?}, round trip {} ms", 2 * one_way_ms));
         fleet.add_original_machines();
         fleet
     }
@@ -122,6 +123,7 @@ impl Fleet {
             earlier_release_permille: 0,
             clock_error_ms: 0,
             random,
+            shard_name: None,
             now: 1_000,
             trace: Trace::new(Detail::Nothing),
             figures: Figures::default(),
@@ -168,7 +170,9 @@ impl Fleet {
     pub fn add_machine(&mut self, name: &str) -> MachineId {
         self.machines.push(Machine {
             name: name.to_owned(),
-            has_earlier_release: self.random.chance(self.earlier_release_permille),
+            shard_name: self.shard_name,
+            has_earlier_release: self.random.chance(self.earlier_release_permille)
+                && self.shard_name.is_none(),
             drops_packets: self.random.chance(500),
             ..Machine::default()
         });
@@ -207,11 +211,25 @@ impl Fleet {
         }
         let is_empty = machine.storage.disk.lineage().is_none();
         let process = self.scene().process(id);
-        let (table, level) = (process.table.clone(), process.levels.max.0);
-        self.note(|| format!("m{id} starts at level {level} with {}", describe_table(&table)));
+        let (table, level, name) =
+            (process.table.clone(), process.levels.max.0, process.shard_name);
+        self.note(|| {
+            format!("m{id} starts at level {level} as {name:?} with {}", describe_table(&table))
+        });
         self.figures.lives += 1;
-        if is_empty && self.scene().reachable_voters(id).next().is_some() {
-            self.history.situations.count(Situation::EmptyBesideVoter);
+        let voter = self.scene().reachable_voters(id).next().map(|it| self.scene().process(it));
+        let situation =
+            voter.and_then(|voter| match templates::compare(self.scene().process(id), voter) {
+                Match::SameFiles if name.is_some() && voter.shard_name.is_none() => {
+                    Some(Situation::NameGained)
+                }
+                _ if !is_empty => None,
+                Match::SameFiles => Some(Situation::EmptyBesideVoter),
+                Match::SameName | Match::OtherFiles => Some(Situation::EmptyBesideOtherFiles),
+                Match::OtherName => Some(Situation::EmptyBesideOtherName),
+            });
+        if let Some(situation) = situation {
+            self.history.situations.count(situation);
         }
         if self.history.lineages().any(|lineage| lineage.replaced.contains_key(&id)) {
             self.history.situations.count(Situation::ReplacedMachineStarted);
@@ -235,6 +253,14 @@ impl Fleet {
         self.stop(machine);
         self.note(|| format!("m{machine} is wiped"));
         std::mem::take(&mut self.machines[machine].storage)
+    }
+
+    /// Removes a process of the other shard name from the machine, if it has one.
+    pub fn end_twin(&mut self, machine: MachineId) {
+        if self.machines[machine].shard_name == Some(ShardName::Staging) {
+            self.wipe(machine);
+            self.machines[machine].shard_name = self.shard_name;
+        }
     }
 
     /// `mako-raft force-new-cluster`. Returns whether the replica has agreed.
@@ -272,7 +298,10 @@ impl Fleet {
 
     fn tick(&mut self) -> Checked {
         self.now += TICK_MS;
-        self.inquiries.tick(&mut self.machines, self.now);
+        for machine in self.inquiries.tick(&mut self.machines, self.now) {
+            // An introduction may change the process's id, which the next link must already have.
+            self.turn(machine)?;
+        }
         if self.now.is_multiple_of(2 * TICK_MS) {
             self.network.maintain(&mut self.machines, self.now);
         }
@@ -364,6 +393,7 @@ impl Fleet {
         self.note(|| match event {
             Event::Members(table) => format!("m{machine} uses {}", describe_table(table)),
             Event::SaveMembers(table) => format!("m{machine} saves table {}", table.version),
+            Event::Renumbered(_, id) => format!("m{machine} takes the id {}", id.0),
             Event::Notice(_, text) => format!("m{machine} logs: {text}"),
             _ => format!("m{machine} {event:x?}"),
         });
@@ -391,6 +421,12 @@ impl Fleet {
                 invariants::check_table(self.scene(), machine, table)?;
                 self.history.adopted(process, table);
                 self.process_mut(machine).table_changed_at = Some(now);
+            }
+            Event::Renumbered(table, id) => {
+                invariants::check_renumbering(self.scene(), machine, table, *id)?;
+                self.history.situations.count(Situation::Renumbering);
+                self.network.forget(machine, &mut self.machines, now);
+                self.inquiries.cancel(machine);
             }
             Event::SaveMembers(table) => self.machines[machine].save_table(table),
             Event::SaveLineage(record) => self.machines[machine].storage.record = Some(*record),

@@ -118,6 +118,13 @@ impl History {
         &self.tables
     }
 
+    /// The operator has rendered these files, and may use them again at any time.
+    pub fn rendered(&mut self, table: &Arc<MemberTable>) {
+        if !self.tables.contains(table) {
+            self.tables.push(table.clone());
+        }
+    }
+
     pub fn knows(&self, lineage: u64) -> bool {
         self.lineages.contains_key(&lineage)
     }

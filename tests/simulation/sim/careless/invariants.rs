@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use mako_raft::ids::MemberId;
+use mako_raft::ids::{MemberId, ProcessId};
 use mako_raft::types::lineage::introduction::BootstrapMode;
 use mako_raft::types::members::MemberTable;
 
 use super::history::{History, LineageHistory, Origin};
 use super::machine::{lists, machine_at, Machine, MachineId};
 use super::process::Process;
+use super::templates::{compare, Match};
 use crate::sim::invariants::checks::{Checked, Violation};
 
 /// A voter counts as reachable once it has been so for this long.
@@ -74,7 +75,13 @@ pub fn check_bootstrap(
         return Violation::new("no lineage arises without its command", text);
     }
     // The command overrides the silence of a frozen voter.
-    let counts = |voter: &MachineId| !(has_command && scene.process(*voter).is_frozen);
+    // An earlier release with other files does not say whether it has a lineage.
+    let counts = |voter: &MachineId| {
+        let voter = scene.process(*voter);
+        let is_unknown =
+            voter.is_earlier_release() && !are_acquainted(scene.process(creator), voter);
+        !(has_command && (voter.is_frozen || is_unknown))
+    };
     // A majority of an earlier release needs no help, and names every empty process as a founder.
     // A founder that has only just learned the voter's address has had no time to warn the others.
     let is_responsible = |founder: &Process| {
@@ -97,6 +104,31 @@ pub fn check_bootstrap(
         }
     }
     Ok(())
+}
+
+/// The process on `machine` becomes `id` of `table`.
+pub fn check_renumbering(
+    scene: Scene,
+    machine: MachineId,
+    table: &MemberTable,
+    id: ProcessId,
+) -> Checked {
+    let process = scene.process(machine);
+    let is_own = table.get(id).is_some_and(|it| {
+        it.name == scene.machines[machine].name && machine_at(&it.address) == machine
+    });
+    if is_own && process.shard_name.is_some() && process.received == 0 {
+        return Ok(());
+    }
+    Violation::new(
+        "only an empty, named process takes an id, and only its own",
+        format!("m{machine} becomes {}", id.0),
+    )
+}
+
+/// Whether the two answer each other's inquiries.
+fn are_acquainted(one: &Process, other: &Process) -> bool {
+    matches!(compare(one, other), Match::SameFiles | Match::SameName)
 }
 
 /// The process on `machine` takes the seat `member` in the lineage `id`.
@@ -181,7 +213,9 @@ pub fn check_leader(scene: Scene, machine: MachineId) -> Checked {
     let lineage = scene.history.of(leader).expect("a member");
     let is_live = |voter: &MachineId| {
         let voter = scene.process(*voter);
-        !voter.is_earlier_release() && scene.has_lasted(voter.serving_since, REACHABLE_MS)
+        !voter.is_earlier_release()
+            && are_acquainted(leader, voter)
+            && scene.has_lasted(voter.serving_since, REACHABLE_MS)
     };
     let must_wait =
         lineage.origin == Origin::Restored && !lineage.has_led && !leader.is_earlier_release();
@@ -228,6 +262,7 @@ fn older_leader(scene: Scene, machine: MachineId) -> Option<MachineId> {
     let is_older = |&(other, leader): &(MachineId, &Process)| {
         let Some(theirs) = scene.history.of(leader) else { return false };
         !theirs.has_had_earlier_leader
+            && are_acquainted(founder, leader)
             && theirs.created_unix_ms + CREATION_MS < ours.created_unix_ms
             && leader.joined.max(theirs.aging_since) + CREATION_MS < founder.started
             && lists(&leader.table, machine)

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use mako_raft::ids::{GroupId, Level, Levels, ProcessId, RunId, Time};
 use mako_raft::replica::{Limits, ReplicaConfig, StartConfig, Timing};
 use mako_raft::types::lineage::introduction::{BootstrapMode, LineageRecord};
-use mako_raft::types::members::{Address, MemberTable};
+use mako_raft::types::members::{Address, MemberTable, ShardId};
 
 use super::disk::Disk;
 use super::process::{Process, PARTITION};
+use super::templates::ShardName;
 
 /// An index into the fleet. Each machine has one address, and runs processes of one name.
 pub type MachineId = usize;
@@ -45,7 +46,9 @@ pub struct Settings {
 pub struct Storage {
     pub disk: Disk,
     /// The process to which the Raft log belongs.
-    pub owner: Option<ProcessId>,
+    pub owner: Option<(ShardId, ProcessId)>,
+    /// It is saved together with the table.
+    pub shard_name: Option<ShardName>,
     pub record: Option<LineageRecord>,
     pub table: Option<Arc<MemberTable>>,
 }
@@ -55,6 +58,8 @@ pub struct Machine {
     pub name: String,
     /// The members according to its configuration file, once it has one.
     pub file: Option<Arc<MemberTable>>,
+    /// The name in that file, which an earlier release ignores.
+    pub shard_name: Option<ShardName>,
     pub storage: Storage,
     pub process: Option<Process>,
     /// The release that the next start will use.
@@ -81,12 +86,17 @@ impl Machine {
 
     /// The error is the reason why the library refuses to start.
     pub fn start(&mut self, settings: Settings, run: RunId, now: u64) -> Result<(), String> {
-        let table = self.table_at_start(settings).ok_or("it has no file")?;
+        let shard_name = self.shard_name.filter(|_| !self.has_earlier_release);
+        let stored_name = self.storage.shard_name.filter(|_| settings.is_durable);
+        if stored_name.is_some() && stored_name != shard_name {
+            return Err("its data directory has another shard name".to_owned());
+        }
+        let table = self.table_at_start(settings, shard_name).ok_or("it has no file")?;
         let me = table.named(&self.name).ok_or("its saved table lacks it")?.id;
-        if self.storage.disk.lineage().is_some() && self.storage.owner != Some(me) {
+        if self.storage.disk.lineage().is_some() && self.storage.owner != Some((table.shard, me)) {
             return Err("its data directory belongs to another process".to_owned());
         }
-        self.storage.owner = Some(me);
+        self.storage.owner = Some((table.shard, me));
         let ids = |votes: bool| -> Vec<ProcessId> {
             table.members.iter().filter(|it| it.is_voter() == votes).map(|it| it.id).collect()
         };
@@ -97,6 +107,7 @@ impl Machine {
             inquires: true,
             unix_ms: Some(now + self.clock_offset_ms),
             record: self.storage.record,
+            is_named: shard_name.is_some(),
             ..StartConfig::default()
         };
         let config = ReplicaConfig {
@@ -125,7 +136,7 @@ impl Machine {
             now: Time(now * 1_000),
         };
         let recovered = self.storage.disk.recovered();
-        self.process = Some(Process::new(config, recovered, self.clock_offset_ms)?);
+        self.process = Some(Process::new(config, recovered, shard_name, self.clock_offset_ms)?);
         Ok(())
     }
 
@@ -135,18 +146,31 @@ impl Machine {
         let [first, next] = [&process.first_table, table].map(|it| machine_of(it, process.id));
         if next.is_none() || next == first {
             self.storage.table = Some(table.clone());
+            self.storage.shard_name = process.shard_name;
+            self.storage.owner = Some((table.shard, process.id));
         }
     }
 
     /// Follows `src/config/members/resolve.rs`.
-    fn table_at_start(&self, settings: Settings) -> Option<Arc<MemberTable>> {
+    fn table_at_start(
+        &self,
+        settings: Settings,
+        name: Option<ShardName>,
+    ) -> Option<Arc<MemberTable>> {
         let file = self.file.as_ref()?;
         let may_ask_again = !settings.is_durable && settings.bootstrap == BootstrapMode::Manual;
         let saved = self.storage.table.as_ref().filter(|saved| {
             let lineage = self.storage.record.map(|it| it.lineage as u32).or(saved.owner());
             let is_foreign = file.owner().zip(lineage).is_some_and(|(its, ours)| its != ours);
             let applies = !may_ask_again || saved.named(&self.name).is_some();
-            applies && (saved.supersedes(file) || settings.is_durable && is_foreign)
+            let belongs = match self.storage.shard_name {
+                Some(_) => self.storage.shard_name == name,
+                None => saved.shard == file.shard || file.is_seed() && saved.has_had(file.layout()),
+            };
+            let has_other_id = self.storage.shard_name.is_some() && saved.shard != file.shard;
+            let wins =
+                saved.supersedes(file) || settings.is_durable && (is_foreign || has_other_id);
+            belongs && applies && wins
         });
         Some(saved.unwrap_or(file).clone())
     }

@@ -1,5 +1,5 @@
 //! The profile `careless`: an operator who changes members, restores backups, forces new clusters
-//! and starts machines with stale files, in any order.
+//! and starts machines with stale files or a shared template, in any order.
 //!
 //! The other profiles assume one lineage and one machine for each process, so this one has its own
 //! small world. Read `fleet.rs` first, then `operator.rs` and `invariants.rs`.
@@ -15,6 +15,7 @@ mod network;
 mod operator;
 pub mod process;
 mod situations;
+pub mod templates;
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
 

@@ -10,7 +10,7 @@ use mako_raft::replica::message::PeerMessage;
 use mako_raft::types::link::LinkStatus;
 
 use super::machine::{Machine, MachineId};
-use super::process::Process;
+use super::templates::{compare, Match, ANYONE};
 use crate::sim::random::Random;
 
 /// An incarnation that was heard within this time keeps a second one out.
@@ -135,17 +135,28 @@ impl Network {
         let is_reachable = there.zone == machines[socket.0].zone;
         let holder = self.ends.get(&remote).filter(|end| end.remote != socket);
         let is_claimed = holder.is_some_and(|end| now - end.heard <= CLAIM_MS);
+        let relation = there.awake().filter(|_| is_reachable).map(|it| compare(dialler, it));
+        let may_have_lineage = dialler.may_have_lineage();
         let listener = there.awake().filter(|it| {
-            is_reachable && !is_claimed && it.id == socket.1 && it.peer_machine(remote.1).is_some()
+            relation == Some(Match::SameFiles)
+                && !is_claimed
+                && it.id == socket.1
+                && it.peer_machine(remote.1).is_some()
         });
         let Some(listener) = listener else {
             let is_dropped = !is_reachable || there.process.is_none() && there.drops_packets;
             let wait_ms = self.random.within(20, if is_dropped { CONNECT_TIMEOUT_MS } else { 250 });
             self.dials.insert(socket, now + wait_ms + handshake_ms);
-            let is_stranger =
-                |it: &&mut Process| is_reachable && it.peer_machine(remote.1).is_none();
-            if let Some(listener) = machines[target].awake_mut().filter(is_stranger) {
-                listener.replica.stranger_dialled(remote.1);
+            match relation.zip(machines[target].awake_mut()) {
+                Some((Match::SameFiles, it)) if it.peer_machine(remote.1).is_none() => {
+                    it.replica.stranger_dialled(remote.1);
+                }
+                Some((Match::SameName | Match::OtherFiles, it))
+                    if may_have_lineage && !it.is_earlier_release() =>
+                {
+                    it.replica.stranger_dialled(ANYONE);
+                }
+                _ => {}
             }
             return;
         };

@@ -7,8 +7,9 @@ use mako_raft::types::members::{MemberChange, MemberRequest, MemberTable, Verdic
 
 use super::disk::{Backup, Disk};
 use super::fleet::Fleet;
-use super::machine::{address_of, lists, machine_at, MachineId};
+use super::machine::{address_of, lists, machine_at, Machine, MachineId};
 use super::situations::Situation;
+use super::templates::{self, ShardName};
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::random::Random;
 
@@ -18,7 +19,10 @@ const MEMBERS_MAX: usize = 6;
 
 type Action = fn(&mut Operator, &mut Fleet) -> Checked;
 
-const ACTIONS: [Action; 15] = [
+const ACTIONS: [Action; 18] = [
+    Operator::render_for_another_size,
+    Operator::start_twin,
+    Operator::name_the_shard,
     Operator::scale_down_and_up,
     Operator::initialize,
     Operator::add_member,
@@ -43,6 +47,8 @@ enum Task {
     Reinstall,
     /// Stops the other machines of its name, and may take the data directory of one.
     TakeOver,
+    /// Gives its address back to the shard that had it before its twin.
+    EndTwin,
     Resume,
     Reconnect,
     Change(MemberRequest),
@@ -124,6 +130,7 @@ impl Operator {
             }
             Task::Start => fleet.start(machine)?,
             Task::TakeOver => self.take_over(fleet, machine),
+            Task::EndTwin => fleet.end_twin(machine),
             Task::Resume => fleet.set_frozen(machine, false),
             Task::Reconnect => fleet.set_zone(machine, 0),
             Task::Change(request) => return Ok(self.repeat_change(fleet, machine, request)),
@@ -250,7 +257,12 @@ impl Operator {
         });
         if let Some(machine) = table.named(request.change.name()).map(|it| machine_at(&it.address))
         {
-            fleet.machines[machine].file = Some(table);
+            // A new process of a named shard may start with any file that lists it.
+            let keeps_file = fleet.shard_name.is_some()
+                && fleet.machines[machine].file.as_ref().is_some_and(|it| lists(it, machine));
+            if !keeps_file {
+                fleet.machines[machine].file = Some(table);
+            }
             for task in [Task::TakeOver, Task::Start] {
                 let within_ms = self.random.pick(&[0, 500, 500, 4_000, 60_000]);
                 self.plan(fleet, within_ms, machine, task);
@@ -292,7 +304,7 @@ impl Operator {
                 let lineage = disk.lineage().expect("a restore creates a lineage");
 
                 fleet.machines[id].storage.disk = disk;
-                fleet.machines[id].storage.owner = Some(member.id);
+                fleet.machines[id].storage.owner = Some((file.shard, member.id));
                 fleet.history.restored(lineage, backup.logs(), now);
                 fleet.note(|| format!("m{id} is restored as lineage {lineage:016x}"));
                 self.plan(fleet, 1_000, id, Task::Start);
@@ -384,6 +396,76 @@ impl Operator {
         }
         self.plan(fleet, 0, 0, Task::Reinstall);
         Ok(())
+    }
+
+    /// Lists more or fewer machines, perhaps in another order, restarts some of them with that file,
+    /// and adds some of the new ones afterwards.
+    fn render_for_another_size(&mut self, fleet: &mut Fleet) -> Checked {
+        let member = self.any_member(fleet);
+        let table = member.as_ref().map_or_else(|| self.any_file(fleet), |(_, it)| it.clone());
+        let mut listed: Vec<_> = table.members.iter().map(|it| machine_at(&it.address)).collect();
+        let size = self.random.pick(&[1, 3, 5, 5]);
+        listed.truncate(size);
+        while listed.len() < size {
+            listed.push(fleet.add_machine(&format!("n{}", fleet.machines.len())));
+        }
+        if self.random.chance(200) {
+            listed.rotate_left(1);
+        }
+        let file = templates::render(&listed, &fleet.machines);
+        if !file.members.iter().any(|it| it.is_voter()) {
+            return Ok(());
+        }
+        fleet.history.rendered(&file);
+        let (restarted, wiped) = (self.random.pick(&[0, 400]), self.random.pick(&[0, 1_000]));
+        for &machine in listed.iter().rev() {
+            fleet.machines[machine].file = Some(file.clone());
+            if self.random.chance(restarted) {
+                fleet.stop(machine);
+                if self.random.chance(wiped) {
+                    fleet.wipe(machine);
+                }
+            }
+            self.plan(fleet, 2_000, machine, Task::Start);
+            let via =
+                member.as_ref().filter(|_| !lists(&table, machine) && self.random.chance(600));
+            if let Some(&(via, _)) = via.filter(|(it, _)| fleet.machines[*it].process.is_some()) {
+                let change =
+                    MemberChange::Add(fleet.machines[machine].name.clone(), address_of(machine));
+                self.request(fleet, via, change)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Empty processes of another name take the addresses of some machines for a while.
+    fn start_twin(&mut self, fleet: &mut Fleet) -> Checked {
+        let is_named = |it: &Machine| {
+            it.shard_name.is_some() && it.process.as_ref().is_none_or(|it| it.shard_name.is_some())
+        };
+        if !fleet.machines.iter().all(is_named) {
+            return Ok(());
+        }
+        for machine in 0..fleet.machines.len() {
+            if self.random.chance(400) {
+                fleet.wipe(machine);
+                fleet.machines[machine].shard_name = Some(ShardName::Staging);
+                fleet.start(machine)?;
+                self.plan(fleet, 8_000, machine, Task::EndTwin);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a name to all files, which takes effect at each machine's next start.
+    fn name_the_shard(&mut self, fleet: &mut Fleet) -> Checked {
+        if fleet.shard_name.is_none() && self.random.chance(300) {
+            fleet.shard_name = Some(ShardName::Production);
+            for machine in &mut fleet.machines {
+                (machine.shard_name, machine.has_earlier_release) = (fleet.shard_name, false);
+            }
+        }
+        self.restart(fleet)
     }
 
     fn freeze(&mut self, fleet: &mut Fleet) -> Checked {

@@ -11,6 +11,7 @@ use mako_raft::types::lineage::introduction::Mandate;
 use mako_raft::types::members::MemberTable;
 
 use super::machine::{machine_of, MachineId};
+use super::templates::ShardName;
 
 pub const PARTITION: PartitionId = PartitionId(0);
 
@@ -19,6 +20,7 @@ pub struct Process {
     pub id: ProcessId,
     pub run: RunId,
     pub levels: Levels,
+    pub shard_name: Option<ShardName>,
     pub started: u64,
     /// The offset of the machine's wall clock at the start.
     pub clock_offset_ms: u64,
@@ -50,6 +52,7 @@ impl Process {
     pub fn new(
         config: ReplicaConfig,
         recovered: Option<Recovered>,
+        shard_name: Option<ShardName>,
         clock_offset_ms: u64,
     ) -> Result<Self, String> {
         let table = config.members.clone().expect("every process has a table");
@@ -57,6 +60,7 @@ impl Process {
             id: config.me,
             run: config.run,
             levels: config.levels,
+            shard_name,
             started: config.now.0 / 1_000,
             clock_offset_ms,
             is_frozen: false,
@@ -80,6 +84,11 @@ impl Process {
 
     pub fn is_earlier_release(&self) -> bool {
         self.levels != Levels::OURS
+    }
+
+    /// An earlier release does not say.
+    pub fn may_have_lineage(&self) -> bool {
+        self.is_earlier_release() || self.replica.has_lineage()
     }
 
     /// The incarnations with which its lineage began.
@@ -153,6 +162,10 @@ impl Process {
             }
             Event::Joined { lineage, .. } => {
                 (self.lineage, self.joined, self.voter_since) = (Some(*lineage), now, None);
+            }
+            Event::Renumbered(table, id) => {
+                (self.id, self.first_table, self.table) = (*id, table.clone(), table.clone());
+                self.lineage = None;
             }
             Event::Members(table) => (self.table, self.table_since) = (table.clone(), now),
             _ => {}

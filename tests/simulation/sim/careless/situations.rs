@@ -16,9 +16,13 @@ pub enum Situation {
     Init,
     Halt,
     LiftedHalt,
+    Renumbering,
+    EmptyBesideOtherFiles,
+    EmptyBesideOtherName,
+    NameGained,
 }
 
-const NAMES: [&str; 12] = [
+const NAMES: [&str; 16] = [
     "additions",
     "moves",
     "removals",
@@ -31,6 +35,10 @@ const NAMES: [&str; 12] = [
     "lineages created by init",
     "halted lineages",
     "lifted halts",
+    "ids taken from a member table",
+    "empty starts beside a voter with other files",
+    "empty starts beside a voter with another name",
+    "named starts beside a voter without a name",
 ];
 
 /// How often each [`Situation`] has occurred.

@@ -1,0 +1,97 @@
+//! What a replica can tell about itself for the probes `/ready` and `/health`.
+
+use super::Replica;
+use crate::replica::config::majority_of;
+use crate::replica::membership::peers::Peer;
+use crate::replica::node::Node;
+use crate::replica::timing::own_progress::Position;
+use crate::types::assessment::{Replication, Shortfall, VoterFacts};
+
+impl Replica {
+    fn leader_peer(&self) -> Option<&Peer> {
+        self.peers.get(self.leader_process()?).filter(|peer| peer.run.is_some())
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn observe_own_progress(&mut self) {
+        let Some(seen) = self.node().and_then(|node| self.own_position(node)) else { return };
+        let (policy, view) = (self.policy(), self.view());
+        let advert = (policy.is_busy() || self.dispatcher.backlog().is_active())
+            .then(|| policy.advert(&self.snapshot_view()));
+        let moment_ms = view.at_least_round_trips(2, view.election_ms / 2);
+        self.own_progress.observe(seen, advert.as_ref(), moment_ms, self.clock.last_tick());
+    }
+
+    /// `None` until the leader has said where it is.
+    fn own_position(&self, node: &Node) -> Option<Position> {
+        let ((term, own_last), own_commit) = (node.log_end(), node.commit_index());
+        let (last, commit) = match self.leader_peer() {
+            _ if node.is_leader() => (own_last, own_commit),
+            leader => {
+                let (report, standing) = (leader?.report?, leader?.standing.as_ref()?);
+                // A leader that is still replaying has committed more than it has delivered.
+                let commit = match term == node.term() && own_last >= standing.log_end.1 {
+                    true => own_commit,
+                    false => own_commit.max(standing.log_end.1),
+                };
+                (standing.log_end.1, commit.max(report.delivered))
+            }
+        };
+        let matched = if term == node.term() { own_last } else { own_commit };
+        Some(Position { last, commit, matched, delivered: self.dispatcher.processed_index() })
+    }
+
+    /// The first test of the leader's assessment that this replica fails. A learner needs no vote.
+    pub(super) fn own_shortfall(&self) -> Option<Shortfall> {
+        let (me, view) = (self.config.me, self.view());
+        let Some(node) = self.node().filter(|_| !self.is_excluded()) else {
+            return Some(Shortfall::NotVoting);
+        };
+        if let Some(followers) = self.followers() {
+            let own = followers.assessment().voters.into_iter().find(|it| it.process == me);
+            let is_replaying = !self.host.gate().is_announced()
+                && self.dispatcher.processed_index() < followers.leading.first_index();
+            return own?.shortfall.or(is_replaying.then_some(Shortfall::Replaying));
+        }
+        let (progress, health) = (self.own_progress.progress(), self.health());
+        let heard = self.leader_peer().and_then(|leader| leader.heard);
+        let lag = progress.delivery();
+        let facts = VoterFacts {
+            process: me,
+            is_configured: true,
+            is_connected: heard.is_some_and(|at| view.ms_since(at) < view.election_ms),
+            is_shutting_down: view.is_leaving,
+            votes: node.is_voter() || !view.may_vote(),
+            replication: match progress.replication(view.election_ms, view.now) {
+                _ if self.has_stalled_disk() => Replication::Stopped,
+                _ if health.stored_voters != node.voters_checksum() => Replication::Behind,
+                replication => replication,
+            },
+            is_replaying: !progress.has_replayed() || lag.is_lagging() && !lag.is_excused(view.now),
+            awaits_reload: self.host.database().needs_reload(),
+            lacks_watermark: !self.uses_watermark()
+                && self.leader_process().and_then(|it| view.has_watermark(it)) == Some(true),
+            cannot_save: self.policy().saver.has_failed() && self.has_too_few_sources(),
+            health,
+        };
+        facts.shortfall()
+    }
+
+    fn has_too_few_sources(&self) -> bool {
+        let voters = self.config.voters.len();
+        let (tolerated, sources) = (
+            voters.saturating_sub(majority_of(voters)),
+            self.policy().sources_for_rebuild(&self.snapshot_view()),
+        );
+        tolerated > 0 && sources.is_some_and(|sources| sources <= tolerated)
+    }
+
+    /// A leader of an earlier release reports only whether it has a database.
+    pub(super) fn leader_accepts_logs(&self) -> bool {
+        if self.leads() {
+            return self.host.gate().is_announced() && !self.waits.is_waiting();
+        }
+        let report = self.leader_peer().and_then(|leader| leader.report);
+        !report.is_some_and(|it| it.accepts_no_logs || it.is_witness)
+    }
+}
