@@ -29,6 +29,8 @@ pub enum Command {
     Resume(Resume),
     /// Transfers leadership to a process and makes it the preferred leader
     Transfer(Transfer),
+    /// Moves leadership away from this machine, and waits until its replicas can be stopped
+    Drain(Drain),
     /// Lists, adds, moves and removes the processes of a running shard
     #[command(subcommand, after_help = "Example:  mako-raft member list -f shard.yml")]
     Member(Member),
@@ -118,6 +120,9 @@ pub struct Init {
     /// The voter to ask; by default, the first that runs on this machine
     #[arg(short = 'P', long, value_name = "PROCESS")]
     pub process: Option<String>,
+    /// Also exits with 0 if the shard exists already
+    #[arg(long)]
+    pub if_not_exists: bool,
     /// How long to wait for the first leader, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub timeout: Duration,
@@ -152,6 +157,27 @@ pub struct Transfer {
     pub to: String,
     /// How long to wait for the transfer, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
+#[command(after_help = "Example:  mako-raft drain -f cluster.yml\n\n\
+    Run it on the machine that you want to stop, as root or as the user that its replicas run as. It first waits until \
+    every shard can do without them. They then avoid leadership until they are restarted, and the preferred leader \
+    stays as it is. No log is lost.\n\n\
+    Exit status: 0 the replicas can be stopped; 3 a shard still needs one at the timeout; 1 it failed, or a shard accepts \
+    no logs.")]
+pub struct Drain {
+    #[command(flatten)]
+    pub shard: Shard,
+    /// Drains only the process of this name; by default, all that run on this machine
+    #[arg(short = 'P', long, value_name = "PROCESS")]
+    pub process: Option<String>,
+    /// Lets the replicas lead again without a restart
+    #[arg(long)]
+    pub cancel: bool,
+    /// How long to wait, in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = seconds)]
     pub timeout: Duration,
 }
 
@@ -299,6 +325,9 @@ pub struct Restore {
     /// Its data directory, which must be empty or missing; by default, raft.data_dir
     #[arg(short = 'r', long, value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
+    /// Allows a backup of a shard with another name than raft.shard_name
+    #[arg(long)]
+    pub rename: bool,
     /// The backup; - for standard input
     pub backup: PathBuf,
 }
@@ -422,11 +451,13 @@ pub struct Check {
 #[command(after_help = "Example:  mako-raft certs -f shard.yml\n\n\
     Writes ca.pem and ca.key, PROCESS.pem and PROCESS.key for each process, and client.pem and client.key for clients of \
     the status port. Existing files are never changed. If the directory already has a CA, that CA issues the missing \
-    certificates, so to renew a certificate, move its two files away and run the command again.")]
+    certificates, so to renew a certificate, move its two files away and run the command again.\n\n\
+    Each shard needs a CA and a directory of its own. With a cluster file, it creates a subdirectory for each shard, and \
+    cluster-ca.pem with all their CAs.")]
 pub struct Certs {
     #[command(flatten)]
     pub shard: Shard,
-    /// The directory for the files; by default, certs beside the first file of the shard
+    /// The directory for the files; by default, certs beside the first file of the shard, or certs-FILE if another shard has that
     #[arg(short, long, value_name = "DIRECTORY")]
     pub out: Option<PathBuf>,
     /// How long the certificates are valid; a new CA is valid for at least ten years

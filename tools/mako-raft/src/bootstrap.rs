@@ -7,7 +7,7 @@ use mako_raft::shard::report::{Report, Role, Word};
 use mako_raft::types::members::{is_learner, Verdict};
 
 use crate::arguments::{Init, Resume};
-use crate::replicas::{Replicas, STATUS_TIMEOUT};
+use crate::replicas::{is_member, Replicas, STATUS_TIMEOUT};
 use crate::status::printable;
 use crate::{ask, Unfinished};
 
@@ -27,6 +27,9 @@ pub fn init(arguments: &Init) -> Result<String, Unfinished> {
         let interrupted = |why| format!("The outcome is unknown: {why}. See mako-raft status.");
         match ask::verdict(&socket, "/init").map_err(interrupted)? {
             Verdict::Done => return Ok("Created the shard.\n".to_owned()),
+            Verdict::Refused(_) if arguments.if_not_exists && exists(&replicas) => {
+                return Ok("The shard exists already.\n".to_owned());
+            }
             Verdict::Refused(reason) => {
                 return Err(format!("No shard was created: {reason}.").into())
             }
@@ -40,6 +43,12 @@ pub fn init(arguments: &Init) -> Result<String, Unfinished> {
             Verdict::Pending(_) => std::thread::sleep(POLL_INTERVAL),
         }
     }
+}
+
+/// A replica of this shard is a member of a lineage.
+fn exists(replicas: &Replicas) -> bool {
+    let statuses = replicas.statuses(STATUS_TIMEOUT);
+    statuses.iter().any(|(_, status)| status.as_deref().is_ok_and(is_member))
 }
 
 pub fn resume(arguments: &Resume) -> Result<String, Unfinished> {

@@ -84,6 +84,9 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
         "logs: {}",
         place.as_deref().unwrap_or("in memory only, unless -r names a data directory")
     );
+    if let Some(name) = &settings.shard_name {
+        let _ = writeln!(text, "shard name: {name}");
+    }
     let _ = writeln!(text, "fingerprint: {:016x}", topology.fingerprint);
     let cluster = ClusterFile::of(configuration).map_err(|error| error.to_string())?;
     if let Some((_, place)) = &cluster {

@@ -13,6 +13,7 @@ mod check;
 mod cluster;
 mod config_check;
 mod convert;
+mod drain;
 mod force_new_cluster;
 mod generate;
 mod log_files;
@@ -93,6 +94,7 @@ fn main() -> ExitCode {
         Command::Init(arguments) => bootstrap::init(&arguments),
         Command::Resume(arguments) => bootstrap::resume(&arguments),
         Command::Transfer(wish) => transfer::run(&wish),
+        Command::Drain(arguments) => drain::run(&arguments),
         Command::Member(command) => member::run(command),
         Command::Check(arguments) => check::run(&arguments),
         Command::Snapshot(arguments) => snapshot::run(&arguments),

@@ -125,11 +125,19 @@ fn change(change: MemberChange, options: &ChangeOptions) -> Result<String, Unfin
     let after = ask::status_over(&socket)?;
     let table = current_table(&replicas, &after);
     let file = options.output.as_deref().map_or_else(
-        || "the output of mako-raft member list --yaml".to_owned(),
+        || match (&request.change, replicas.is_named()) {
+            (MemberChange::Add(..), true) => {
+                "any of the shard's files, unless it is waiting already".to_owned()
+            }
+            _ => "the output of mako-raft member list --yaml".to_owned(),
+        },
         |path| path.display().to_string(),
     );
     let mut text = report(&request.change, &former, &table, &file, &after);
-    if replicas.origin().is_some() && !matches!(request.change, MemberChange::Remove(_)) {
+    if replicas.origin().is_some()
+        && !replicas.is_named()
+        && !matches!(request.change, MemberChange::Remove(_))
+    {
         text +=
             "A program that uses the Builder must pass the member table to Builder::members. An \
                  edited list of members would describe another shard.\n";

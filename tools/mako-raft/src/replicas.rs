@@ -81,20 +81,29 @@ impl Replicas {
         let lineage = status.lineage().and_then(|it| u64::from_str_radix(&it.id, 16).ok());
         let is_foreign = is_in_live_shard(status)
             && own.owner().zip(lineage).is_some_and(|(owner, lineage)| owner != lineage as u32);
+        // The files of a named shard may have been rendered for another size.
+        let has_other_files =
+            |table: &MemberTable| status.shard_name.is_some() && table.shard != own.shard;
         match reported_table(status) {
+            Some(table) if has_other_files(&table) => self.with(Arc::new(table)),
             Some(table) if is_foreign || table.supersedes(&own) => self.with(Arc::new(table)),
             None if is_foreign => self.as_written(),
             _ => self.clone(),
         }
     }
 
-    /// The shard without any member table, if the files are its original ones.
+    /// The shard without any member table, if it has a name or the files are its original ones.
     pub fn as_written(&self) -> Self {
         let own = self.table();
         match config::members::written_in(&self.configuration.arguments.files) {
+            Ok(written) if self.is_named() && written != own => self.with(written),
             Ok(written) if !own.is_seed() && written.shard == own.shard => self.with(written),
             _ => self.clone(),
         }
+    }
+
+    pub fn is_named(&self) -> bool {
+        self.configuration.settings.shard_name.is_some()
     }
 
     fn with(&self, table: Arc<MemberTable>) -> Self {
@@ -108,9 +117,10 @@ impl Replicas {
         if config::members::written_in(files)
             .is_ok_and(|written| written.layout() != table.layout())
         {
-            crate::complain(
-                "warning: the members have changed; update the file with mako-raft member list -o",
-            );
+            crate::complain(match self.is_named() {
+                true => "warning: the files list other members than the shard has; see mako-raft member list",
+                false => "warning: the members have changed; update the file with mako-raft member list -o",
+            });
         }
     }
 
@@ -290,7 +300,7 @@ impl Replicas {
     }
 }
 
-/// The member table in a replica's status. There is none before the first membership change.
+/// The member table in a replica's status. Without a name, there is none before the first membership change.
 pub fn reported_table(status: &Report) -> Option<MemberTable> {
     MemberTable::from_text(&status.membership.as_ref()?.table).ok()
 }
@@ -300,7 +310,8 @@ pub fn is_in_live_shard(status: &Report) -> bool {
     is_member(status) && status.leader().is_some()
 }
 
-fn is_member(status: &Report) -> bool {
+/// The replica with this status belongs to a shard, and has not been excluded from it.
+pub fn is_member(status: &Report) -> bool {
     use mako_raft::shard::Role::{Halted, Removed, Replaced, Superseded, Unformed};
     status.replica.is_some()
         && !matches!(status.role(), Some(Unformed | Removed | Replaced | Superseded | Halted))

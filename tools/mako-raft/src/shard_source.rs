@@ -34,8 +34,8 @@ pub fn load(paths: &[String]) -> Result<Configuration, Unfinished> {
             if files.iter().any(|it| ClusterFile::is_one(it) && ClusterFile::read(it).is_ok()) =>
         {
             return Err(Unfinished::Arguments(
-                "-f: a cluster file must be the only file, and only status, check, transfer, backup, \
-                 accept-loss and config check take one; give the files of one shard"
+                "-f: a cluster file must be the only file, and only status, check, transfer, drain, \
+                 backup, certs, accept-loss and config check take one; give the files of one shard"
                     .to_owned(),
             ));
         }

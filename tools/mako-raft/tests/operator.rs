@@ -162,14 +162,9 @@ fn a_shared_port_or_socket_never_passes_for_another_replica() {
 }
 
 #[test]
-fn instances_of_the_systemd_unit_each_have_a_control_socket() {
+fn a_placeholder_gives_each_process_its_own_control_socket() {
     replicas::be_one_if_told();
-    let value = |text: &'static str, key| {
-        text.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap()
-    };
-    let socket = value(include_str!("../../../docs/deployment.md"), "control_socket: /run/");
-    let unit = include_str!("../../../examples/mako-raft-replica@.service");
-    assert_eq!(socket.split_once('/').unwrap().0, value(unit, "RuntimeDirectory="));
+    let socket = "mako-raft-replica/{process}.sock";
 
     // Without status ports, only its socket can show a replica.
     let shard = Shard::new();

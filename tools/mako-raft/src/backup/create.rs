@@ -30,7 +30,6 @@ pub fn run(arguments: &Backup) -> Result<String, Unfinished> {
         Some(data_dir) => from_directory(data_dir, &mut output)?,
         None => from_replica(arguments, &mut output)?,
     };
-    output.commit().map_err(|error| format!("cannot write the backup: {error}"))?;
     // This erases the progress line.
     drop(output);
     let text = format!("Wrote a {}.\n{note}", describe(&summary));
@@ -57,7 +56,12 @@ fn from_directory(data_dir: &Path, output: &mut Output) -> Result<(Summary, Stri
         );
     }
     let required = source.holdings().commit;
-    Ok((backup::copy(&mut source, required, output).map_err(String::from)?, note))
+    let summary = backup::copy(&mut source, required, &mut *output).map_err(String::from)?;
+    commit(output).map(|()| (summary, note))
+}
+
+fn commit(output: &mut Output) -> Result<(), Unfinished> {
+    Ok(output.commit().map_err(|error| format!("cannot write the backup: {error}"))?)
 }
 
 fn open_directory(path: &Path, required: Option<LogIndex>) -> Result<DirectorySource, String> {
@@ -80,6 +84,9 @@ fn from_replica(arguments: &Backup, output: &mut Output) -> Result<(Summary, Str
     let remote = Remote { replicas, target, timeout: arguments.timeout };
     let summary = backup::from_replica(&remote, &replicas.configuration.settings, output)
         .map_err(|cause| format!("{name}: {}", String::from(cause)))?;
+    commit(output)?;
+    // This is only for the status, and an earlier release refuses it.
+    let _ = remote.fetch("done");
     let note = match target.has_leader() {
         true => String::new(),
         false => format!("{name} knows no leader, so other replicas may have committed more.\n"),

@@ -40,8 +40,9 @@ fn describe(summary: &Summary) -> String {
         }
         None => "no snapshot".to_owned(),
     };
+    let shard = summary.shard_name.as_ref().map_or(String::new(), |it| format!("shard {it}, "));
     format!(
-        "backup of lineage {:016x} through entry {}, {} old: {snapshot}, {} of entries",
+        "backup of {shard}lineage {:016x} through entry {}, {} old: {snapshot}, {} of entries",
         summary.holdings.lineage,
         summary.last,
         human_age(summary.age_seconds()),

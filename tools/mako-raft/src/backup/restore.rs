@@ -60,6 +60,15 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
     let in_backup = |cause| format!("{}: {cause}", streams::input_name(&arguments.backup));
     let reader = Reader::new(streams::open(&arguments.backup, "restoring")?).map_err(in_backup)?;
     check_partitions(&reader.summary().holdings.partitions, &options).map_err(in_backup)?;
+    let names = reader.summary().shard_name.as_ref().zip(settings.shard_name.as_ref());
+    if let Some((theirs, ours)) = names.filter(|(theirs, ours)| theirs != ours && !arguments.rename)
+    {
+        return Err(in_backup(format!(
+            "it is a backup of the shard {theirs}, but the files describe {ours}; if that is \
+             intended, add --rename. Nothing was changed"
+        ))
+        .into());
+    }
     let staging = Staging::create(data_dir)?;
     let (summary, place) = write_log(reader, &staging.path(), options).map_err(in_backup)?;
     if let Some((theirs, ours)) = place.zip(cluster).filter(|(theirs, (_, ours))| theirs != ours) {

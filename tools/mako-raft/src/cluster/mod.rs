@@ -48,15 +48,7 @@ impl Cluster {
 
     /// Runs `act` for all shards at the same time.
     pub fn each<T: Send>(&self, act: impl Fn(usize, &Replicas) -> T + Sync) -> Vec<T> {
-        let act = &act;
-        std::thread::scope(|scope| {
-            let spawn = |(number, shard)| scope.spawn(move || act(number, shard));
-            let threads: Vec<_> = self.shards.iter().enumerate().map(spawn).collect();
-            let join = |it: std::thread::ScopedJoinHandle<T>| {
-                it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-            };
-            threads.into_iter().map(join).collect()
-        })
+        in_parallel(&self.shards, act)
     }
 
     /// How the replica's own place in a cluster differs from what this file says.
@@ -120,6 +112,19 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// Runs `act` for all items at the same time.
+pub fn in_parallel<I: Sync, T: Send>(items: &[I], act: impl Fn(usize, &I) -> T + Sync) -> Vec<T> {
+    let act = &act;
+    std::thread::scope(|scope| {
+        let spawn = |(number, item)| scope.spawn(move || act(number, item));
+        let threads: Vec<_> = items.iter().enumerate().map(spawn).collect();
+        let join = |it: std::thread::ScopedJoinHandle<T>| {
+            it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        };
+        threads.into_iter().map(join).collect()
+    })
 }
 
 fn is_running(report: &Report) -> bool {

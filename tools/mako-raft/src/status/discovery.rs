@@ -1,9 +1,16 @@
 //! Finds the present members of a shard, starting from files that may be stale.
 
+use std::time::Duration;
+
+use mako_raft::config::topology::Process;
 use mako_raft::shard::report::{Report, Role};
 
+use crate::cluster::in_parallel;
 use crate::replicas::{authority, is_in_live_shard, Replicas};
 use crate::reported::Reported;
+
+/// A process that has been removed for good must not slow every command down.
+const WAITING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The name of each process, with its status or the reason why it was not reached.
 pub type Survey = Vec<(String, Result<Reported, String>)>;
@@ -30,10 +37,24 @@ pub fn discover(
     };
     let is_live = |(_, survey): &(Replicas, Survey)| reached(survey).any(is_in_live_shard);
     let found = follow(known).expect("no table has been visited yet");
-    if is_live(&found) {
-        return found;
+    let (members, mut survey) = match is_live(&found) {
+        true => found,
+        false => follow(files).filter(is_live).unwrap_or(found),
+    };
+    if files.is_named() {
+        survey.extend(waiting(files, &members));
     }
-    follow(files).filter(is_live).unwrap_or(found)
+    (members, survey)
+}
+
+/// The processes that only the files list, and that run and wait to be added.
+fn waiting(files: &Replicas, members: &Replicas) -> Survey {
+    let unlisted = files.processes().iter().filter(|it| members.process(&it.name).is_err());
+    let ask =
+        |_, process: &&Process| (process.name.clone(), files.status(process, WAITING_TIMEOUT));
+    let mut survey = in_parallel(&unlisted.collect::<Vec<_>>(), ask);
+    survey.retain(|(_, answer)| answer.as_ref().is_ok_and(|it| it.role() == Some(Role::Unformed)));
+    survey
 }
 
 /// The members according to the best answer, unless they omit a replica that shows a split.

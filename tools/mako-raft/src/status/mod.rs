@@ -42,14 +42,30 @@ struct Findings {
 }
 
 /// A shard whose members are followed from one round to the next.
-struct Observed {
+pub struct Observed {
     files: Replicas,
     replicas: Replicas,
 }
 
 impl Observed {
-    fn new(replicas: Replicas) -> Self {
+    pub fn new(replicas: Replicas) -> Self {
         Self { files: replicas.as_written(), replicas }
+    }
+
+    /// The present members, and the names of those that answer.
+    pub fn members(&mut self, timeout: Duration) -> (Replicas, Vec<String>) {
+        self.look(&|| timeout, false, |replicas, answers| {
+            (replicas.clone(), reached(answers).map(|(name, _)| name).collect())
+        })
+    }
+
+    /// Whether the shard can do without all of these processes. Returns the one that leads.
+    pub fn can_stop(
+        &mut self,
+        names: &[String],
+        timeout: Duration,
+    ) -> Result<Option<String>, Unfinished> {
+        self.look(&|| timeout, true, |_, answers| check_stop(answers, names))
     }
 
     /// Asks the replicas, and passes their answers to `read`.
@@ -173,25 +189,33 @@ fn voters(answers: &Answers<'_>) -> Option<Voters> {
 
 /// The line that allows the operator to stop the process `name`.
 fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
-    check_service(answers)?;
-    // The process may hold the only correct database, unless it is known to be the wrong one.
-    let is_diverged = |(it, answer): (String, &Report)| {
-        it == name && answer.database_state == DatabaseState::Diverged
-    };
-    if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
-        return Err(Unfinished::NotYet(format!("Do not stop {name}. {problem}")));
-    }
-    if with_rejected_tls_files(answers).iter().any(|it| it == name) {
-        return Err(Unfinished::NotYet(format!(
-            "Do not stop {name}: it could not start again with its TLS files. Correct them first."
-        )));
-    }
-    let unknown = || "the leader was not reached. Check its status port.".to_owned();
-    let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(name));
-    checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {name}: {reason}")))?;
-    let leads = leader(answers).is_some_and(|leader| word(&leader.process) == name);
+    let leads = check_stop(answers, &[name.to_owned()])?.is_some();
     let advice = if leads { " It leads, so transfer leadership first." } else { "" };
     Ok(format!("{name} can be stopped.{advice}\n"))
+}
+
+/// Fails unless all of `names` can be stopped together. Returns the one that leads.
+fn check_stop(answers: &Answers<'_>, names: &[String]) -> Result<Option<String>, Unfinished> {
+    check_service(answers)?;
+    for name in names {
+        // The process may hold the only correct database, unless it is known to be the wrong one.
+        let is_diverged = |(it, answer): (String, &Report)| {
+            it == *name && answer.database_state == DatabaseState::Diverged
+        };
+        if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
+            return Err(Unfinished::NotYet(format!("Do not stop {name}. {problem}")));
+        }
+        if with_rejected_tls_files(answers).contains(name) {
+            return Err(Unfinished::NotYet(format!(
+                "Do not stop {name}: it could not start again with its TLS files. Correct them first."
+            )));
+        }
+    }
+    let unknown = || "the leader was not reached. Check its status port.".to_owned();
+    let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(names));
+    let subject = names.join(" and ");
+    checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {subject}: {reason}")))?;
+    Ok(leader(answers).map(|leader| word(&leader.process)).filter(|it| names.contains(it)))
 }
 
 /// The most serious problem, which decides the exit status.
@@ -226,6 +250,9 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
     if let Some(problem) = reached(answers).find_map(cluster_problem) {
         return Err(Unfinished::NotYet(problem));
     }
+    if let Some(problem) = reached(answers).find_map(control_socket_problem) {
+        return Err(Unfinished::NotYet(problem));
+    }
     let problem = match voters(answers) {
         Some(voters) if !voters.is_healthy() => {
             let problems: Vec<&str> = voters.problems().collect();
@@ -240,6 +267,10 @@ fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
         _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
     };
     Err(Unfinished::NotYet(problem))
+}
+
+fn control_socket_problem((name, answer): (String, &Report)) -> Option<String> {
+    Some(format!("{name} has {}.", printable(answer.control_socket_error.as_ref()?)))
 }
 
 fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
@@ -343,7 +374,27 @@ fn described(answers: &Answers<'_>) -> String {
     let commit = leader(answers).and_then(|leader| Some(leader.replica.as_ref()?.commit_index));
     let mut rows = vec![heads];
     rows.extend(answers.iter().map(|(process, answer)| row(process, answer, commit)));
-    crate::table::format(&rows, 2) + "\n" + &verdict(answers) + "\n" + &notes(answers)
+    crate::table::format(&rows, 2)
+        + "\n"
+        + &verdict(answers)
+        + "\n"
+        + &facts(answers)
+        + &notes(answers)
+}
+
+/// The name, the level, the preferred leader and the last backup, unless the leader is too old.
+fn facts(answers: &Answers<'_>) -> String {
+    let known = leader(answers).and_then(|it| Some((it, it.replica.as_ref()?)));
+    let Some((leader, replica, level)) = known.and_then(|(it, its)| Some((it, its, its.level?)))
+    else {
+        return String::new();
+    };
+    let name =
+        leader.shard_name.as_ref().map_or(String::new(), |it| format!("Name: {}. ", word(it)));
+    let preferred = replica.preferred_leader.as_ref().map_or("none".to_owned(), word);
+    let age = reached(answers).filter_map(|(_, it)| it.last_backup_age_seconds).min();
+    let backup = age.map_or("none".to_owned(), |seconds| human_age(seconds) + " ago");
+    format!("{name}Level: {level}. Preferred leader: {preferred}. Last backup: {backup}.\n")
 }
 
 /// A line for each voter that does not count, stall, snapshot operation and piece of advice.
@@ -365,8 +416,11 @@ fn notes(answers: &Answers<'_>) -> String {
             .as_ref()
             .and_then(|it| it.problem.as_deref().or(it.warning.as_deref()))
             .map(printable);
+        let is_drained = answer.replica.as_ref().is_some_and(|it| it.drained);
+        let drain = "drained; it avoids leadership until its restart or mako-raft drain --cancel";
         let notes = advice
             .into_iter()
+            .chain(is_drained.then(|| drain.to_owned()))
             .chain(watermark)
             .chain(snapshot_notes(answer))
             .chain(tls_notes(answer));

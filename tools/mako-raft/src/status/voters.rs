@@ -19,6 +19,8 @@ struct Entry {
     is_configured: bool,
     /// Why it does not count, and what to do.
     problem: Option<String>,
+    /// It still counts, but the operator has been told that it can be stopped.
+    is_drained: bool,
 }
 
 /// The voters of a shard that has a leader.
@@ -41,6 +43,8 @@ impl Voters {
         voters.entries.retain(|entry| answer_of(&entry.name).is_some() || votes(&entry.name));
         for entry in &mut voters.entries {
             let Some((_, answer)) = answer_of(&entry.name) else { continue };
+            entry.is_drained =
+                answer.iter().flat_map(|it| &it.replica).any(|replica| replica.drained);
             entry.problem = exclusion(&entry.name, answer)
                 .or(entry.problem.take())
                 .or_else(|| objection(&entry.name, answer, leader));
@@ -54,6 +58,7 @@ impl Voters {
             is_configured: voter.configured,
             problem: (!voter.counts)
                 .then(|| printable(voter.explanation.as_deref().unwrap_or("unknown"))),
+            is_drained: false,
         };
         let entries = assessment.voters.iter().map(entry).collect();
         Self { entries, quorum: assessment.quorum, spare_max: usize::MAX }
@@ -63,7 +68,12 @@ impl Voters {
     /// reports how many of them keep up with the log, but not which.
     fn listed(leader: &Report) -> Self {
         let names = leader.replica.iter().flat_map(|it| &it.voters);
-        let entry = |name| Entry { name: word(name), is_configured: true, problem: None };
+        let entry = |name| Entry {
+            name: word(name),
+            is_configured: true,
+            problem: None,
+            is_drained: false,
+        };
         let entries: Vec<Entry> = names.map(entry).collect();
         let survives = leader.replica.as_ref().and_then(|it| it.survives.as_ref());
         let spare = survives.map_or(0, |it| it.log);
@@ -83,22 +93,27 @@ impl Voters {
         self.entries.iter().filter_map(|entry| entry.problem.as_deref())
     }
 
-    /// The error says why the shard needs the process `name`.
-    pub fn can_stop(&self, name: &str) -> Result<(), String> {
-        let position = self.entries.iter().position(|entry| entry.name == name);
-        let process = ProcessId(position.unwrap_or(self.entries.len()) as u16);
-        let assessment = self.assessment();
-        assessment.can_stop(process).map_err(|_| {
-            let others = self.entries.iter().filter(|entry| entry.name != name);
-            let causes: Vec<&str> = others.filter_map(|entry| entry.problem.as_deref()).collect();
-            let causes =
-                if causes.is_empty() { "Add a voter first.".into() } else { causes.join(" ") };
-            format!(
+    /// The error says why the shard needs one of the processes `names`.
+    pub fn can_stop(&self, names: &[String]) -> Result<(), String> {
+        let (stopped, others): (Vec<&Entry>, Vec<&Entry>) =
+            self.entries.iter().partition(|entry| names.contains(&entry.name));
+        let cause = |entry: &&Entry| {
+            let drained = || format!("{} is drained. Wait for its restart.", entry.name);
+            entry.problem.clone().or(entry.is_drained.then(drained))
+        };
+        let causes: Vec<String> = others.iter().filter_map(cause).collect();
+        if others.len() - causes.len() < self.quorum {
+            let causes = match causes.join(" ") {
+                causes if !causes.is_empty() => causes,
+                _ if stopped.len() > 1 => "Choose one process with -P.".to_owned(),
+                _ => "Add a voter first.".to_owned(),
+            };
+            return Err(format!(
                 "a quorum needs {} voters that count, and fewer would remain. {causes}",
                 self.quorum
-            )
-        })?;
-        if self.spare_max == 0 && assessment.counts(process) {
+            ));
+        }
+        if stopped.iter().filter(|entry| entry.problem.is_none()).count() > self.spare_max {
             return Err("the leader reports that a follower does not keep up with the log.".into());
         }
         Ok(())

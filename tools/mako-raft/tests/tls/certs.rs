@@ -118,3 +118,54 @@ fn a_certificate_can_be_renewed_after_each_replacement_of_the_ca() {
     run(&shard, "cp ../revoked.key ca.key; rm p1.pem p1.key");
     shard.once(1, &["certs"], &["ca.key is not the key of a CA in"]);
 }
+
+/// Writes the files of two shards of a cluster into one directory, and returns their paths.
+fn two_shards(shard: &Shard) -> [String; 2] {
+    let (text, place) = (fs::read_to_string(shard.file()).unwrap(), shard.place.path());
+    fs::write(place.join("cluster.yml"), "cluster: {name: bank, shards: [a.yml, b.yml]}").unwrap();
+    [("a.yml", ":22"), ("b.yml", ":23")].map(|(name, port)| {
+        let text = text.replace(":22", port) + "raft: {cluster: cluster.yml}\n";
+        fs::write(place.join(name), text).unwrap();
+        place.join(name).display().to_string()
+    })
+}
+
+#[test]
+fn two_shards_with_their_files_in_one_directory_never_share_a_ca() {
+    let shard = Shard::new();
+    let [a, b] = two_shards(&shard);
+    for _ in 0..2 {
+        for file in [&a, &b] {
+            let output = shard.command(&["certs", "-f", file]);
+            assert!(output.status.success(), "{output:?}");
+        }
+    }
+    run(&shard, "openssl verify -CAfile ../certs-b/ca.pem ../certs-b/p1.pem");
+    run(&shard, "! openssl verify -CAfile ca.pem ../certs-b/p1.pem");
+    let output = shard.command(&["certs", "-f", &b, "--out", path(&shard, "").to_str().unwrap()]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(said(&output).contains("has the certificates of another shard"), "{output:?}");
+}
+
+#[test]
+fn the_cluster_file_gives_each_shard_a_ca_and_settings_that_work() {
+    let shard = Shard::new();
+    let files = two_shards(&shard);
+    let cluster = shard.place.path().join("cluster.yml").display().to_string();
+    let output = said(&shard.command(&["certs", "-f", &cluster]));
+    let blocks: Vec<_> = output.split("\n\n").filter(|it| it.starts_with("raft:")).collect();
+    assert_eq!(blocks.len(), 2, "{output}");
+    for (file, block) in files.iter().zip(blocks) {
+        let text = fs::read_to_string(file).unwrap();
+        let settings = format!("{block}\n  cluster: cluster.yml");
+        fs::write(file, text.replace("raft: {cluster: cluster.yml}", &settings)).unwrap();
+    }
+    for file in files.iter().chain([&cluster]) {
+        let checked = shard.command(&["config", "check", file]);
+        assert!(checked.status.success(), "{checked:?}");
+    }
+    run(&shard, "openssl verify -CAfile cluster-ca.pem shard0/p1.pem shard1/p1.pem");
+    run(&shard, "! openssl verify -CAfile shard0/ca.pem shard1/p1.pem");
+    let again = shard.command(&["certs", "-f", &cluster]);
+    assert!(again.status.success() && !said(&again).contains("created"), "{again:?}");
+}

@@ -1,4 +1,6 @@
-//! `mako-raft certs`: creates a CA and the certificates of a shard. It never changes a file.
+//! `mako-raft certs`: creates a CA and the certificates of a shard. It never replaces one.
+
+mod directory;
 
 use std::fmt::Write as _;
 use std::fs::{self, OpenOptions};
@@ -16,10 +18,13 @@ use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
 
 use crate::arguments::Certs;
+use crate::cluster::Cluster;
 use crate::replicas::{Replicas, CLIENT_CERTIFICATE};
 use crate::Unfinished;
+use directory::Owner;
 
 const CA: &str = "ca";
+const CLUSTER_CA: &str = "cluster-ca.pem";
 const CA_NAME_PREFIX: &str = "mako-raft CA ";
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const CA_DAYS_MIN: u32 = 3_650;
@@ -66,19 +71,78 @@ struct Wanted {
 }
 
 pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
-    let replicas = Replicas::of(&arguments.shard)?;
-    let beside_file = || Path::new(&arguments.shard.files[0]).with_file_name("certs");
-    let directory = arguments.out.clone().unwrap_or_else(beside_file);
+    if let Some(cluster) = Cluster::named_by(&arguments.shard.files)? {
+        return for_cluster(&cluster, arguments);
+    }
+    let (replicas, file) = (Replicas::of(&arguments.shard)?, &arguments.shard.files[0]);
+    let default = Owner::of(&replicas).default_directory(Path::new(file));
+    let directory = arguments.out.as_ref().unwrap_or(&default);
+    let mut text = issue(&replicas, directory, arguments.days)?;
+    // During a rotation the settings must keep naming the files that the replicas watch.
+    let configured = replicas.configuration.settings.tls.ca.as_deref();
+    let is_displaced = arguments.out.is_none() && !default.ends_with("certs");
+    if configured.is_none_or(|ca| is_displaced && ca.parent() != Some(directory)) {
+        let place = match &arguments.out {
+            Some(out) => absolute(out)?,
+            None => default.file_name().unwrap_or_default().into(),
+        };
+        text += &settings_to_add(file, &place);
+    }
+    Ok(format!(
+        "{text}\nGive each machine ca.pem and the two files of its own process. Keep {} off those \
+         machines: it is needed only to issue more certificates.\n",
+        Pair::new(directory, CA).key.display()
+    ))
+}
+
+/// Each shard gets a CA of its own, and trusts those of the others only for their reports.
+fn for_cluster(cluster: &Cluster, arguments: &Certs) -> Result<String, Unfinished> {
+    let beside_file = || Path::new(&cluster.file).with_file_name("certs");
+    let parent = absolute(&arguments.out.clone().unwrap_or_else(beside_file))?;
+    let (bundle, mut authorities) = (parent.join(CLUSTER_CA), String::new());
+    let (mut text, mut settings) = (String::new(), String::new());
+    for (number, shard) in cluster.shards.iter().enumerate() {
+        let directory = parent.join(format!("shard{number}"));
+        text += &issue(shard, &directory, arguments.days)?;
+        let ca = Pair::new(&directory, CA).cert;
+        authorities += &fs::read_to_string(&ca).map_err(|error| cannot("read", &ca, &error))?;
+        if shard.configuration.settings.tls.ca.is_none() {
+            settings += &settings_to_add(&shard.files().join(" or "), &directory);
+            let _ = writeln!(settings, "    cluster_ca: {}", quoted(&bundle));
+        }
+    }
+    match fs::read_to_string(&bundle) {
+        Ok(stored) if stored == authorities => text += &format!("kept {}\n", bundle.display()),
+        Ok(_) => {
+            crate::print(&text);
+            let remedy = "has other CAs than the shards; move it away, and repeat the command";
+            return Err(format!("{} {remedy}", bundle.display()).into());
+        }
+        Err(_) => {
+            create(&bundle, &authorities, 0o644)?;
+            text += &format!("created {}\n", bundle.display());
+        }
+    }
+    Ok(format!(
+        "{text}{settings}\nGive each machine {CLUSTER_CA}, and for each shard its ca.pem and the two \
+         files of the machine's process. Keep every ca.key off those machines.\n"
+    ))
+}
+
+/// Creates what is missing in `directory`, and returns a line for each certificate.
+fn issue(replicas: &Replicas, directory: &Path, days: u32) -> Result<String, Unfinished> {
+    let owner = Owner::of(replicas);
+    owner.check(directory)?;
     let mut wanted = Vec::new();
     for process in replicas.processes() {
         wanted.push(Wanted {
-            pair: Pair::new(&directory, &process.name),
-            parameters: replica(process, arguments.days)?,
+            pair: Pair::new(directory, &process.name),
+            parameters: replica(process, days)?,
             subject: Some(certificates::subject(&replicas.configuration, process)),
         });
     }
-    let pair = Pair::new(&directory, CLIENT_CERTIFICATE);
-    wanted.push(Wanted { pair, parameters: client(arguments.days), subject: None });
+    let pair = Pair::new(directory, CLIENT_CERTIFICATE);
+    wanted.push(Wanted { pair, parameters: client(days), subject: None });
 
     let (mut text, mut missing) = (String::new(), Vec::new());
     for Wanted { pair, parameters, .. } in &wanted {
@@ -88,39 +152,33 @@ pub fn run(arguments: &Certs) -> Result<String, Unfinished> {
             missing.push((pair, parameters));
         }
     }
-    let ca = Pair::new(&directory, CA);
+    let ca = Pair::new(directory, CA);
     if !ca.exists()? {
         if !text.is_empty() {
             let (directory, ca) = (directory.display(), ca.cert.display());
             let cause = format!("{directory} has certificates, but {ca} is missing; use --out");
             return Err(cause.into());
         }
-        fs::create_dir_all(&directory).map_err(|error| cannot("create", &directory, &error))?;
+        fs::create_dir_all(directory).map_err(|error| cannot("create", directory, &error))?;
         let key = KeyPair::generate().map_err(failed)?;
-        let certificate = authority(&key, arguments.days).self_signed(&key).map_err(failed)?;
+        let certificate = authority(&key, days).self_signed(&key).map_err(failed)?;
         text += &ca.write(&certificate.pem(), &key)?;
     }
     if !missing.is_empty() {
         let issuer = load_authority(&ca)?;
-        for (pair, parameters) in missing {
+        for (pair, parameters) in &missing {
             let key = KeyPair::generate().map_err(failed)?;
             text +=
                 &pair.write(&parameters.signed_by(&key, &issuer).map_err(failed)?.pem(), &key)?;
         }
     }
+    // A directory of an earlier release has no mark, and may be read-only if nothing is missing.
+    owner.claim(directory).or_else(|error| if missing.is_empty() { Ok(()) } else { Err(error) })?;
     if let Err(problems) = check_all(&wanted, &ca) {
         crate::print(&text);
         return Err(problems.into());
     }
-    // During a rotation the settings must keep naming the files that the replicas watch.
-    if replicas.configuration.settings.tls.ca.is_none() {
-        text += &settings_to_add(arguments)?;
-    }
-    Ok(format!(
-        "{text}\nGive each machine ca.pem and the two files of its own process. Keep {} off those \
-         machines: it is needed only to issue more certificates.\n",
-        ca.key.display()
-    ))
+    Ok(text)
 }
 
 /// The directory may have held expired certificates, or those of another CA or another process.
@@ -139,22 +197,26 @@ fn check_all(wanted: &[Wanted], ca: &Pair) -> Result<(), String> {
     ))
 }
 
-fn settings_to_add(arguments: &Certs) -> Result<String, String> {
-    let place = match &arguments.out {
-        Some(out) => std::path::absolute(out).map_err(|error| cannot("find", out, &error))?,
-        None => PathBuf::from("certs"),
-    };
-    let path = |name: &str| serde_json::Value::from(place.join(name).to_string_lossy());
-    Ok(format!(
+fn absolute(path: &Path) -> Result<PathBuf, String> {
+    std::path::absolute(path).map_err(|error| cannot("find", path, &error))
+}
+
+fn quoted(path: &Path) -> serde_json::Value {
+    path.to_string_lossy().into()
+}
+
+fn settings_to_add(file: &str, place: &Path) -> String {
+    let path = |name: &str| quoted(&place.join(name));
+    format!(
         "\nAdd this to {}:\n\nraft:\n  tls:\n    ca: {}\n    cert: {}\n    key: {}\n",
-        match arguments.shard.files[0].as_str() {
+        match file {
             path if crate::shard_source::is_replica(path) => "the configuration (Builder::tls)",
             file => file,
         },
         path("ca.pem"),
         path(&format!("{PROCESS_PLACEHOLDER}.pem")),
         path(&format!("{PROCESS_PLACEHOLDER}.key")),
-    ))
+    )
 }
 
 fn parameters(name: &str, days: u32) -> CertificateParams {

@@ -1,0 +1,145 @@
+//! `mako-raft drain`: prepares the replicas on this machine for a stop.
+//!
+//! A drained replica counts as stopped for every other drain. The command therefore waits for the
+//! shards before it drains anything, so that two machines take turns instead of blocking each other.
+
+use std::net::UdpSocket;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use mako_raft::config::topology::Process;
+
+use crate::arguments::Drain;
+use crate::ask::{self, Socket};
+use crate::cluster::{self, in_parallel, Cluster};
+use crate::replicas::Replicas;
+use crate::status::{printable, Observed};
+use crate::Unfinished;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A replica that is down must not use up the whole wait.
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The replicas of one shard on this machine.
+struct Local {
+    shard: Mutex<Observed>,
+    sockets: Vec<Socket>,
+}
+
+pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
+    let shards = match Cluster::named_by(&arguments.shard.files)? {
+        Some(cluster) => cluster.shards,
+        None => vec![Replicas::of(&arguments.shard)?],
+    };
+    let found = in_parallel(&shards, |_, shard| Local::find(shard, arguments.process.as_deref()));
+    worst(&found)?;
+    let locals: Vec<Local> = found.into_iter().flatten().collect();
+    let Some(subject) = describe(&locals) else {
+        let name = arguments.process.as_deref().map_or(String::new(), |it| format!(" {it:?}"));
+        return Err(Unfinished::Failed(format!(
+            "No replica{name} accepts commands on this machine. Run this on a replica's machine, as \
+             root or as the user that the replica runs as."
+        )));
+    };
+    if arguments.cancel {
+        worst(&in_parallel(&locals, |_, local| local.send("/drain/cancel")))?;
+        return Ok(format!("Cancelled the drain of {subject}.\n"));
+    }
+    let deadline = Instant::now() + arguments.timeout;
+    let until = |step: fn(&Local) -> Result<(), Unfinished>, consequence: &str| loop {
+        match worst(&in_parallel(&locals, |_, local| step(local))) {
+            Err(problem) if Instant::now() >= deadline => {
+                return Err(problem.saying(format!("{}\n{consequence}", problem.text())));
+            }
+            Err(wrong @ Unfinished::Arguments(_)) => return Err(wrong),
+            Err(_) => std::thread::sleep(POLL_INTERVAL),
+            Ok(()) => return Ok(()),
+        }
+    };
+    until(|local| local.can_stop().map(drop), "Nothing was changed.")?;
+    until(Local::drain, "Repeat the command, or end the drain with --cancel.")?;
+    Ok(format!("Drained {subject}, which can now be stopped.\n"))
+}
+
+/// A single shard needs no number in the message.
+fn worst<T>(results: &[Result<T, Unfinished>]) -> Result<(), Unfinished> {
+    match results {
+        [Err(problem)] => Err(problem.saying(problem.text().to_owned())),
+        results => cluster::worst(results),
+    }
+}
+
+/// `None` if no shard has a replica here.
+fn describe(locals: &[Local]) -> Option<String> {
+    let mut names: Vec<String> = locals.iter().flat_map(Local::names).collect();
+    names.sort();
+    names.dedup();
+    let shards = match locals.iter().filter(|it| !it.sockets.is_empty()).count() {
+        0 => return None,
+        _ if locals.len() == 1 => String::new(),
+        count => format!(" in {count} of {} shards", locals.len()),
+    };
+    Some(names.join(", ") + &shards)
+}
+
+impl Local {
+    fn find(shard: &Replicas, only: Option<&str>) -> Result<Self, Unfinished> {
+        let mut observed = Observed::new(shard.clone());
+        let (members, running) = observed.members(POLL_TIMEOUT);
+        let (only, mut sockets) = (only.or(shard.origin()), Vec::new());
+        for process in
+            members.processes().iter().filter(|it| only.is_none_or(|name| it.name == name))
+        {
+            match members.control_socket(process) {
+                Ok((_, status)) if status.ready.is_none() => {
+                    let name = printable(&process.name);
+                    return Err(format!(
+                        "{name} runs a version without this command. Use mako-raft transfer."
+                    )
+                    .into());
+                }
+                Ok((socket, _)) => sockets.push(socket),
+                // The operator would stop it although it has not been drained.
+                Err(problem) if running.contains(&process.name) && has_local_address(process) => {
+                    return Err(problem);
+                }
+                Err(_) => {}
+            }
+        }
+        Ok(Self { shard: Mutex::new(observed), sockets })
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.sockets.iter().map(|socket| printable(socket.replica.process())).collect()
+    }
+
+    fn send(&self, command: &str) -> Result<(), Unfinished> {
+        for socket in &self.sockets {
+            let name = printable(socket.replica.process());
+            ask::poll(socket, command).map_err(|why| format!("{name}: {why}"))?.map(drop)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the one of these replicas that still leads.
+    fn can_stop(&self) -> Result<Option<String>, Unfinished> {
+        if self.sockets.is_empty() {
+            return Ok(None);
+        }
+        self.shard.lock().expect("a panic ends the command").can_stop(&self.names(), POLL_TIMEOUT)
+    }
+
+    /// It is repeated, because a replica that restarts forgets it.
+    fn drain(&self) -> Result<(), Unfinished> {
+        self.send("/drain")?;
+        match self.can_stop()? {
+            Some(name) => Err(Unfinished::NotYet(format!("Do not stop {name}: it still leads."))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn has_local_address(process: &Process) -> bool {
+    let mut addresses = process.host_address().look_up(0).into_iter().flatten();
+    addresses.any(|address| UdpSocket::bind(address).is_ok())
+}
