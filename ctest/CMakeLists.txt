@@ -79,7 +79,16 @@ mako_raft_strict(failing_sync)
 mako_raft_driver_test(examples.a_shard_whose_logs_are_cut_comes_back_from_its_disks TIMEOUT 300 RUN_SERIAL ON)
 target_link_libraries(example_c PRIVATE MakoRaft::mako_raft)
 target_link_libraries(example_cc PRIVATE MakoRaft::helper)
-mako_raft_driver_programs(example_c example_cc example_table failing_sync)
+add_executable(example_service "${MAKO_RAFT_ROOT}/examples/service.cc")
+target_link_libraries(example_service PRIVATE MakoRaft::mako_raft)
+target_compile_features(example_service PRIVATE cxx_std_17)
+mako_raft_strict(example_service)
+mako_raft_driver_programs(example_c example_cc example_table example_service failing_sync)
+
+mako_raft_driver_cases(cases pods)
+foreach(case IN LISTS cases)
+  mako_raft_driver_test(pods.${case} TIMEOUT 240 LABELS pods SKIP_RETURN_CODE 77)
+endforeach()
 
 # --- the surface --------------------------------------------------------------------------------
 

@@ -48,7 +48,7 @@ systemd_unit() {
   need systemd-analyze
   # The program must exist. Unknown keys are only reported, so any message about the unit is a failure.
   local unit=$work/mako-raft-replica@p1.service said
-  sed "s|^ExecStart=[^ ]*|ExecStart=$BASH|" "$source/examples/mako-raft-replica@.service" >"$unit"
+  sed -E "s|^(Exec[A-Za-z]*=-?)[^ ]*|\1$BASH|" "$source/examples/mako-raft-replica@.service" >"$unit"
   said=$(systemd-analyze verify --man=no "$unit" 2>&1) || fail "$said"
   [[ $said != *mako-raft-replica* ]] || fail "$said"
 }

@@ -8,6 +8,7 @@
 //! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
 //! - `network/`: the emulated network
+//! - `pods/`: emulated pods, with a DNS server that lags
 //! - `cases/`: the tests that ctest runs
 //! - `soak/`: the long runs of `scripts/soak.sh`
 //! - `demo.rs`: the run that `scripts/demo.sh` shows
@@ -19,6 +20,7 @@ mod demo;
 mod harness;
 mod network;
 mod node;
+mod pods;
 mod shard;
 mod shards;
 mod soak;

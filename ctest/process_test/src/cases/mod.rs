@@ -14,6 +14,7 @@ macro_rules! cases {
 mod cluster;
 mod examples;
 pub mod network;
+mod pods;
 mod shards;
 pub mod snapshots;
 mod surface;
@@ -33,6 +34,7 @@ pub fn all() -> Vec<Test> {
         Network::start();
         case(Plan::default());
     }));
+    tests.extend(group("pods", pods::all(), |case| case()));
     tests.extend(group("shards", shards::all(), |case| case(Plan::default())));
     tests.extend(group("snapshots", snapshots::all(), |case| case(Plan::default())));
     tests.extend(group("examples", examples::CASES, |case| case()));

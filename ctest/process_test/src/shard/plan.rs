@@ -181,7 +181,7 @@ impl Plan {
     }
 
     /// Passes the settings to a host.
-    pub(super) fn configure(&self, command: &mut Command) {
+    pub fn configure(&self, command: &mut Command) {
         // Variables, because earlier versions refuse a file with keys that they do not know.
         for (key, value) in &self.settings {
             command.env(format!("MAKO_RAFT_{}", key.to_uppercase()), value);

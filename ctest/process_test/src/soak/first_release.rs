@@ -13,6 +13,7 @@ const BATCH: u64 = 500;
 enum Version {
     Old,
     NewAtLevel0,
+    /// With a shard name.
     New,
 }
 
@@ -67,6 +68,9 @@ impl Soak<'_> {
         let mut command = self.shard.replica_command(i, &host);
         if matches!(version, Version::NewAtLevel0) {
             command.env("MAKO_RAFT_LEVEL_MAX", "0");
+        }
+        if matches!(version, Version::New) {
+            command.env("MAKO_RAFT_SHARD_NAME", "upgraded");
         }
         if self.storage == Storage::Disk {
             command.arg("-r").arg(self.shard.data_dir(i));

@@ -18,6 +18,8 @@ enum Fault {
     /// Another shard's leader is killed during the recovery.
     KillTwoLeaders,
     Transfer,
+    /// A machine is drained and restarted.
+    Maintenance,
     Snapshot,
     Check,
     Backup,
@@ -30,7 +32,7 @@ pub fn run(plan: Plan, count: u16, minutes: u64, seed: u64) {
     let plan = shards::plan(plan).rate(10).patience(Duration::from_secs(120));
     let mut faults =
         vec![(Kill, 4), (Freeze, 2), (LoseRegion, 2), (KillTwoLeaders, 2), (Transfer, 2)];
-    faults.extend([ShutDown, Wipe, Snapshot, Check, Backup].map(|fault| (fault, 1)));
+    faults.extend([ShutDown, Maintenance, Wipe, Snapshot, Check, Backup].map(|fault| (fault, 1)));
     faults.extend(plan.is_on_disk().then_some((KillAll, 1)));
     let (mut shards, mut injector) = (Shards::start(&plan, count), Injector::new(seed));
     let end = Instant::now() + Duration::from_secs(60 * minutes);
@@ -77,6 +79,10 @@ fn strike(shards: &mut Shards, fault: Fault, injector: &mut Injector<Fault>) {
         Fault::Transfer => {
             shards.tool(&format!("transfer -f cluster.yml --to {name}"), 0);
             ends_epoch = victim != region;
+        }
+        Fault::Maintenance => {
+            shards.tool(&format!("drain -f cluster.yml -P {name} --timeout 120"), 0);
+            shards.iter_mut().for_each(|shard| shard[victim].shut_down());
         }
         Fault::Snapshot => {
             shards[number].tool(victim, &format!("snapshot -f shard.yml -P {name}"), 0);

@@ -51,9 +51,12 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
         replace(&mut shard, i, "rolled back");
     }
 
+    // The earlier release ignores the variable.
     shard.use_version(new, None);
+    shard.set("shard_name", "upgraded");
     for i in shard.roles().into_iter().rev() {
-        replace(&mut shard, i, "upgraded");
+        replace(&mut shard, i, "upgraded and named");
+        shard.wait("/ready", || shard[i].report().ready == Some(true));
     }
     let [leader, _, _] = shard.roles();
     rebuild(&mut shard, leader, "was wiped and loaded a snapshot");

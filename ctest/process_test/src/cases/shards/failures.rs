@@ -107,7 +107,10 @@ fn a_cluster_with_tls_follows_a_member_that_no_file_lists(plan: Plan) {
     for (number, shard) in shards.iter().enumerate() {
         shard.tool(0, "certs -f shard.yml --out tls", 0);
         if number == 0 {
-            assert!(shard.tool(0, "config check shard.yml", 1).contains("others.pem"));
+            let mut check = shard.tool_command(0, "config check shard.yml");
+            plan.configure(&mut check);
+            let output = check.output().unwrap();
+            assert!(String::from_utf8_lossy(&output.stderr).contains("others.pem"), "{output:?}");
         }
         fs::copy(shard.path("tls/ca.pem"), shards[1 - number].path("others.pem")).unwrap();
     }

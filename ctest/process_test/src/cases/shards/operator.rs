@@ -1,4 +1,4 @@
-//! Backups of a cluster, and files that are wrong.
+//! Backups and maintenance of a cluster, and files that are wrong.
 
 use std::fs;
 
@@ -13,6 +13,7 @@ cases! {
     a_cluster_in_memory_is_backed_up_from_two_machines,
     backups_of_different_epochs_do_not_form_a_cluster,
     a_wrong_cluster_file_is_named,
+    a_machine_is_restarted_with_one_command_before_and_one_after,
 }
 
 /// Returns the epoch of the backup.
@@ -115,4 +116,20 @@ fn a_wrong_cluster_file_is_named(plan: Plan) {
     shards.iter_mut().for_each(|shard| shard.all().for_each(|i| shard.start(i)));
     shards[0].await_log(0, "its cluster is named \"staging\", and this one \"bank\"");
     assert!(shards.tool("status -f cluster.yml", 1).contains("in the cluster \"staging\""));
+}
+
+fn a_machine_is_restarted_with_one_command_before_and_one_after(plan: Plan) {
+    let mut shards = Shards::start(&shards::plan(plan), 3);
+    let region = shards.await_region();
+    // All replicas of the test run on this machine.
+    assert!(shards.tool("drain -f cluster.yml --timeout 0", 3).contains("Choose one process"));
+    let (command, epoch) =
+        (format!("drain -f cluster.yml -P {}", shards[0][region].name()), shards.epoch());
+    assert!(shards.tool(&command, 0).contains("in 3 of 3 shards"));
+    shards.await_service(epoch);
+    assert_ne!(shards.await_region(), region);
+    assert_eq!(shards.total("dropped") + shards.total("undone"), 0);
+    shards.iter_mut().for_each(|shard| shard[region].shut_down());
+    shards.start_all();
+    shards.audit();
 }

@@ -13,6 +13,7 @@ mod compaction;
 mod damage;
 mod early_logs;
 mod leadership;
+mod maintenance;
 mod member_identity;
 pub mod membership;
 mod operator;
@@ -30,6 +31,7 @@ pub fn all() -> impl Iterator<Item = &'static Case> {
         .chain(bank::CASES)
         .chain(bootstrap::CASES)
         .chain(early_logs::CASES)
+        .chain(maintenance::CASES)
         .chain(member_identity::CASES)
         .chain(membership::CASES)
         .chain(rebuilds::CASES)

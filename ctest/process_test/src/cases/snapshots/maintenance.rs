@@ -1,0 +1,126 @@
+//! Drains, probes and shard names.
+
+use std::fs;
+
+use crate::bank;
+use crate::shard::{Plan, Replica, Shard, Storage};
+
+cases! {
+    a_drained_leader_leads_again_after_its_restart_or_a_cancellation,
+    no_replica_is_healthy_under_a_leader_that_accepts_no_logs,
+    a_learner_is_ready_once_it_has_replayed,
+    a_shard_on_disk_gains_a_name_and_keeps_it,
+    a_shard_in_memory_gains_a_name_and_keeps_it,
+    two_shards_with_one_path_get_a_control_socket_each,
+}
+
+fn passes(replica: &Replica, probe: &str) -> bool {
+    replica.page(probe).is_some_and(|body| body == "ok\n")
+}
+
+fn a_drained_leader_leads_again_after_its_restart_or_a_cancellation(plan: Plan) {
+    let mut shard = plan.knobs("pause=1").start();
+    shard.await_status();
+    shard.tool(0, "drain -f shard.yml -P localhost", 0);
+    let leader = shard.leader();
+    assert!(leader != 0 && !passes(&shard[0], "/leader"));
+    shard.wait("/leader", || passes(&shard[leader], "/leader"));
+    let status = shard.tool(0, "status -f shard.yml --wait 60", 0);
+    assert!(
+        status.contains("Preferred leader: localhost.") && status.contains("localhost: drained")
+    );
+
+    // A second machine has to wait for its turn.
+    let refusal = shard.tool(1, "drain -f shard.yml -P p1 --timeout 0", 3);
+    assert!(refusal.contains("localhost is drained") && refusal.contains("Nothing was changed"));
+    shard.tool(1, "status -f shard.yml --can-stop p2", 3);
+    shard.assert_stays("the leader", || shard[0].get("leads") == 0);
+
+    shard.tool(0, "drain -f shard.yml -P localhost --cancel", 0);
+    shard.wait("the return", || passes(&shard[0], "/leader"));
+    shard.tool(0, "drain -f shard.yml -P localhost", 0);
+    assert_eq!(["refused", "lost"].map(|field| shard.total(field)), [0; 2]);
+    shard[0].shut_down();
+    shard.start(0);
+    shard.wait("the return", || passes(&shard[0], "/leader"));
+    shard.converge();
+}
+
+/// Without level 7, a host with a watermark is never started.
+fn no_replica_is_healthy_under_a_leader_that_accepts_no_logs(plan: Plan) {
+    let mut shard = bank::plan(plan).light().set("level_max", "6").create();
+    shard.all().for_each(|i| shard.start(i));
+    let names_leader = |it: &Replica| {
+        it.page("/health")
+            .is_some_and(|body| body.contains("needs level 7") || body.contains("accepts no logs"))
+    };
+    shard.wait("every replica to say so", || shard.up().all(names_leader));
+    assert!(shard.up().all(|it| !passes(it, "/leader")));
+}
+
+fn a_learner_is_ready_once_it_has_replayed(plan: Plan) {
+    let mut shard = plan.replicas(4).with_learner().start();
+    shard.wait("/ready", || shard.up().all(|it| passes(it, "/ready")));
+    shard.await_commits(crate::shard::MIB);
+    shard[3].kill();
+    shard.start_with(3, "hold_apply=1");
+    shard.wait("its leader", || shard[3].report().leader().is_some());
+    shard.assert_stays("/ready", || !passes(&shard[3], "/ready"));
+    shard[3].tell("hold_apply=0");
+    shard.wait("/ready", || passes(&shard[3], "/ready"));
+}
+
+fn gain_a_name(plan: Plan) -> Shard {
+    let mut shard = plan.knobs("pause=1").start();
+    shard.set("shard_name", "orders");
+    for i in shard.all() {
+        shard.tool(i, &format!("drain -f shard.yml -P {}", shard[i].name()), 0);
+        assert_eq!(["refused", "lost"].map(|field| shard.total(field)), [0; 2]);
+        shard[i].shut_down();
+        shard.start(i);
+        shard.wait("/ready", || passes(&shard[i], "/ready"));
+    }
+    assert!(shard.tool(0, "status -f shard.yml --wait 60", 0).contains("Name: orders."));
+    shard.converge();
+    shard.tool(1, "backup -f shard.yml -P p1 -o backup", 0);
+    shard[2].shut_down();
+    shard.set("shard_name", "payments");
+    let restore = "restore -f shard.yml -P localhost -r restored backup";
+    assert!(shard.tool(0, restore, 1).contains("a backup of the shard orders"));
+    shard.tool(0, &format!("{restore} --rename"), 0);
+    shard
+}
+
+fn a_shard_on_disk_gains_a_name_and_keeps_it(plan: Plan) {
+    let shard = gain_a_name(plan);
+    let messages = shard.failed_start(2);
+    assert!(messages.contains("belongs to the shard \"orders\", but \"payments\""), "{messages}");
+    shard.tool(2, "backup -r p2.data -o offline", 0);
+    assert!(shard.tool(2, "log verify offline", 0).contains("backup of shard orders"));
+}
+
+fn a_shard_in_memory_gains_a_name_and_keeps_it(plan: Plan) {
+    let mut shard = gain_a_name(plan.storage(Storage::Memory));
+    shard.start(2);
+    shard.await_advice(2, "another name");
+    shard.assert_stay_empty(&[2]);
+}
+
+fn two_shards_with_one_path_get_a_control_socket_each(plan: Plan) {
+    let plan = plan.light().knobs("pause=1").replicas(1);
+    let mut shards = [plan.clone().create(), plan.elsewhere().create()];
+    let path = shards[0].path("{process}.shared");
+    for shard in &mut shards {
+        shard.use_default_sockets();
+        let text = fs::read_to_string(shard.path("shard.yml")).unwrap();
+        fs::write(shard.path("shard.yml"), format!("{text}raft:\n  control_socket: {path:?}\n"))
+            .unwrap();
+        shard.start(0);
+        shard.await_status();
+    }
+    assert!(shards[1][0].log().contains("another process listens there"));
+    for shard in &shards {
+        shard.tool(0, "snapshot -f shard.yml", 0);
+        assert!(shard[0].part(|it| it.snapshot).stored.is_some());
+    }
+}
