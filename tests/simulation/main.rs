@@ -170,7 +170,7 @@ fn an_adoption_leaves_the_old_state_or_the_adopted_one_whenever_the_adopter_fail
 
 #[test]
 fn a_careless_operator_cannot_split_a_shard_that_can_be_reached() {
-    let situations = all_hold(Profile::Careless, 600..700).situations;
+    let situations = all_hold(Profile::Careless, 16_000_100..16_000_200).situations;
     assert!(situations.are_all_reached(), "{situations}");
 }
 
