@@ -31,7 +31,8 @@ set(mako_raft_doc_dir "${CMAKE_INSTALL_DATADIR}/doc/mako-raft")
 set(mako_raft_staging "${CMAKE_CURRENT_BINARY_DIR}/install_files")
 file(MAKE_DIRECTORY "${mako_raft_staging}")
 
-install(DIRECTORY "${MAKO_RAFT_ROOT}/examples" "${MAKO_RAFT_ROOT}/configs" DESTINATION "${mako_raft_data_dir}")
+install(DIRECTORY "${MAKO_RAFT_ROOT}/examples" "${MAKO_RAFT_ROOT}/configs" DESTINATION "${mako_raft_data_dir}"
+  PATTERN "*.deb" EXCLUDE)
 install(DIRECTORY "${MAKO_RAFT_ROOT}/tools/grafana" "${MAKO_RAFT_ROOT}/tools/prometheus"
   DESTINATION "${mako_raft_data_dir}/tools")
 install(FILES "${MAKO_RAFT_ROOT}/README.md" "${MAKO_RAFT_ROOT}/CHANGELOG.md" "${MAKO_RAFT_ROOT}/CONTRIBUTING.md"
