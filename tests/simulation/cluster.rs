@@ -102,14 +102,16 @@ fn a_seal_that_never_commits_is_not_used() -> Checked {
     (0..4).try_for_each(seal_without_a_majority)
 }
 
-/// A leader proposes a planned seal when it reaches the other shards, but none of its followers.
+/// A leader ends the epoch when it hears the other shards, but none of its followers. They have more
+/// promises than it knows, so the seal of its successor differs from its own.
 pub fn seal_without_a_majority(seed: u64) -> Checked {
     let mut world = gathered(seed)?;
     let (leader, shard) = (world.leaders().unwrap()[0], &mut world.shards[0]);
     for follower in [(leader + 1) % 3, (leader + 2) % 3] {
-        shard.block(leader, follower, 5_000);
+        shard.block(follower, leader, 5_000);
     }
-    shard.ask(leader, |replica| replica.end_cluster_epoch(replica.status().cluster.unwrap().epoch));
+    world.run_us(150_000)?;
+    world.shards[0].ask(leader, |it| it.cluster_call_failed(it.status().cluster.unwrap().epoch));
     world.run_us(6_000_000)?;
     faults::finish(&mut world, false)
 }
