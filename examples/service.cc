@@ -41,6 +41,8 @@ void stop() {
 }
 
 // A log is a key, a space and a value.
+std::string log_of(const std::string& key, const std::string& value) { return key + ' ' + value; }
+
 void store(std::map<std::string, std::string>& into, const std::string& log) {
   const size_t space = log.find(' ');
   into[log.substr(0, space)] = log.substr(space + 1);
@@ -54,7 +56,7 @@ void apply(void*, const mako_raft_committed_log* log, mako_raft_output*) {
 // The library applies no log during the next three callbacks.
 bool save(void*, uint32_t, mako_raft_output* output) {
   for (const auto& [key, value] : values) {
-    const std::string log = key + ' ' + value;
+    const std::string log = log_of(key, value);
     const uint64_t length = log.size();
     if (mako_raft_output_write(output, &length, sizeof length) != MAKO_RAFT_OK ||
         mako_raft_output_write(output, log.data(), length) != MAKO_RAFT_OK) {
@@ -86,7 +88,7 @@ bool load(void*, uint32_t, mako_raft_input* input) {
 bool digest(void*, uint32_t, uint64_t* hash, uint32_t* version) {
   *hash = 0xcbf29ce484222325;
   for (const auto& [key, value] : values) {
-    for (const unsigned char byte : key + ' ' + std::to_string(value.size()) + ' ' + value) {
+    for (const unsigned char byte : log_of(key, log_of(std::to_string(value.size()), value))) {
       *hash = (*hash ^ byte) * 0x100000001b3;
     }
   }
@@ -129,7 +131,7 @@ std::string answer(const mako_raft_shard* shard, const Request& request) {
     return response("503 Service Unavailable", mako_raft_last_error() + std::string("\n"));
   };
   if (request.method == "PUT") {
-    const std::string log = request.key + ' ' + request.body;
+    const std::string log = log_of(request.key, request.body);
     mako_raft_receipt* receipt = nullptr;
     const bool is_applied =
         mako_raft_shard_submit(shard, 0, log.data(), log.size(), &receipt) == MAKO_RAFT_OK &&

@@ -183,6 +183,7 @@ impl Deployment {
     pub fn tool_command(&self, i: usize, arguments: &str) -> Command {
         let mut command = self.command(&programs::path("mako-raft"), i);
         command.envs(self.plan.setting("bootstrap").map(|it| ("MAKO_RAFT_BOOTSTRAP", it)));
+        command.envs(self.plan.setting("shard_name").map(|it| ("MAKO_RAFT_SHARD_NAME", it)));
         command.args(arguments.split(' '));
         command
     }

@@ -71,6 +71,8 @@ fn a_shard_without_a_majority_stops_the_cluster_and_is_named(plan: Plan) {
     assert!(shards.tool("status -f cluster.yml", 1).contains("shard 1\n"));
     let metrics = shards[0][region].page("/metrics").unwrap();
     assert!(metrics.contains("mako_raft_cluster_waits_for_shard 1\n"), "{metrics}");
+    let fails = |probe| shards[0].up().all(|it| it.page(probe).unwrap() != "ok\n");
+    shards[0].wait("the probes to fail", || fails("/health") && fails("/leader"));
     shards.start_all();
     shards.audit();
 }

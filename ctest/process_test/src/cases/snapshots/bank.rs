@@ -42,9 +42,9 @@ fn the_bank_survives_a_frozen_leader(plan: Plan) {
 }
 
 fn a_frozen_bank_undoes_instead_of_reloading_unless_its_undo_fails(plan: Plan) {
-    // Without compaction, nothing else makes a replica load a snapshot.
+    // Without compaction, and without markers that could be lost, nothing else causes a load.
     let plan = bank::plan(plan).unset(&["log_disk_bytes", "log_memory_bytes"]);
-    let mut shard = plan.set("election_ms", "1000").knobs("undo=1 log_bytes=0").start();
+    let mut shard = plan.set("election_ms", "1000").knobs("undo=1 markers=0 log_bytes=0").start();
     for (fails, outcome) in [(0, "undone"), (1, "loads")] {
         bank::await_transfers(&shard, 300);
         let leader = shard.leader();

@@ -2,12 +2,11 @@
 
 use std::fs;
 
-use crate::bank;
 use crate::shard::{Plan, Replica, Shard, Storage};
 
 cases! {
     a_drained_leader_leads_again_after_its_restart_or_a_cancellation,
-    no_replica_is_healthy_under_a_leader_that_accepts_no_logs,
+    no_follower_is_healthy_under_a_leader_that_accepts_no_logs,
     a_learner_is_ready_once_it_has_replayed,
     a_shard_on_disk_gains_a_name_and_keeps_it,
     a_shard_in_memory_gains_a_name_and_keeps_it,
@@ -19,7 +18,8 @@ fn passes(replica: &Replica, probe: &str) -> bool {
 }
 
 fn a_drained_leader_leads_again_after_its_restart_or_a_cancellation(plan: Plan) {
-    let mut shard = plan.knobs("pause=1").start();
+    let mut shard = plan.unset(&["preferred_leader"]).knobs("pause=1").start();
+    shard.wait("the preferred leader", || passes(&shard[0], "/leader"));
     shard.await_status();
     shard.tool(0, "drain -f shard.yml -P localhost", 0);
     let leader = shard.leader();
@@ -46,20 +46,23 @@ fn a_drained_leader_leads_again_after_its_restart_or_a_cancellation(plan: Plan) 
     shard.converge();
 }
 
-/// Without level 7, a host with a watermark is never started.
-fn no_replica_is_healthy_under_a_leader_that_accepts_no_logs(plan: Plan) {
-    let mut shard = bank::plan(plan).light().set("level_max", "6").create();
-    shard.all().for_each(|i| shard.start(i));
-    let names_leader = |it: &Replica| {
-        it.page("/health")
-            .is_some_and(|body| body.contains("needs level 7") || body.contains("accepts no logs"))
-    };
-    shard.wait("every replica to say so", || shard.up().all(names_leader));
-    assert!(shard.up().all(|it| !passes(it, "/leader")));
+/// In memory, the leader's submitters wait for a member whose callbacks hang.
+fn no_follower_is_healthy_under_a_leader_that_accepts_no_logs(plan: Plan) {
+    let shard = plan.storage(Storage::Memory).set("slow_member_ms", "600000").start();
+    let [leader, slow, other] = shard.roles();
+    shard[slow].tell("hold_apply=1");
+    let reason = format!("the leader, {}, accepts no logs", shard[leader].name());
+    shard.wait(&reason, || shard[other].page("/health").unwrap().contains(&reason));
+    shard[slow].tell("hold_apply=0");
+    shard.wait("/health", || shard.up().all(|it| passes(it, "/health")));
 }
 
 fn a_learner_is_ready_once_it_has_replayed(plan: Plan) {
-    let mut shard = plan.replicas(4).with_learner().start();
+    // A snapshot would bring it up to date without any replay.
+    let plan = plan.unset(&["log_disk_bytes", "log_memory_bytes"]);
+    let mut shard = plan.replicas(4).with_learner().create();
+    shard.all().for_each(|i| shard.start(i));
+    shard.start_load();
     shard.wait("/ready", || shard.up().all(|it| passes(it, "/ready")));
     shard.await_commits(crate::shard::MIB);
     shard[3].kill();
@@ -93,6 +96,10 @@ fn gain_a_name(plan: Plan) -> Shard {
 
 fn a_shard_on_disk_gains_a_name_and_keeps_it(plan: Plan) {
     let shard = gain_a_name(plan);
+    let text = fs::read_to_string(shard.path("shard.yml")).unwrap();
+    let messages = shard.failed_start(2);
+    assert!(messages.contains("belongs to the shard \"orders\", but no name"), "{messages}");
+    fs::write(shard.path("shard.yml"), text + "raft: {shard_name: payments}\n").unwrap();
     let messages = shard.failed_start(2);
     assert!(messages.contains("belongs to the shard \"orders\", but \"payments\""), "{messages}");
     shard.tool(2, "backup -r p2.data -o offline", 0);

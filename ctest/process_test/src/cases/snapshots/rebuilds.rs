@@ -109,8 +109,9 @@ fn recover(shard: &mut Shard, i: usize) -> Duration {
 
 /// The goal is 2 s.
 fn a_former_leader_recovers_promptly_and_leads_again(plan: Plan) {
-    let plan = bank::plan(plan).unset(&["preferred_leader"]).knobs("log_bytes=16384 undo=1");
-    let mut shard = plan.set("max_log_bytes", "1MiB").start();
+    // A marker has no timestamp, so its loss could not be undone.
+    let plan = bank::plan(plan).knobs("log_bytes=16384 undo=1 markers=0");
+    let mut shard = plan.unset(&["preferred_leader"]).set("max_log_bytes", "1MiB").start();
     shard.wait("the preferred leader", || shard[0].get("leads") == 1);
     bank::await_transfers(&shard, 500);
     shard[0].kill();
