@@ -91,8 +91,13 @@ pub fn check_bootstrap(
     };
     let founders = scene.process(creator).founders();
     for (machine, founder) in scene.processes().filter(|(_, it)| founders.contains(&it.run)) {
-        let voter =
-            scene.reachable_voters(machine).find(counts).filter(|_| is_responsible(founder));
+        // What it knows about a voter with other files only keeps it from backing the bootstrap.
+        let is_cut_off =
+            !founder.has_backed_bootstrap && scene.reachable_since(machine, creator).is_none();
+        let is_evidence =
+            |voter: &MachineId| !is_cut_off || are_acquainted(founder, scene.process(*voter));
+        let mut voters = scene.reachable_voters(machine).filter(is_evidence);
+        let voter = voters.find(counts).filter(|_| is_responsible(founder));
         if let Some(voter) = voter {
             let other = scene.process(voter);
             let origin = scene.history.of(other).map(|lineage| lineage.origin);
@@ -266,6 +271,8 @@ fn older_leader(scene: Scene, machine: MachineId) -> Option<MachineId> {
             && theirs.created_unix_ms + CREATION_MS < ours.created_unix_ms
             && leader.joined.max(theirs.aging_since) + CREATION_MS < founder.started
             && lists(&leader.table, machine)
+            // A leader whose directory was moved does not dial its own former address.
+            && leader.table.get(leader.id).is_none_or(|own| machine_at(&own.address) != machine)
             && scene.has_lasted(Some(leader.table_since), HALT_MS)
             && scene.has_lasted(leader.leader_since, HALT_MS)
             && scene.has_lasted(scene.reachable_since(machine, other), HALT_MS)
