@@ -3,7 +3,6 @@
 //! Byte 11 has the [`Role`] in two bits and the [`Claims`] in three. The other bits are reserved for
 //! features of a link: all releases send 0 and ignore them.
 
-use super::name_tag;
 use crate::ids::{Level, Levels, ProcessId, RunId};
 use crate::types::checksum::crc32c;
 
@@ -21,6 +20,8 @@ pub const ANYONE: ProcessId = ProcessId(u16::MAX);
 pub const OTHER_SHARD: ProcessId = ProcessId(u16::MAX - 1);
 
 const MAGIC: [u8; 8] = *b"\x93mkraft\n";
+/// A name tag may arrive where a greeting is expected.
+pub(super) const NAME_TAG_MAGIC: [u8; 8] = *b"\x93mkname\n";
 
 /// Why a connection was refused. The numbers are part of the wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -295,7 +296,7 @@ fn field<const N: usize>(bytes: &[u8; GREETING_BYTES], at: usize) -> [u8; N] {
 /// Whether a greeting or a name tag can begin with these bytes. Other protocols are refused without waiting.
 pub fn may_become_greeting(have: &[u8]) -> bool {
     let seen = have.len().min(MAGIC.len());
-    have[..seen] == MAGIC[..seen] || have[..seen] == name_tag::MAGIC[..seen]
+    have[..seen] == MAGIC[..seen] || have[..seen] == NAME_TAG_MAGIC[..seen]
 }
 
 /// A refusal with the details for its message.

@@ -10,11 +10,10 @@
 
 use std::fmt;
 
-use super::greeting::GREETING_BYTES;
+use super::greeting::{GREETING_BYTES, NAME_TAG_MAGIC};
 use crate::types::checksum::{crc32c, xxh3};
 use crate::types::members::ShardName;
 
-pub(super) const MAGIC: [u8; 8] = *b"\x93mkname\n";
 const PREFIX_BYTES: usize = 28;
 
 /// Identifies a shard name. It displays as the name, as far as that fits.
@@ -34,7 +33,7 @@ impl NameTag {
 
     pub fn encode(&self) -> [u8; GREETING_BYTES] {
         let mut bytes = [0; GREETING_BYTES];
-        bytes[..8].copy_from_slice(&MAGIC);
+        bytes[..8].copy_from_slice(&NAME_TAG_MAGIC);
         bytes[8..16].copy_from_slice(&self.hash.to_le_bytes());
         bytes[16..44].copy_from_slice(&self.prefix);
         let crc = crc32c(&bytes[..44]);

@@ -21,6 +21,7 @@ fn outcome(nodes: &mut [&mut Node]) -> (Presence, bool) {
             for event in node.transport.poll_inquiries(&|| introduction(me)) {
                 match event {
                     InquiryEvent::Ended(_, found) => presence = Some(found),
+                    InquiryEvent::Introduced(ANYONE, _) => {}
                     InquiryEvent::Introduced(from, body) => {
                         assert!(from != me && body == introduction(from));
                         *count += 1;
@@ -31,7 +32,7 @@ fn outcome(nodes: &mut [&mut Node]) -> (Presence, bool) {
         }
         presence.is_some_and(|it| it != Presence::Introduced || introduced == [1, 1])
     });
-    // The side that is asked learns nothing from a process with other files.
+    // The side that is asked takes a process with other files for none of its peers.
     assert_eq!(introduced[1], usize::from(presence == Some(Presence::Introduced)));
     (presence.unwrap(), introduced[0] == 1)
 }
@@ -96,13 +97,14 @@ fn the_names_and_the_files_decide_what_an_empty_process_learns() {
             (claiming(&shard, 0, (own_name, FINGERPRINT, empty)), claiming(&shard, 1, theirs));
         let has_link = expected == Presence::Introduced;
         let learns = has_link || !own_name.is_empty() && own_name == theirs.0;
-        zero.transport.inquire(ProcessId(1));
-        let found = outcome(&mut [&mut zero, &mut one]);
-        assert_eq!(found, (expected, learns), "{own_name:?} asks {theirs:?}");
         until("a link or a refusal", &mut [&mut zero, &mut one], |nodes| match has_link {
             true => nodes[0].is_up(1) && nodes[1].is_up(0),
             false => nodes[0].transport.counters().handshakes_refused > 0,
         });
+        // Only now, because a new link would cancel the inquiry.
+        zero.transport.inquire(ProcessId(1));
+        let found = outcome(&mut [&mut zero, &mut one]);
+        assert_eq!(found, (expected, learns), "{own_name:?} asks {theirs:?}");
         assert_eq!(zero.ups(1) > 0, has_link, "{own_name:?} and {theirs:?}");
     }
 }
