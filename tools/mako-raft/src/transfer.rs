@@ -16,6 +16,8 @@ use crate::{ask, Unfinished};
 const AGAIN: Duration = Duration::from_millis(200);
 /// A leader that cannot be asked must not delay the command, which may be meant to replace it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A cluster forgets a request if another change of epoch comes first, so it is repeated.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(3);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
     if let Some(cluster) = Cluster::named_by(&wish.shard.files)? {
@@ -45,8 +47,17 @@ fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished
     });
     cluster::worst(&checked)?;
     let local = cluster.shards.iter().find(|it| it.any_control_socket().is_ok());
-    request(local.unwrap_or(&cluster.shards[0]), name)?;
-    cluster.await_running(wish.timeout, |leader| leader.process == *name)?;
+    let local = local.unwrap_or(&cluster.shards[0]);
+    request(local, name)?;
+    let mut requested_at = Instant::now();
+    let repeat = || {
+        if requested_at.elapsed() >= REPEAT_INTERVAL {
+            // The wait reports whatever keeps the leaders from moving.
+            _ = request(local, name);
+            requested_at = Instant::now();
+        }
+    };
+    cluster.await_running(wish.timeout, |leader| leader.process == *name, repeat)?;
     Ok(format!("{name} now leads every shard.\n"))
 }
 

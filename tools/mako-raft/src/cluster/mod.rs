@@ -86,11 +86,13 @@ impl Cluster {
         })??)
     }
 
-    /// Waits until every shard runs an epoch, under a leader that `is_wanted`.
+    /// Waits until every shard runs an epoch, under a leader that `is_wanted`. It calls `meanwhile`
+    /// after each look that finds otherwise.
     pub fn await_running(
         &self,
         timeout: Duration,
         is_wanted: impl Fn(&Report) -> bool + Sync,
+        mut meanwhile: impl FnMut(),
     ) -> Result<(), Unfinished> {
         let deadline = Instant::now() + timeout;
         let obstacle = |number, shard: &Replicas| {
@@ -108,6 +110,7 @@ impl Cluster {
                     "The cluster has not got there after {seconds} s ({reason}). See mako-raft status."
                 )));
             }
+            meanwhile();
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
