@@ -5,6 +5,14 @@
 # the environment and cargo's own configuration say ([build] target adds a directory, for one), so cargo is asked: it
 # names each file that it built, or found up to date, in a line of JSON. Its messages for people go to standard error.
 
+# The build of raft-rs fails if $PROTOC is not of version 3. Without the variable it uses a compiler of its own.
+if(DEFINED ENV{PROTOC})
+  execute_process(COMMAND "$ENV{PROTOC}" --version OUTPUT_VARIABLE protoc_version ERROR_QUIET)
+  if(NOT protoc_version MATCHES "^libprotoc 3\\.[1-9]")
+    unset(ENV{PROTOC})
+  endif()
+endif()
+
 separate_arguments(WHAT UNIX_COMMAND "${WHAT}")
 execute_process(
   COMMAND "${CMAKE_COMMAND}" -E env "CARGO_TARGET_DIR=${TARGET_DIR}"

@@ -12,6 +12,7 @@ mkdir -p "$work/path" "$work/home/bin"
 cat >"$work/path/cargo" <<'END'
 #!/bin/sh
 if [ -n "${BUILDS_NOTHING:-}" ]; then exit 0; fi
+echo "${PROTOC:-none}" >"$CARGO_HOME/protoc-used"
 directory=$CARGO_TARGET_DIR/some-target/debug
 mkdir -p "$directory"
 echo "a library" >"$directory/libmako_raft.so"
@@ -33,6 +34,14 @@ grep -q "a library" "$work/build/lib/libmako_raft.so.0" || { echo "that is not w
 grep -q "a library" "$work/build/lib/libmako_raft.so" || { echo "the name for the linker leads nowhere"; exit 1; }
 grep -q "a command" "$work/build/bin/mako-raft" || { echo "there is no command"; exit 1; }
 echo "library and command are taken from where cargo says that they are"
+
+for case in "25.1 none" "3.21.12 $work/protoc"; do
+  printf '#!/bin/sh\necho "libprotoc %s"\n' "${case%% *}" >"$work/protoc"
+  chmod +x "$work/protoc"
+  PROTOC=$work/protoc cmake --build "$work/build" --target mako_raft_cargo
+  [ "$(cat "$work/home/protoc-used")" = "${case#* }" ] || { echo "cargo got the wrong PROTOC for $case"; exit 1; }
+done
+echo "cargo gets only a PROTOC that raft-rs can use"
 
 rm "$work/build/lib/"*
 if BUILDS_NOTHING=1 cmake --build "$work/build" --target mako_raft_cargo >"$work/nothing.txt" 2>&1; then
