@@ -17,10 +17,15 @@ const PAUSE_MIN: Duration = Duration::from_micros(50);
 /// Each pause is twice the one before, up to this: a shutdown may be so much later than its last thread.
 const PAUSE_MAX: Duration = Duration::from_millis(2);
 
+/// With musl, the standard library has an integer and libc a pointer.
+fn id_of(thread: &JoinHandle<()>) -> libc::pthread_t {
+    thread.as_pthread_t() as libc::pthread_t
+}
+
 /// Whether it is the calling thread. Asks the system, as this may be called when Rust's own `thread_local` objects are gone.
 pub(crate) fn is_this(thread: &JoinHandle<()>) -> bool {
     // SAFETY: neither has conditions; both are of threads that nobody has joined.
-    unsafe { libc::pthread_equal(libc::pthread_self(), thread.as_pthread_t()) != 0 }
+    unsafe { libc::pthread_equal(libc::pthread_self(), id_of(thread)) != 0 }
 }
 
 /// Joins `thread`, or gives it back when it has not ended by `deadline`. One that has ended is joined also after it.
@@ -28,7 +33,7 @@ pub(crate) fn join_before(thread: JoinHandle<()>, deadline: Instant) -> Result<(
     let mut pause = PAUSE_MIN;
     loop {
         // SAFETY: the handle is that of a thread which nobody has joined or detached; a null result is allowed.
-        let error = unsafe { libc::pthread_tryjoin_np(thread.as_pthread_t(), std::ptr::null_mut()) };
+        let error = unsafe { libc::pthread_tryjoin_np(id_of(&thread), std::ptr::null_mut()) };
         if error == 0 {
             // It is joined: dropped as it is, the handle would detach it.
             let _joined = thread.into_pthread_t();
