@@ -129,6 +129,14 @@ endforeach()
 mako_raft_surface_program(gate_at_exit surface/failover/gate_at_exit.cc MakoRaft::mako_raft Threads::Threads)
 add_test(NAME surface.failover_gate_is_freed_at_exit_without_a_setup COMMAND gate_at_exit)
 
+mako_raft_surface_program(sanitized_host surface/failover/sanitized.cc MakoRaft::mako_raft Threads::Threads -fsanitize=thread)
+target_compile_options(sanitized_host PRIVATE -fsanitize=thread)
+# Older sanitizers fail with the address space randomisation of newer kernels. A container may forbid turning it off.
+set(sanitized sh -c [[setarch -R true 2>/dev/null && exec setarch -R "$0" "$@" || exec "$0" "$@"]] $<TARGET_FILE:sanitized_host>)
+add_test(NAME surface.thread_sanitizer_accepts_a_correct_host COMMAND ${sanitized})
+add_test(NAME surface.thread_sanitizer_still_reports_a_race COMMAND ${sanitized} race)
+set_tests_properties(surface.thread_sanitizer_still_reports_a_race PROPERTIES PASS_REGULAR_EXPRESSION "data race")
+
 mako_raft_surface_program(log_lines surface/log_lines.c MakoRaft::mako_raft)
 add_test(NAME surface.info_and_above_go_to_standard_error COMMAND log_lines)
 set_tests_properties(surface.info_and_above_go_to_standard_error PROPERTIES

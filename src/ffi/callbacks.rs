@@ -146,7 +146,7 @@ pub(super) fn election_callback(
     let mut calls = 0;
     Some(Box::new(move |code| {
         // SAFETY: the context lives as long as this closure.
-        exiting::call_host(|| unsafe { callback(context.pointer(), code) });
+        exiting::call_host_alone(|| unsafe { callback(context.pointer(), code) });
         exiting::count(&mut calls);
     }))
 }

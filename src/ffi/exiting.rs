@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::helper;
+use crate::sys::sanitizer::{self, Order};
 use crate::sys::{cancel, exit, python};
 
 use super::modules::{self, Purpose};
@@ -22,6 +23,9 @@ const SINK_PATIENCE: Duration = Duration::from_secs(1);
 const OTHER_EXIT_PATIENCE: Duration = Duration::from_secs(10);
 
 static IS_OVER: AtomicBool = AtomicBool::new(false);
+/// The calls of the host that have returned, and those of them that ran alone.
+static ALL_CALLS: Order = Order::new();
+static LONE_CALLS: Order = Order::new();
 
 thread_local! {
     /// This thread called exit(), and was the first. No destructor: those of this thread have run by then.
@@ -38,6 +42,7 @@ pub(super) fn is_over() -> bool {
 pub(super) fn watch() {
     // Registered before, and so run behind it: no sink is called then.
     message_writer::watch_the_process();
+    sanitizer::prepare();
     exit::run_at_exit(end_callbacks);
     watch_this_thread();
 }
@@ -68,7 +73,18 @@ pub(super) fn call_host<T: Copy>(call: impl FnOnce() -> T + Copy) -> T {
             std::thread::sleep(Duration::from_secs(60));
         }
     }
-    cancel::on_thread_exit(sleep_if_exiting, call)
+    LONE_CALLS.acquire();
+    let result = cancel::on_thread_exit(sleep_if_exiting, call);
+    ALL_CALLS.release();
+    result
+}
+
+/// The same for a function that the library orders with the log callbacks, such as a start or a load.
+pub(super) fn call_host_alone<T: Copy>(call: impl FnOnce() -> T + Copy) -> T {
+    ALL_CALLS.acquire();
+    let result = call_host(call);
+    LONE_CALLS.release();
+    result
 }
 
 fn end_callbacks() {

@@ -85,22 +85,24 @@ pub(super) fn wait_until_unused(which: impl Fn(&Held) -> bool, deadline: Instant
     !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
 }
 
-/// For a host that is unloaded (dlclose) while the process goes on, a plugin say: withdraws every
-/// function that the program or shared object around the address `inside` has registered. After
-/// MAKO_RAFT_OK nothing of it is called any more: no callback, no destructor of a context, no log sink.
+/// Withdraws every function registered by the module (program or shared object) that contains the
+/// address `inside`. This is for a host, such as a plugin, that is unloaded with dlclose while the
+/// process continues. After MAKO_RAFT_OK, the library calls no callback, context destructor or log
+/// sink of that module again.
 ///
-/// Where log callbacks are among them the library is shut down, as by mako_raft_shutdown. Better do
-/// that before: callbacks may use objects that dlclose destroys first.
+/// If the module has registered log callbacks, the library is shut down, as by mako_raft_shutdown.
+/// It is safer to shut it down beforehand, because callbacks may use objects that dlclose destroys
+/// first.
 ///
-/// A host in C calls it before dlclose, or from a function of its own that dlclose calls:
+/// A host written in C calls this before dlclose, or from a function that dlclose runs:
 ///
 /// __attribute__((destructor)) static void unload(void) { mako_raft_withdraw_module(&plugin_data); }
 ///
-/// Mako's C++ functions do so by themselves. At exit() it is not needed, and does nothing.
+/// Mako's C++ functions do this automatically. At exit() the call is unnecessary and does nothing.
 ///
 /// Errors: MAKO_RAFT_ORDER inside a callback, and while a shard handle has callbacks in the module;
-/// MAKO_RAFT_UNFINISHED when a function of the module is
-/// still running after 10 s: the module must not be unloaded then.
+/// MAKO_RAFT_UNFINISHED if a function of the module is still running after 10 s, in which case the
+/// module must not be unloaded.
 #[no_mangle]
 pub extern "C" fn mako_raft_withdraw_module(inside: *const c_void) -> mako_raft_status {
     checked(|| {

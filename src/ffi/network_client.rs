@@ -24,25 +24,28 @@ pub const MAKO_RAFT_NC_ORDER_STATUS: i32 = 5;
 /// TPC-C's stock-level.
 pub const MAKO_RAFT_NC_STOCK_LEVEL: i32 = 6;
 
-/// Requests of network clients, the oldest first. Made by mako_raft_nc_take_requests, given back by
-/// mako_raft_nc_requests_free.
+/// A list of requests from network clients, oldest first. It is created by
+/// mako_raft_nc_take_requests and freed with mako_raft_nc_requests_free.
 pub struct mako_raft_nc_requests(Vec<Vec<i64>>);
 
-/// Starts the server for Mako's network clients: it listens on ports 10010, 10011, ... of `host`, one for each of
-/// the partitions 0 to `nthreads` - 1, and keeps the clients' requests for mako_raft_nc_take_requests. Needs
-/// no mako_raft_setup; mako_raft_shutdown ends it and frees the ports.
+/// Starts the server for Mako's network clients. It listens on ports 10010, 10011, ... of `host`,
+/// one for each of the partitions 0 to `nthreads` - 1, and queues the clients' requests for
+/// mako_raft_nc_take_requests. It does not need mako_raft_setup. mako_raft_shutdown stops it and
+/// releases the ports.
 ///
-/// `host` is a name or an address of this machine; "0.0.0.0" or "*" stands for all. The server has room for 128
-/// connections (a new one takes the place of the one that was silent for longest), for requests of 4 MiB, and for 256 MiB
-/// of requests of each kind and partition that nobody has taken: then the client gets the error code EAGAIN. What is
-/// refused is logged, at a bounded rate.
+/// `host` is a name or an address of this machine; "0.0.0.0" or "*" means all addresses. The server
+/// keeps at most 128 connections; a further one replaces the connection that has been idle longest.
+/// A request is limited to 4 MiB. Each partition queues at most 256 MiB of requests of each kind;
+/// if the queue is full, the client gets the error code EAGAIN. Refusals are logged, with a rate
+/// limit.
 ///
-/// Read and rmw requests are an exception, because Mako never takes them. Until the host first takes that kind for
-/// a partition, a full queue drops its oldest requests and the client gets no error. The first drop is logged, and
-/// mako_raft_nc_get_dropped counts all of them.
+/// Read and rmw requests are an exception, because Mako never takes them. Until the host first
+/// takes that kind for a partition, a full queue drops its oldest requests and the client gets no
+/// error. The first drop is logged, and mako_raft_nc_get_dropped counts all of them.
 ///
-/// Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER where the server runs already;
-/// MAKO_RAFT_IO where one of the ports can't be had, which mako_raft_last_error names. No port is then open.
+/// Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER if the server is
+/// already running; MAKO_RAFT_IO if a port cannot be opened. In that case mako_raft_last_error
+/// names the port, and no port is left open.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_nc_setup_server(
     nthreads: i32,
@@ -57,9 +60,10 @@ pub unsafe extern "C" fn mako_raft_nc_setup_server(
     }))
 }
 
-/// Names the id under which clients ask for requests of `kind` (MAKO_RAFT_NC_...). Mako draws these ids anew whenever
-/// it generates its network.h. The library knows those of Mako's trees from August 2025 to 2026; only a
-/// tree that has generated others needs this. Errors: MAKO_RAFT_INVALID for an unknown kind.
+/// Sets the procedure id with which clients send requests of `kind` (MAKO_RAFT_NC_...). Mako picks
+/// new ids whenever it generates its network.h. The library knows the ids of Mako versions from
+/// August 2025 to 2026, so only a build that has generated other ids needs this call.
+/// Errors: MAKO_RAFT_INVALID for an unknown kind.
 #[no_mangle]
 pub extern "C" fn mako_raft_nc_name_procedure(kind: i32, id: i32) -> mako_raft_status {
     checked(|| {
@@ -68,11 +72,12 @@ pub extern "C" fn mako_raft_nc_name_procedure(kind: i32, id: i32) -> mako_raft_s
     })
 }
 
-/// Takes the requests of `kind` (MAKO_RAFT_NC_...) that have arrived for partition `par_id` since the last call. Waits for
-/// nothing. Also works after mako_raft_shutdown, for what had arrived by then.
+/// Takes the requests of `kind` (MAKO_RAFT_NC_...) that have arrived for partition `par_id` since
+/// the last call. It does not block. After mako_raft_shutdown, it still returns the requests that
+/// arrived before the shutdown.
 ///
-/// On MAKO_RAFT_OK, `*requests` is a new list, which may be empty. Errors: MAKO_RAFT_INVALID for an unknown kind, and for a
-/// partition that mako_raft_nc_setup_server has opened no port for.
+/// On MAKO_RAFT_OK, `*requests` is a new list, which may be empty. Errors: MAKO_RAFT_INVALID for an
+/// unknown kind, or a partition for which mako_raft_nc_setup_server has not opened a port.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_nc_take_requests(
     kind: i32,
@@ -125,8 +130,9 @@ pub unsafe extern "C" fn mako_raft_nc_requests_count(
     unsafe { requests.as_ref() }.map_or(0, |list| list.0.len())
 }
 
-/// The values of the request at `index`, as the client sent them, and in `*count` how many these are. Null and 0 past the end or for
-/// a null list. They live as long as the list.
+/// Returns the values of the request at `index`, as the client sent them, and stores their number
+/// in `*count`. They are valid as long as the list. If `index` is out of range or the list is null,
+/// it returns null and stores 0.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_nc_requests_get(
     requests: *const mako_raft_nc_requests,

@@ -12,28 +12,32 @@ use crate::ids::{PartitionId, Slot};
 use super::boundary::{checked, not_null, reading};
 use super::c_text;
 use super::callbacks::{mako_raft_destructor, Context};
-use super::exiting::call_host;
+use super::exiting::call_host_alone;
 use super::mako_raft_status;
 use super::modules::Purpose;
 
-/// What the database of this process has of the logs. New values may be added at the end.
+/// Whether this process's database has received all logs. New values may be added at the end.
 #[repr(i32)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum mako_raft_database_state {
-    /// Not known yet: before mako_raft_setup2, and until this process has met its shard.
+    /// Not known yet: before mako_raft_setup2, and until this process has made contact with its
+    /// shard.
     MAKO_RAFT_DATABASE_UNKNOWN = -1,
-    /// It misses logs. This process votes and keeps the log, as a witness; its callbacks get no more logs,
-    /// and it doesn't lead, until the host has loaded a database (mako_raft_register_database). Or the shard
-    /// went on without it ("serves no more" in its log).
+    /// The database lacks logs. This process votes and stores the Raft log as a witness, but its
+    /// callbacks receive no more logs and it does not lead until the host has loaded a snapshot
+    /// (mako_raft_register_database). This value is also returned if the shard has continued
+    /// without this process: its status is then `removed`, `replaced`, `superseded` or `halted`.
     MAKO_RAFT_DATABASE_MISSING = 0,
-    /// The callbacks get every log, from the first one on. They may not have got the latest yet.
+    /// The callbacks receive every log, starting with the first. They may not have received the
+    /// latest ones yet.
     MAKO_RAFT_DATABASE_COMPLETE = 1,
 }
 
-/// Whether this process's database has all logs of `partition`, as the library last knew it. Waits for
-/// nothing. A complete database misses logs later where its callbacks, or its connection, are so slow that
-/// the others stop waiting for it (raft.slow_member_ms). After a shutdown the answer is the last run's,
-/// until the next setup. For a partition that has no replica here it is MAKO_RAFT_DATABASE_UNKNOWN.
+/// Returns the last known state of this process's database for `partition`. It does not block. A
+/// complete database can miss logs later if its callbacks or its connection are so slow that the
+/// other replicas stop waiting for it (raft.slow_member_ms). Between a shutdown and the next setup,
+/// it returns the state of the previous incarnation. For a partition that has no replica in this
+/// process, it returns MAKO_RAFT_DATABASE_UNKNOWN.
 #[no_mangle]
 pub extern "C" fn mako_raft_get_database_state(partition: u32) -> mako_raft_database_state {
     use mako_raft_database_state::*;
@@ -44,23 +48,24 @@ pub extern "C" fn mako_raft_get_database_state(partition: u32) -> mako_raft_data
     })
 }
 
-/// Takes the state of a partition from the host that saves it. The host's from the call of its
+/// Receives the state of a partition while the host saves it. The host owns it from the call of its
 /// mako_raft_save_callback until it calls mako_raft_state_finish.
 pub struct mako_raft_state_writer(StateWriter);
 
-/// Gives the state of a partition to the host that loads it. Valid during the call of its
-/// mako_raft_load_callback, on its thread.
+/// Supplies the state of a partition while the host loads it. It is valid only during the call of
+/// the mako_raft_load_callback, and only on that thread.
 pub struct mako_raft_state_reader(*mut StateReader);
 
-/// Saves the host's database: all that the callbacks of this process were given, and nothing else. `slot`
-/// is that of the partition's last log in it.
+/// Saves the host's database, which must reflect exactly the logs that were delivered to this
+/// process's callbacks. `slot` is the slot of the partition's last log in the snapshot.
 ///
-/// Called on the partition's own thread. No log of any partition is delivered here meanwhile: the
-/// callbacks of all partitions have returned for the same point of the shard's log, and wait there until
-/// every partition's save callback has returned. A host that can keep a copy of that moment returns at
-/// once, and writes from a thread of its own. To read the live database there, see mako_raft_set_save_mode.
+/// Called on the partition's own thread. No log of any partition is delivered in this process
+/// meanwhile: all partitions have reached the same point in the Raft log, and wait there until
+/// every partition's save callback has returned. A host that can keep a point-in-time copy may
+/// return at once and write the copy from its own thread. To read the live database on that thread
+/// instead, see mako_raft_set_save_mode.
 ///
-/// `writer` is the host's, until it gives it to mako_raft_state_finish, here or later.
+/// The host owns `writer` until it passes it to mako_raft_state_finish, during this call or later.
 pub type mako_raft_save_callback = Option<
     unsafe extern "C" fn(
         context: *mut c_void,
@@ -98,7 +103,9 @@ impl HostDatabase for CallbacksOfDatabase {
     fn save(&self, partition: PartitionId, slot: Slot, writer: StateWriter) {
         let writer = Box::into_raw(Box::new(mako_raft_state_writer(writer)));
         // SAFETY: the context lives as long as this value, and the writer until the host gives it back.
-        call_host(|| unsafe { (self.save)(self.context.pointer(), partition.0, slot.0, writer) });
+        call_host_alone(|| unsafe {
+            (self.save)(self.context.pointer(), partition.0, slot.0, writer)
+        });
     }
 
     fn load(
@@ -110,7 +117,7 @@ impl HostDatabase for CallbacksOfDatabase {
         let mut reader = mako_raft_state_reader(reader);
         let reader = &raw mut reader;
         // SAFETY: the context lives as long as this value, and the reader during the call.
-        let has_loaded = call_host(|| unsafe {
+        let has_loaded = call_host_alone(|| unsafe {
             (self.load)(self.context.pointer(), partition.0, slot.0, reader)
         });
         has_loaded.then_some(()).ok_or_else(|| {
@@ -123,15 +130,18 @@ impl HostDatabase for CallbacksOfDatabase {
     }
 }
 
-/// Registers what saves and loads the host's database. With it a process that comes back without its
-/// memory, when the shard no longer has all logs, gets the database of another process and can lead again.
+/// Registers the callbacks that save and load the host's database. If a process restarts without
+/// its in-memory state and the shard no longer has all logs, they let it load a snapshot from
+/// another process and become eligible to lead again.
 ///
-/// One registration may stand for the whole database, say that of partition 0; or each partition has its
-/// own, and all are saved at the same moment. All processes of the shard register the same partitions.
+/// One registration, for example that of partition 0, may cover the whole database. Alternatively,
+/// each partition has its own, and all are saved at the same point. All processes of the shard must
+/// register the same partitions.
 ///
-/// `saves_as_leader`: what `save` writes is committed, also on a process that leads. False where the host
-/// executes before it submits, as Mako does: then a leader saves only while it is paused
-/// (mako_raft_register_pause). True in every registration means MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
+/// `saves_as_leader` declares that `save` writes only committed state, even on the leader. Pass
+/// false if the host executes before it submits, as Mako does. A leader then saves only while it is
+/// paused (mako_raft_register_pause). Passing true in every registration implies
+/// MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
 ///
 /// Allowed at any time; the last registration of a partition wins. Forgotten by a clean shutdown.
 /// Errors: MAKO_RAFT_INVALID for a null callback or an unknown partition; the destructor has then been
@@ -196,13 +206,17 @@ pub(super) fn save_mode_of(value: i32, name: &str) -> Result<SaveMode, String> {
     }
 }
 
-/// For a host that keeps its database in files of its own: they have all logs of `partition` through `slot`.
+/// For a host that keeps its database in its own files: declares that the files contain all logs of
+/// `partition` up to and including `slot`.
 ///
-/// Before mako_raft_setup2 it says from where on the host wants logs: its callbacks get the next one first. All
-/// partitions whose logs are in the files need a call. Afterwards, called now and then, it lets the library cut
-/// the log on disk (raft.log_disk_bytes); a slot is safe once the files would survive what the log survives
-/// (raft.durability). Only with raft.data_dir, and only with the data directory that the logs came from:
-/// mako_raft_setup2 fails where that is empty and a slot above 0 was given. Forgotten by a clean shutdown.
+/// Before mako_raft_setup2, this sets where delivery starts: the callbacks first receive the log
+/// after `slot`. Call it for every partition that has logs in the files. After mako_raft_setup2,
+/// call it periodically so that the library can compact the Raft log on disk (raft.log_disk_bytes).
+/// Report a slot only once the files are as durable as the Raft log (raft.durability).
+///
+/// This requires raft.data_dir, which must be the data directory that the logs came from.
+/// mako_raft_setup2 fails if that directory is empty and a slot above 0 was given. Forgotten by a
+/// clean shutdown.
 ///
 /// The files must hold committed logs only. If a slot given before mako_raft_setup2 turns out to be past
 /// the end of the shard's log, an error is logged and the database counts as missing.
@@ -221,8 +235,8 @@ fn over(why: String) -> HelperError {
 /// Writes `length` bytes of a partition's state, and copies them. Waits if the snapshot store is
 /// slower than the host. Any thread, one at a time for each writer.
 ///
-/// Errors: MAKO_RAFT_UNFINISHED when the save has ended: the state is not needed any more. The writer
-/// still has to be given to mako_raft_state_finish.
+/// Errors: MAKO_RAFT_UNFINISHED if the save has ended and the state is no longer needed. The writer
+/// must still be passed to mako_raft_state_finish.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_state_write(
     writer: *mut mako_raft_state_writer,
@@ -272,8 +286,8 @@ impl AsRef<[u8]> for Given {
     }
 }
 
-/// The same without a copy and without a wait: `bytes` belong to the library until it calls
-/// `destructor(context)`, from any thread. That is called exactly once, also on an error.
+/// Like mako_raft_state_write, but neither copies nor waits. The library owns `bytes` until it
+/// calls `destructor(context)`, which it does exactly once, on any thread, even after an error.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_state_give(
     writer: *mut mako_raft_state_writer,
@@ -293,10 +307,11 @@ pub unsafe extern "C" fn mako_raft_state_give(
     })
 }
 
-/// Ends a partition's state, and frees the writer. `failure` is null where all of it was written, and
-/// else says why it was not: then nothing of it is used. Null for `writer` is ignored.
+/// Finishes saving a partition's state, and frees the writer. Pass null as `failure` if the whole
+/// state was written. Otherwise pass the reason, and everything written is discarded. A null
+/// `writer` is ignored.
 ///
-/// Errors: as mako_raft_state_write. The writer is freed all the same.
+/// Errors: as for mako_raft_state_write. The writer is freed even after an error.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_state_finish(
     writer: *mut mako_raft_state_writer,
@@ -326,8 +341,8 @@ pub unsafe extern "C" fn mako_raft_state_size(reader: *const mako_raft_state_rea
     reading(0, || unsafe { reader.as_ref().map_or(0, |reader| (*reader.0).size()) })
 }
 
-/// Reads what comes next of a partition's state, at most `capacity` bytes, and stores how many in `*length`:
-/// 0 once everything was read and verified.
+/// Reads up to `capacity` further bytes of a partition's state, and stores their number in
+/// `*length`. That number is 0 once the whole state has been read and verified.
 ///
 /// Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load was cancelled. The bytes read so
 /// far must not be used: the callback returns false, and is called again later.

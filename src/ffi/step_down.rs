@@ -15,7 +15,7 @@ use super::{exiting, mako_raft_status};
 /// For mako_raft_set_on_step_down: the host promises nothing. A former leader never loads a
 /// snapshot, and needs a restart if one of its logs was lost or refused.
 pub const MAKO_RAFT_STEP_DOWN_UNKNOWN: i32 = 0;
-/// The host takes back every transaction whose log was not accepted.
+/// The host rolls back every transaction whose log was not accepted.
 pub const MAKO_RAFT_STEP_DOWN_UNDO: i32 = 1;
 /// When the election callback returns from announcing a step-down, the host's workers have stopped
 /// and dropped their batches. The library then replaces the database with a snapshot. The logs
@@ -79,7 +79,7 @@ impl Registered {
         // A late pause may return after exit() has destroyed the host's static objects.
         if !exiting::is_over() {
             // SAFETY: the host gave this function for this context, which lives as long as `self`.
-            exiting::call_host(|| unsafe { (function.pointer)(self.context.pointer()) });
+            exiting::call_host_alone(|| unsafe { (function.pointer)(self.context.pointer()) });
             exiting::note_first(&function.has_returned);
         }
     }

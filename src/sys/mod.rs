@@ -8,6 +8,7 @@
 //! - `limits.rs`: the process's limits
 //! - `pages.rs`: taking page faults ahead of time
 //! - `python.rs`: running before a Python interpreter shuts down
+//! - `sanitizer.rs`: annotations for a host under ThreadSanitizer
 //! - `signals.rs`: the host's signal handlers, which run on the host's threads
 //! - `tcp.rs`: the kernel's view of a connection
 //! - `termination.rs`: cleaning up when a signal ends the command
@@ -22,6 +23,7 @@ pub mod joining;
 pub mod limits;
 pub mod pages;
 pub mod python;
+pub mod sanitizer;
 #[cfg(test)]
 pub mod seccomp;
 pub mod signals;

@@ -19,14 +19,14 @@ pub struct mako_raft_failover_log {
     pub partition: u32,
     /// Its number there: 1, 2, 3 and so on, the same on every replica.
     pub slot: u64,
-    /// What was submitted. It is read-only for a shard handle. For the default shard, the rules of
-    /// mako_raft_log_callback apply.
+    /// The submitted bytes. They are read-only for a shard handle. For the default shard, the rules
+    /// of mako_raft_log_callback apply.
     pub bytes: *const c_char,
     /// The number of bytes.
     pub length: usize,
-    /// This database has already executed the log.
+    /// Whether this database has already executed the log.
     pub is_own: bool,
-    /// What the `timestamp` callback returned on the leader; 0 means none.
+    /// The value that the `timestamp` callback returned on the leader; 0 means none.
     pub timestamp: u64,
     /// Replay only the transactions whose timestamp is at most this. It is MAKO_RAFT_NO_CUT unless
     /// a takeover has dropped some or all of them.
@@ -155,7 +155,10 @@ impl Callbacks {
         call: impl FnOnce(F) -> T + Copy,
     ) -> Option<T> {
         let function = function.filter(|_| !exiting::is_over())?;
-        let result = exiting::call_host(move || call(function));
+        let call = move || call(function);
+        // The first two are `timestamp` and `apply`, which run on several threads at once.
+        let result =
+            if number < 2 { exiting::call_host(call) } else { exiting::call_host_alone(call) };
         exiting::note_first(&self.has_returned[number]);
         Some(result)
     }

@@ -72,8 +72,8 @@ pub unsafe extern "C" fn mako_raft_cluster_shards(cluster: *const mako_raft_clus
     unsafe { with(cluster, Cluster::shards) }
 }
 
-/// The cluster epoch of the host's last start, which every call to another shard must carry. Ask in
-/// `start_executing`. Epoch 0 is the initial load, and has no such calls.
+/// The cluster epoch of the host's last start, which every call to another shard must carry. Read
+/// it in `start_executing`. Epoch 0 is the initial load, and has no such calls.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_cluster_epoch(cluster: *const mako_raft_cluster) -> u64 {
     // SAFETY: null or a live handle.
@@ -116,8 +116,9 @@ pub unsafe extern "C" fn mako_raft_cluster_clock(cluster: *const mako_raft_clust
     unsafe { with(cluster, Cluster::clock) }
 }
 
-/// A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards, and
-/// is ignored if that is over. Call it before the worker parks or promises.
+/// Reports that a call to another shard has failed, so its effect is unknown. This ends `epoch` in
+/// all shards, and is ignored if the epoch has already ended. Call it before the worker parks or
+/// promises.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_cluster_call_failed(
     cluster: *const mako_raft_cluster,
@@ -127,7 +128,8 @@ pub unsafe extern "C" fn mako_raft_cluster_call_failed(
     unsafe { with(cluster, |it| it.call_failed(epoch)) }
 }
 
-/// The initial load is submitted, or there is none. Call it after every start in epoch 0.
+/// Reports that the initial load has been submitted, or that there is none. Call it after every
+/// start in epoch 0.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_cluster_finish_load(cluster: *const mako_raft_cluster) {
     // SAFETY: null or a live handle.

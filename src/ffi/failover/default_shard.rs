@@ -151,9 +151,9 @@ pub extern "C" fn mako_raft_promise(partition: u32, timestamp: u64) -> mako_raft
     checked(|| helper::promise(partition, timestamp))
 }
 
-/// The transactions that this host has executed since its last takeover survive any failover up to
-/// this timestamp, and may be acknowledged. It is 0 at first, and stands still while another replica
-/// leads. It does not block.
+/// Returns the watermark. Transactions that this host has executed since its last takeover, with
+/// timestamps up to the watermark, survive any failover and may be acknowledged. It is 0 at first,
+/// and does not advance while another replica leads. The call does not block.
 #[no_mangle]
 pub extern "C" fn mako_raft_watermark() -> u64 {
     reading(0, helper::watermark)

@@ -61,7 +61,7 @@ impl DigestFunction {
         CANCELLATION.set(cancellation);
         // SAFETY: by the caller's promise; the other pointers are to a local variable.
         let call = || unsafe { function(context.pointer(), partition, value, version) };
-        let has_digest = exiting::call_host(call);
+        let has_digest = exiting::call_host_alone(call);
         CANCELLATION.set(null());
         exiting::note_first(&self.has_returned);
         has_digest.then_some(digest).ok_or_else(|| "the callback returned false".to_owned())

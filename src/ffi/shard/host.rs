@@ -23,10 +23,10 @@ use crate::{
 use super::digest::{mako_raft_digest_callback, DigestFunction};
 use super::{checked, elements, not_null, required};
 
-/// Takes a response or the state of a partition. Valid during the callback that was given it.
+/// Receives a response or the state of a partition. Valid during the callback that was given it.
 pub struct mako_raft_output<'a>(Stream<&'a mut dyn Write>);
 
-/// Gives the state of a partition. Valid during the callback that was given it.
+/// Supplies the state of a partition. Valid during the callback that was given it.
 pub struct mako_raft_input<'a>(Stream<&'a mut dyn Read>);
 
 /// A committed log. It and its bytes are valid during the call of `apply`.
@@ -36,11 +36,11 @@ pub struct mako_raft_committed_log {
     pub partition: u32,
     /// Its number there: 1, 2, 3 and so on, the same on every replica.
     pub slot: u64,
-    /// What was submitted. Read-only.
+    /// The submitted bytes. They are read-only.
     pub bytes: *const c_char,
     /// The number of bytes.
     pub length: usize,
-    /// It was submitted through this handle.
+    /// Whether the log was submitted through this handle.
     pub is_own: bool,
 }
 

@@ -112,7 +112,8 @@ pub unsafe extern "C" fn mako_raft_shard_get_cluster(
     reading(std::ptr::null_mut(), || mako_raft_cluster::handle(cluster()))
 }
 
-/// A receipt has its outcome. It must not block, because it delays the partition's next log.
+/// Called when the outcome of a receipt is known. It must not block, because that delays the
+/// partition's next log.
 pub type mako_raft_ready_callback = Option<unsafe extern "C" fn(context: *mut c_void)>;
 
 struct ReadyCallback(unsafe extern "C" fn(*mut c_void), Context);
