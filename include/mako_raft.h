@@ -11,69 +11,83 @@
  * ORDER OF CALLS
  *   mako_raft_setup, then the registrations, then mako_raft_setup2, then submissions, then
  *   mako_raft_pre_shutdown_step and mako_raft_shutdown. After a shutdown that returned
- *   MAKO_RAFT_OK, mako_raft_setup works again in the same process, as a new run.
+ *   MAKO_RAFT_OK, mako_raft_setup works again in the same process, as a new incarnation.
  *
  *   Those functions act on one default shard. A host that needs several shards in one process,
  *   a response to each log, or linearizable reads calls mako_raft_shard_start instead, and then the
  *   mako_raft_shard_ functions with its handle.
  *
  * CONVENTIONS, for every function unless it says otherwise
- *   Threads    Any function may be called from any thread, several at once. "Inside a callback" is
- *              named where it is an error.
- *   Errors     A function that can fail returns a mako_raft_status and leaves its out-parameters
- *              untouched, except where it says what it stores. mako_raft_last_error() then tells
- *              what was wrong and what would be right. Nothing here aborts or exits the process,
- *              and no exception or panic leaves a function of this header; only memory that can't
- *              be had ends the process. Allow for raft.log_memory_bytes, twice the longest log, and
- *              raft.queue_bytes for each partition.
- *   fork       A child that was forked while the library is set up, or a shard handle is open, can only
- *              call exec or _exit: there a function with a status fails with MAKO_RAFT_ORDER, and one without does nothing and
- *              returns what it says of nothing (0, false, null, MAKO_RAFT_UNKNOWN_SITE). As ever work
- *              those that need no setup and no lock of ours: mako_raft_version, mako_raft_last_error,
- *              mako_raft_log (a line on standard error), the names_ and hosts_ functions. Until then
- *              the parent's port and data directory stay in use, also when the parent has died.
- *   exit       exit(), or a return from main, is allowed at any time. Callbacks end before the host's static
- *              objects are destroyed: a running one has 2 s to return, and no other begins. From then on no
- *              destructor of a context and no log sink is called either. Registered with atexit, or in a static
- *              destructor, mako_raft_shutdown works, and delivers nothing more here.
- *   dlclose    A host that is unloaded while the process goes on calls mako_raft_withdraw_module before.
- *              The library itself is never unloaded.
- *   Cancelling A thread that is cancelled (pthread_cancel) ends at its next call of mako_raft_submit or
- *              mako_raft_wait_for_submit, also while it waits there, and else when the call has returned.
- *   Pointers   An in-pointer must not be null where nothing else is said; a null one is reported as
- *              MAKO_RAFT_INVALID. An out-pointer may be null where the caller does not want the
- *              value and the text says "may be null".
- *   Strings    const char* in is NUL-terminated UTF-8 and is copied. const char* out belongs to the
- *              library; each function says how long it lives.
- *   Handles    A function that returns a handle through an out-pointer gives it to the caller, who
- *              gives it back to the matching _free function, once. _free takes null.
- *   Callbacks  A callback is a function pointer, a void* context that the library passes through
- *              and never looks at, and a destructor for the context, which may be null. The
- *              destructor is called exactly once for each registration call, also where that call
- *              fails: when the registration is replaced, when a clean shutdown forgets it, or
- *              before a failing call returns. It is called on the thread that replaces, that sets
- *              up or shuts down, or that delivered last; never while the callback runs, never before
- *              it returned for the last time. The thread of a callback that is still running when
- *              shutdown gives up on it (MAKO_RAFT_UNFINISHED) is left alone. If that callback returns
- *              later, the outcome callback is told there of what it delivered and of what is lost, the
- *              destructors of what the thread called run there, and the thread ends. The threads of
- *              other partitions have ended, and run the destructors of what they called, as ever. Only
- *              what no thread had taken up, registered since its partition's last log, keeps its context
- *              for ever.
- *              "Inside a callback" is also inside a destructor, and, on a thread of the library,
- *              inside the destructors of C++ thread_local objects that callbacks made there: these
- *              run when the thread ends, and shutdown waits for them.
- *              The library may call back from a thread other than the one that registered, and
- *              holds no lock of its own while it does. A callback must not unwind: no C++ exception
- *              and no longjmp may leave it.
- *              Log, outcome and election callbacks run with the signal mask that the caller of
- *              mako_raft_setup2 had, and the threads and programs that they start inherit it: the host's
- *              signal handlers may run there. The library's other threads, and so a log sink,
- *              block all signals but SIGPROF and those of a fault of their own.
- *              Their stack is 8 MiB, or the process's soft limit (RLIMIT_STACK) at setup2 where that is more
- *              and finite. A log sink has to do with 2 MiB.
+ *   Threads    Any function may be called from any thread, concurrently. If a function must not be
+ *              called "inside a callback", its description says so.
+ *   Errors     A function that can fail returns a mako_raft_status. On failure it leaves its
+ *              out-parameters unchanged, unless its description says what it stores, and
+ *              mako_raft_last_error() describes the problem and the remedy. No exception or panic
+ *              escapes from a function in this header. The library never aborts or exits the
+ *              process, except if a memory allocation fails. Allow memory for
+ *              raft.log_memory_bytes, twice the longest log, and raft.queue_bytes for each
+ *              partition.
+ *   fork       A child that is forked while the library is set up, or while a shard handle is open,
+ *              can only call exec or _exit. In that child, a function that returns a status fails
+ *              with MAKO_RAFT_ORDER. Other functions do nothing and return their documented empty
+ *              value (0, false, null, MAKO_RAFT_UNKNOWN_SITE). Functions that need neither setup
+ *              nor a library lock still work: mako_raft_version, mako_raft_last_error,
+ *              mako_raft_log (which writes a line to standard error), and the mako_raft_names_ and
+ *              mako_raft_hosts_ functions. Until the child calls exec or exits, the parent's port
+ *              and data directory stay in use, even if the parent has died.
+ *   exit       The host may call exit(), or return from main, at any time. Callbacks end before the
+ *              host's static objects are destroyed: a running callback has 2 s to return, and no
+ *              new one starts. After that, no context destructor or log sink is called either.
+ *              mako_raft_shutdown still works in an atexit handler or a static destructor, but
+ *              delivers nothing more in this process.
+ *   dlclose    A host that is unloaded while the process continues must call
+ *              mako_raft_withdraw_module first. The library itself is never unloaded.
+ *   Cancelling A thread that is cancelled with pthread_cancel ends at its next call of
+ *              mako_raft_submit or mako_raft_wait_for_submit, or while it waits in one of them. In
+ *              any other function, cancellation is deferred until the call has returned.
+ *   Pointers   An input pointer must not be null unless its description allows it; a null one is
+ *              reported as MAKO_RAFT_INVALID. If the description of an output pointer says "may be
+ *              null", a caller that does not need the value may pass null.
+ *   Strings    A const char* argument is NUL-terminated UTF-8, and is copied. A returned const
+ *              char* belongs to the library; each function says how long it remains valid.
+ *   Handles    The caller owns a handle that is returned through an output pointer, and must pass
+ *              it to the matching _free function exactly once. The _free functions accept null.
+ *   Callbacks  A callback consists of a function pointer, a void* context that is opaque to the
+ *              library, and a destructor for the context, which may be null.
  *
- * THE C++ FUNCTIONS OF MAKO AND THEIR TWINS HERE
+ *              The destructor is called exactly once for each registration call, even if that call
+ *              fails: when the registration is replaced, when a clean shutdown removes it, or
+ *              before the failing call returns. It runs on the thread that replaces the
+ *              registration, that sets up or shuts down the library, or that made the last
+ *              delivery. It never runs before the callback has returned for the last time.
+ *
+ *              If a callback is still running when the shutdown stops waiting for it
+ *              (MAKO_RAFT_UNFINISHED), its thread is left running. If the callback returns later,
+ *              that thread reports the delivered and the lost logs to the outcome callback, runs
+ *              the destructors of the callbacks that it called, and ends. The threads of the other
+ *              partitions have already ended, and have run the destructors of their callbacks as
+ *              usual. The only contexts that are never destroyed are those that no thread had
+ *              picked up, because they were registered after their partition's last log.
+ *
+ *              "Inside a callback" includes context destructors. On a library thread, it also
+ *              includes the destructors of C++ thread_local objects that callbacks created there.
+ *              These run when the thread ends, and the shutdown waits for them.
+ *
+ *              The library may call a callback on a thread other than the one that registered it,
+ *              and holds none of its own locks during the call. A callback must not unwind: no C++
+ *              exception or longjmp may leave it.
+ *
+ *              Log, outcome and election callbacks run with the signal mask of the caller of
+ *              mako_raft_setup2, so the host's signal handlers may run on their threads. Threads
+ *              and programs that they start inherit the mask. The library's other threads,
+ *              including the one that calls a log sink, block all signals except SIGPROF and those
+ *              raised by their own faults.
+ *
+ *              Log, outcome and election callbacks have a stack of 8 MiB, or the process's soft
+ *              limit (RLIMIT_STACK) at mako_raft_setup2 if that is larger and finite. A log sink
+ *              has a stack of 2 MiB.
+ *
+ * THE C++ FUNCTIONS OF MAKO AND THEIR C EQUIVALENTS
  *   setup                                      mako_raft_setup
  *   setup2                                     mako_raft_setup2
  *   getHosts                                   mako_raft_get_hosts
@@ -108,7 +122,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// The cut of a mako_raft_failover_log all of whose transactions are replayed.
+// The `cut` of a mako_raft_failover_log if all of its transactions are to be replayed.
 #define MAKO_RAFT_NO_CUT UINT64_MAX
 
 // Whether a gate is open, at the cost of one relaxed load. See mako_raft_gate_open_flag.
@@ -131,7 +145,7 @@
 // snapshot, and needs a restart if one of its logs was lost or refused.
 #define MAKO_RAFT_STEP_DOWN_UNKNOWN 0
 
-// The host takes back every transaction whose log was not accepted.
+// The host rolls back every transaction whose log was not accepted.
 #define MAKO_RAFT_STEP_DOWN_UNDO 1
 
 // When the election callback returns from announcing a step-down, the host's workers have stopped
@@ -163,19 +177,22 @@
 // TPC-C's stock-level.
 #define MAKO_RAFT_NC_STOCK_LEVEL 6
 
-// What the database of this process has of the logs. New values may be added at the end.
+// Whether this process's database has received all logs. New values may be added at the end.
 enum mako_raft_database_state
 #ifdef __cplusplus
   : int32_t
 #endif // __cplusplus
  {
-    // Not known yet: before mako_raft_setup2, and until this process has met its shard.
+    // Not known yet: before mako_raft_setup2, and until this process has made contact with its
+    // shard.
     MAKO_RAFT_DATABASE_UNKNOWN = -1,
-    // It misses logs. This process votes and keeps the log, as a witness; its callbacks get no more logs,
-    // and it doesn't lead, until the host has loaded a database (mako_raft_register_database). Or the shard
-    // went on without it ("serves no more" in its log).
+    // The database lacks logs. This process votes and stores the Raft log as a witness, but its
+    // callbacks receive no more logs and it does not lead until the host has loaded a snapshot
+    // (mako_raft_register_database). This value is also returned if the shard has continued
+    // without this process: its status is then `removed`, `replaced`, `superseded` or `halted`.
     MAKO_RAFT_DATABASE_MISSING = 0,
-    // The callbacks get every log, from the first one on. They may not have got the latest yet.
+    // The callbacks receive every log, starting with the first. They may not have received the
+    // latest ones yet.
     MAKO_RAFT_DATABASE_COMPLETE = 1,
 };
 #ifndef __cplusplus
@@ -243,18 +260,18 @@ typedef struct mako_raft_gate mako_raft_gate;
 // mako_raft_hosts_free.
 typedef struct mako_raft_hosts mako_raft_hosts;
 
-// Gives the state of a partition. Valid during the callback that was given it.
+// Supplies the state of a partition. Valid during the callback that was given it.
 typedef struct mako_raft_input mako_raft_input;
 
 // The names of this process's sites, the last site of the file first. Made by mako_raft_setup,
 // given back by mako_raft_names_free.
 typedef struct mako_raft_names mako_raft_names;
 
-// Requests of network clients, the oldest first. Made by mako_raft_nc_take_requests, given back by
-// mako_raft_nc_requests_free.
+// A list of requests from network clients, oldest first. It is created by
+// mako_raft_nc_take_requests and freed with mako_raft_nc_requests_free.
 typedef struct mako_raft_nc_requests mako_raft_nc_requests;
 
-// Takes a response or the state of a partition. Valid during the callback that was given it.
+// Receives a response or the state of a partition. Valid during the callback that was given it.
 typedef struct mako_raft_output mako_raft_output;
 
 // The outcome of one log. It stays valid after its shard has been freed.
@@ -264,11 +281,11 @@ typedef struct mako_raft_receipt mako_raft_receipt;
 // default shard of mako_raft_setup. A `timeout_ms` below 0 means no limit.
 typedef struct mako_raft_shard mako_raft_shard;
 
-// Gives the state of a partition to the host that loads it. Valid during the call of its
-// mako_raft_load_callback, on its thread.
+// Supplies the state of a partition while the host loads it. It is valid only during the call of
+// the mako_raft_load_callback, and only on that thread.
 typedef struct mako_raft_state_reader mako_raft_state_reader;
 
-// Takes the state of a partition from the host that saves it. The host's from the call of its
+// Receives the state of a partition while the host saves it. The host owns it from the call of its
 // mako_raft_save_callback until it calls mako_raft_state_finish.
 typedef struct mako_raft_state_writer mako_raft_state_writer;
 
@@ -312,15 +329,16 @@ typedef void (*mako_raft_outcome_callback)(void *context,
                                            uint64_t count,
                                            bool delivered);
 
-// Saves the host's database: all that the callbacks of this process were given, and nothing else. `slot`
-// is that of the partition's last log in it.
+// Saves the host's database, which must reflect exactly the logs that were delivered to this
+// process's callbacks. `slot` is the slot of the partition's last log in the snapshot.
 //
-// Called on the partition's own thread. No log of any partition is delivered here meanwhile: the
-// callbacks of all partitions have returned for the same point of the shard's log, and wait there until
-// every partition's save callback has returned. A host that can keep a copy of that moment returns at
-// once, and writes from a thread of its own. To read the live database there, see mako_raft_set_save_mode.
+// Called on the partition's own thread. No log of any partition is delivered in this process
+// meanwhile: all partitions have reached the same point in the Raft log, and wait there until
+// every partition's save callback has returned. A host that can keep a point-in-time copy may
+// return at once and write the copy from its own thread. To read the live database on that thread
+// instead, see mako_raft_set_save_mode.
 //
-// `writer` is the host's, until it gives it to mako_raft_state_finish, here or later.
+// The host owns `writer` until it passes it to mako_raft_state_finish, during this call or later.
 typedef void (*mako_raft_save_callback)(void *context,
                                         uint32_t partition,
                                         uint64_t slot,
@@ -366,14 +384,14 @@ typedef struct mako_raft_failover_log {
     uint32_t partition;
     // Its number there: 1, 2, 3 and so on, the same on every replica.
     uint64_t slot;
-    // What was submitted. It is read-only for a shard handle. For the default shard, the rules of
-    // mako_raft_log_callback apply.
+    // The submitted bytes. They are read-only for a shard handle. For the default shard, the rules
+    // of mako_raft_log_callback apply.
     const char *bytes;
     // The number of bytes.
     size_t length;
-    // This database has already executed the log.
+    // Whether this database has already executed the log.
     bool is_own;
-    // What the `timestamp` callback returned on the leader; 0 means none.
+    // The value that the `timestamp` callback returned on the leader; 0 means none.
     uint64_t timestamp;
     // Replay only the transactions whose timestamp is at most this. It is MAKO_RAFT_NO_CUT unless
     // a takeover has dropped some or all of them.
@@ -432,11 +450,11 @@ typedef struct mako_raft_committed_log {
     uint32_t partition;
     // Its number there: 1, 2, 3 and so on, the same on every replica.
     uint64_t slot;
-    // What was submitted. Read-only.
+    // The submitted bytes. They are read-only.
     const char *bytes;
     // The number of bytes.
     size_t length;
-    // It was submitted through this handle.
+    // Whether the log was submitted through this handle.
     bool is_own;
 } mako_raft_committed_log;
 
@@ -498,7 +516,8 @@ typedef struct mako_raft_pair {
     const char *value;
 } mako_raft_pair;
 
-// A receipt has its outcome. It must not block, because it delays the partition's next log.
+// Called when the outcome of a receipt is known. It must not block, because that delays the
+// partition's next log.
 typedef void (*mako_raft_ready_callback)(void *context);
 
 // The leadership and health of a replica. The library allocates it, and later releases may add
@@ -870,21 +889,25 @@ int32_t mako_raft_get_epoch(void);
 // decimal digit: above 9 a warning is logged once.
 void mako_raft_set_epoch(int32_t epoch);
 
-// Whether this process's database has all logs of `partition`, as the library last knew it. Waits for
-// nothing. A complete database misses logs later where its callbacks, or its connection, are so slow that
-// the others stop waiting for it (raft.slow_member_ms). After a shutdown the answer is the last run's,
-// until the next setup. For a partition that has no replica here it is MAKO_RAFT_DATABASE_UNKNOWN.
+// Returns the last known state of this process's database for `partition`. It does not block. A
+// complete database can miss logs later if its callbacks or its connection are so slow that the
+// other replicas stop waiting for it (raft.slow_member_ms). Between a shutdown and the next setup,
+// it returns the state of the previous incarnation. For a partition that has no replica in this
+// process, it returns MAKO_RAFT_DATABASE_UNKNOWN.
 mako_raft_database_state mako_raft_get_database_state(uint32_t partition);
 
-// Registers what saves and loads the host's database. With it a process that comes back without its
-// memory, when the shard no longer has all logs, gets the database of another process and can lead again.
+// Registers the callbacks that save and load the host's database. If a process restarts without
+// its in-memory state and the shard no longer has all logs, they let it load a snapshot from
+// another process and become eligible to lead again.
 //
-// One registration may stand for the whole database, say that of partition 0; or each partition has its
-// own, and all are saved at the same moment. All processes of the shard register the same partitions.
+// One registration, for example that of partition 0, may cover the whole database. Alternatively,
+// each partition has its own, and all are saved at the same point. All processes of the shard must
+// register the same partitions.
 //
-// `saves_as_leader`: what `save` writes is committed, also on a process that leads. False where the host
-// executes before it submits, as Mako does: then a leader saves only while it is paused
-// (mako_raft_register_pause). True in every registration means MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
+// `saves_as_leader` declares that `save` writes only committed state, even on the leader. Pass
+// false if the host executes before it submits, as Mako does. A leader then saves only while it is
+// paused (mako_raft_register_pause). Passing true in every registration implies
+// MAKO_RAFT_STEP_DOWN_SAVES_AS_LEADER.
 //
 // Allowed at any time; the last registration of a partition wins. Forgotten by a clean shutdown.
 // Errors: MAKO_RAFT_INVALID for a null callback or an unknown partition; the destructor has then been
@@ -908,13 +931,17 @@ mako_raft_status mako_raft_register_database(uint32_t partition,
 // registered under another mode.
 mako_raft_status mako_raft_set_save_mode(int32_t mode);
 
-// For a host that keeps its database in files of its own: they have all logs of `partition` through `slot`.
+// For a host that keeps its database in its own files: declares that the files contain all logs of
+// `partition` up to and including `slot`.
 //
-// Before mako_raft_setup2 it says from where on the host wants logs: its callbacks get the next one first. All
-// partitions whose logs are in the files need a call. Afterwards, called now and then, it lets the library cut
-// the log on disk (raft.log_disk_bytes); a slot is safe once the files would survive what the log survives
-// (raft.durability). Only with raft.data_dir, and only with the data directory that the logs came from:
-// mako_raft_setup2 fails where that is empty and a slot above 0 was given. Forgotten by a clean shutdown.
+// Before mako_raft_setup2, this sets where delivery starts: the callbacks first receive the log
+// after `slot`. Call it for every partition that has logs in the files. After mako_raft_setup2,
+// call it periodically so that the library can compact the Raft log on disk (raft.log_disk_bytes).
+// Report a slot only once the files are as durable as the Raft log (raft.durability).
+//
+// This requires raft.data_dir, which must be the data directory that the logs came from.
+// mako_raft_setup2 fails if that directory is empty and a slot above 0 was given. Forgotten by a
+// clean shutdown.
 //
 // The files must hold committed logs only. If a slot given before mako_raft_setup2 turns out to be past
 // the end of the shard's log, an error is logged and the database counts as missing.
@@ -926,8 +953,8 @@ mako_raft_status mako_raft_set_persisted(uint32_t partition,
 // Writes `length` bytes of a partition's state, and copies them. Waits if the snapshot store is
 // slower than the host. Any thread, one at a time for each writer.
 //
-// Errors: MAKO_RAFT_UNFINISHED when the save has ended: the state is not needed any more. The writer
-// still has to be given to mako_raft_state_finish.
+// Errors: MAKO_RAFT_UNFINISHED if the save has ended and the state is no longer needed. The writer
+// must still be passed to mako_raft_state_finish.
 mako_raft_status mako_raft_state_write(struct mako_raft_state_writer *writer,
                                        const void *bytes,
                                        size_t length);
@@ -936,18 +963,19 @@ mako_raft_status mako_raft_state_write(struct mako_raft_state_writer *writer,
 // because a failover may be waiting for it. True for a null writer.
 bool mako_raft_state_is_cancelled(const struct mako_raft_state_writer *writer);
 
-// The same without a copy and without a wait: `bytes` belong to the library until it calls
-// `destructor(context)`, from any thread. That is called exactly once, also on an error.
+// Like mako_raft_state_write, but neither copies nor waits. The library owns `bytes` until it
+// calls `destructor(context)`, which it does exactly once, on any thread, even after an error.
 mako_raft_status mako_raft_state_give(struct mako_raft_state_writer *writer,
                                       const void *bytes,
                                       size_t length,
                                       void *context,
                                       mako_raft_destructor destructor);
 
-// Ends a partition's state, and frees the writer. `failure` is null where all of it was written, and
-// else says why it was not: then nothing of it is used. Null for `writer` is ignored.
+// Finishes saving a partition's state, and frees the writer. Pass null as `failure` if the whole
+// state was written. Otherwise pass the reason, and everything written is discarded. A null
+// `writer` is ignored.
 //
-// Errors: as mako_raft_state_write. The writer is freed all the same.
+// Errors: as for mako_raft_state_write. The writer is freed even after an error.
 mako_raft_status mako_raft_state_finish(struct mako_raft_state_writer *writer,
                                         const char *failure);
 
@@ -955,8 +983,8 @@ mako_raft_status mako_raft_state_finish(struct mako_raft_state_writer *writer,
 // callback can allocate once. 0 for a null reader.
 uint64_t mako_raft_state_size(const struct mako_raft_state_reader *reader);
 
-// Reads what comes next of a partition's state, at most `capacity` bytes, and stores how many in `*length`:
-// 0 once everything was read and verified.
+// Reads up to `capacity` further bytes of a partition's state, and stores their number in
+// `*length`. That number is 0 once the whole state has been read and verified.
 //
 // Errors: MAKO_RAFT_UNFINISHED if the snapshot is damaged or the load was cancelled. The bytes read so
 // far must not be used: the callback returns false, and is called again later.
@@ -1012,8 +1040,8 @@ uint32_t mako_raft_cluster_shard(const struct mako_raft_cluster *cluster);
 // The number of shards.
 uint32_t mako_raft_cluster_shards(const struct mako_raft_cluster *cluster);
 
-// The cluster epoch of the host's last start, which every call to another shard must carry. Ask in
-// `start_executing`. Epoch 0 is the initial load, and has no such calls.
+// The cluster epoch of the host's last start, which every call to another shard must carry. Read
+// it in `start_executing`. Epoch 0 is the initial load, and has no such calls.
 uint64_t mako_raft_cluster_epoch(const struct mako_raft_cluster *cluster);
 
 // Writes the leader of `shard` in that epoch. Returns false in epoch 0, and for an unknown shard.
@@ -1031,12 +1059,14 @@ bool mako_raft_cluster_is_running(const struct mako_raft_cluster *cluster,
 // each promise, or an idle shard holds back the others.
 uint64_t mako_raft_cluster_clock(const struct mako_raft_cluster *cluster);
 
-// A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards, and
-// is ignored if that is over. Call it before the worker parks or promises.
+// Reports that a call to another shard has failed, so its effect is unknown. This ends `epoch` in
+// all shards, and is ignored if the epoch has already ended. Call it before the worker parks or
+// promises.
 void mako_raft_cluster_call_failed(const struct mako_raft_cluster *cluster,
                                    uint64_t epoch);
 
-// The initial load is submitted, or there is none. Call it after every start in epoch 0.
+// Reports that the initial load has been submitted, or that there is none. Call it after every
+// start in epoch 0.
 void mako_raft_cluster_finish_load(const struct mako_raft_cluster *cluster);
 
 // Turns on failover with a watermark (docs/failover.md). `*callbacks` is copied, and replaces the
@@ -1069,9 +1099,9 @@ mako_raft_status mako_raft_register_failover_with_undo(const struct mako_raft_fa
 mako_raft_status mako_raft_promise(uint32_t partition,
                                    uint64_t timestamp);
 
-// The transactions that this host has executed since its last takeover survive any failover up to
-// this timestamp, and may be acknowledged. It is 0 at first, and stands still while another replica
-// leads. It does not block.
+// Returns the watermark. Transactions that this host has executed since its last takeover, with
+// timestamps up to the watermark, survive any failover and may be acknowledged. It is 0 at first,
+// and does not advance while another replica leads. The call does not block.
 uint64_t mako_raft_watermark(void);
 
 // For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
@@ -1423,35 +1453,40 @@ mako_raft_status mako_raft_set_log_sink(mako_raft_log_sink sink,
 void mako_raft_log(int32_t level,
                    const char *message);
 
-// Starts the server for Mako's network clients: it listens on ports 10010, 10011, ... of `host`, one for each of
-// the partitions 0 to `nthreads` - 1, and keeps the clients' requests for mako_raft_nc_take_requests. Needs
-// no mako_raft_setup; mako_raft_shutdown ends it and frees the ports.
+// Starts the server for Mako's network clients. It listens on ports 10010, 10011, ... of `host`,
+// one for each of the partitions 0 to `nthreads` - 1, and queues the clients' requests for
+// mako_raft_nc_take_requests. It does not need mako_raft_setup. mako_raft_shutdown stops it and
+// releases the ports.
 //
-// `host` is a name or an address of this machine; "0.0.0.0" or "*" stands for all. The server has room for 128
-// connections (a new one takes the place of the one that was silent for longest), for requests of 4 MiB, and for 256 MiB
-// of requests of each kind and partition that nobody has taken: then the client gets the error code EAGAIN. What is
-// refused is logged, at a bounded rate.
+// `host` is a name or an address of this machine; "0.0.0.0" or "*" means all addresses. The server
+// keeps at most 128 connections; a further one replaces the connection that has been idle longest.
+// A request is limited to 4 MiB. Each partition queues at most 256 MiB of requests of each kind;
+// if the queue is full, the client gets the error code EAGAIN. Refusals are logged, with a rate
+// limit.
 //
-// Read and rmw requests are an exception, because Mako never takes them. Until the host first takes that kind for
-// a partition, a full queue drops its oldest requests and the client gets no error. The first drop is logged, and
-// mako_raft_nc_get_dropped counts all of them.
+// Read and rmw requests are an exception, because Mako never takes them. Until the host first
+// takes that kind for a partition, a full queue drops its oldest requests and the client gets no
+// error. The first drop is logged, and mako_raft_nc_get_dropped counts all of them.
 //
-// Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER where the server runs already;
-// MAKO_RAFT_IO where one of the ports can't be had, which mako_raft_last_error names. No port is then open.
+// Errors: MAKO_RAFT_INVALID for an `nthreads` outside 1..512; MAKO_RAFT_ORDER if the server is
+// already running; MAKO_RAFT_IO if a port cannot be opened. In that case mako_raft_last_error
+// names the port, and no port is left open.
 mako_raft_status mako_raft_nc_setup_server(int32_t nthreads,
                                            const char *host);
 
-// Names the id under which clients ask for requests of `kind` (MAKO_RAFT_NC_...). Mako draws these ids anew whenever
-// it generates its network.h. The library knows those of Mako's trees from August 2025 to 2026; only a
-// tree that has generated others needs this. Errors: MAKO_RAFT_INVALID for an unknown kind.
+// Sets the procedure id with which clients send requests of `kind` (MAKO_RAFT_NC_...). Mako picks
+// new ids whenever it generates its network.h. The library knows the ids of Mako versions from
+// August 2025 to 2026, so only a build that has generated other ids needs this call.
+// Errors: MAKO_RAFT_INVALID for an unknown kind.
 mako_raft_status mako_raft_nc_name_procedure(int32_t kind,
                                              int32_t id);
 
-// Takes the requests of `kind` (MAKO_RAFT_NC_...) that have arrived for partition `par_id` since the last call. Waits for
-// nothing. Also works after mako_raft_shutdown, for what had arrived by then.
+// Takes the requests of `kind` (MAKO_RAFT_NC_...) that have arrived for partition `par_id` since
+// the last call. It does not block. After mako_raft_shutdown, it still returns the requests that
+// arrived before the shutdown.
 //
-// On MAKO_RAFT_OK, `*requests` is a new list, which may be empty. Errors: MAKO_RAFT_INVALID for an unknown kind, and for a
-// partition that mako_raft_nc_setup_server has opened no port for.
+// On MAKO_RAFT_OK, `*requests` is a new list, which may be empty. Errors: MAKO_RAFT_INVALID for an
+// unknown kind, or a partition for which mako_raft_nc_setup_server has not opened a port.
 mako_raft_status mako_raft_nc_take_requests(int32_t kind,
                                             int32_t par_id,
                                             struct mako_raft_nc_requests **requests);
@@ -1468,8 +1503,9 @@ mako_raft_status mako_raft_nc_get_dropped(int32_t kind,
 // How many requests the list holds; 0 for null.
 size_t mako_raft_nc_requests_count(const struct mako_raft_nc_requests *requests);
 
-// The values of the request at `index`, as the client sent them, and in `*count` how many these are. Null and 0 past the end or for
-// a null list. They live as long as the list.
+// Returns the values of the request at `index`, as the client sent them, and stores their number
+// in `*count`. They are valid as long as the list. If `index` is out of range or the list is null,
+// it returns null and stores 0.
 const int64_t *mako_raft_nc_requests_get(const struct mako_raft_nc_requests *requests,
                                          size_t index,
                                          size_t *count);
@@ -1477,22 +1513,24 @@ const int64_t *mako_raft_nc_requests_get(const struct mako_raft_nc_requests *req
 // Frees the list. Null is ignored.
 void mako_raft_nc_requests_free(struct mako_raft_nc_requests *requests);
 
-// For a host that is unloaded (dlclose) while the process goes on, a plugin say: withdraws every
-// function that the program or shared object around the address `inside` has registered. After
-// MAKO_RAFT_OK nothing of it is called any more: no callback, no destructor of a context, no log sink.
+// Withdraws every function registered by the module (program or shared object) that contains the
+// address `inside`. This is for a host, such as a plugin, that is unloaded with dlclose while the
+// process continues. After MAKO_RAFT_OK, the library calls no callback, context destructor or log
+// sink of that module again.
 //
-// Where log callbacks are among them the library is shut down, as by mako_raft_shutdown. Better do
-// that before: callbacks may use objects that dlclose destroys first.
+// If the module has registered log callbacks, the library is shut down, as by mako_raft_shutdown.
+// It is safer to shut it down beforehand, because callbacks may use objects that dlclose destroys
+// first.
 //
-// A host in C calls it before dlclose, or from a function of its own that dlclose calls:
+// A host written in C calls this before dlclose, or from a function that dlclose runs:
 //
 // __attribute__((destructor)) static void unload(void) { mako_raft_withdraw_module(&plugin_data); }
 //
-// Mako's C++ functions do so by themselves. At exit() it is not needed, and does nothing.
+// Mako's C++ functions do this automatically. At exit() the call is unnecessary and does nothing.
 //
 // Errors: MAKO_RAFT_ORDER inside a callback, and while a shard handle has callbacks in the module;
-// MAKO_RAFT_UNFINISHED when a function of the module is
-// still running after 10 s: the module must not be unloaded then.
+// MAKO_RAFT_UNFINISHED if a function of the module is still running after 10 s, in which case the
+// module must not be unloaded.
 mako_raft_status mako_raft_withdraw_module(const void *inside);
 
 #ifdef __cplusplus

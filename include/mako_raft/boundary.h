@@ -1,6 +1,6 @@
-// The boundary between the host's C++ and the C ABI: what failed is logged, and no exception goes
-// into the library. Included by raft_main_helper.cc alone: what is here belongs to that object
-// file.
+// The boundary between the host's C++ and the C ABI: failures are logged, and no exception
+// propagates into the library. Only raft_main_helper.cc includes this header, and its definitions
+// are private to that object file.
 #ifndef MAKO_RAFT_BOUNDARY_H
 #define MAKO_RAFT_BOUNDARY_H
 
@@ -15,12 +15,12 @@ namespace {
 
 enum LogLevel { kError = 1 };
 
-// For functions that have no other way to say what went wrong. True when there was nothing to say.
+// Logs a failure, for functions that cannot return an error. Returns true if the call succeeded.
 bool ok_or_logged(const char* function, mako_raft_status status) {
   if (status == MAKO_RAFT_OK) return true;
   char line[4352];
   const char* error = mako_raft_last_error();
-  // Some errors begin with the name of the call: it is the same for both surfaces, mostly.
+  // Some errors already begin with the function's name, which is usually the same in C and C++.
   const size_t length = std::strlen(function);
   const bool is_named = std::strncmp(error, function, length) == 0 && error[length] == ':';
   std::snprintf(line, sizeof line, "%s%s%s", is_named ? "" : function, is_named ? "" : ": ", error);
@@ -28,8 +28,8 @@ bool ok_or_logged(const char* function, mako_raft_status status) {
   return false;
 }
 
-// The end of a process whose callback threw. Called inside a catch block, so that a terminate
-// handler of the host finds the exception.
+// Terminates the process after a callback has thrown. Call it inside a catch block, so that the
+// host's terminate handler can inspect the exception.
 [[noreturn]] void terminate_after(const char* where, const char* what) {
   char line[1024];
   std::snprintf(line, sizeof line,
@@ -39,7 +39,7 @@ bool ok_or_logged(const char* function, mako_raft_status status) {
   std::terminate();
 }
 
-// Calls `call`; an exception ends the process with a message that begins with what `name` writes.
+// Calls `call`. If it throws, terminates the process with a message whose prefix `name` writes.
 template <class Call, class Name>
 auto or_terminate(const Call& call, const Name& name) noexcept -> decltype(call()) {
   char where[128];

@@ -23,7 +23,7 @@ struct ShardLeader {
 // Any thread may use it, also after the shutdown. No method waits for the replica.
 class Cluster {
  public:
-  // That of the default shard. Create it after `setup`.
+  // The cluster of the default shard. Create it after `setup`.
   Cluster() : Cluster(mako_raft_get_cluster()) {}
   // Takes the result of mako_raft_shard_get_cluster.
   explicit Cluster(mako_raft_cluster* handle) : handle_(handle, &mako_raft_cluster_free) {}
@@ -35,7 +35,7 @@ class Cluster {
   uint32_t shard() const { return mako_raft_cluster_shard(handle_.get()); }
   uint32_t shards() const { return mako_raft_cluster_shards(handle_.get()); }
 
-  // The epoch of the host's last start, which every call to another shard must carry. Ask in
+  // The epoch of the host's last start, which every call to another shard must carry. Read it in
   // start_executing. Epoch 0 is the initial load, and has no such calls.
   uint64_t epoch() const { return mako_raft_cluster_epoch(handle_.get()); }
   // The leader in that epoch. Throws std::out_of_range in epoch 0, and for an unknown shard.
@@ -58,11 +58,13 @@ class Cluster {
   // each promise, or an idle shard holds back the others.
   uint64_t clock() const { return mako_raft_cluster_clock(handle_.get()); }
 
-  // A call to another shard has failed, so its effect is unknown. This ends `epoch` in all shards,
-  // and is ignored if that is over. Call it before the worker parks or promises.
+  // Reports that a call to another shard has failed, so its effect is unknown. This ends `epoch` in
+  // all shards, and is ignored if the epoch has already ended. Call it before the worker parks or
+  // promises.
   void call_failed(uint64_t epoch) const { mako_raft_cluster_call_failed(handle_.get(), epoch); }
 
-  // The initial load is submitted, or there is none. Call it after every start in epoch 0.
+  // Reports that the initial load has been submitted, or that there is none. Call it after every
+  // start in epoch 0.
   void finish_load() const { mako_raft_cluster_finish_load(handle_.get()); }
 
  private:

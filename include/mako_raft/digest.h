@@ -14,6 +14,10 @@
 #include "../mako_raft.h"
 #include "unloading.h"
 
+#ifndef __cpp_exceptions
+#error "mako_raft/digest.h needs exceptions; without them, use mako_raft.h"
+#endif
+
 namespace mako_raft {
 namespace detail {
 

@@ -1,6 +1,6 @@
-// Mako's trees of late 2026 read janus::Config::GetConfig() after setup. The class is theirs, and
-// only the helper that this library replaces created it: so setup does that here too, where the
-// program has the class. Included by raft_main_helper.cc alone, as boundary.h is.
+// Mako versions of late 2026 read janus::Config::GetConfig() after setup. Mako defines the class,
+// but only the helper that this library replaces created its instance. So setup creates it too, if
+// the program contains the class. Only raft_main_helper.cc includes this header.
 #ifndef MAKO_RAFT_REPLICATION_CONFIG_H
 #define MAKO_RAFT_REPLICATION_CONFIG_H
 
@@ -12,8 +12,8 @@
 
 #include "boundary.h"
 
-// By their symbols, since a class of this name here would be another one. Weak: null where the
-// program has none.
+// Declared by their mangled names, because declaring the class here would conflict with Mako's
+// definition. The symbols are weak, so they are null if the program does not contain the class.
 extern "C" {
 int mako_raft_janus_create(int argc, char** argv) __asm__("_ZN5janus6Config12CreateConfigEiPPc")
     __attribute__((weak));
@@ -24,14 +24,14 @@ namespace {
 
 bool has_created_config = false;
 
-// What the class knows of the arguments: it refuses those of this library.
+// Returns the arguments without this library's own options, which janus::Config would reject.
 std::vector<char*> arguments_for_config(int argc, char** argv) {
   std::vector<char*> known;
   for (int i = 0; i < argc && argv[i] != nullptr; ++i) {
     if (std::strncmp(argv[i], "-r", 2) == 0) {
       i += argv[i][2] == '\0' ? 1 : 0;
     } else if (std::strncmp(argv[i], "--", 2) == 0) {
-      // Its value may stand apart.
+      // The option's value may be a separate argument.
       i += std::strchr(argv[i], '=') == nullptr ? 1 : 0;
     } else {
       known.push_back(argv[i]);
@@ -55,7 +55,7 @@ void create_config(int argc, char** argv) {
   try {
     const int result = mako_raft_janus_create(count, known.data());
     has_created_config = result == 0;
-    // -1: the program has created it before.
+    // -1 means that the program has already created the instance.
     if (result != 0 && result != -1) {
       config_failed(("returned " + std::to_string(result)).c_str());
     }
@@ -64,7 +64,7 @@ void create_config(int argc, char** argv) {
   }
 }
 
-// For the next setup.
+// Destroys the instance that create_config made, so that the next setup can create a new one.
 void destroy_config() {
   if (has_created_config && mako_raft_janus_destroy != nullptr) mako_raft_janus_destroy();
   has_created_config = false;

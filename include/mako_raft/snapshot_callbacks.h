@@ -1,5 +1,5 @@
-// The types of Mako's snapshot callbacks, which its trees of late 2026 declare in a header of their
-// own: include that one or this, not both.
+// The types of Mako's snapshot callbacks. Mako versions of late 2026 declare them in their own
+// header; include either that header or this one, not both.
 #ifndef MAKO_RAFT_SNAPSHOT_CALLBACKS_H
 #define MAKO_RAFT_SNAPSHOT_CALLBACKS_H
 
@@ -10,17 +10,17 @@
 
 namespace janus {
 
-// A database that was checked and is ready to take the place of the present one.
+// A database that has been validated and is ready to replace the current one.
 class PreparedStateMachineSnapshotInstall {
  public:
   virtual ~PreparedStateMachineSnapshotInstall() = default;
-  // Makes it the database. False: it could not.
+  // Replaces the current database with this one. Returns false on failure.
   virtual bool Commit() = 0;
 };
 
-// The database as it is behind this slot; an empty string refuses.
+// Serializes the database as it is after slot `applied`. Returns an empty string on failure.
 typedef std::function<std::string(uint64_t applied)> RaftCreateSnapshotFn;
-// Checks such a string and prepares the database that it holds; null refuses.
+// Validates such a string and prepares the database that it holds. Returns null on failure.
 typedef std::function<std::unique_ptr<PreparedStateMachineSnapshotInstall>(const std::string& state,
                                                                            uint64_t applied)>
     RaftPrepareSnapshotFn;

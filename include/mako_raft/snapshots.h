@@ -1,6 +1,6 @@
-// Mako's snapshot callbacks on top of the library's: the whole database in one string, and with it
-// the logs that the process which saved it had not replayed yet. Included by raft_main_helper.cc
-// alone, as boundary.h is.
+// Implements Mako's snapshot callbacks on top of the library's. A snapshot holds the whole database
+// as one string, and the logs that the saving process had not yet replayed. Only
+// raft_main_helper.cc includes this header.
 #ifndef MAKO_RAFT_SNAPSHOTS_H
 #define MAKO_RAFT_SNAPSHOTS_H
 
@@ -21,13 +21,13 @@
 
 namespace {
 
-// Numbers as this machine has them: all processes of a shard are of one kind.
+// Numbers are in native byte order, because all processes of a shard have the same architecture.
 template <class Number>
 void append_number(std::string* out, Number number) {
   out->append(reinterpret_cast<const char*>(&number), sizeof number);
 }
 
-// Reads a state to its end.
+// Reads a saved state sequentially.
 class StateSource {
  public:
   explicit StateSource(mako_raft_state_reader* reader)
@@ -57,7 +57,7 @@ class StateSource {
     return true;
   }
 
-  // Nothing is left, and all of it was whole.
+  // Whether the whole state has been read and verified.
   bool is_at_end() {
     char more = 0;
     size_t got = 0;
@@ -69,9 +69,9 @@ class StateSource {
   uint64_t left_;
 };
 
-// The callbacks of one partition, which may stand for others. A state is
+// The snapshot callbacks of one partition, which may also cover other partitions. The format is:
 //   count u32 | count x (partition u32, logs u32, logs x (timestamp, slot, status, length i32,
-//   bytes)) length u64 | what the host has created
+//   bytes)) length u64 | the string that the host's callback returned
 class Snapshots {
  public:
   Snapshots(janus::RaftCreateSnapshotFn create, janus::RaftPrepareSnapshotFn prepare,
@@ -117,7 +117,7 @@ class Snapshots {
 
   struct Registered {
     std::mutex mutex;
-    // One that is registered anew is there twice, until its earlier callbacks are destroyed.
+    // A partition that is registered again appears twice until its old callbacks are destroyed.
     std::multiset<uint32_t> partitions;
   };
 
@@ -127,7 +127,7 @@ class Snapshots {
     return all;
   }
 
-  // Mako registers the first partition of those that one database serves.
+  // The partitions in this snapshot. Mako registers only the first partition of each database.
   std::vector<uint32_t> covered() const {
     std::lock_guard<std::mutex> lock(registered().mutex);
     const std::multiset<uint32_t>& known = registered().partitions;
@@ -139,7 +139,7 @@ class Snapshots {
     return partitions;
   }
 
-  // All partitions stand still meanwhile, so their queues can be read here.
+  // Delivery is paused in all partitions during a save, so their queues can be read here.
   void save_into(mako_raft_state_writer* writer, uint64_t slot) const {
     std::unique_ptr<std::string> image(new std::string(create_(slot)));
     if (image->empty()) {
@@ -201,7 +201,7 @@ class Snapshots {
     return prepared->Commit() || refused(partition_, "Commit returned false");
   }
 
-  // The library tries again.
+  // Logs a failed load and returns false. The library retries the load later.
   static bool refused(uint32_t partition, const char* why) noexcept {
     char line[1024];
     std::snprintf(line, sizeof line, "partition %u: the host failed to load the snapshot: %s",
@@ -221,8 +221,8 @@ class Snapshots {
     uint32_t partition = 0;
     uint32_t count = 0;
     if (!source->take_number(&partition) || !source->take_number(&count)) return false;
-    // No log is delivered meanwhile, so nobody else uses it. It lives as long as these callbacks,
-    // or the partition's.
+    // No log is delivered during a load, so no other thread uses the queue. It lives as long as
+    // these callbacks or the partition's log callbacks.
     queues_.push_back(unreplayed_of<int>(partition));
     for (uint32_t i = 0; i < count; ++i) {
       int fields[4] = {0, 0, 0, 0};

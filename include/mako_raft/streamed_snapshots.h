@@ -22,6 +22,10 @@
 #include "../mako_raft.h"
 #include "unloading.h"
 
+#ifndef __cpp_exceptions
+#error "mako_raft/streamed_snapshots.h needs exceptions; without them, use mako_raft.h"
+#endif
+
 namespace mako_raft {
 
 // Where a save function runs. For a host that captures a point, see register_captured_snapshots.

@@ -1,5 +1,5 @@
 // The logs of a partition that its callbacks could not replay yet. Mako keeps them in a queue that
-// each callback gets. Included by raft_main_helper.cc alone, as boundary.h is.
+// is passed to each callback. Only raft_main_helper.cc includes this header.
 #ifndef MAKO_RAFT_UNREPLAYED_H
 #define MAKO_RAFT_UNREPLAYED_H
 
@@ -18,8 +18,8 @@
 
 namespace {
 
-// What the callbacks of a vintage return and what their queue holds in its place: the one thing in
-// which Mako's vintages differ here.
+// Converts a callback's return value to its encoded form and to the value stored in the queue. The
+// type of that value is the only difference between Mako versions that matters here.
 template <class Returned>
 struct ReturnValue;
 
@@ -29,7 +29,8 @@ struct ReturnValue<int> {
   static int queued(int, uint32_t timestamp) { return static_cast<int>(timestamp); }
 };
 
-// August 2025: element 0 carries the value, and in the queue the timestamp. An empty vector says 0.
+// In Mako of August 2025, element 0 holds the encoded value, or the timestamp once it is queued. An
+// empty vector means 0.
 template <>
 struct ReturnValue<std::vector<uint32_t>> {
   static uint32_t encoded(const std::vector<uint32_t>& returned) {
@@ -41,9 +42,9 @@ struct ReturnValue<std::vector<uint32_t>> {
   }
 };
 
-// A partition's logs that its callbacks returned with status 3. Touched only on the partition's
-// thread, where both of its callbacks run, and destroyed with the last of these callbacks, which
-// the library forgets at shutdown.
+// The logs of a partition for which a callback returned status 3. The queue is accessed only on the
+// partition's thread, which runs both the leader and the follower callback. It is destroyed with
+// the last of these callbacks, which the library releases at shutdown.
 template <class Returned>
 class Unreplayed {
  public:
@@ -57,13 +58,13 @@ class Unreplayed {
 
   Queue& logs() { return logs_; }
 
-  // A log that was in the queue of another process when its database was saved.
+  // Appends a log that was in another process's queue when that process saved its snapshot.
   void restore(const Returned& returned, int slot, int status, const std::string& log) {
     logs_.emplace(returned, slot, status, static_cast<int>(log.size()),
                   copy_of(log.c_str(), log.size()));
   }
 
-  // Those of a database that is replaced.
+  // Frees the queued logs, for example because the database is being replaced.
   void clear() {
     for (; !logs_.empty(); logs_.pop()) std::free(const_cast<char*>(std::get<4>(logs_.front())));
   }
@@ -91,11 +92,11 @@ class Unreplayed {
  private:
   static const uint32_t kSafetyFail = 3;
 
-  // Whoever pops it calls free.
+  // The code that pops the log from the queue must free this copy.
   static char* copy_of(const char* log, size_t length) {
     char* copy = static_cast<char*>(std::malloc(length + 1));
     if (copy == nullptr) throw std::bad_alloc();
-    std::memcpy(copy, log, length + 1);  // with the NUL behind it
+    std::memcpy(copy, log, length + 1);  // including the terminating NUL
     return copy;
   }
 
@@ -103,8 +104,8 @@ class Unreplayed {
   size_t reported_ = 0;
 };
 
-// The one queue of a partition, shared by its callbacks of both roles. It lives as long as one of
-// them does.
+// Returns the partition's queue, which its leader and follower callbacks share. The queue lives as
+// long as either of them.
 template <class Returned>
 std::shared_ptr<Unreplayed<Returned>> unreplayed_of(uint32_t partition) {
   // Leaked on purpose: a thread of the library may outlive the statics of this program.

@@ -19,8 +19,8 @@ namespace mako_raft {
 // One attempt at a transaction. Its reads may be inconsistent, in which case it will not commit.
 // Mako's transactions do not see their own writes, so these are collected here until the commit.
 //
-// The methods throw std::invalid_argument beyond the limits below, and abstract_abort_exception for
-// a conflict. Let both leave the transaction's function.
+// The methods throw std::invalid_argument if a limit below is exceeded, and
+// abstract_abort_exception on a conflict. Let both propagate out of the transaction's function.
 class Txn {
  public:
   static constexpr size_t kMaxKeyBytes = 1'000;
@@ -98,12 +98,13 @@ class Worker {
   Worker& operator=(const Worker&) = delete;
   ~Worker() { database_.thread_end(); }
 
-  // Calls function(Txn&) and commits, and does both again after a conflict. The transaction is not
-  // durable yet; ask Database::outcome. Returns no receipt if this replica does not execute.
+  // Calls function(Txn&) and commits, and retries both after a conflict. The transaction is not
+  // durable yet; check Database::outcome. Returns no receipt if this replica is not executing
+  // transactions.
   //
-  // Any other exception writes nothing, and is passed on if the reads before it were consistent.
-  // The function must not wait for an outcome or for long, because no later transaction of any
-  // worker becomes durable meanwhile.
+  // If the function throws any other exception, nothing is written, and the exception is rethrown
+  // if the reads before it were consistent. The function must not wait for an outcome or block for
+  // long, because no later transaction of any worker becomes durable meanwhile.
   template <class Function>
   std::optional<Receipt> execute(const Function& function) {
     while (database_.try_enter()) {
@@ -125,7 +126,7 @@ class Worker {
   }
 
  private:
-  // A conflict is passed on. Any other exception is returned.
+  // A conflict is rethrown. Any other exception is returned.
   template <class Function>
   static std::exception_ptr attempt(const Function& function, Txn& txn) {
     try {
