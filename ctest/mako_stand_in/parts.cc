@@ -20,7 +20,7 @@ std::string batch_of(const std::string& transactions) {
 
 struct Database {
   mbta_wrapper mako;
-  Tables tables{mako};
+  Tables tables{mako, /*threads=*/3};
   Database() { mako.init(); }
 
   void replay(const std::string& transactions, uint64_t newest) {
@@ -56,6 +56,7 @@ struct Stream {
   std::string bytes;
   size_t position = 0;
   void write(const void* data, size_t size) { bytes.append(static_cast<const char*>(data), size); }
+  uint64_t remaining() const { return bytes.size() - position; }
   void read(void* data, size_t size) {
     CHECK(bytes.copy(static_cast<char*>(data), size, position) == size);
     position += size;
@@ -172,14 +173,29 @@ void a_row_can_outgrow_its_buffer() {
   CHECK(database.value("a") == std::string(1000, 'y'));
 }
 
+void a_scan_finds_a_row_that_has_moved_since_its_key_was_listed() {
+  Database database;
+  for (const char* key : {"a", "b", "c"}) database.tables.overwrite(1, {key, "short", 10});
+  TableCursor cursor(database.tables, 1);
+  const std::string grown(1000, 'x');
+  database.replay(encode(20, {{1, "b", grown}}), 20);
+  database.tables.erase(1, "c");
+  cursor.advance();
+  CHECK(cursor.row().key == "b" && cursor.row().value == grown && cursor.row().timestamp == 20);
+  cursor.advance();
+  CHECK(cursor.at_end());
+}
+
+// The table is several blocks long for a save and for a load.
 void a_load_replaces_any_contents(ShardFlags flags) {
+  constexpr uint32_t kRows = 40'000;
   const uint64_t base = flags.is_wide ? 7 * kWrap : 0;
   Database source;
   Database target;
-  for (uint32_t i = 0; i < 2000; ++i) {
+  for (uint32_t i = 0; i < kRows; ++i) {
     const std::string key = std::to_string(i);
     if (i % 3 != 0) source.tables.overwrite(1, {key, i % 11 != 0 ? "value" : kTombstone, base + i});
-    if (i % 2 != 0) target.tables.overwrite(1, {key, "value", i % 5 != 0 ? base + i : 9999});
+    if (i % 2 != 0) target.tables.overwrite(1, {key, "value", i % 5 != 0 ? base + i : 99'999});
   }
   source.tables.overwrite(2, {"only here", "value", 10});
   target.tables.overwrite(kLastTable, {"only here", "value", 10});
@@ -188,14 +204,36 @@ void a_load_replaces_any_contents(ShardFlags flags) {
   save_tables(source.tables, flags, snapshot);
   const ShardFlags loaded = read_snapshot_header(snapshot);
   CHECK(loaded.is_populated && loaded.is_wide == flags.is_wide);
-  CHECK(load_tables(target.tables, loaded, snapshot) == base + 1999);
+  CHECK(load_tables(target.tables, loaded, snapshot) == base + kRows - 2);
   Stream again;
   save_tables(target.tables, flags, again);
   CHECK(again.bytes == snapshot.bytes && target.row("1").timestamp() == base + 1);
 
+  Tables on_one_thread(source.mako);
+  CHECK(hash_tables(on_one_thread, flags) == target.hash(flags));
+
+  const std::string rest = snapshot.bytes.substr(sizeof(SnapshotHeader));
+  for (Stream wrong : {Stream{rest.substr(0, rest.size() / 2)}, Stream{rest + "x"}}) {
+    CHECK(throws([&] { load_tables(target.tables, loaded, wrong); }));
+  }
+  CHECK(target.hash(flags) == source.hash(flags));
   CHECK(throws([&] { source.hash(kNarrow); }) == flags.is_wide);
   Stream foreign{"another host's snapshot"};
   CHECK(throws([&] { read_snapshot_header(foreign); }));
+}
+
+void long_rows_are_scanned_in_short_blocks() {
+  Database database;
+  const std::string value(30'000, 'x');
+  for (uint32_t i = 0; i < 500; ++i) database.tables.overwrite(1, {std::to_string(i), value, 10});
+  size_t total = 0;
+  size_t longest = 0;
+  const auto measure = [&](std::string_view rows, bool) {
+    total += rows.size();
+    longest = std::max(longest, rows.size());
+  };
+  scan_tables(database.tables, true, measure, [] {});
+  CHECK(total > 500 * value.size() && longest < 500'000);
 }
 
 void the_digest_covers_every_part_of_a_row() {
@@ -290,8 +328,10 @@ int main() {
   changes_of_leader_leave_no_versions_behind();
   replay_leaves_the_counter_alone();
   a_row_can_outgrow_its_buffer();
+  a_scan_finds_a_row_that_has_moved_since_its_key_was_listed();
   a_load_replaces_any_contents(kNarrow);
   a_load_replaces_any_contents(kWide);
+  long_rows_are_scanned_in_short_blocks();
   the_digest_covers_every_part_of_a_row();
   delivery_finds_the_oldest_order_from_a_stale_cursor();
   a_missing_edit_is_named();

@@ -5,6 +5,7 @@
 // the rows of saved_rows, on a little-endian machine. It must never be regenerated.
 #include <mako_raft/database.h>
 
+#include <filesystem>
 #include <fstream>
 #include <map>
 #include <string>
@@ -47,8 +48,10 @@ Rows rows_of(Tables& tables) {
 
 struct FileReader {
   std::ifstream file;
-  void read(void* data, size_t size) {
-    CHECK(file.read(static_cast<char*>(data), static_cast<std::streamsize>(size)));
+  uint64_t size;
+  uint64_t remaining() { return size - static_cast<uint64_t>(file.tellg()); }
+  void read(void* data, size_t length) {
+    CHECK(file.read(static_cast<char*>(data), static_cast<std::streamsize>(length)));
   }
 };
 
@@ -60,10 +63,11 @@ int main(int argc, char** argv) {
   CHECK(argc == 2);
   mbta_wrapper mako;
   mako.init();
-  Tables tables(mako);
+  Tables tables(mako, /*threads=*/2);
   tables.overwrite(3, {"not in the snapshot", "value", 10});
 
-  FileReader snapshot{std::ifstream(argv[1], std::ios::binary)};
+  FileReader snapshot{std::ifstream(argv[1], std::ios::binary),
+                      std::filesystem::file_size(argv[1])};
   const ShardFlags flags = read_snapshot_header(snapshot);
   CHECK(load_tables(tables, flags, snapshot) == 3'000'000'000);
   CHECK(snapshot.file.peek() == EOF);

@@ -81,6 +81,17 @@ struct Rows {
     const auto found = by_key.find(key);
     return found == by_key.end() ? nullptr : found->second;
   }
+
+  template <class Scanner, class Thread>
+  void scan(const std::string& from, bool, Scanner& scanner, Thread& thread) {
+    struct Key {
+      const std::string& text;
+      lcdf::Str full_string() const { return text; }
+    };
+    const std::lock_guard<std::mutex> guard(mutex);
+    auto row = by_key.lower_bound(from);
+    while (row != by_key.end() && scanner.visit_value(Key{row->first}, row->second, thread)) ++row;
+  }
 };
 
 struct RcuThread {

@@ -11,11 +11,13 @@
 #include <optional>
 #include <stdexcept>
 #include <string_view>
+#include <thread>
 
 #include "../failover.h"
 #include "../streamed_snapshots.h"
 #include "batch.h"
 #include "gate.h"
+#include "load.h"
 #include "outcomes.h"
 #include "partition.h"
 #include "process.h"
@@ -37,11 +39,16 @@ constexpr std::string_view kWideMarker = "wide timestamps";
 // Its thread submits the initial rows of dbtest, whose logs have no timestamp.
 inline thread_local bool is_loader_thread = false;
 
+// A machine has a core for each of Mako's workers, and those are idle on a follower.
+inline uint32_t snapshot_threads() {
+  return std::min(mako_raft_partitions(), std::thread::hardware_concurrency());
+}
+
 class Host : public FailoverHost {
  public:
   // `has_new_edits`: Mako can undo, and has wide timestamps.
   Host(abstract_db& database, bool has_new_edits)
-      : has_new_edits_(has_new_edits), tables_(database) {
+      : has_new_edits_(has_new_edits), tables_(database, snapshot_threads()) {
     for (uint32_t id = 0; id < mako_raft_partitions(); ++id) partitions_.emplace_back(id, epoch_);
     set_wide(false);
     if (epoch_.cluster()) server_.emplace(database, gate_, epoch_);

@@ -13,6 +13,7 @@
 
 #include "../../mako_raft.h"
 #include "../cluster.h"
+#include "tables.h"
 
 namespace mako_raft::detail {
 
@@ -42,7 +43,7 @@ class ExitRequest {
 // Makes Mako the shard that the cluster file says.
 inline void take_place_in_cluster(BenchmarkConfig& settings) {
   // Each helper, worker and apply thread needs one of Mako's thread ids, and a few others do.
-  constexpr uint32_t kOtherThreads = 8;
+  constexpr uint32_t kOtherThreads = 8 + kPoolSizeMax;
   const Cluster cluster;
   const std::string shards = std::to_string(settings.getNshards());
   if (!cluster) {

@@ -1,160 +1,130 @@
-// Saves, loads and hashes Mako's tables.
-//
-// A snapshot is a SnapshotHeader, and then each table's rows in key order. A row is a RowHeader,
-// the key and the value. Numbers are in the machine's byte order, as in Mako's logs. In the wide
-// format, the high 32 bits of the timestamp follow each RowHeader that does not end a table.
+// Saves and hashes Mako's tables, on several threads.
 #ifndef MAKO_RAFT_DATABASE_SNAPSHOT_H
 #define MAKO_RAFT_DATABASE_SNAPSHOT_H
 
 #include <algorithm>
 #include <cstdint>
 #include <cstring>
+#include <mutex>
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <thread>
+#include <utility>
 
 #include "../digest.h"
+#include "snapshot_format.h"
 #include "tables.h"
 
 namespace mako_raft::detail {
 
-// Version 0.3.0 loads only the narrow format, so a shard keeps it for as long as it can.
-constexpr uint32_t kNarrowFormat = 0x4d4b0001;
-constexpr uint32_t kWideFormat = 0x4d4b0002;
-// A digest covers the snapshot in the shard's format, which all replicas change at the same log.
-constexpr uint32_t kDigestVersion = 1;
-// A shard of a cluster is wide from its start.
-constexpr uint32_t kClusterDigestVersion = 2;
+// The number of rows for the next block of a table, such that a block has about 256 KiB.
+inline size_t next_block_rows(size_t rows, size_t bytes) {
+  constexpr size_t kBlockBytes = size_t{256} << 10;
+  constexpr size_t kRowsMax = 1024;
+  return std::clamp<size_t>(rows * kBlockBytes / std::max<size_t>(bytes, 1), 1,
+                            std::max<size_t>(std::min(2 * rows, kRowsMax), 1));
+}
 
-// The replicated state besides the rows.
-struct ShardFlags {
-  bool is_populated;
-  bool is_wide;
-};
+// Calls `use` with the encoded rows of one block after another, in order but on any thread, and
+// with whether that block ends its table. Listing keys is cheap, so one thread at a time does that.
+// `check` runs regularly on the calling thread.
+template <class Use, class Check>
+void scan_tables(Tables& tables, bool is_wide, const Use& use, const Check& check) {
+  constexpr size_t kFirstBlockRows = 16;
+  const auto poll = [&check, caller = std::this_thread::get_id()] {
+    if (std::this_thread::get_id() == caller) check();
+  };
+  std::mutex mutex;
+  KeyRange rest;
+  uint64_t blocks = 0;
+  tables.pool().run([&] {
+    KeyList keys;
+    size_t last_size = 0;
+    int last_table = -1;
+    while (!tables.pool().has_failed()) {
+      poll();
+      std::unique_lock<std::mutex> lock(mutex);
+      if (rest.table > kLastTable) return;
+      const bool is_same_table = std::exchange(last_table, rest.table) == rest.table;
+      const size_t limit =
+          is_same_table ? next_block_rows(keys.size(), last_size) : kFirstBlockRows;
+      const bool ends_table = !tables.take_keys(rest, limit, keys);
+      if (ends_table) rest = {rest.table + 1, {}, {}};
+      const uint64_t number = blocks++;
+      lock.unlock();
 
-struct SnapshotHeader {
-  uint32_t format;
-  uint16_t tables;
-  uint16_t is_populated;
-};
-
-struct RowHeader {
-  // Masstree's keys are far shorter.
-  static constexpr uint16_t kEndOfTable = UINT16_MAX;
-
-  uint16_t key_size;
-  uint16_t value_size;
-  uint32_t timestamp;
-};
+      std::string bytes;
+      bytes.reserve(last_size);
+      for (size_t index = 0; index < keys.size(); ++index) {
+        tables.read(keys, index, [&](const RowView& row) { append_row(bytes, row, is_wide); });
+      }
+      last_size = bytes.size();
+      // One thread may run the steps of all others for a long time.
+      tables.pool().in_order(number, [&use, &poll, rows = std::move(bytes), ends_table] {
+        poll();
+        use(rows, ends_table);
+      });
+    }
+  });
+}
 
 template <class Writer>
 void save_tables(Tables& tables, ShardFlags flags, Writer& writer) {
-  const SnapshotHeader snapshot = {flags.is_wide ? kWideFormat : kNarrowFormat, kLastTable,
-                                   flags.is_populated};
-  writer.write(&snapshot, sizeof snapshot);
-  for (int table = kFirstTable; table <= kLastTable; ++table) {
-    for (TableCursor cursor(tables, table); !cursor.at_end(); cursor.advance()) {
-      const RowView row = cursor.row();
-      if (row.value.size() > UINT16_MAX) {
-        throw std::runtime_error("a value has more than 65,535 bytes, which Mako cannot replicate");
-      }
-      const RowHeader header = {static_cast<uint16_t>(row.key.size()),
-                                static_cast<uint16_t>(row.value.size()),
-                                static_cast<uint32_t>(row.timestamp)};
-      const auto high_bits = static_cast<uint32_t>(row.timestamp >> 32U);
-      if (high_bits != 0 && !flags.is_wide) {
-        throw std::runtime_error("the timestamps have become wide during this save");
-      }
-      writer.write(&header, sizeof header);
-      if (flags.is_wide) writer.write(&high_bits, sizeof high_bits);
-      writer.write(row.key.data(), row.key.size());
-      writer.write(row.value.data(), row.value.size());
-    }
-    const RowHeader end = {RowHeader::kEndOfTable, 0, 0};
-    writer.write(&end, sizeof end);
-  }
+  const SnapshotHeader header = snapshot_header(flags);
+  writer.write(&header, sizeof header);
+  const auto write = [&](std::string_view rows, bool ends_table) {
+    writer.write(rows.data(), rows.size());
+    if (ends_table) writer.write(&kEndOfTable, sizeof kEndOfTable);
+  };
+  scan_tables(tables, flags.is_wide, write, [] {});
 }
 
-// Changes only the rows that differ, which on a former leader are few. Emptying the table first
-// would double its memory, because Mako is slow to free erased rows. Returns the newest timestamp.
-template <class Reader>
-uint64_t load_table(Tables& tables, int table, bool is_wide, Reader& reader) {
-  TableCursor old(tables, table);
-  uint64_t newest = 0;
-  std::string bytes;
-  for (;;) {
-    RowHeader header;
-    reader.read(&header, sizeof header);
-    if (header.key_size == RowHeader::kEndOfTable) break;
-    uint32_t high_bits = 0;
-    if (is_wide) reader.read(&high_bits, sizeof high_bits);
-    bytes.resize(header.key_size + header.value_size);
-    reader.read(bytes.data(), bytes.size());
-    const std::string_view both = bytes;
-    const RowView row = {both.substr(0, header.key_size), both.substr(header.key_size),
-                         uint64_t{high_bits} << 32U | header.timestamp};
-    newest = std::max(newest, row.timestamp);
-
-    for (; !old.at_end() && old.row().key < row.key; old.advance()) {
-      tables.erase(table, old.row().key);
-    }
-    const bool exists = !old.at_end() && old.row().key == row.key;
-    if (!exists || old.row().timestamp != row.timestamp || old.row().value != row.value) {
-      tables.overwrite(table, row);
-    }
-    if (exists) old.advance();
-  }
-  for (; !old.at_end(); old.advance()) tables.erase(table, old.row().key);
-  return newest;
-}
-
-template <class Reader>
-ShardFlags read_snapshot_header(Reader& reader) {
-  SnapshotHeader header;
-  reader.read(&header, sizeof header);
-  const bool is_wide = header.format == kWideFormat;
-  if ((header.format != kNarrowFormat && !is_wide) || header.tables != kLastTable) {
-    throw std::runtime_error("the snapshot was saved by another host or another version of Mako");
-  }
-  return {header.is_populated != 0, is_wide};
-}
-
-// Reads what follows the header. Returns the newest timestamp.
-template <class Reader>
-uint64_t load_tables(Tables& tables, ShardFlags flags, Reader& reader) {
-  uint64_t newest = 0;
-  for (int table = kFirstTable; table <= kLastTable; ++table) {
-    newest = std::max(newest, load_table(tables, table, flags.is_wide, reader));
-  }
-  return newest;
-}
-
-// A Writer that hashes a snapshot instead of storing it. std::hash may differ between builds.
+// Hashes the fields of a snapshot, each padded to whole words. std::hash may differ between builds.
 class SnapshotHasher {
  public:
-  void write(const void* data, size_t size) {
-    if (++writes_ % 8192 == 0 && digest_is_cancelled()) {
-      throw std::runtime_error("the check was cancelled");
+  void add(const void* data, size_t size) {
+    const auto* bytes = static_cast<const char*>(data);
+    for (; size >= sizeof(uint64_t); size -= sizeof(uint64_t), bytes += sizeof(uint64_t)) {
+      mix(bytes, sizeof(uint64_t));
     }
-    for (size_t offset = 0; offset < size; offset += sizeof(uint64_t)) {
-      uint64_t word = 0;
-      std::memcpy(&word, static_cast<const char*>(data) + offset,
-                  std::min(sizeof word, size - offset));
-      hash_ = (hash_ ^ word) * 0x9e3779b97f4a7c15;
-      hash_ ^= hash_ >> 29;
+    if (size > 0) mix(bytes, size);
+  }
+
+  void add_rows(std::string_view rows, bool is_wide) {
+    while (!rows.empty()) {
+      add(rows.data(), sizeof(RowHeader));
+      if (is_wide) add(rows.data() + sizeof(RowHeader), sizeof(uint32_t));
+      const RowView row = take_row(rows, is_wide);
+      add(row.key.data(), row.key.size());
+      add(row.value.data(), row.value.size());
     }
   }
 
   uint64_t hash() const { return hash_; }
 
  private:
+  void mix(const char* bytes, size_t size) {
+    uint64_t word = 0;
+    std::memcpy(&word, bytes, size);
+    hash_ = (hash_ ^ word) * 0x9e3779b97f4a7c15;
+    hash_ ^= hash_ >> 29;
+  }
+
   uint64_t hash_ = 1;
-  uint64_t writes_ = 0;
 };
 
 inline uint64_t hash_tables(Tables& tables, ShardFlags flags) {
   SnapshotHasher hasher;
-  save_tables(tables, flags, hasher);
+  const SnapshotHeader header = snapshot_header(flags);
+  hasher.add(&header, sizeof header);
+  const auto add = [&](std::string_view rows, bool ends_table) {
+    hasher.add_rows(rows, flags.is_wide);
+    if (ends_table) hasher.add(&kEndOfTable, sizeof kEndOfTable);
+  };
+  scan_tables(tables, flags.is_wide, add, [] {
+    if (digest_is_cancelled()) throw std::runtime_error("the check was cancelled");
+  });
   return hasher.hash();
 }
 

@@ -68,7 +68,8 @@ class Server {
 
  private:
   struct Slot {
-    Slot(abstract_db& database, const Gate& gate, Epoch& epoch) : helper(database, gate, epoch) {}
+    Slot(abstract_db& database, const Gate& gate, Epoch& current)
+        : helper(database, gate, current) {}
 
     Helper helper;
     std::thread thread;

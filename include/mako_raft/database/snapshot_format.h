@@ -1,0 +1,96 @@
+// The bytes of a snapshot of Mako's tables.
+//
+// A snapshot is a SnapshotHeader, and then each table's rows in key order. A row is a RowHeader,
+// the key and the value. Numbers are in the machine's byte order, as in Mako's logs. In the wide
+// format, the high 32 bits of the timestamp follow each RowHeader that does not end a table.
+#ifndef MAKO_RAFT_DATABASE_SNAPSHOT_FORMAT_H
+#define MAKO_RAFT_DATABASE_SNAPSHOT_FORMAT_H
+
+#include <cstdint>
+#include <cstring>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+
+#include "tables.h"
+
+namespace mako_raft::detail {
+
+// Version 0.3.0 loads only the narrow format, so a shard keeps it for as long as it can.
+constexpr uint32_t kNarrowFormat = 0x4d4b0001;
+constexpr uint32_t kWideFormat = 0x4d4b0002;
+// A digest covers the snapshot in the shard's format, which all replicas change at the same log.
+constexpr uint32_t kDigestVersion = 1;
+// A shard of a cluster is wide from its start.
+constexpr uint32_t kClusterDigestVersion = 2;
+
+// The replicated state besides the rows.
+struct ShardFlags {
+  bool is_populated;
+  bool is_wide;
+};
+
+struct SnapshotHeader {
+  uint32_t format;
+  uint16_t tables;
+  uint16_t is_populated;
+};
+
+struct RowHeader {
+  // Masstree's keys are far shorter.
+  static constexpr uint16_t kEndOfTable = UINT16_MAX;
+
+  uint16_t key_size;
+  uint16_t value_size;
+  uint32_t timestamp;
+};
+
+inline size_t row_head_size(bool is_wide) {
+  return sizeof(RowHeader) + (is_wide ? sizeof(uint32_t) : 0);
+}
+
+inline RowHeader row_header_of(std::string_view bytes) {
+  RowHeader header;
+  std::memcpy(&header, bytes.data(), sizeof header);
+  return header;
+}
+
+inline void append_row(std::string& bytes, const RowView& row, bool is_wide) {
+  if (row.value.size() > UINT16_MAX) {
+    throw std::runtime_error("a value has more than 65,535 bytes, which Mako cannot replicate");
+  }
+  const struct {
+    RowHeader header;
+    uint32_t high_bits;
+  } head = {{static_cast<uint16_t>(row.key.size()), static_cast<uint16_t>(row.value.size()),
+             static_cast<uint32_t>(row.timestamp)},
+            static_cast<uint32_t>(row.timestamp >> 32U)};
+  if (head.high_bits != 0 && !is_wide) {
+    throw std::runtime_error("the timestamps have become wide during this save");
+  }
+  bytes.append(reinterpret_cast<const char*>(&head), row_head_size(is_wide));
+  bytes.append(row.key).append(row.value);
+}
+
+// Removes the first row from `bytes`, which must hold all of it.
+inline RowView take_row(std::string_view& bytes, bool is_wide) {
+  const RowHeader header = row_header_of(bytes);
+  uint32_t high_bits = 0;
+  if (is_wide) std::memcpy(&high_bits, bytes.data() + sizeof header, sizeof high_bits);
+  bytes.remove_prefix(row_head_size(is_wide));
+  const RowView row = {bytes.substr(0, header.key_size),
+                       bytes.substr(header.key_size, header.value_size),
+                       uint64_t{high_bits} << 32U | header.timestamp};
+  bytes.remove_prefix(header.key_size + header.value_size);
+  return row;
+}
+
+constexpr RowHeader kEndOfTable = {RowHeader::kEndOfTable, 0, 0};
+
+inline SnapshotHeader snapshot_header(ShardFlags flags) {
+  return {flags.is_wide ? kWideFormat : kNarrowFormat, kLastTable, flags.is_populated};
+}
+
+}  // namespace mako_raft::detail
+
+#endif  // MAKO_RAFT_DATABASE_SNAPSHOT_FORMAT_H
