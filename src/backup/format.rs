@@ -3,9 +3,10 @@
 //! ```text
 //! record = kind u8 | length u32 | body | checksum u64
 //! HEADER   creation time u64 (seconds since 1970) | Holdings::encode
-//! NAME     in version 3, after the header: the name of the shard
+//! NAME     in version 3, after the header: the name of the shard, or nothing
 //! ENTRIES  encode_entries; they begin after the snapshot, or at entry 1 without one
 //! TIMED    the same, if an entry needs level 7: a timed log, a promise, a takeover or a clean stop
+//! PACKED   the same, if an entry is compressed
 //! PIECE    partition u32 | the next bytes of that part of the snapshot
 //! END      the index of the last entry u64
 //! ```
@@ -15,8 +16,8 @@
 //! the snapshot, because a replica in memory may drop them while it can keep the snapshot open.
 //!
 //! The line names version 2 if the snapshot or any entry needs level 7. If the first such entry
-//! is committed while the backup is written, earlier releases refuse it at its TIMED record. Only
-//! the backup of a named shard has version 3.
+//! is committed while the backup is written, earlier releases refuse it at its TIMED record. The
+//! line names version 3 if the shard has a name, or if the first record of entries is PACKED.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -30,7 +31,7 @@ use twox_hash::XxHash3_64;
 use crate::ids::{LogIndex, PartitionId};
 use crate::types::backup::{decode_entries, encode_entries, Holdings};
 use crate::types::members::ShardName;
-use crate::types::payload::needs_watermark_level;
+use crate::types::payload::{is_compressed, needs_watermark_level};
 
 const MAGIC: &[u8] = b"mako-raft backup ";
 const VERSION: &[u8] = b"1\n";
@@ -47,6 +48,7 @@ const PIECE: u8 = 3;
 const END: u8 = 4;
 const TIMED: u8 = 5;
 const NAME: u8 = 6;
+const PACKED: u8 = 7;
 
 fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
@@ -130,14 +132,17 @@ impl<W: Write> Writer<W> {
         let is_level_7 = first == TIMED
             || self.expects_timed
             || holdings.snapshot.as_ref().is_some_and(|it| it.start.needs_watermark_level());
-        let version = match shard_name {
-            Some(_) => VERSION_3,
-            None if is_level_7 => VERSION_2,
-            None => VERSION,
+        let version = match () {
+            _ if shard_name.is_some() || first == PACKED => VERSION_3,
+            _ if is_level_7 => VERSION_2,
+            _ => VERSION,
         };
         self.output.write_all(&[MAGIC, version].concat())?;
         self.record(HEADER, &created_at.to_le_bytes(), &holdings.encode())?;
-        shard_name.map_or(Ok(()), |name| self.record(NAME, &[], name.as_str().as_bytes()))
+        if version == VERSION_3 {
+            self.record(NAME, &[], shard_name.as_ref().map_or("", ShardName::as_str).as_bytes())?;
+        }
+        Ok(())
     }
 
     /// The last entry that the backup includes so far.
@@ -147,8 +152,12 @@ impl<W: Write> Writer<W> {
 
     pub fn entries(&mut self, entries: &[Entry]) -> io::Result<()> {
         self.summary.count(entries).map_err(io::Error::other)?;
-        let is_timed = entries.iter().any(|entry| needs_watermark_level(&entry.data));
-        self.record(if is_timed { TIMED } else { ENTRIES }, &[], &encode_entries(entries))
+        let kind = match () {
+            _ if entries.iter().any(|entry| is_compressed(&entry.data)) => PACKED,
+            _ if entries.iter().any(|entry| needs_watermark_level(&entry.data)) => TIMED,
+            _ => ENTRIES,
+        };
+        self.record(kind, &[], &encode_entries(entries))
     }
 
     pub fn piece(&mut self, partition: PartitionId, bytes: &[u8]) -> io::Result<()> {
@@ -203,7 +212,7 @@ impl<R: Read> Reader<R> {
         let parts = holdings.snapshot.iter().flat_map(|manifest| manifest.partitions());
         let parts = parts.map(|partition| (partition, (0, XxHash3_64::new()))).collect();
         let term = holdings.snapshot.as_ref().map_or(1, |manifest| manifest.start.term.0);
-        let shard_name = records.has_name.then(|| records.name()).transpose()?;
+        let shard_name = if records.has_name { records.name()? } else { None };
         let summary = Summary { shard_name, ..Summary::new(holdings, created_at) };
         if term.max(summary.last.0) > NUMBER_MAX {
             return Err(records.damaged("its snapshot has an impossible index or term"));
@@ -220,7 +229,7 @@ impl<R: Read> Reader<R> {
     pub fn next_item(&mut self) -> Result<Option<Item>, String> {
         let (kind, body) = self.records.next()?;
         let item = match kind {
-            ENTRIES | TIMED => self.entries(body).map(Some),
+            ENTRIES | TIMED | PACKED => self.entries(body).map(Some),
             PIECE => self.piece(body).map(Some),
             END => self.end(&body).map(|()| None),
             _ => Err(format!("a record is of the unknown kind {kind}")),
@@ -301,10 +310,10 @@ impl<R: Read> Records<R> {
         }
     }
 
-    fn name(&mut self) -> Result<ShardName, String> {
+    fn name(&mut self) -> Result<Option<ShardName>, String> {
         let (kind, body) = self.next()?;
         let name = str::from_utf8(&body).ok().filter(|_| kind == NAME);
-        name.and_then(|it| it.parse().ok())
+        name.and_then(|it| (!it.is_empty()).then(|| it.parse()).transpose().ok())
             .ok_or_else(|| self.damaged("it has no valid shard name"))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Logs, promises, takeovers, clean stops and the entries of a cluster are data, because they decide
 //! which transactions the host replays.
-//! Everything else concerns only the old shard. A restored replica moves to level 7
+//! Everything else concerns only the old shard. A restored replica moves to a level
 //! when it applies the first entry that needs it, so no level entry has to be kept or added.
 
 use raft::eraftpb::{ConfState, Entry, EntryType};

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::Bytes;
 
 use crate::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, Slot, Term};
 
@@ -11,7 +10,7 @@ use super::directive::Directive;
 use super::message::PeerMessage;
 use super::milestone::Milestone;
 pub use crate::types::host_state::KeptState;
-use super::payload::LogRun;
+use super::payload::{Body, LogRun};
 use crate::types::assessment::Assessment;
 pub use crate::types::assessment::Survives;
 use crate::types::cluster::{ClusterStatus, RunningEpoch, ShardReport};
@@ -131,7 +130,7 @@ pub enum DeliveryBody {
     /// One long log; the apply worker joins the fragments.
     Joined {
         /// In order; together `length` bytes.
-        fragments: Vec<Bytes>,
+        fragments: Vec<Body>,
         /// The log's length.
         length: usize,
         /// Its timestamp, or 0.
@@ -148,10 +147,18 @@ impl DeliveryBody {
         }
     }
 
-    pub(super) fn buffers_mut(&mut self) -> &mut [Bytes] {
+    pub(super) fn bodies_mut(&mut self) -> &mut [Body] {
         match self {
-            DeliveryBody::Logs(run) => std::slice::from_mut(run.region_mut()),
+            DeliveryBody::Logs(run) => std::slice::from_mut(run.body_mut()),
             DeliveryBody::Joined { fragments, .. } => fragments,
+        }
+    }
+
+    /// The bytes that it occupies, which compression reduces.
+    pub(super) fn stored_bytes(&self) -> usize {
+        match self {
+            DeliveryBody::Logs(run) => run.body().stored().len(),
+            DeliveryBody::Joined { fragments, .. } => fragments.iter().map(|it| it.stored().len()).sum(),
         }
     }
 
@@ -163,7 +170,7 @@ impl DeliveryBody {
         }
     }
 
-    /// Bytes held until delivered.
+    /// The length after decompression.
     pub fn byte_len(&self) -> usize {
         match self {
             DeliveryBody::Logs(run) => run.byte_len(),

@@ -108,8 +108,10 @@ pub struct RuntimeConfig {
     pub busy_poll: Duration,
     /// The snapshot settings.
     pub snapshots: SnapshotConfig,
-    /// How entries and snapshots are compressed for peers.
+    /// How entries and snapshots are compressed.
     pub compression: Compression,
+    /// The highest rate of entries and snapshots to one peer.
+    pub link_bytes_per_s: Option<u64>,
     /// `None` without certificates.
     pub tls: Option<TlsConfig>,
     /// With `None`, membership changes are refused. It needs a shard of one group.
@@ -130,7 +132,10 @@ impl RuntimeConfig {
     pub(super) fn transport(&self) -> TransportConfig {
         // A window may be exceeded by a message or two, and a dropped message costs a second or
         // more. Queued messages share the memory of the Raft log, so the margin is free.
-        let mut limits = TransportLimits::default();
+        let mut limits = TransportLimits {
+            link_bytes_per_s: self.link_bytes_per_s,
+            ..TransportLimits::default()
+        };
         limits.bulk_queue_bytes_max =
             limits.bulk_queue_bytes_max.max(self.limits.window_max().saturating_mul(2));
         TransportConfig {

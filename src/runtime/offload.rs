@@ -44,6 +44,10 @@ impl OffloadThreads {
         &self.prefaulter
     }
 
+    pub fn compression(&self) -> &Arc<CompressionWorkers> {
+        &self.compression
+    }
+
     pub fn received(&self) -> &Arc<Slabs> {
         &self.received
     }

@@ -30,6 +30,7 @@ use crate::storage::disk::DiskLog;
 use crate::storage::snapshot::{SnapshotStore, SpillFile};
 use crate::sys::signals::HostMask;
 use crate::transport::Transport;
+use crate::types::link::Compression;
 use crate::types::snapshot::Spill;
 
 /// The first turn waits for nothing, so only a machine in trouble exceeds this.
@@ -178,11 +179,16 @@ impl Parts {
         if self.host.uses_watermark() {
             storage.add_spill_for_held_logs(config);
         }
-        let replica = open_replica(config, layout, &mut storage, &persisted)?;
+        let mut replica = open_replica(config, layout, &mut storage, &persisted)?;
 
         let failure = self.handle.failure();
         let state = Arc::new(GroupState::new(layout.id, self.wakeup.clone(), failure.clone()));
-        let buffers = Buffers::new(config.fragment_bytes, self.offload.prefaulter());
+        let mut buffers = Buffers::new(config.fragment_bytes, self.offload.prefaulter());
+        if config.compression != Compression::Off {
+            buffers =
+                buffers.compressing(self.offload.compression().clone(), self.offload.prefaulter());
+            replica.request_compression();
+        }
         let buffers = Arc::new(buffers.sharing(self.offload.received()));
         let origin = Origin { process: config.me, run: config.run };
         let partition = |(id, slot)| {

@@ -15,7 +15,7 @@ use super::*;
 const SOON: Duration = Duration::from_secs(30);
 
 /// A shard of one process with two partitions and its log on disk.
-fn config(data: &Path) -> RuntimeConfig {
+pub(super) fn config(data: &Path) -> RuntimeConfig {
     let me = ProcessId(0);
     let partitions: Vec<PartitionId> = (0..2).map(PartitionId).collect();
     let group = GroupConfig {
@@ -58,6 +58,7 @@ fn config(data: &Path) -> RuntimeConfig {
         disk: Some((data.into(), Durability::Fsync)),
         busy_poll: Duration::ZERO,
         compression: Default::default(),
+        link_bytes_per_s: None,
         tls: None,
         members: None,
         memory_share: None,

@@ -272,6 +272,9 @@ impl Links {
 
     /// Ends the links to peers that do not support `level`.
     pub fn require_level(&mut self, level: Level, ours: Levels) -> Vec<LostLink> {
+        if let Some(compressor) = &self.compressor {
+            compressor.workers().set_level(level);
+        }
         visit(&mut self.entries, &mut self.counters, |link, _| match link.control().levels {
             theirs if theirs.contains(level) => Ok(()),
             theirs => Err(explain_levels(ours, theirs, level)),

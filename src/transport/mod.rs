@@ -61,7 +61,7 @@ pub use encryption::Encryption;
 pub use endpoint::Transport;
 pub use events::{NoticeLevel, SendOutcome, TransportEvent};
 pub use inquiry::InquiryEvent;
-pub use link::compressor::Workers as CompressionWorkers;
+pub use link::compressor::{EntryJob, Workers as CompressionWorkers};
 pub use links::Offload;
 pub(crate) use listening::{listen, own_addresses};
 pub use settings::{

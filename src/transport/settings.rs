@@ -101,6 +101,8 @@ pub struct TransportLimits {
     pub retire_ms: u64,
     /// A link is reset if its receiver waits so long for a segment.
     pub stall_ms: u64,
+    /// The highest rate of entries and snapshots to one peer.
+    pub link_bytes_per_s: Option<u64>,
 }
 
 impl Default for TransportLimits {
@@ -122,6 +124,7 @@ impl Default for TransportLimits {
             always_stripes: false,
             retire_ms: 10_000,
             stall_ms: 3_000,
+            link_bytes_per_s: None,
         }
     }
 }

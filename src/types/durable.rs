@@ -9,7 +9,7 @@ use super::host_state::KeptState;
 use super::ids::{Level, LogIndex, MemberId, PartitionId, Slot};
 use super::lineage::Lineage;
 use super::log_start::LogStart;
-use super::payload::{needs_cluster_level, needs_watermark_level, Payload, HEADER_BYTES};
+use super::payload::{implied_level, Payload, HEADER_BYTES};
 
 /// One write to the durable log. All of it must be on disk before `persisted(id)`.
 #[derive(Debug, Default)]
@@ -45,13 +45,9 @@ impl Write {
             entry.data.len() == level_entry_bytes
                 && matches!(Payload::parse(&entry.data), Ok(Payload::Control(body)) if is_enough(&body))
         };
-        let is_timed = |entry: &Entry| {
-            level <= Level::WATERMARK && needs_watermark_level(&entry.data)
-                || level <= Level::CLUSTER && needs_cluster_level(&entry.data)
-        };
         let mut entries = self.entries.iter().filter(|it| it.entry_type == EntryType::EntryNormal);
         self.start.iter().chain(&self.checkpoint).any(|start| start.level >= level)
-            || entries.any(|entry| is_timed(entry) || raises_level(entry))
+            || entries.any(|entry| implied_level(&entry.data) >= level || raises_level(entry))
     }
 }
 

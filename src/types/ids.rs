@@ -71,6 +71,8 @@ impl Level {
     pub const ORIGINS: Level = Level::HOSTS;
     /// The entries of a shard in a cluster, and its epoch in log starts.
     pub const CLUSTER: Level = Level::HOSTS;
+    /// Entries whose logs are compressed.
+    pub const COMPRESSION: Level = Level(9);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -84,7 +86,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::HOSTS };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::COMPRESSION };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

@@ -13,10 +13,10 @@ pub enum Lane {
     Snapshot,
 }
 
-/// How entries and snapshots are compressed on their way to a peer.
+/// How entries are compressed, and snapshots on their way to a peer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// They are sent as they are.
+    /// They stay as they are.
     #[default]
     Off,
     /// LZ4, which is the faster one.

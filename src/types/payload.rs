@@ -16,12 +16,18 @@
 //! Numbers are little-endian. The NUL behind each log is there so that delivery can hand out the
 //! bytes in place: a callback's buffer is NUL-terminated one byte past its length (section 5).
 //! The submitting thread writes this layout itself ([`ChunkWriter`]); nobody copies the bytes
-//! again until a fragmented log is joined.
+//! again until a fragmented log is joined, unless the entry is compressed (`payload/body.rs`).
+
+mod body;
+pub mod codec;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::checksum::xxh3;
-use super::ids::{PartitionId, ProcessId, RunId};
+use super::ids::{Level, PartitionId, ProcessId, RunId};
+use super::link::Compression;
+
+pub use body::{compress, original_len, Body};
 
 /// Bytes before the first log of an entry.
 pub const HEADER_BYTES: usize = 20;
@@ -40,6 +46,10 @@ const KIND_CONTROL: u8 = 3;
 const KIND_TIMED_LOGS: u8 = 4;
 const KIND_TIMED_FRAGMENT: u8 = 5;
 const KIND_PROMISE: u8 = 6;
+/// Added to a kind that has logs or a fragment.
+const KIND_COMPRESSED: u8 = 0x80;
+/// The largest value of `raft.max_log_bytes`.
+const LOG_BYTES_MAX: u64 = 1 << 30;
 const PART_FIRST: u8 = 1;
 const PART_LAST: u8 = 2;
 
@@ -91,8 +101,39 @@ pub fn needs_cluster_level(entry: &[u8]) -> bool {
     entry.first() == Some(&KIND_CONTROL) && entry.get(HEADER_BYTES..).is_some_and(super::cluster::ClusterEntry::is_encoded_in)
 }
 
+/// The level that the data in an entry needs. A restored shard has no other record of it.
+pub fn implied_level(entry: &[u8]) -> Level {
+    match () {
+        _ if is_compressed(entry) => Level::COMPRESSION,
+        _ if needs_cluster_level(entry) => Level::CLUSTER,
+        _ if needs_watermark_level(entry) => Level::WATERMARK,
+        _ => Level(0),
+    }
+}
+
+/// Whether the body of an entry is compressed.
+pub fn is_compressed(entry: &[u8]) -> bool {
+    entry.first().is_some_and(|kind| kind & KIND_COMPRESSED != 0)
+}
+
+fn kind_of(entry: &[u8]) -> Option<u8> {
+    entry.first().map(|kind| kind & !KIND_COMPRESSED)
+}
+
 fn is_timed(entry: &[u8]) -> bool {
-    matches!(entry.first(), Some(KIND_TIMED_LOGS..=KIND_PROMISE))
+    matches!(kind_of(entry), Some(KIND_TIMED_LOGS..=KIND_PROMISE))
+}
+
+/// Where the logs or the bytes of the fragment begin, if the entry has any.
+fn body_offset(entry: &[u8]) -> Option<usize> {
+    let offset = match kind_of(entry)? {
+        KIND_LOGS => HEADER_BYTES,
+        KIND_TIMED_LOGS => HEADER_BYTES + TIMESTAMP_BYTES,
+        KIND_FRAGMENT => HEADER_BYTES + FRAGMENT_HEADER_BYTES,
+        KIND_TIMED_FRAGMENT => CHUNK_HEAD_BYTES_MAX,
+        _ => return None,
+    };
+    (offset <= entry.len()).then_some(offset)
 }
 
 impl Chunk {
@@ -376,7 +417,7 @@ pub struct Fragment {
     /// The log's timestamp, or 0.
     pub timestamp: u64,
     /// The fragment.
-    pub bytes: Bytes,
+    pub bytes: Body,
 }
 
 /// Consecutive whole logs in one buffer, as many as the header counts.
@@ -385,7 +426,7 @@ pub struct Fragment {
 /// from the header; the apply worker, which reads the logs anyway, finds them.
 #[derive(Debug, Clone)]
 pub struct LogRun {
-    region: Bytes,
+    region: Body,
     count: u32,
     /// The newest timestamp, if the logs have timestamps.
     newest: Option<u64>,
@@ -397,8 +438,22 @@ impl LogRun {
         self.newest.unwrap_or(0)
     }
 
-    pub(crate) fn region_mut(&mut self) -> &mut Bytes {
+    /// The logs with their lengths and NULs.
+    pub fn body(&self) -> &Body {
+        &self.region
+    }
+
+    pub(crate) fn body_mut(&mut self) -> &mut Body {
         &mut self.region
+    }
+
+    /// The same logs without compression.
+    pub fn decompressed(&self) -> Result<LogRun, PayloadError> {
+        if self.region.codec() == Compression::Off {
+            return Ok(self.clone());
+        }
+        let region = Bytes::from(Body::concat(std::slice::from_ref(&self.region))?).into();
+        Ok(LogRun { region, ..*self })
     }
 
     /// How many logs.
@@ -406,19 +461,36 @@ impl LogRun {
         self.count
     }
 
-    /// Bytes held, lengths and NULs included.
+    /// Their length after decompression, lengths and NULs included.
     pub fn byte_len(&self) -> usize {
         self.region.len()
     }
 
     /// The logs in order, each checked when its turn comes. Behind an error nothing is a log.
+    /// Compressed logs yield an error; see [`LogRun::decompressed`].
     pub fn iter(&self) -> impl Iterator<Item = Result<LogBytes<'_>, PayloadError>> {
-        let mut rest: &[u8] = &self.region;
-        (1..=self.count).map(move |number| {
-            let log = cut_log(&mut rest, self.newest.is_some())?;
-            let is_last = number == self.count;
-            if is_last && !rest.is_empty() { Err(PayloadError("bytes after the last log")) } else { Ok(log) }
+        let mut rest: &[u8] = self.region.stored();
+        (1..=self.count).map(move |number| match self.region.codec() {
+            Compression::Off => self.cut(&mut rest, number),
+            _ => Err(PayloadError("the logs are compressed")),
         })
+    }
+
+    /// The same for a decompressed copy of the body: each log with its NUL, and its timestamp.
+    pub fn split<'a>(&'a self, mut copy: &'a mut [u8]) -> impl Iterator<Item = Result<(&'a mut [u8], u64), PayloadError>> {
+        (1..=self.count).map(move |number| {
+            let mut rest: &[u8] = copy;
+            let log = self.cut(&mut rest, number)?;
+            let (end, length, timestamp) = (copy.len() - rest.len(), log.with_nul.len(), log.timestamp);
+            let (taken, rest) = std::mem::take(&mut copy).split_at_mut(end);
+            copy = rest;
+            Ok((&mut taken[end - length..], timestamp))
+        })
+    }
+
+    fn cut<'a>(&self, rest: &mut &'a [u8], number: u32) -> Result<LogBytes<'a>, PayloadError> {
+        let log = cut_log(rest, self.newest.is_some())?;
+        if number == self.count && !rest.is_empty() { Err(PayloadError("bytes after the last log")) } else { Ok(log) }
     }
 }
 
@@ -499,7 +571,7 @@ impl Payload {
         if entry.len() < HEADER_BYTES {
             return Err(PayloadError("shorter than its header"));
         }
-        let (kind, part) = (entry[0], entry[1]);
+        let (kind, part) = (entry[0] & !KIND_COMPRESSED, entry[1]);
         let origin = Origin { process: ProcessId(u16_at(entry, 2)), run: RunId(u64_at(entry, 8)) };
         let partition = PartitionId(u32_at(entry, 4));
         let count = u32_at(entry, 16);
@@ -509,10 +581,16 @@ impl Payload {
         }
         let (newest, body) = (is_timed(entry).then(|| u64_at(entry, HEADER_BYTES)), entry.slice(start..));
         let timestamp = newest.unwrap_or(0);
+        let read_body = |bytes: Bytes| if is_compressed(entry) { Body::parse_compressed(bytes) } else { Ok(bytes.into()) };
         match kind {
             KIND_LOGS | KIND_TIMED_LOGS if count == 0 => Err(PayloadError("no logs")),
-            KIND_LOGS | KIND_TIMED_LOGS if body.len() / PER_LOG_BYTES < count as usize => Err(PayloadError("fewer logs than declared")),
-            KIND_LOGS | KIND_TIMED_LOGS => Ok(Payload::Logs { origin, partition, logs: LogRun { region: body, count, newest } }),
+            KIND_LOGS | KIND_TIMED_LOGS => {
+                let region = read_body(body)?;
+                if region.len() / PER_LOG_BYTES < count as usize {
+                    return Err(PayloadError("fewer logs than declared"));
+                }
+                Ok(Payload::Logs { origin, partition, logs: LogRun { region, count, newest } })
+            }
             KIND_FRAGMENT | KIND_TIMED_FRAGMENT => {
                 if body.len() < FRAGMENT_HEADER_BYTES {
                     return Err(PayloadError("fragment shorter than its header"));
@@ -523,11 +601,12 @@ impl Payload {
                     total: u64_at(&body, 0),
                     offset: u64_at(&body, 8),
                     timestamp,
-                    bytes: body.slice(FRAGMENT_HEADER_BYTES..),
+                    bytes: read_body(body.slice(FRAGMENT_HEADER_BYTES..))?,
                 };
                 check_fragment(&fragment)?;
                 Ok(Payload::Fragment { origin, partition, fragment })
             }
+            _ if is_compressed(entry) => Err(PayloadError("unknown kind")),
             KIND_CONTROL => Ok(Payload::Control(body)),
             KIND_PROMISE if body.is_empty() => Ok(Payload::Promise { partition, timestamp }),
             KIND_PROMISE => Err(PayloadError("bytes after a promise")),
@@ -537,6 +616,9 @@ impl Payload {
 }
 
 fn check_fragment(fragment: &Fragment) -> Result<(), PayloadError> {
+    if fragment.bytes.codec() != Compression::Off && fragment.total > LOG_BYTES_MAX {
+        return Err(PayloadError("its log would exceed the size limit after decompression"));
+    }
     let end = fragment
         .offset
         .checked_add(fragment.bytes.len() as u64)
@@ -584,7 +666,7 @@ mod tests {
                 panic!("a fragment")
             };
             assert_eq!(fragment.offset as usize, joined.len());
-            joined.extend_from_slice(&fragment.bytes);
+            joined.extend_from_slice(fragment.bytes.stored());
         }
         assert_eq!(joined, log);
     }

@@ -214,6 +214,7 @@ impl Shard {
             disk: self.disk.as_ref().map(data),
             busy_poll: Duration::from_micros(60),
             compression: Default::default(),
+            link_bytes_per_s: None,
             tls: None,
             members: None,
             memory_share: None,

@@ -88,8 +88,8 @@ pub const KEYS: &[Key] = &[
     Key {
         name: "compression",
         default: "off",
-        about: "How this process compresses the entries and snapshots that it sends. Replicas may use different values. A peer \
-                that does not support compression receives uncompressed data.",
+        about: "How this process [compresses](deployment.md#compression) the logs that it accepts and the snapshots that it \
+                sends. Replicas may use different values.",
         kind: Kind::Compression,
     },
     Key {
@@ -202,6 +202,13 @@ pub const KEYS: &[Key] = &[
         about: "The highest average rate at which a snapshot is sent to another replica. A lower value leaves more bandwidth \
                 for logs.",
         kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.state_bytes_per_s },
+    },
+    Key {
+        name: "link_bytes_per_s",
+        default: "1024 GiB",
+        about: "The highest rate at which this process sends entries and snapshots to each other replica, after compression. \
+                The default is no limit. Heartbeats and votes are not counted.",
+        kind: Kind::Size { min: MIB, max: TIB, field: |settings| &mut settings.link_bytes_per_s },
     },
     Key {
         name: "log_disk_bytes",

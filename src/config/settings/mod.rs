@@ -94,6 +94,8 @@ pub struct Settings {
     pub fragment_bytes: u64,
     /// So much of the host's database travels to another process in a second, at most.
     pub state_bytes_per_s: u64,
+    /// The highest rate of entries and snapshots to one peer. 1 TiB means no limit.
+    pub link_bytes_per_s: u64,
     /// Once the log on disk has grown by so much the host's database is saved there, and the log is cut.
     pub log_disk_bytes: u64,
     /// What the host does with executed transactions when it steps down.
@@ -254,6 +256,7 @@ impl Default for Settings {
             max_log_bytes: 0,
             fragment_bytes: 0,
             state_bytes_per_s: 0,
+            link_bytes_per_s: 0,
             log_disk_bytes: 0,
             on_step_down: OnStepDown::Unknown,
             pause_timeout_ms: 0,

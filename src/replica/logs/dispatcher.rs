@@ -420,6 +420,12 @@ impl Dispatcher {
         self.backlog.begin(&mut self.streams);
     }
 
+    /// The same after a restart, while it is open whether the host loads a snapshot.
+    pub fn postpone_replay(&mut self) {
+        self.streams.expect_foreign_data();
+        self.begin_backlog();
+    }
+
     /// The host has loaded the snapshot with this log start, and needs the entries after it.
     pub fn rewind(&mut self, start: &LogStart) {
         self.backlog.begin_after_load(&mut self.streams);

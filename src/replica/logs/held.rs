@@ -13,6 +13,7 @@ use super::outbox::Decided;
 use crate::ids::{LogIndex, Time};
 use crate::replica::log_start::LogStart;
 use crate::replica::output::Delivery;
+use crate::replica::payload::Body;
 use crate::types::snapshot::{Spill, SpillError};
 
 /// The spill is read in pieces of this size.
@@ -52,15 +53,15 @@ impl Item {
         }
     }
 
-    fn buffers(&mut self) -> &mut [Bytes] {
+    fn buffers(&mut self) -> &mut [Body] {
         match self {
-            Self::Logs(delivery) => delivery.body.buffers_mut(),
+            Self::Logs(delivery) => delivery.body.bodies_mut(),
             Self::Outcome(_) | Self::Marker(_) => &mut [],
         }
     }
 
     fn memory_bytes(&mut self) -> usize {
-        size_of::<Waiting>() + self.buffers().iter().map(Bytes::len).sum::<usize>()
+        size_of::<Waiting>() + self.buffers().iter().map(|it| it.stored().len()).sum::<usize>()
     }
 }
 
@@ -152,7 +153,8 @@ impl HeldLogs {
         spill.is_busy = false;
         while self.memory_bytes > self.memory_limit / 2 {
             let Some(waiting) = self.queue.get_mut(self.next_to_spill) else { return };
-            for buffer in &mut waiting.item.buffers()[waiting.spilled..] {
+            for buffer in waiting.item.buffers()[waiting.spilled..].iter_mut().map(Body::stored_mut)
+            {
                 if !spill.push(buffer) {
                     return;
                 }
@@ -200,7 +202,7 @@ impl HeldLogs {
         };
         if let Some(spill) = &mut self.spill {
             for buffer in &mut item.buffers()[..spilled] {
-                *buffer = spill.pop()?;
+                *buffer.stored_mut() = spill.pop()?;
             }
         }
         Ok(Some((index, item)))

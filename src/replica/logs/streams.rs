@@ -6,13 +6,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::Bytes;
-
 use crate::ids::{LogIndex, PartitionId, Slot, Term, Time};
 
 use crate::replica::log_start::{LogStart, OpenLogStart, StreamStart, Timestamps};
 use crate::replica::output::{Delivery, DeliveryBody};
-use crate::replica::payload::{Fragment, Origin, Payload};
+use crate::replica::payload::{Body, Fragment, Origin, Payload};
 
 /// What a delivery costs in memory beside its payload, about.
 const DELIVERY_OVERHEAD_BYTES: usize = 160;
@@ -26,7 +24,7 @@ struct OpenLog {
     total: u64,
     length: u64,
     /// Empty where the log is only counted.
-    fragments: Vec<Bytes>,
+    fragments: Vec<Body>,
     /// False if the first fragments came before the log start.
     has_beginning: bool,
 }
@@ -62,9 +60,10 @@ struct Held {
     /// The first entry that waits for this callback. It is later than `index` if the logs have waited for the watermark.
     blocks: LogIndex,
     last_slot: Slot,
+    /// After decompression, so that a slow callback is given no more time by logs that compress well.
     bytes: usize,
-    /// The log in memory has the same bytes.
-    shared: bool,
+    /// So many of them are accounted for by the log in memory.
+    shared_bytes: usize,
 }
 
 /// All streams of a group.
@@ -109,6 +108,11 @@ impl Streams {
     /// The database has changed, or will, by something that this incarnation did not execute.
     pub fn has_foreign_data(&self) -> bool {
         self.has_foreign_data || self.has_gap
+    }
+
+    /// The host will be given a snapshot or logs of other incarnations, whichever is quicker.
+    pub fn expect_foreign_data(&mut self) {
+        self.has_foreign_data = true;
     }
 
     /// No log is on its way to the host.
@@ -190,9 +194,8 @@ impl Streams {
     /// The log in memory no longer accounts for what the apply workers hold.
     fn unshare(&mut self) {
         for stream in self.streams.values_mut() {
-            for held in stream.held.iter_mut().filter(|held| held.shared) {
-                held.shared = false;
-                self.unshared_bytes += held.bytes;
+            for held in &mut stream.held {
+                self.unshared_bytes += std::mem::take(&mut held.shared_bytes);
             }
         }
     }
@@ -254,10 +257,11 @@ impl Streams {
         let Some(stream) = self.streams.get_mut(&delivery.partition) else { return };
         let last_slot = Slot(delivery.first_slot.0 + u64::from(delivery.body.logs()) - 1);
         let bytes = delivery.body.byte_len() + DELIVERY_OVERHEAD_BYTES;
-        stream.held.push_back(Held { index, blocks, last_slot, bytes, shared });
+        let shared_bytes = if shared { bytes.min(delivery.body.stored_bytes() + DELIVERY_OVERHEAD_BYTES) } else { 0 };
+        stream.held.push_back(Held { index, blocks, last_slot, bytes, shared_bytes });
         stream.held_bytes += bytes;
         self.held_bytes += bytes;
-        self.unshared_bytes += if shared { 0 } else { bytes };
+        self.unshared_bytes += bytes - shared_bytes;
     }
 
     /// Before a log start: the host never got these logs, so they are missing unless its own files have them.
@@ -344,7 +348,7 @@ impl Streams {
         while let Some(held) = stream.held.front().filter(|held| held.last_slot <= stream.delivered) {
             stream.held_bytes -= held.bytes;
             self.held_bytes -= held.bytes;
-            self.unshared_bytes -= if held.shared { 0 } else { held.bytes };
+            self.unshared_bytes -= held.bytes - held.shared_bytes;
             stream.held.pop_front();
         }
     }
@@ -502,6 +506,18 @@ mod tests {
         assert_eq!(a.streams.delivered_index(), LogIndex(1001));
         a.streams.delivered(PartitionId(1), Slot(1001));
         assert_eq!((a.streams.delivered_index(), a.streams.held_bytes()), (LogIndex(1002), 0));
+    }
+
+    #[test]
+    fn a_compressed_entry_counts_with_its_original_size_until_it_is_delivered() {
+        use crate::replica::payload::{codec::Encoder, compress};
+        let (mut a, mut encoder) = (Applier::new(), Encoder::new(crate::types::link::Compression::Lz4));
+        let chunk = compress(&logs(HERE, P, &[&[0; 100_000]]), &mut encoder, bytes::BytesMut::with_capacity).unwrap();
+        a.apply(1, &chunk);
+        assert!(chunk.bytes.len() < 1_000 && a.streams.held_bytes() > 100_000);
+        assert!((100_000..101_000).contains(&(chunk.bytes.len() + a.streams.unshared_bytes())));
+        a.streams.delivered(P, Slot(1));
+        assert_eq!((a.streams.held_bytes(), a.streams.unshared_bytes()), (0, 0));
     }
 
     #[test]

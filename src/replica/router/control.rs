@@ -4,10 +4,41 @@ use super::Replica;
 use crate::ids::{Level, LogIndex};
 use crate::replica::control::Control;
 use crate::replica::logs::dispatcher::Pass;
-use crate::replica::output::Event;
+use crate::replica::node::Node;
+use crate::replica::output::{Event, Severity};
 use crate::replica::payload::encode_control;
 
 impl Replica {
+    /// Makes this replica, when it leads, raise the level for compressed entries as soon as all
+    /// processes support it. They may be submitted after an [`Event::Level`] with that level.
+    pub fn request_compression(&mut self) {
+        self.incarnation.wants_compression = true;
+    }
+
+    /// Called on each tick. Compression is optional, so it must not lock out a process of an earlier
+    /// release that is configured but not a member yet.
+    pub(super) fn raise_level_for_compression(&mut self) {
+        let level = Level::COMPRESSION;
+        let is_below = |node: &Node| node.is_leader() && node.level() < level;
+        let is_wanted = self.incarnation.wants_compression && self.config.levels.know(level);
+        if !is_wanted || !self.node().is_some_and(is_below) {
+            return;
+        }
+        let lacking = self.peers.all().find(|(_, peer)| !peer.knows(level));
+        let Some((process, _)) = lacking else { return self.propose_once(Control::Level(level)) };
+        if self
+            .leading
+            .as_ref()
+            .is_some_and(|it| it.led_ms(self.now()) >= self.config.timing.absent_ms)
+        {
+            let text = format!(
+                "only the links compress entries until {process} supports {level}; start it, upgrade \
+                 it, or remove its raft.level_max"
+            );
+            self.remind("compression", "", Severity::Info, text);
+        }
+    }
+
     /// Proposes `controls`, after an entry that raises the level if they need one. Returns the index
     /// of the last entry, or `None` if a member lacks that level or raft-rs drops the proposal.
     pub(super) fn propose_controls(&mut self, controls: &[Control]) -> Option<LogIndex> {

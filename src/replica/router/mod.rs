@@ -36,7 +36,7 @@ mod turn;
 use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
 
-use crate::ids::{ProcessId, Time};
+use crate::ids::{Level, ProcessId, Time};
 use crate::types::rate_limiter::Reminders;
 
 use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
@@ -213,7 +213,7 @@ impl Replica {
             leader_accepts_logs: self.leader_accepts_logs(),
             is_announced: self.host.gate().is_announced(),
             is_drained: self.incarnation.is_drained,
-            level: self.node().map(Node::level),
+            level: self.level(),
             preferred: self
                 .transfer_requests
                 .preferred()
@@ -225,6 +225,11 @@ impl Replica {
     /// The role in [`Replica::status`]. This does not allocate.
     pub fn role(&self) -> Role {
         status::role(&self.phase, self.exclusion(), self.host.gate(), self.has_database())
+    }
+
+    /// The shard's level, as far as this replica knows it.
+    pub fn level(&self) -> Option<Level> {
+        self.node().map(Node::level)
     }
 
     /// What keeps this replica from serving, if anything.

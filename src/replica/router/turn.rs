@@ -278,9 +278,8 @@ impl Replica {
 
     /// The log of a restored shard has lost its level entries, so its data implies the level.
     fn raise_level_for(&mut self, entry: &Entry) {
-        if entry.get_entry_type() == EntryType::EntryNormal && needs_watermark_level(&entry.data) {
-            let level =
-                if needs_cluster_level(&entry.data) { Level::CLUSTER } else { Level::WATERMARK };
+        if entry.get_entry_type() == EntryType::EntryNormal {
+            let level = implied_level(&entry.data);
             if self.node().is_some_and(|node| node.level() < level) {
                 self.apply_level(level);
             }

@@ -22,7 +22,7 @@ use crate::runtime::report::ReplicaState;
 use crate::runtime::snapshot::Executor;
 use crate::types::cluster::ShardMember;
 use crate::types::members::{MemberRecord, MemberTable};
-use crate::types::snapshot::SnapshotTask;
+use crate::types::snapshot::{SnapshotEvent, SnapshotTask};
 
 /// What a [`Group`] is made of.
 pub struct GroupParts {
@@ -183,7 +183,10 @@ impl Group {
             disk.report_progress(&mut self.replica);
         }
         self.report_refusals();
-        self.partitions.submit_logs(&mut self.replica);
+        let has_result = digest.is_some()
+            || !reports.is_empty()
+            || events.iter().any(SnapshotEvent::ends_callbacks);
+        self.partitions.submit_logs(&mut self.replica, has_result);
         // Again, because a log that follows a refused one must not advance the watermark.
         self.report_refusals();
         if self.is_host_retired && !self.partitions.has_queued_logs() {
@@ -311,7 +314,10 @@ impl Group {
                     read.end(result);
                 }
             }
-            Event::Level(level) => network.transport_mut().require_level(level),
+            Event::Level(level) => {
+                self.partitions.set_level(level);
+                network.transport_mut().require_level(level);
+            }
             Event::Notice(Severity::Info, text) => log::info!("{prefix}{text}"),
             Event::Notice(Severity::Warning, text) => log::warn!("{prefix}{text}"),
             Event::Notice(Severity::Error, text) => log::error!("{prefix}{text}"),

@@ -1,41 +1,55 @@
 //! The memory in which the host gets a log.
 //!
 //! A host that only reads gets the bytes of the Raft entry. A host that writes, as Mako's replay
-//! does, gets a copy, because the entry may still be sent to a peer or written to disk.
+//! does, gets a copy, because the entry may still be sent to a peer or written to disk. A
+//! compressed entry is decompressed into memory of the apply worker, and needs no further copy.
 
 use std::fmt;
 
-use bytes::Bytes;
+use crate::types::payload::codec::Decoder;
+use crate::types::payload::{Body, PayloadError};
 
 /// A larger buffer is freed after its log.
 const KEPT_BYTES: usize = 4 << 20;
 
 /// An apply worker's memory for the logs that have to be copied.
 #[derive(Default)]
-pub struct HostBuffer(Vec<u8>);
+pub struct HostBuffer {
+    bytes: Vec<u8>,
+    decoder: Decoder,
+}
 
 impl HostBuffer {
     /// A log that is copied here only if the host asks to write to it.
     pub fn lend<'a>(&'a mut self, with_nul: &'a [u8]) -> HostLog<'a> {
-        HostLog(Memory::Shared { with_nul, spare: &mut self.0 })
+        HostLog(Memory::Shared { with_nul, spare: &mut self.bytes })
+    }
+
+    /// The original bytes of a compressed body.
+    pub fn decompress(&mut self, body: &Body) -> Result<&mut [u8], PayloadError> {
+        // What the last log has left is overwritten, so only additional bytes are zeroed.
+        self.bytes.reserve_exact(body.len().saturating_sub(self.bytes.len()));
+        self.bytes.resize(body.len(), 0);
+        body.restore(&mut self.bytes, &mut self.decoder)?;
+        Ok(&mut self.bytes)
     }
 
     /// Joins the fragments of a log of `length` bytes.
-    pub fn join(&mut self, fragments: &[Bytes], length: usize) -> HostLog<'_> {
-        self.0.clear();
-        self.0.reserve_exact(length + 1);
+    pub fn join(&mut self, fragments: &[Body], length: usize) -> Result<HostLog<'_>, PayloadError> {
+        self.bytes.clear();
+        self.bytes.reserve_exact(length + 1);
         for fragment in fragments {
-            self.0.extend_from_slice(fragment);
+            fragment.append_to(&mut self.bytes, &mut self.decoder)?;
         }
-        assert_eq!(self.0.len(), length, "a log is delivered whole");
-        self.0.push(0);
-        HostLog::new(&mut self.0)
+        assert_eq!(self.bytes.len(), length, "a log is delivered whole");
+        self.bytes.push(0);
+        Ok(HostLog::new(&mut self.bytes))
     }
 
     /// Frees the memory that only a rare, long log needs.
     pub fn trim(&mut self) {
-        if self.0.capacity() > KEPT_BYTES + 1 {
-            self.0 = Vec::new();
+        if self.bytes.capacity() > KEPT_BYTES + 1 {
+            self.bytes = Vec::new();
         }
     }
 }
@@ -101,6 +115,8 @@ impl Eq for HostLog<'_> {}
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     #[test]
@@ -112,16 +128,19 @@ mod tests {
         log.with_nul_mut()[1] = b'y';
         assert_eq!(log.with_nul(), b"xyc\0");
         assert_eq!(buffer.lend(b"\0").with_nul_mut(), b"\0");
-        assert_eq!(buffer.join(&["ab", "", "c"].map(Bytes::from), 3).with_nul(), b"abc\0");
+        assert_eq!(
+            buffer.join(&["ab", "", "c"].map(|it| Bytes::from(it).into()), 3).unwrap().with_nul(),
+            b"abc\0"
+        );
     }
 
     #[test]
     fn only_a_log_of_a_usual_length_leaves_its_memory_with_the_thread() {
         let mut buffer = HostBuffer::default();
         for (length, is_kept) in [(KEPT_BYTES, true), (KEPT_BYTES + 1, false)] {
-            buffer.join(&[vec![1; length].into()], length);
+            buffer.join(&[Bytes::from(vec![1; length]).into()], length).unwrap();
             buffer.trim();
-            assert_eq!(buffer.0.capacity() > 0, is_kept, "{length}");
+            assert_eq!(buffer.bytes.capacity() > 0, is_kept, "{length}");
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::ids::Slot;
 use crate::replica::output::{Delivery, DeliveryBody, WorkItem};
 use crate::runtime::host::{Applier, CommittedLog, HostBuffer, HostLog, Loss, RuntimeHost};
 use crate::runtime::threads::failure::panic_text;
+use crate::types::link::Compression;
 use crate::types::snapshot::Job;
 
 /// The event loop is woken after this many delivered bytes, even if it has not asked for progress.
@@ -126,15 +127,26 @@ impl ApplyWorker {
             let timestamp = (timestamp > 0).then_some(timestamp);
             apply(partition, applier, CommittedLog { slot, is_own, log, timestamp, cut })
         };
+        let damaged = |slot, error| format!("slot {slot}: {error}");
         match &delivery.body {
+            DeliveryBody::Logs(logs) if logs.body().codec() != Compression::Off => {
+                let copy =
+                    self.buffer.decompress(logs.body()).map_err(|it| damaged(first_slot, it))?;
+                for (log, slot) in logs.split(copy).zip((first_slot.0..).map(Slot)) {
+                    let (with_nul, timestamp) = log.map_err(|it| damaged(slot, it))?;
+                    pass(slot, timestamp, HostLog::new(with_nul))?;
+                }
+            }
             DeliveryBody::Logs(logs) => {
                 for (log, slot) in logs.iter().zip((first_slot.0..).map(Slot)) {
-                    let log = log.map_err(|error| format!("slot {slot}: {error}"))?;
+                    let log = log.map_err(|it| damaged(slot, it))?;
                     pass(slot, log.timestamp(), self.buffer.lend(log.with_nul()))?;
                 }
             }
             DeliveryBody::Joined { fragments, length, timestamp } => {
-                pass(first_slot, *timestamp, self.buffer.join(fragments, *length))?;
+                let log =
+                    self.buffer.join(fragments, *length).map_err(|it| damaged(first_slot, it))?;
+                pass(first_slot, *timestamp, log)?;
             }
         }
         self.buffer.trim();

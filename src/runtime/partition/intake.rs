@@ -7,6 +7,7 @@
 //! a destructor. The standard locks use none.
 
 mod chunks;
+mod compression;
 mod waiters;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -17,13 +18,14 @@ use std::time::{Duration, Instant};
 use super::buffers::Buffers;
 use super::ledger::Ledger;
 use super::refusal::Refusal;
-use crate::ids::PartitionId;
+use crate::ids::{Level, PartitionId};
 use crate::replica::output::Gate;
 use crate::replica::payload::{self, Chunk, ChunkWriter, Origin, PER_LOG_BYTES};
 use crate::runtime::threads::context::in_callback;
 use crate::runtime::threads::sync::locked;
 use crate::runtime::threads::wakeup::Wakeup;
 use chunks::Chunks;
+use compression::Compressor;
 use waiters::{Waiter, Waiters};
 
 /// Longer logs get their own chunks. Copying this much costs as much as taking the lock again.
@@ -278,34 +280,37 @@ impl Intake {
         wait: Wait<'_>,
     ) -> Result<u64, NotAdmitted> {
         // The space is reserved first, so that the limit also covers copies in progress.
-        let queue = self.admit(log, cost(log), attempt, wait)?;
+        let mut queue = self.admit(log, cost(log), attempt, wait)?;
         self.queued_bytes.fetch_add(cost(log), Ordering::SeqCst);
+        let compresses = queue.chunks.compresses(log.len());
         drop(queue);
-        let chunks = self.own_chunks(log, attempt.timestamp.unwrap_or(0));
+        let chunks = self.own_chunks(log, attempt.timestamp.unwrap_or(0), compresses);
         // The gate may have changed meanwhile. Waiting in steps would repeat the copy.
         let mut rest = Attempt { is_stepwise: false, ..*attempt };
         let mut queue =
             self.admit(log, 0, &mut rest, wait).inspect_err(|_| self.give_back(cost(log)))?;
         attempt.deadline = rest.deadline;
         queue.note_timestamp(attempt.timestamp.unwrap_or(0));
-        queue.chunks.extend(chunks);
+        queue.chunks.extend(chunks, compresses);
         self.is_filled.store(true, Ordering::Relaxed);
         Ok(self.ledger.accept())
     }
 
     /// The checksums are computed here, while the bytes are in the cache and off the event loop.
-    fn own_chunks(&self, log: &[u8], timestamp: u64) -> Vec<Chunk> {
+    fn own_chunks(&self, log: &[u8], timestamp: u64, compresses: bool) -> Vec<Chunk> {
         let (origin, partition, fragment_bytes) =
             (self.origin, self.partition, self.limits.fragment_bytes);
-        let piece = |bytes| self.buffers.long.piece(bytes);
+        let staging = self.buffers.compression.as_ref().filter(|_| compresses);
+        let piece = |bytes| staging.map_or(&self.buffers.long, |(_, slabs)| slabs).piece(bytes);
+        let finish = |chunk: Chunk| if compresses { chunk } else { chunk.with_checksum() };
         if log.len() > fragment_bytes {
             let fragments =
                 payload::timed_fragments(origin, partition, log, timestamp, fragment_bytes, piece);
-            return fragments.map(Chunk::with_checksum).collect();
+            return fragments.map(finish).collect();
         }
         let mut writer = ChunkWriter::for_log(origin, partition, log, timestamp, piece);
         writer.push_timed(log, timestamp);
-        vec![writer.seal().with_checksum()]
+        vec![finish(writer.seal())]
     }
 
     /// Returns the lock once `cost` more bytes may be queued. A cost of 0 only needs the gate.
@@ -535,10 +540,34 @@ impl Intake {
         self.is_filled.load(Ordering::Relaxed)
     }
 
-    /// The oldest chunk. A long one gets its checksum now, instead of once for each peer.
+    /// Whether [`Intake::take`] would do anything. A compression thread wakes the loop itself.
+    pub fn can_take(&self) -> bool {
+        self.is_filled()
+            && (self.buffers.compression.is_none() || locked(&self.queue).chunks.can_pop())
+    }
+
+    /// Chunks are compressed if the settings ask for it and the shard's level allows it.
+    pub fn set_level(&self, level: Level) {
+        let compression = self.buffers.compression.as_ref().filter(|_| level >= Level::COMPRESSION);
+        let compressor = compression
+            .map(|(workers, _)| Compressor::new(workers.clone(), self.buffers.long.clone()));
+        locked(&self.queue).chunks.set_compressor(compressor);
+    }
+
+    /// The oldest chunk, unless it is being compressed. It then still counts as queued.
     pub fn take(&self) -> Option<Chunk> {
+        self.take_with(Chunks::pop)
+    }
+
+    /// The oldest chunk, without waiting for its compression.
+    pub fn take_now(&self) -> Option<Chunk> {
+        self.take_with(Chunks::pop_now)
+    }
+
+    /// A long chunk gets its checksum now, instead of once for each peer.
+    fn take_with(&self, pop: impl FnOnce(&mut Chunks) -> Option<Chunk>) -> Option<Chunk> {
         let mut queue = locked(&self.queue);
-        let chunk = queue.chunks.pop()?;
+        let chunk = pop(&mut queue.chunks)?;
         self.is_filled.store(!queue.chunks.is_empty(), Ordering::Relaxed);
         drop(queue);
         let needs_checksum = chunk.checksum.is_none() && chunk.bytes.len() >= OWN_CHUNK_BYTES;

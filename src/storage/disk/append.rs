@@ -318,7 +318,9 @@ impl DiskLog {
             self.check(write)?;
         }
         let reaches = |level| writes.iter().any(|write| write.reaches_level(level));
-        if self.meta.format < meta::FORMAT_WITH_ORIGINS && reaches(Level::ORIGINS) {
+        if self.meta.format < meta::FORMAT_WITH_COMPRESSION && reaches(Level::COMPRESSION) {
+            self.announce(meta::FORMAT_WITH_COMPRESSION)?;
+        } else if self.meta.format < meta::FORMAT_WITH_ORIGINS && reaches(Level::ORIGINS) {
             self.announce(meta::FORMAT_WITH_ORIGINS)?;
         } else if self.meta.format < meta::FORMAT_WITH_WATERMARK && reaches(Level::WATERMARK) {
             self.announce(meta::FORMAT_WITH_WATERMARK)?;

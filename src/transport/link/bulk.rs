@@ -195,26 +195,33 @@ impl BulkConnections {
         }
     }
 
-    /// Sends one turn's worth of segments. An error ends the link.
+    /// Sends one turn's worth of segments, up to about `allowance`, and also returns their length.
+    /// An error ends the link.
     pub fn write(
         &mut self,
         (sender, barrier): (&mut Sender, Option<u64>),
-        round_trip_ms: u64,
+        (round_trip_ms, allowance): (u64, usize),
         now: Time,
         counters: &mut TransportCounters,
-    ) -> Result<Progress, String> {
-        let is_overloaded = self.growth.starved_ms(now) > round_trip_ms / 4;
+    ) -> Result<(Progress, usize), String> {
+        let is_overloaded = self.is_overloaded(round_trip_ms, now);
         let fill = if is_overloaded { Fill::Overloaded } else { Fill::Window };
-        let mut budget = BYTES_PER_TURN;
+        let (mut budget, mut total) = (BYTES_PER_TURN.min(allowance), 0);
         for (index, (_, connection)) in self.outbound.iter_mut().enumerate() {
             let share = if index < self.growth.target() { budget } else { 0 };
             let sent = connection.send((sender, barrier), (fill, share), now, counters)?;
-            self.sent_bytes += sent as u64;
+            total += sent;
             budget = budget.saturating_sub(sent);
         }
+        self.sent_bytes += total as u64;
         let has_more = sender.can_cut(barrier);
         self.is_starved = has_more && budget > 0 && !self.outbound.is_empty();
-        Ok(Progress::more_if(has_more && budget == 0))
+        Ok((Progress::more_if(has_more && total >= BYTES_PER_TURN), total))
+    }
+
+    /// The connections have not kept up for longer than a burst would explain.
+    pub fn is_overloaded(&self, round_trip_ms: u64, now: Time) -> bool {
+        self.growth.starved_ms(now) > round_trip_ms / 4
     }
 
     /// Data waits for TCP's window to open, which raises no event.

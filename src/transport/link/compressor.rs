@@ -1,15 +1,17 @@
-//! Compresses the parts of frames on worker threads, once for all peers. The same threads
-//! decompress received frames.
+//! The compression threads. They compress entries before those are proposed, or else the parts of
+//! frames, once for all peers. They also decompress received frames.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Condvar, Mutex};
 
 use super::decompression::Decompression;
 use super::payload::{Block, Packer, Unpacker};
-use crate::ids::Time;
+use crate::ids::{Level, Time};
 use crate::types::link::Compression;
+use crate::types::payload::codec::Encoder;
 use crate::types::wire::Part;
 
 /// A shorter part saves too little to be worth the way through another thread.
@@ -37,19 +39,49 @@ impl Job {
     }
 }
 
-/// The queue keeps no memory alive for a link that has ended.
+/// The compression of an entry that has not been proposed yet.
+pub trait EntryJob: Send + Sync {
+    /// Called on a worker thread.
+    fn run(&self, encoder: &mut Encoder);
+}
+
+/// The queue keeps no memory alive for a link that has ended, or for a log that was lost.
 #[derive(Debug)]
 enum Task {
+    Entry(Weak<dyn EntryJob>),
     Compress(Weak<Job>),
     Decompress(Weak<Decompression>),
+}
+
+/// Entries and frames take turns, so that a commit does not wait for a whole window of a snapshot.
+#[derive(Debug, Default)]
+struct Tasks {
+    queues: [VecDeque<Task>; 2],
+    turn: usize,
+}
+
+impl Tasks {
+    fn push(&mut self, task: Task) {
+        self.queues[usize::from(matches!(task, Task::Entry(_)))].push_back(task);
+    }
+
+    fn pop(&mut self) -> Option<Task> {
+        self.turn = 1 - self.turn;
+        self.queues[self.turn].pop_front().or_else(|| self.queues[1 - self.turn].pop_front())
+    }
+
+    fn is_empty(&self) -> bool {
+        self.queues.iter().all(VecDeque::is_empty)
+    }
 }
 
 /// The queue of the worker threads.
 #[derive(Debug)]
 pub struct Workers {
     codec: Compression,
+    has_compressed_log: AtomicBool,
     /// `None` once the workers are stopped.
-    queue: Mutex<Option<VecDeque<Task>>>,
+    queue: Mutex<Option<Tasks>>,
     changed: Condvar,
 }
 
@@ -57,7 +89,8 @@ impl Workers {
     /// Starts no thread: the owner calls [`Self::run`] on as many as it likes. With
     /// [`Compression::Off`], the workers only decompress.
     pub fn new(codec: Compression) -> Self {
-        Self { codec, queue: Mutex::new(Some(VecDeque::new())), changed: Condvar::new() }
+        let queue = Mutex::new(Some(Tasks::default()));
+        Self { codec, has_compressed_log: false.into(), queue, changed: Condvar::new() }
     }
 
     /// The body of a worker thread, until [`Self::stop`]. It calls `wake` after each job.
@@ -65,6 +98,10 @@ impl Workers {
         let (mut packer, mut unpacker) = (Packer::new(self.codec), Unpacker::default());
         while let Some(task) = self.next_task() {
             match task {
+                Task::Entry(job) => {
+                    let Some(job) = job.upgrade() else { continue };
+                    job.run(packer.encoder());
+                }
                 Task::Compress(job) => {
                     let Some(job) = job.upgrade() else { continue };
                     job.block.get_or_init(|| packer.pack(&job.part));
@@ -79,15 +116,29 @@ impl Workers {
         }
     }
 
-    /// Whether this process compresses what it sends.
+    /// Whether this process compresses anything.
     pub(super) fn compresses(&self) -> bool {
         self.codec != Compression::Off
     }
 
+    /// Whether the entries that are worth it have been compressed before they reach a link.
+    pub(super) fn has_compressed_log(&self) -> bool {
+        self.has_compressed_log.load(Ordering::Relaxed)
+    }
+
+    pub(in crate::transport) fn set_level(&self, level: Level) {
+        self.has_compressed_log.store(level >= Level::COMPRESSION, Ordering::Relaxed);
+    }
+
+    /// Queues a job. It is skipped if its owner drops it first.
+    pub fn compress_entry(&self, job: Weak<dyn EntryJob>) {
+        self.push(Task::Entry(job));
+    }
+
     fn next_task(&self) -> Option<Task> {
         let mut queue = self.queue.lock();
-        self.changed.wait_while(&mut queue, |jobs| jobs.as_ref().is_some_and(VecDeque::is_empty));
-        queue.as_mut()?.pop_front()
+        self.changed.wait_while(&mut queue, |jobs| jobs.as_ref().is_some_and(Tasks::is_empty));
+        queue.as_mut()?.pop()
     }
 
     /// Ends all workers.
@@ -108,7 +159,7 @@ impl Workers {
 
     fn push(&self, task: Task) {
         if let Some(tasks) = self.queue.lock().as_mut() {
-            tasks.push_back(task);
+            tasks.push(task);
         }
         self.changed.notify_one();
     }

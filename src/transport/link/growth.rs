@@ -4,6 +4,9 @@
 //! connections help in both cases. If the path or the CPU is the limit, they only lengthen a queue.
 //! So a link adds connections on trial, keeps them if the rate rises, and gives them up while the
 //! round trip shows a queue.
+//!
+//! On a path that is shared, more connections also raise the rate, but only by taking it from the
+//! other traffic. So while a queue keeps returning, a link has no more than its rate requires.
 
 #[cfg(test)]
 mod tests;
@@ -11,8 +14,14 @@ mod tests;
 use crate::ids::Time;
 
 /// A busy link goes to this number in one step, so that the connections pass through slow start
-/// together. A queue does not reduce it further, because a busy CPU or other traffic may be the cause.
+/// together. Only a slow link with a lasting queue has fewer, because a busy CPU looks like a queue.
 const BUSY_MIN: usize = 8;
+/// What one connection has in flight with Linux's default buffers, at least.
+const BUFFER_BYTES: u64 = 2_600_000;
+/// A queue that lasts for this many periods shows that the path is full.
+const FULL_PERIODS: u32 = 5;
+/// That is remembered for longer than cubic needs to fill a queue again.
+const FULL_US: u64 = 20_000_000;
 /// The intervals below count a shorter round trip as this long.
 const ROUND_TRIP_US_MIN: u64 = 20_000;
 /// The length of a measurement, and the time for a handshake and slow start, in round trips.
@@ -58,6 +67,46 @@ struct Measurement {
     round_trip_us: u64,
 }
 
+impl Measurement {
+    /// The connections are limited by their send buffers, and not by packet loss.
+    fn has_full_buffers(&self) -> bool {
+        self.bytes_per_ms * self.round_trip_us / 1_000 >= self.connections as u64 * BUFFER_BYTES
+    }
+}
+
+/// Evidence that the path, and not the number of connections, limits the rate.
+#[derive(Debug, Default)]
+struct Congestion {
+    /// Consecutive periods with a queue.
+    periods: u32,
+    until: Time,
+    /// The connections whose buffers could carry twice the rate.
+    needed: usize,
+    /// A round trip that has not changed since that time.
+    steady: (u64, Time),
+}
+
+impl Congestion {
+    fn observe(&mut self, present: Measurement, base_us: u64, now: Time) {
+        let has_queue = present.round_trip_us > base_us + base_us / 8 + JITTER_US;
+        self.periods = if has_queue { self.periods.saturating_add(1) } else { 0 };
+        if self.periods >= FULL_PERIODS {
+            self.until = Time(now.0 + FULL_US);
+        }
+        let in_flight = present.bytes_per_ms * base_us.max(ROUND_TRIP_US_MIN) / 1_000;
+        self.needed = (2 * in_flight).div_ceil(BUFFER_BYTES).clamp(1, BUSY_MIN as u64) as usize;
+        let has_changed = self.steady.0.abs_diff(present.round_trip_us) > self.steady.0 / 16;
+        if has_changed || present.has_full_buffers() {
+            self.steady = (present.round_trip_us, now);
+        }
+    }
+
+    /// Traffic that backs off after losses makes a queue rise and fall, so this is a longer route.
+    fn is_delay_constant(&self, now: Time) -> bool {
+        self.periods > 0 && now.0 >= self.steady.1 .0 + FULL_US
+    }
+}
+
 /// The bulk connections of one direction.
 #[derive(Debug, Default)]
 pub struct Growth {
@@ -69,6 +118,7 @@ pub struct Growth {
     starved_since: Option<Time>,
     /// TCP's round trip without a queue of our own.
     base_us: Option<u64>,
+    congestion: Congestion,
     period: Period,
     /// New connections are not judged before this.
     ramp_end: Time,
@@ -102,8 +152,8 @@ impl Growth {
             }
             self.period = Period { start: now, sent_bytes: load.sent_bytes, ..Period::default() };
         }
-        if self.target < BUSY_MIN && self.starved_ms(now) * 1_000 >= round_trip_us {
-            self.target = BUSY_MIN.min(self.connections_max);
+        if self.starved_ms(now) * 1_000 >= round_trip_us {
+            self.target = self.target.max(self.minimum(now));
         }
         if self.target > before {
             self.ramp_end = Time(now.0 + RAMP_ROUND_TRIPS * round_trip_us);
@@ -117,6 +167,12 @@ impl Growth {
         }
         (self.pending, self.requested_at) = (self.target.saturating_sub(load.connections), now);
         self.pending
+    }
+
+    /// The least number of connections while the link is busy.
+    fn minimum(&self, now: Time) -> usize {
+        let is_full = now < self.congestion.until;
+        self.connections_max.min(if is_full { self.congestion.needed } else { BUSY_MIN })
     }
 
     fn observe(&mut self, load: Load, now: Time) {
@@ -138,8 +194,8 @@ impl Growth {
         if 2 * self.period.starved_us < elapsed_us {
             return;
         }
-        if self.target < BUSY_MIN {
-            self.target = BUSY_MIN.min(self.connections_max);
+        if self.target < self.minimum(now) {
+            self.target = self.minimum(now);
             return;
         }
         let present = Measurement {
@@ -159,20 +215,39 @@ impl Growth {
             self.pause_us = 0;
             // If the round trip has changed, a busy CPU may have recovered during the trial.
             let change_us = before.round_trip_us.abs_diff(present.round_trip_us);
-            if before.connections == BUSY_MIN && change_us <= before.round_trip_us / 16 {
-                // The path was not full, so any delay came from a new route or from other traffic.
-                self.base_us = Some(before.round_trip_us.min(present.round_trip_us));
+            // Without full buffers, the gain may have been taken from other traffic.
+            let was_too_small = before.connections <= BUSY_MIN && before.has_full_buffers();
+            if was_too_small && change_us <= before.round_trip_us / 16 {
+                // The path was not full, so any delay came from a new route.
+                self.set_route(before.round_trip_us.min(present.round_trip_us));
             }
         }
-        let base_us = self.base_us.unwrap_or(0);
+        self.congestion.observe(present, self.base_us.unwrap_or(0), now);
+        if self.congestion.is_delay_constant(now) {
+            self.set_route(present.round_trip_us);
+        }
+        let (base_us, minimum) = (self.base_us.unwrap_or(0), self.minimum(now));
         let queue_us = present.round_trip_us.saturating_sub(base_us + JITTER_US);
-        let is_at_minimum = self.target == BUSY_MIN;
-        if queue_us > base_us / 2 && !is_at_minimum {
-            self.target -= (self.target / 8).max(1);
-        } else if (queue_us <= base_us / 5 || is_at_minimum) && now >= self.pause_end {
-            self.target = (self.target * 3 / 2).min(self.connections_max);
+        let is_at_minimum = self.target <= minimum;
+        let may_grow = if minimum < BUSY_MIN.min(self.connections_max) {
+            if self.congestion.periods > 0 && !is_at_minimum {
+                self.target = minimum.max(self.target * 3 / 4);
+            }
+            is_at_minimum && present.has_full_buffers()
+        } else {
+            if queue_us > base_us / 2 && !is_at_minimum {
+                self.target -= (self.target / 8).max(1);
+            }
+            queue_us <= base_us / 5 || is_at_minimum
+        };
+        if may_grow && now >= self.pause_end {
+            self.target = (self.target * 3 / 2).max(2).min(self.connections_max);
             self.trial = (self.target > present.connections).then_some(present);
         }
+    }
+
+    fn set_route(&mut self, round_trip_us: u64) {
+        (self.base_us, self.congestion) = (Some(round_trip_us), Congestion::default());
     }
 
     /// A requested connection is open.

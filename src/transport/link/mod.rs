@@ -13,6 +13,7 @@
 //! | `bulk.rs`, `outbound.rs`, `inbound.rs`, `growth.rs` | the sockets, and how many there are |
 //! | `encrypter.rs`, `decrypter.rs` | a socket with TLS, on an I/O thread |
 //! | `slow_start.rs` | how a new socket reaches its rate |
+//! | `rate_limit.rs` | the operator's limit on the rate |
 //! | `segment.rs`, `payload.rs`, `feedback.rs` | the formats |
 //! | `round_trip.rs`, `compressor.rs`, `decompression.rs` | the round trip; the compression threads |
 
@@ -26,6 +27,7 @@ mod growth;
 pub mod inbound;
 mod outbound;
 pub mod payload;
+mod rate_limit;
 mod reader;
 pub mod reassembly;
 mod round_trip;
@@ -234,7 +236,7 @@ impl Link {
 
     /// When [`Self::write`] should be called again even without an event.
     pub fn due(&self, now: Time) -> Option<Time> {
-        let waits = self.striping.as_ref()?.connections().waits_for_space();
+        let waits = self.striping.as_ref()?.waits_for_time();
         waits.then_some(Time(now.0 + outbound::REFRESH_US))
     }
 

@@ -120,7 +120,7 @@ impl Outbound {
             let space = (self.window + extra).saturating_sub(self.queued).min(self.free_buffer);
             let is_worthwhile = space >= SPACE_BYTES_MIN || self.queued == 0 && space > 0;
             while is_worthwhile && sent < space.min(budget) && sender.can_cut(barrier) {
-                let bytes_max = (space - sent).min(SEGMENT_BYTES_MAX);
+                let bytes_max = (space.min(budget) - sent).min(SEGMENT_BYTES_MAX);
                 sent += sender.cut(bytes_max, barrier, &mut self.unwritten);
                 self.used_at = now;
             }

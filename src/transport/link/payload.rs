@@ -8,12 +8,11 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::types::checksum::xxh3;
 use crate::types::link::Compression;
+use crate::types::payload::codec::{self, Decoder, Encoder};
 use crate::types::wire::Part;
 
-const ZSTD_LEVEL: i32 = 1;
 const COUNT_BYTES: usize = 4;
 const ROW_BYTES: usize = 17;
-const CODECS: [Compression; 3] = [Compression::Off, Compression::Lz4, Compression::Zstd];
 const MALFORMED: &str = "the block table of a frame is malformed";
 
 /// One part of a frame, as it is sent.
@@ -43,31 +42,23 @@ impl Block {
 }
 
 /// Compresses blocks, on one thread.
-pub struct Packer {
-    codec: Compression,
-    zstd: Option<zstd::bulk::Compressor<'static>>,
-}
+pub struct Packer(Encoder);
 
 impl Packer {
     /// For this codec.
     pub fn new(codec: Compression) -> Self {
-        let zstd = (codec == Compression::Zstd).then(|| zstd::bulk::Compressor::new(ZSTD_LEVEL));
-        Self { codec, zstd: zstd.and_then(Result::ok) }
+        Self(Encoder::new(codec))
     }
 
-    /// The compressed part, or the plain one if compression saves less than a sixteenth.
+    pub(super) fn encoder(&mut self) -> &mut Encoder {
+        &mut self.0
+    }
+
+    /// The compressed part, or the plain one if compression saves too little.
     pub fn pack(&mut self, part: &Part) -> Block {
-        let (codec, original_bytes) = (self.codec, part.bytes.len());
-        let stored = match codec {
-            Compression::Off => None,
-            Compression::Lz4 => Some(lz4_flex::block::compress(&part.bytes)),
-            Compression::Zstd => self.zstd.as_mut().and_then(|it| it.compress(&part.bytes).ok()),
-        };
-        match stored.filter(|stored| stored.len() < original_bytes - original_bytes / 16) {
-            Some(mut stored) => {
-                stored.shrink_to_fit();
-                Block { codec, checksum: xxh3(&stored), stored: stored.into(), original_bytes }
-            }
+        let (codec, original_bytes) = (self.0.codec(), part.bytes.len());
+        match self.0.compress(&part.bytes).map(Bytes::copy_from_slice) {
+            Some(stored) => Block { codec, checksum: xxh3(&stored), stored, original_bytes },
             None => Block::plain(part),
         }
     }
@@ -129,9 +120,7 @@ impl Payload {
 
 /// Verifies payloads and restores their frames.
 #[derive(Default)]
-pub struct Unpacker {
-    zstd: Option<zstd::bulk::Decompressor<'static>>,
-}
+pub struct Unpacker(Decoder);
 
 impl Unpacker {
     /// Returns the body of the frame, which is at most `limit` bytes long. A payload without
@@ -162,25 +151,11 @@ impl Unpacker {
         for block in &payload.blocks {
             let start = body.len();
             body.resize(start + block.original_bytes, 0);
-            if self.restore(block, &mut body[start..]) != Some(block.original_bytes) {
+            if !self.0.decompress(block.codec, &block.stored, &mut body[start..]) {
                 return Err("a frame cannot be decompressed");
             }
         }
         Ok(body.freeze())
-    }
-
-    fn restore(&mut self, block: &Block, output: &mut [u8]) -> Option<usize> {
-        match block.codec {
-            Compression::Off => {
-                output.copy_from_slice(&block.stored);
-                Some(output.len())
-            }
-            Compression::Lz4 => lz4_flex::block::decompress_into(&block.stored, output).ok(),
-            Compression::Zstd => {
-                let zstd = self.zstd.get_or_insert_with(Default::default);
-                zstd.decompress_to_buffer(&block.stored, output).ok()
-            }
-        }
     }
 }
 
@@ -193,7 +168,7 @@ fn read_table(mut payload: Bytes) -> Result<(Vec<Block>, Bytes), &'static str> {
     let mut table = payload.split_to(count * ROW_BYTES);
     let mut rest = payload.clone();
     let mut read_row = || {
-        let codec = *CODECS.get(usize::from(table.get_u8()))?;
+        let codec = codec::from_number(table.get_u8())?;
         let [stored_bytes, original_bytes] = [(); 2].map(|()| table.get_u32_le() as usize);
         let is_consistent = codec != Compression::Off || stored_bytes == original_bytes;
         (is_consistent && stored_bytes <= rest.len()).then(|| Block {

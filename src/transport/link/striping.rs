@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::bulk::{BulkConnections, Direction};
 use super::compressor::{Compressor, PART_BYTES_MIN};
 use super::feedback::{Feedback, Position};
+use super::rate_limit::RateLimit;
 use super::reassembly::Reassembly;
 use super::round_trip::RoundTrip;
 use super::segment::Stream;
@@ -40,6 +41,7 @@ pub struct Striping {
     pub(super) reassembly: Arc<Mutex<Reassembly>>,
     connections: BulkConnections,
     round_trip: RoundTrip,
+    rate_limit: Option<RateLimit>,
     /// Chosen by the accepting side. The dialling side learns it from the first feedback.
     token: Option<u64>,
     /// The outbound connections requested so far, and how many of them have been dialled.
@@ -70,6 +72,7 @@ impl Striping {
             connections: BulkConnections::new(&config, control.peer, reassembly.clone()),
             reassembly,
             round_trip: RoundTrip::default(),
+            rate_limit: limits.link_bytes_per_s.map(RateLimit::new),
             token,
             requested: 0,
             dialled: 0,
@@ -115,11 +118,44 @@ impl Striping {
     }
 
     /// On a local network the control connection carries everything, unless that would put
-    /// compression or encryption on the event loop.
+    /// compression or encryption on the event loop, or bypass the rate limit.
     fn needs_connections(&self) -> bool {
         let LinkConfig { limits, encryption, .. } = &self.config;
-        let compresses = self.config.compresses();
-        self.round_trip.is_far() || compresses || encryption.is_some() || limits.always_stripes
+        self.round_trip.is_far()
+            || self.config.compresses()
+            || encryption.is_some()
+            || self.rate_limit.is_some()
+            || limits.always_stripes
+    }
+
+    /// A compressed Raft log still has entries of short logs, and older ones. Those are worth the
+    /// CPU time only on a link that cannot keep up.
+    fn compresses(&self, stream: Stream, now: Time) -> bool {
+        let is_slow =
+            || self.is_limited() || self.connections.is_overloaded(self.round_trip.ms(), now);
+        let workers = self.config.workers.as_ref().filter(|it| it.compresses());
+        workers
+            .is_some_and(|it| stream == Stream::Snapshot || !it.has_compressed_log() || is_slow())
+    }
+
+    fn is_limited(&self) -> bool {
+        self.rate_limit.as_ref().is_some_and(RateLimit::is_exhausted)
+            && Stream::ALL.into_iter().any(|stream| self.sender.has_backlog(stream))
+    }
+
+    /// Data waits for TCP's window or for the rate limit, and neither raises an event.
+    pub fn waits_for_time(&self) -> bool {
+        self.connections.waits_for_space() || self.is_limited()
+    }
+
+    fn allowance(&mut self, now: Time) -> usize {
+        self.rate_limit.as_mut().map_or(usize::MAX, |limit| limit.allowance(now))
+    }
+
+    fn spend(&mut self, bytes: usize) {
+        if let Some(limit) = &mut self.rate_limit {
+            limit.spend(bytes);
+        }
     }
 
     /// Queues a bulk frame. Returns false if its queue is full.
@@ -136,7 +172,7 @@ impl Striping {
         if !self.sender.has_space(stream, frame.len) {
             return false;
         }
-        let compressor = compressor.filter(|_| self.config.compresses());
+        let compressor = compressor.filter(|_| self.compresses(stream, now));
         let jobs = compressor.map_or_else(Vec::new, |compressor| {
             let start = |part: &Part| match stream {
                 _ if part.bytes.len() < PART_BYTES_MIN => None,
@@ -164,8 +200,10 @@ impl Striping {
         // identifies the frames before a barrier only if there are none of those.
         let barrier = (!control.outbox.has_backlog()).then(|| control.outbox.pushed_frames());
         let may_move_more = has_moved && barrier.is_some() && self.sender.waiting().0 > 0;
+        let limits = (self.round_trip.ms(), self.allowance(now));
         let sender = (&mut self.sender, barrier.filter(|_| !may_move_more));
-        let striped = self.connections.write(sender, self.round_trip.ms(), now, counters)?;
+        let (striped, sent) = self.connections.write(sender, limits, now, counters)?;
+        self.spend(sent);
         Ok(Progress::more_if(may_move_more || [direct, striped].contains(&Progress::More)))
     }
 
@@ -188,14 +226,18 @@ impl Striping {
         let wait_ms = FIRST_CONNECTION_MS + FIRST_CONNECTION_ROUND_TRIPS * self.round_trip.ms();
         let has_given_up = self.unconnected_since.is_some_and(|at| now.millis_since(at) >= wait_ms);
         let takes_any = has_given_up || !self.needs_connections();
-        let small_bytes = if self.config.compresses() { PART_BYTES_MIN } else { SMALL_FRAME_BYTES };
         let (mut space, before) = (None, control.outbox.pushed_frames());
         for stream in Stream::ALL {
-            while let Some(frame) = self.sender.take_direct(stream, |frame| {
-                let mut space = || *space.get_or_insert_with(|| direct_space(control));
-                takes_any && !control.outbox.has_backlog()
-                    || frame.len < small_bytes && control.outbox.bytes() + frame.len <= space()
-            }) {
+            let small_bytes =
+                if self.compresses(stream, now) { PART_BYTES_MIN } else { SMALL_FRAME_BYTES };
+            while self.allowance(now) > 0 {
+                let frame = self.sender.take_direct(stream, |frame| {
+                    let mut space = || *space.get_or_insert_with(|| direct_space(control));
+                    takes_any && !control.outbox.has_backlog()
+                        || frame.len < small_bytes && control.outbox.bytes() + frame.len <= space()
+                });
+                let Some(frame) = frame else { break };
+                self.spend(frame.len);
                 control.outbox.push_unbounded(&frame);
             }
         }

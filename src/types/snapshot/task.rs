@@ -155,6 +155,13 @@ pub enum SnapshotEvent {
     Failed(Job, String),
 }
 
+impl SnapshotEvent {
+    /// The host has finished its part of a save or a load.
+    pub(crate) fn ends_callbacks(&self) -> bool {
+        matches!(self, Self::Returned(_) | Self::Finished(_))
+    }
+}
+
 /// Why an entry was not spilled.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SpillError {

@@ -8,7 +8,7 @@ use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{
     Delivery, DeliveryBody, Event, Gate, Leadership, Outputs, Severity, WorkItem, Write,
 };
-use mako_raft::replica::payload::{fragments, Chunk, ChunkWriter, Origin};
+use mako_raft::replica::payload::{fragments, Body, Chunk, ChunkWriter, Origin};
 use mako_raft::replica::{Recovered, Replica, ReplicaConfig};
 use mako_raft::types::snapshot::{Manifest, Part, SnapshotEvent, SnapshotTask, StoreTask};
 
@@ -133,9 +133,10 @@ impl Host {
             let partition = delivery.partition;
             let logs: Vec<Vec<u8>> = match &delivery.body {
                 DeliveryBody::Logs(run) => {
+                    let run = run.decompressed().unwrap();
                     run.iter().map(|log| log.unwrap().bytes().to_vec()).collect()
                 }
-                DeliveryBody::Joined { fragments, .. } => vec![fragments.concat()],
+                DeliveryBody::Joined { fragments, .. } => vec![Body::concat(fragments).unwrap()],
             };
             for (bytes, slot) in logs.into_iter().zip(delivery.first_slot.0..) {
                 let log = Delivered { slot, bytes, executed_here: delivery.executed_here };

@@ -7,12 +7,13 @@ use mako_raft::backup::{is_compacted_without_snapshot, Finding, History};
 use mako_raft::config::members::verify_directory;
 use mako_raft::helper::status::human_size;
 use mako_raft::replica::control::Control;
-use mako_raft::replica::payload::Payload;
+use mako_raft::replica::payload::{Body, Payload};
 use mako_raft::storage::disk::survey::Survey;
 use mako_raft::storage::disk::{DiskError, RESTORE_DIRECTORY};
 use mako_raft::storage::snapshot::SnapshotSurvey;
 use mako_raft::types::cluster::{ClusterEntry, Opening};
 use mako_raft::types::digest;
+use mako_raft::types::link::Compression;
 use mako_raft::types::snapshot::{GapSpan, Provenance};
 use raft::eraftpb::{Entry, EntryType};
 
@@ -231,6 +232,14 @@ fn up_to(timestamp: u64) -> String {
     }
 }
 
+fn compressed(body: &Body) -> String {
+    match body.codec() {
+        Compression::Off => String::new(),
+        Compression::Lz4 => format!(" ({} with lz4)", body.stored().len()),
+        Compression::Zstd => format!(" ({} with zstd)", body.stored().len()),
+    }
+}
+
 fn content(entry: &Entry) -> String {
     if entry.entry_type != EntryType::EntryNormal {
         return "a membership change".to_owned();
@@ -240,19 +249,24 @@ fn content(entry: &Entry) -> String {
     }
     match Payload::parse(&entry.data) {
         Ok(Payload::Logs { partition, logs, origin }) => {
-            let bytes: usize = logs.iter().flatten().map(|log| log.bytes().len()).sum();
+            let bytes: usize = match logs.decompressed() {
+                Ok(logs) => logs.iter().flatten().map(|log| log.bytes().len()).sum(),
+                Err(error) => return format!("partition {partition}: {error}"),
+            };
             format!(
-                "partition {partition}: {} logs, {bytes} bytes, from {}{}",
+                "partition {partition}: {} logs, {bytes} bytes{}, from {}{}",
                 logs.count(),
+                compressed(logs.body()),
                 origin.process,
                 up_to(logs.timestamp())
             )
         }
         Ok(Payload::Fragment { partition, fragment, origin }) => format!(
-            "partition {partition}: bytes {} to {} of a log of {} bytes, from {}{}",
+            "partition {partition}: bytes {} to {} of a log of {} bytes{}, from {}{}",
             fragment.offset,
             fragment.offset + fragment.bytes.len() as u64,
             fragment.total,
+            compressed(&fragment.bytes),
             origin.process,
             up_to(fragment.timestamp)
         ),

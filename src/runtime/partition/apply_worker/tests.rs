@@ -11,7 +11,7 @@ use super::*;
 use crate::helper::host::{CallbackRole, Callbacks, Outcome, PartitionCallbacks};
 use crate::ids::{GroupId, PartitionId, ProcessId, RunId};
 use crate::replica::output::{Gate, Leadership};
-use crate::replica::payload::{ChunkWriter, Origin, Payload};
+use crate::replica::payload::{Body, ChunkWriter, Origin, Payload};
 use crate::runtime::partition::{Attempt, Buffers, GroupState, IntakeLimits, Refusal};
 use crate::runtime::threads::{failure::Failure, sync::locked, wakeup::Wakeup};
 use crate::runtime::{ProfileContext, Resume, StateReader, StateWriter};
@@ -111,8 +111,11 @@ fn each_log_goes_to_the_callback_of_who_executed_it_in_slot_order_on_one_thread(
     running.listen(CallbackRole::Follower, "follower", &sender);
     (0..3).for_each(|_| assert!(running.partition.ledger().accept() > 0));
     running.push(vec![logs(1, false, &[b"a", b""]), logs(3, true, &[b"c", b"d"])]);
-    let joined =
-        DeliveryBody::Joined { fragments: vec!["lo".into(), "ng".into()], length: 4, timestamp: 0 };
+    let joined = DeliveryBody::Joined {
+        fragments: ["lo", "ng"].map(|it| Bytes::from(it).into()).to_vec(),
+        length: 4,
+        timestamp: 0,
+    };
     let (first_slot, executed_here) = (Slot(5), true);
     running.push(vec![WorkItem::Deliver(Delivery {
         partition: PARTITION,
@@ -366,7 +369,7 @@ fn a_worker_that_has_ended_keeps_no_log_that_it_did_not_deliver() {
     let kept: [Bytes; 3] = [1, 2, 3].map(|byte| vec![byte; 100].into());
     let joined = |slot: usize| {
         let body = DeliveryBody::Joined {
-            fragments: vec![kept[slot - 1].clone()],
+            fragments: vec![kept[slot - 1].clone().into()],
             length: 100,
             timestamp: 0,
         };
@@ -406,7 +409,7 @@ fn what_a_callback_writes_into_its_log_changes_nothing_that_is_kept() {
         );
     }
     running.partition.ledger().accept();
-    let fragments = [&b"long"[..], b"er"].map(Bytes::from).to_vec();
+    let fragments = [&b"long"[..], b"er"].map(|it| Bytes::from(it).into()).to_vec();
     let body = DeliveryBody::Joined { fragments, length: 6, timestamp: 0 };
     let joined = Delivery {
         partition: PARTITION,
@@ -427,7 +430,7 @@ fn what_a_callback_writes_into_its_log_changes_nothing_that_is_kept() {
             run.iter().flat_map(|log| log.unwrap().bytes().to_vec()).collect()
         }
         WorkItem::Deliver(Delivery { body: DeliveryBody::Joined { fragments, .. }, .. }) => {
-            fragments.concat()
+            Body::concat(fragments).unwrap()
         }
         WorkItem::Lost { .. }
         | WorkItem::Unknown { .. }
@@ -470,6 +473,50 @@ fn an_entry_of_which_a_log_does_not_end_stops_the_replica_there() {
     );
     assert!(calls.try_recv().is_err());
     assert_eq!(running.partition.delivered(), Slot(2));
+}
+
+#[test]
+fn compressed_logs_are_delivered_and_a_damaged_entry_stops_the_replica() {
+    use crate::replica::payload::{codec::Encoder, compress};
+    let running = Running::new();
+    let (sender, calls) = mpsc::channel();
+    running.listen(CallbackRole::Follower, "follower", &sender);
+    let item = |first_slot, length: usize, lost_bytes| {
+        let mut writer =
+            ChunkWriter::new(Origin { process: ProcessId(0), run: RunId(1) }, PARTITION, 0);
+        writer.push(&vec![7; length]);
+        writer.push(b"");
+        let mut encoder = Encoder::new(Compression::Zstd);
+        let entry =
+            compress(&writer.seal(), &mut encoder, bytes::BytesMut::with_capacity).unwrap().bytes;
+        let Ok(Payload::Logs { logs, .. }) =
+            Payload::parse(&entry.slice(..entry.len() - lost_bytes))
+        else {
+            panic!()
+        };
+        let (first_slot, body) = (Slot(first_slot), DeliveryBody::Logs(logs));
+        WorkItem::Deliver(Delivery {
+            partition: PARTITION,
+            cut: None,
+            first_slot,
+            executed_here: false,
+            body,
+        })
+    };
+    running.push(vec![item(1, 900, 0), item(3, 500, 0), item(5, 500, 1)]);
+    let seen: Vec<Vec<u8>> = (0..4).map(|_| calls.recv_timeout(SOON).unwrap().1).collect();
+    assert_eq!(seen, [vec![7; 900], vec![], vec![7; 500], vec![]]);
+    let began = std::time::Instant::now();
+    while running.partition.failure().is_none() {
+        assert!(began.elapsed() < SOON, "the replica continues");
+        std::thread::yield_now();
+    }
+    assert!(running
+        .partition
+        .failure()
+        .unwrap()
+        .ends_with("slot 5: entry payload: its compressed bytes are damaged"));
+    assert!(calls.try_recv().is_err());
 }
 
 #[test]

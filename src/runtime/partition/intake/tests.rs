@@ -1,7 +1,9 @@
+mod compression;
+
 use super::chunks::CHUNK_BYTES;
 use super::*;
 use crate::ids::{ProcessId, RunId};
-use crate::replica::payload::{ChunkPart, Payload};
+use crate::replica::payload::{Body, ChunkPart, Payload};
 use crate::runtime::threads::context::inside_callback;
 use std::sync::mpsc;
 
@@ -36,10 +38,11 @@ fn taken(intake: &Intake) -> Vec<Vec<u8>> {
     while let Some(chunk) = intake.take() {
         match Payload::parse(&chunk.bytes).unwrap() {
             Payload::Logs { logs: run, .. } => {
+                let run = run.decompressed().unwrap();
                 logs.extend(run.iter().map(|log| log.unwrap().bytes().to_vec()))
             }
             Payload::Fragment { fragment, .. } => {
-                joined.extend_from_slice(&fragment.bytes);
+                joined.extend(Body::concat(&[fragment.bytes]).unwrap());
                 if fragment.last {
                     logs.push(std::mem::take(&mut joined));
                 }

@@ -127,10 +127,10 @@ fn a_directory_of_a_later_format_is_refused_and_left_as_it_is() {
     open(&files).unwrap().1.close().unwrap();
     let directory = Directory::open(&files, Path::new(DIRECTORY)).unwrap();
     let meta = Meta::read(&directory).unwrap().unwrap();
-    Meta { format: 6, ..meta }.write(&directory).unwrap();
+    Meta { format: 7, ..meta }.write(&directory).unwrap();
     let error = open(&files).map(drop).unwrap_err();
-    assert!(matches!(error, DiskError::Format { found: 6, expected: 5, .. }), "{error}");
-    assert!(meta_says(&files, "format 6"));
+    assert!(matches!(error, DiskError::Format { found: 7, expected: 6, .. }), "{error}");
+    assert!(meta_says(&files, "format 7"));
 }
 
 #[test]

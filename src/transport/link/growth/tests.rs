@@ -144,3 +144,44 @@ fn no_trial_begins_while_connections_are_still_being_dialled() {
         assert_eq!(growth.target(), if now_ms < 50 { 1 } else { BUSY_MIN }, "{now_ms} ms");
     }
 }
+
+/// Flows that share 25 MB/s equally, and whose queue rises and falls as cubic's does.
+fn connections_beside_one_flow(queue_ms_max: u64) -> Vec<usize> {
+    let (mut growth, mut open, mut sent_bytes) = (Growth::new(32), 0, 0);
+    let step = |now_ms: u64| {
+        let in_use = open.min(growth.target());
+        sent_bytes += 25_000 * in_use as u64 / (in_use as u64 + 1);
+        let peak_ms = 50 + if now_ms < 100 { 0 } else { queue_ms_max };
+        let drop_ms = peak_ms * 3 * (4_000_u64.saturating_sub(now_ms % 8_000)) / 40_000;
+        let load = Load {
+            connections: open,
+            is_starved: in_use > 0,
+            sent_bytes,
+            tcp_round_trip_us: Some((peak_ms - drop_ms).max(50) * 1_000),
+            round_trip_ms: 50,
+        };
+        for _ in 0..growth.request(load, Time(now_ms * 1_000)) {
+            growth.arrived();
+            open += 1;
+        }
+        in_use
+    };
+    (1..120_000).map(step).collect()
+}
+
+#[test]
+fn a_link_that_one_connection_fills_leaves_other_traffic_its_share() {
+    for queue_ms_max in [12, 50, 100] {
+        let used = connections_beside_one_flow(queue_ms_max);
+        assert_eq!(used[10_000..].iter().max(), Some(&1), "a queue of {queue_ms_max} ms");
+    }
+}
+
+#[test]
+fn a_lossy_path_gets_its_connections_back_after_its_route_has_become_longer() {
+    let mut model = Model { window_kb: 300, ..Model::new() };
+    model.run(600, saturated);
+    model.round_trip_ms = 150;
+    model.run(600, saturated);
+    assert_eq!(model.run(600, saturated), 32);
+}
