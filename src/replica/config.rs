@@ -250,6 +250,8 @@ pub struct Limits {
     pub state_bytes_per_s: u64,
     /// Once the log on disk is so much longer than the host's database there, another one is saved and the log is cut.
     pub log_disk_bytes: u64,
+    /// A restart that could replay the Raft log loads the stored snapshot instead if that saves so many bytes. `None`: never.
+    pub restart_savings_bytes: Option<u64>,
     /// Waiting in the outbox of one partition before [`super::Replica::wants`] says no.
     pub outbox_bytes: usize,
     /// The limit that the runtime puts on the undecided logs of one partition.
@@ -304,6 +306,7 @@ impl Default for Limits {
             committed_bytes: 2 << 20,
             state_bytes_per_s: 256 << 20,
             log_disk_bytes: 4 << 30,
+            restart_savings_bytes: Some(1 << 20),
             outbox_bytes: 1 << 20,
             queue_bytes: 64 << 20,
         }

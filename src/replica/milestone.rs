@@ -15,6 +15,8 @@ pub enum Milestone {
     DatabaseGivenUp,
     /// The early logs of an undeclared host are committed although its database has changed.
     StaleLogsKept,
+    /// A restart loads the stored snapshot, although it could replay the Raft log.
+    ReplaySkipped,
     /// A speculative database is being saved, because no other source exists.
     LastResortSave,
     /// This database is being saved for its adoption.

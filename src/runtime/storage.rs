@@ -9,6 +9,10 @@ use crate::replica::Recovered;
 use crate::storage::disk::{self, DiskLog, DiskOptions, FileSystem, Prepare, RealFiles};
 use crate::storage::snapshot::spill_directory;
 
+/// A start keeps this much of the Raft log in memory. Filling fresh pages with more would take longer
+/// than the scan of the log, and the replay reads the rest when it needs it.
+const TAIL_BYTES_MAX: u64 = 16 << 20;
+
 /// The open storage of each group, in the order of the configuration.
 pub struct Storage(Vec<GroupStorage>);
 
@@ -57,7 +61,7 @@ impl Storage {
             durability: *durability,
             prepare: Prepare::InBackground,
             // The other half is for the entries that a replay reads.
-            memory_tail_bytes: config.log_memory_bytes() as u64 / 2,
+            memory_tail_bytes: (config.log_memory_bytes() as u64 / 2).min(TAIL_BYTES_MAX),
             shard_fingerprint: config.shard_fingerprint,
             addressed_fingerprint: config.addressed_fingerprint,
             moved_from: config.moved_from,

@@ -13,6 +13,7 @@ use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
+use crate::replica::snapshot::Restart;
 use crate::types::introduction::{Introduction, Mandate};
 
 /// How often `raft.restore` is passed on to the survivor.
@@ -49,6 +50,12 @@ impl Replica {
             self.restart_from(start);
         }
         self.compactor.set_checkpoints(checkpoints);
+        let streams = self.dispatcher.streams();
+        let can_replay = streams.is_complete() && !self.compactor.has_host_files();
+        let shortcut = snapshot.filter(|it| can_replay && it.index > streams.applied());
+        self.incarnation.restart = shortcut
+            .zip(self.config.limits.restart_savings_bytes)
+            .and_then(|(snapshot, bytes)| Restart::new(&snapshot, node.commit_index(), bytes));
         self.become_member(node);
         Ok(())
     }

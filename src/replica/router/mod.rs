@@ -62,7 +62,7 @@ use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
 use super::phase::Phase;
 use super::reads::Barriers;
 use super::replication::{reports, Reporter};
-use super::snapshot::{Compactor, Policy, Snapshots};
+use super::snapshot::{Compactor, Policy, Restart, Snapshots};
 use super::status::{self, WaitLog};
 use super::timing::callback_monitor::CallbackMonitor;
 use super::timing::clock::Clock;
@@ -82,6 +82,9 @@ struct Incarnation {
     /// Why the member table has no place for it. Every message and submission asks, so it is cached.
     fence: Option<Exclusion>,
     has_forced_new_cluster: bool,
+    wants_compression: bool,
+    /// The stored snapshot may be quicker than a replay. The first turn takes it.
+    restart: Option<Restart>,
     /// Until then, another `mako-raft init` is a repetition of the last one.
     init_until: Option<Time>,
 }

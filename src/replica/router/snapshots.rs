@@ -343,6 +343,7 @@ impl Replica {
             && self.all_support(Level::EPOCHS);
         self.snapshots.set_may_raise_level(may_raise);
         self.raise_level_for_scans();
+        self.raise_level_for_compression();
         let stalled = self.followers().map(|followers| {
             let laggards = followers.lacking(self.dispatcher.head().applied());
             laggards.iter().filter(|it| it.has_stopped).map(|it| it.process).collect()

@@ -4,19 +4,19 @@
 use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
-use crate::ids::{Level, LogIndex, MemberId, Term};
+use crate::ids::{LogIndex, MemberId, Term};
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::{Content, Pass};
 use crate::replica::logs::outbox::{Decided, Outbox};
 use crate::replica::message::PeerMessage;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Event, Outputs, Severity, WorkItem};
-use crate::replica::payload::{needs_cluster_level, needs_watermark_level};
+use crate::replica::payload::implied_level;
 use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
-use crate::types::snapshot::DatabaseState;
+use crate::types::snapshot::{DatabaseState, OnStepDown};
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
 const PASSES_PER_TURN: u32 = 8;
@@ -40,6 +40,7 @@ impl Replica {
     /// Ends a turn, and adds what the runtime must do to `out`. Long work, such as the replay after
     /// a restart, continues in the next turn, and [`Replica::has_work`] stays true.
     pub fn advance(&mut self, out: &mut Outputs) {
+        self.postpone_replay();
         self.with_node(Node::resume_reads);
         self.campaign_if_due();
         self.release_held();
@@ -257,6 +258,7 @@ impl Replica {
     fn apply(&mut self, entry: &Entry, is_in_memory: bool) -> Result<(), String> {
         let index = LogIndex(entry.index);
         self.raise_level_for(entry);
+        self.snapshots.entry_applied(entry);
         self.dispatcher.begin_entry(entry, is_in_memory && self.replays_locally());
         if entry.get_entry_type() == EntryType::EntryConfChangeV2 {
             self.phase.node_mut().ok_or("applying without a node")?.apply_change(entry)?;
@@ -322,6 +324,22 @@ impl Replica {
     }
 
     // The backlog.
+
+    /// In the first turn after a restart, when the host has said whether it can load a snapshot.
+    fn postpone_replay(&mut self) {
+        let Some(restart) = self.incarnation.restart.take() else { return };
+        let database = self.host.database();
+        // One early log of an undeclared host would invalidate the load, and rule out another.
+        if database.may_load()
+            && database.policy() != OnStepDown::Unknown
+            && self.has_database()
+            && !self.dispatcher.backlog().is_active()
+        {
+            self.dispatcher.postpone_replay();
+            self.snapshots.begin_restart(restart);
+            self.poll_snapshots();
+        }
+    }
 
     /// The entries after this index can be read locally.
     pub(super) fn entries_after(&self) -> LogIndex {

@@ -11,6 +11,7 @@
 //! - `scheduler.rs`, `saver.rs`: which replica saves, and the save itself
 //! - `transfer/`: sending and fetching, including with peers of an earlier release
 //! - `recovery.rs`: which snapshots may replace the database
+//! - `restart.rs`: whether a restart loads the stored snapshot, or replays the whole Raft log
 //! - `doubt.rs`: which may be passed on after a check has found a difference
 //! - `loader.rs`: the load, and the replay after it
 //! - `backfill.rs`: stores the entries between the snapshot and a Raft log that starts later
@@ -52,6 +53,7 @@ mod loader;
 mod policy;
 mod recovery;
 mod request;
+mod restart;
 mod saver;
 mod scheduler;
 mod sources;
@@ -65,6 +67,7 @@ pub(super) use compactor::{Compactor, Laggard};
 pub(super) use context::{Action, CheckView, View};
 pub(super) use coordinator::Snapshots;
 pub(super) use policy::Policy;
+pub(super) use restart::Restart;
 pub(super) use sources::{partners, serves_snapshot, Sources};
 pub(super) use status::{gap_notice, loss_notice, report};
 pub use transfer::entry_fetcher::batches_per_answer;

@@ -64,6 +64,10 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
              started from an old copy or has lost synced writes. Back up this one if its logs \
              matter, and restart it with an empty data directory"
         }
+        _ if !is_any_clean && policy.could_replay_instead(view) => {
+            "the host cannot load the stored snapshot, but the Raft log is complete: to replay it, \
+             stop this process, delete group-0/STATE in its data directory, and start it again"
+        }
         _ if is_stuck && policy.source_count(view) == 0 && !is_any_clean => {
             "no snapshot source remains: start a replica with a clean database, or make one \
              database authoritative with `mako-raft snapshot --adopt`"

@@ -27,6 +27,7 @@ use super::loader::Loader;
 use super::policy::Policy;
 use super::recovery::Recovery;
 use super::request::Request;
+use super::restart::Restart;
 use super::saver::Saver;
 use super::scheduler::Scheduler;
 use super::sources::Sources;
@@ -47,6 +48,7 @@ pub struct Snapshots {
     sender: Sender,
     receiver: Receiver,
     recovery: Recovery,
+    restart: Option<Restart>,
     loader: Loader,
     /// The entries before the Raft log pass through memory, or with a data directory through the backfill.
     entry_fetcher: Option<EntryFetcher>,
@@ -76,6 +78,7 @@ impl Snapshots {
             sender: Sender::new(limits.state_bytes_per_s),
             receiver: Receiver::default(),
             recovery: Recovery::default(),
+            restart: None,
             loader: Loader::default(),
             entry_fetcher: None,
             backfill: Backfill::default(),
@@ -103,6 +106,7 @@ impl Snapshots {
             sender: &self.sender,
             receiver: &self.receiver,
             recovery: &self.recovery,
+            restart: self.restart.as_ref(),
             loader: &self.loader,
             backfill: &self.backfill,
             adoption: self.adoption.as_ref(),
@@ -164,6 +168,17 @@ impl Snapshots {
     pub fn found_on_disk(&mut self, state: &KeptState, lineage: &Lineage) {
         self.catalog.found(state, lineage);
         self.backfill.resume(lineage);
+    }
+
+    /// Delivery waits in the backlog until `restart` has chosen.
+    pub fn begin_restart(&mut self, restart: Restart) {
+        self.restart = Some(restart);
+    }
+
+    pub fn entry_applied(&mut self, entry: &Entry) {
+        if let Some(restart) = &mut self.restart {
+            restart.entry_applied(entry);
+        }
     }
 
     pub fn handle_event(&mut self, host: &mut Host, event: SnapshotEvent, view: &View) {

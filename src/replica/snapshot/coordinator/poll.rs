@@ -2,10 +2,12 @@
 
 use crate::ids::LogIndex;
 use crate::replica::host::Host;
+use crate::replica::milestone::Milestone;
 use crate::replica::output::Severity;
 use crate::replica::snapshot::adoption::{Adoption, Step};
 use crate::replica::snapshot::backfill::Demand;
 use crate::replica::snapshot::context::{Action, View};
+use crate::replica::snapshot::restart::Choice;
 use crate::replica::snapshot::saver::Basis;
 use crate::replica::snapshot::scheduler::Shard;
 use crate::replica::snapshot::sources::can_save;
@@ -26,6 +28,7 @@ impl Snapshots {
     /// Starts and times out operations. Called after every input and on every tick.
     pub fn poll(&mut self, host: &mut Host, view: &View) {
         self.update_last_database(host, view);
+        self.poll_restart(host, view);
         if view.is_retired {
             self.retire();
         } else if host.database().has_snapshots() {
@@ -136,6 +139,15 @@ impl Snapshots {
                  `mako-raft snapshot --adopt`"
             );
             self.out.push(Action::Log(Severity::Warning, text));
+        }
+    }
+
+    fn poll_restart(&mut self, host: &Host, view: &View) {
+        let Some(choice) = self.policy(host).restart_choice(view) else { return };
+        self.restart = None;
+        if let Some(stored) = self.catalog.current().filter(|_| choice == Choice::Load) {
+            self.out.push(Action::Milestone(Milestone::ReplaySkipped));
+            self.loader.start(stored, host.database().partitions(), view, &mut self.out);
         }
     }
 

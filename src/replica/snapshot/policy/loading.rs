@@ -3,9 +3,10 @@
 use crate::ids::{LogIndex, ProcessId};
 use crate::replica::snapshot::context::View;
 use crate::replica::snapshot::recovery;
+use crate::replica::snapshot::restart::Choice;
 use crate::replica::snapshot::sources::can_save;
 use crate::replica::snapshot::transfer::receiver::Wanted;
-use crate::types::snapshot::{Need, SaveAbility, SnapshotId};
+use crate::types::snapshot::{Epoch, Need, SaveAbility, SnapshotId};
 
 use super::{Policy, PERSISTENT_FAILURES};
 
@@ -80,6 +81,35 @@ impl Policy<'_> {
             && !self.is_store_unknown(view)
             && !self.may_be_outrun(view)
             && !view.check.occupies_host
+    }
+
+    /// How a restart with a complete Raft log continues, once enough is known.
+    pub fn restart_choice(&self, view: &View) -> Option<Choice> {
+        let restart = self.restart?;
+        let may_load =
+            self.database.may_load() && self.database.is_at_rest(view.has_undecided_logs);
+        if restart.is_replay_quicker(view) || !may_load || view.has_gap || view.is_retired {
+            return Some(Choice::Replay);
+        }
+        if !restart.has_seen_all(view) || self.catalog.is_verifying() {
+            return None;
+        }
+        // A replay inherits no error, so it is preferred to any snapshot that may have one.
+        let is_sound = self.catalog.completed_index(view) == Some(restart.index())
+            && !self.catalog.is_speculative()
+            && !self.doubt().has_snapshot_in_doubt()
+            && !view.check.has_difference;
+        let is_free = !self.receiver.is_active() && self.loader.is_ready(view);
+        Some(if is_sound && is_free { Choice::Load } else { Choice::Replay })
+    }
+
+    /// The host keeps rejecting a snapshot that the Raft log does not depend on.
+    pub fn could_replay_instead(&self, view: &View) -> bool {
+        self.loader.failures() >= PERSISTENT_FAILURES
+            && view.is_durable
+            && view.has_gap
+            && view.entries_after == LogIndex(0)
+            && self.catalog.epoch() == Epoch::default()
     }
 
     /// A fetched snapshot waits for entries that only a leader can send, and the stored one would do.

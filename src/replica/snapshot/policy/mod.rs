@@ -21,6 +21,7 @@ use super::doubt::Doubt;
 use super::loader::Loader;
 use super::recovery::Recovery;
 use super::request::Request;
+use super::restart::Restart;
 use super::saver::Saver;
 use super::sources::{can_save, Sources};
 use super::transfer::level2::Level2Peers;
@@ -42,6 +43,7 @@ pub struct Policy<'a> {
     pub sender: &'a Sender,
     pub receiver: &'a Receiver,
     pub recovery: &'a Recovery,
+    pub restart: Option<&'a Restart>,
     pub loader: &'a Loader,
     pub backfill: &'a Backfill,
     pub adoption: Option<&'a Adoption>,
@@ -143,13 +145,14 @@ impl Policy<'_> {
     }
 
     pub fn holds_delivery(&self) -> bool {
-        self.saver.is_in_callbacks() || self.loader.installing().is_some()
+        self.saver.is_in_callbacks() || self.loader.installing().is_some() || self.restart.is_some()
     }
 
     pub fn expects_no_submissions(&self) -> bool {
         self.pause.is_active()
             || !self.saver.is_idle()
             || self.loader.is_active()
+            || self.restart.is_some()
             || self.adoption.is_some()
     }
 
