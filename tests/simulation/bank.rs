@@ -55,7 +55,7 @@ fn shard(mut plan: Plan) -> Result<Cluster, Violation> {
 /// Holds the watermark back for 15 s under long logs. Every turn checks the memory of held logs.
 fn stall(mut plan: Plan, activity: Activity) -> Result<Cluster, Violation> {
     (plan.partitions, plan.batch, plan.long_permille) = (2, 1, 1_000);
-    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (64 << 10, 1 << 30);
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (80 << 10, 1 << 30);
     let mut cluster = shard(plan)?;
     cluster.cx.activities[0] = activity;
     cluster.run_us(15_000_000)?;

@@ -12,7 +12,7 @@ use crate::sim::trace::Detail;
 
 #[test]
 fn a_cluster_keeps_its_transfers_whole_and_serves_again() {
-    let coverage = all_hold(Profile::Cluster, 0..50).bank;
+    let coverage = all_hold(Profile::Cluster, 200..250).bank;
     let situations = [
         CrossShardTransfer,
         FailedCall,

@@ -147,6 +147,23 @@ fn databases_and_snapshots_equal_a_replay_of_the_log() {
 }
 
 #[test]
+fn invariants_hold_with_compressed_entries_and_with_restarts_that_skip_the_replay() {
+    let seeds = |count| sim::features::FIRST_SEED..sim::features::FIRST_SEED + count;
+    all_hold_in(Profile::Snapshots, seeds(60), |_, life, status| {
+        life.has_skipped_replay && life.account.announced && status.level == Some(mako_raft::ids::Level::COMPRESSION)
+    });
+    all_hold(Profile::Bank, seeds(15));
+}
+
+#[test]
+fn compression_does_not_lock_out_a_learner_of_an_earlier_release() {
+    all_hold_in(Profile::Mixed, 17_000_412..17_000_413, |world, life, status| {
+        let is_earlier = !life.levels.know(mako_raft::ids::Level::COMPRESSION);
+        is_earlier && status.member.is_some() && life.process >= world.plan.voters
+    });
+}
+
+#[test]
 fn invariants_hold_in_small_shards_and_with_disks_beside_memory() {
     all_hold_in(Profile::Mixed, 0..60, |world, life, _| {
         let has_restarted = world.processes.iter().any(|it| it.starts > 1);

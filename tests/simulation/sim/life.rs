@@ -150,6 +150,7 @@ pub enum Pulse {
 
 /// One start of one process.
 pub struct Life {
+    pub features: super::features::Features,
     /// Which.
     pub id: LifeId,
     /// Of this process.
@@ -206,6 +207,8 @@ pub struct Life {
     pub found_snapshot_ahead: bool,
     /// Its undeclared host has had an early log committed, so its database is no snapshot source.
     pub has_stale_log: bool,
+    /// It has loaded the stored snapshot although its Raft log was complete.
+    pub has_skipped_replay: bool,
     /// It promised or accepted something while the shard formed.
     pub took_part: bool,
     /// It accepted another process's lineage.
@@ -445,7 +448,7 @@ impl Life {
                 let chunk = intake.chunks.pop_front().expect("not empty");
                 intake.bytes -= chunk.queued_bytes;
                 intake.logs -= u64::from(chunk.logs);
-                self.replica.submit(chunk);
+                self.features.submit(&mut self.replica, chunk);
             }
         }
         if self.gate == Gate::Hold && self.intakes.iter().all(|intake| intake.chunks.is_empty()) {

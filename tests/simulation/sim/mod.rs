@@ -13,6 +13,7 @@ pub mod condense;
 pub mod describe;
 pub mod disk;
 pub mod faults;
+pub mod features;
 pub mod figure8;
 pub mod invariants;
 pub mod life;

@@ -233,6 +233,7 @@ impl World {
             Output::Read(read, result) => return self.end_read(id, read, result),
             Output::Snapshot(task) => return self.on_snapshot_task(id, task),
             Output::Milestone(Milestone::UnlistedMemberRemoved) => return self.check_removal(id),
+            Output::Milestone(Milestone::ReplaySkipped) => life.has_skipped_replay = true,
             Output::Milestone(Milestone::StaleLogsKept) => life.has_stale_log = true,
             Output::Leader { .. } | Output::Notice(..) | Output::Milestone(_) => {}
             Output::Released { partition, bytes } => {

@@ -12,6 +12,7 @@ use super::invariants::databases::Holdings;
 use super::invariants::durability::PowerFailures;
 use super::invariants::snapshots::{CleanDatabases, SnapshotAccount};
 use super::disk::Disk;
+use super::features::Features;
 use super::faults::Faults;
 use super::figure8::Figure8;
 use super::life::{Ask, Clock, Input, Intake, ApplyWorker, Life, Pulse, Work};
@@ -388,10 +389,13 @@ impl World {
         self.trace.story(now, process, || format!("starts as run {run}, finds {found}"));
         let is_snapshot_ahead = recovered.as_ref().is_some_and(|it| it.state.as_ref().is_some_and(|state| state.index.0 > it.hard_state.commit));
         let begins = recovered.as_ref().and_then(|found| found.start.clone());
-        let replica = match Replica::new(config, recovered) {
+        let features = Features::of(self.plan.request.seed);
+        features.configure(&mut config);
+        let mut replica = match Replica::new(config, recovered) {
             Ok(replica) => replica,
             Err(error) => return Violation::new("a replica starts", format!("p{process}: {error}")),
         };
+        features.start(&mut replica);
         self.add_life(id, process, run, clock, replica);
         self.attach_host(id);
         self.lives[id].found_snapshot_ahead = is_snapshot_ahead;
@@ -443,6 +447,7 @@ impl World {
     fn add_life(&mut self, id: LifeId, process: u16, run: RunId, clock: Clock, replica: Replica) {
         let partitions = self.plan.partitions;
         self.lives.push(Life {
+            features: Features::of(self.plan.request.seed),
             id,
             process,
             run,
@@ -471,6 +476,7 @@ impl World {
             first_partition: FIRST_PARTITION,
             found_snapshot_ahead: false,
             has_stale_log: false,
+            has_skipped_replay: false,
             took_part: false,
             accepted_a_lineage: false,
             lineage: None,

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use mako_raft::ids::{LogIndex, PartitionId, Slot};
 use mako_raft::replica::notifier::HostReport;
 use mako_raft::replica::output::{Delivery, DeliveryBody, WorkItem};
+use mako_raft::replica::payload::Body;
 use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
 use mako_raft::types::digest::Digest;
 use mako_raft::types::snapshot::{Job, SaveMode, SnapshotEvent, SnapshotId, StoreTask};
@@ -178,12 +179,13 @@ impl Applier {
         }
         let logs = match &delivery.body {
             DeliveryBody::Logs(logs) => {
+                let logs = logs.decompressed().expect("a valid entry");
                 let logs = logs.iter().map(|log| log.expect("a valid log"));
                 logs.map(|log| (decode_log(log.bytes()), log.timestamp())).collect()
             }
             DeliveryBody::Joined { fragments, timestamp, .. } => {
                 cx.coverage.count_if(cut.is_some(), Situation::CutFragments);
-                vec![(decode_log(&fragments.concat()), *timestamp)]
+                vec![(decode_log(&Body::concat(fragments).expect("valid fragments")), *timestamp)]
             }
         };
         for (batch, timestamp) in logs {

@@ -12,6 +12,7 @@ use super::database::{encode_log, Transaction};
 use super::host::Host;
 use super::intake::Intakes;
 use super::plan::FRAGMENT_BYTES;
+use crate::sim::features::Features;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::shards::history::Part;
 use crate::sim::shards::teller::{Message, Mistake, Teller};
@@ -48,10 +49,10 @@ pub struct Executor {
 }
 
 impl Executor {
-    pub fn new(origin: Origin, has_watermark: bool, partitions: usize) -> Self {
+    pub fn new(origin: Origin, has_watermark: bool, partitions: usize, features: Features) -> Self {
         Self {
             process: origin.process.0,
-            intakes: Intakes::new(origin, partitions),
+            intakes: Intakes::new(origin, partitions, features),
             teller: Teller::new(origin.process.0),
             notifier: Notifier::new(has_watermark),
             has_watermark,

@@ -9,6 +9,7 @@ use mako_raft::replica::Replica;
 use mako_raft::types::snapshot::RefusalKind;
 
 use super::plan::{partition_id, FRAGMENT_BYTES, QUEUE_BYTES};
+use crate::sim::features::Features;
 
 #[derive(Default)]
 struct Queue {
@@ -28,6 +29,7 @@ impl Queue {
 
 pub struct Intakes {
     origin: Origin,
+    features: Features,
     gate: Gate,
     queues: Vec<Queue>,
     refuses_next: bool,
@@ -37,11 +39,12 @@ pub struct Intakes {
 }
 
 impl Intakes {
-    pub fn new(origin: Origin, partitions: usize) -> Self {
+    pub fn new(origin: Origin, partitions: usize, features: Features) -> Self {
         let queues = (0..partitions).map(|_| Queue::default()).collect();
         let gate = Gate::Closed { leader: None };
         Self {
             origin,
+            features,
             gate,
             queues,
             refuses_next: false,
@@ -134,7 +137,7 @@ impl Intakes {
             queue.seal_and_extend([]);
             while everything || self.gate == Gate::Hold || replica.wants(partition_id(partition)) {
                 let Some(chunk) = queue.sealed.pop_front() else { break };
-                replica.submit(chunk);
+                self.features.submit(replica, chunk);
             }
         }
         if self.gate == Gate::Hold {

@@ -26,6 +26,7 @@ use super::executor::Executor;
 use super::host::Host;
 use super::plan::{position, Software};
 use crate::sim::disk::Disk;
+use crate::sim::features::Features;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::schedule::{self, LifeId};
 use crate::sim::shards::teller::Message;
@@ -104,7 +105,7 @@ impl Process {
         let spill = MemorySpill::new(plan.spill_bytes, random.fork(0));
         let has_spill = plan.spill_bytes > 0 && plan.without_spill != Some(id);
         let origin = Origin { process: ProcessId(id), run: run_id(life) };
-        let config = ReplicaConfig {
+        let mut config = ReplicaConfig {
             group: GroupId(0),
             me: origin.process,
             run: origin.run,
@@ -129,8 +130,10 @@ impl Process {
             seed: random.next(),
             now: Time(schedule.now),
         };
+        Features::of(plan.seed).configure(&mut config);
         let mut replica = Replica::new(config, recovered)
             .or_else(|error| Violation::new("a replica starts", format!("p{id}: {error}")))?;
+        Features::of(plan.seed).start(&mut replica);
         replica.set_host_profile(HostProfile {
             partitions: plan.partition_ids(),
             kind: if software.has_watermark {
@@ -150,7 +153,12 @@ impl Process {
             software,
             replica,
             host: Host::new(plan),
-            executor: Executor::new(origin, software.has_watermark, plan.partitions),
+            executor: Executor::new(
+                origin,
+                software.has_watermark,
+                plan.partitions,
+                Features::of(plan.seed),
+            ),
             applier: Applier::new(id, software.has_watermark, plan.partitions, store),
             is_frozen: false,
             may_adopt: false,

@@ -190,11 +190,11 @@ impl Account {
 fn prints(body: &DeliveryBody) -> Result<Vec<LogPrint>, Violation> {
     match body {
         DeliveryBody::Logs(run) => {
-            let prints = run.iter().map(|log| log.map(|log| LogPrint::of(log.bytes()))).collect::<Result<_, _>>();
+            let prints = run.decompressed().and_then(|run| run.iter().map(|log| log.map(|log| LogPrint::of(log.bytes()))).collect());
             prints.or_else(|error| Violation::new("what is delivered is logs", error.to_string()))
         }
         DeliveryBody::Joined { fragments, length, .. } => {
-            let joined = fragments.concat();
+            let joined = mako_raft::replica::payload::Body::concat(fragments).expect("valid fragments");
             if joined.len() != *length {
                 Violation::new("a long log is whole", format!("{} bytes of {length}", joined.len()))?;
             }

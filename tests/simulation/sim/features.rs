@@ -1,0 +1,47 @@
+//! Features that only the later seeds use, so that a pinned seed still reaches its situation.
+
+use bytes::BytesMut;
+use mako_raft::ids::Level;
+use mako_raft::replica::payload::codec::Encoder;
+use mako_raft::replica::payload::{compress, Chunk};
+use mako_raft::replica::{Replica, ReplicaConfig};
+use mako_raft::types::link::Compression;
+
+use super::random::Random;
+
+/// The first seed with compressed entries, and with snapshots that replace a replay at a restart.
+pub const FIRST_SEED: u64 = 17_000_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Features {
+    loads_at_restart: bool,
+    compresses: bool,
+}
+
+impl Features {
+    pub fn of(seed: u64) -> Self {
+        let is_late = seed >= FIRST_SEED;
+        Self {
+            loads_at_restart: is_late,
+            compresses: is_late && Random::new(seed ^ 0x6c7a_3400).chance(500),
+        }
+    }
+
+    pub fn configure(self, config: &mut ReplicaConfig) {
+        config.limits.restart_savings_bytes = self.loads_at_restart.then_some(0);
+    }
+
+    pub fn start(self, replica: &mut Replica) {
+        if self.compresses {
+            replica.request_compression();
+        }
+    }
+
+    /// Submits a chunk, compressed if the runtime would try that.
+    pub fn submit(self, replica: &mut Replica, chunk: Chunk) {
+        let may_compress = self.compresses && replica.level() >= Some(Level::COMPRESSION);
+        let attempt =
+            || compress(&chunk, &mut Encoder::new(Compression::Lz4), BytesMut::with_capacity);
+        replica.submit(may_compress.then(attempt).flatten().unwrap_or(chunk));
+    }
+}
