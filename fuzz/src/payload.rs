@@ -4,6 +4,7 @@ use bytes::Bytes;
 use mako_raft::ids::{PartitionId, ProcessId, RunId};
 use mako_raft::replica::control::Preference;
 use mako_raft::replica::payload::{encode_control, fragments, Chunk, ChunkWriter, Origin, Payload};
+use mako_raft::types::link::Compression;
 
 const PARTITION: PartitionId = PartitionId(7);
 
@@ -24,6 +25,7 @@ fn origin() -> Origin {
 
 fn parse(bytes: &[u8]) {
     match Payload::parse(&Bytes::copy_from_slice(bytes)) {
+        Ok(Payload::Logs { logs: run, .. }) if run.body().codec() != Compression::Off => {}
         Ok(Payload::Logs { logs: run, .. }) => match run.iter().collect::<Result<Vec<_>, _>>() {
             Ok(logs) => {
                 let per_log = if mako_raft::replica::payload::needs_watermark_level(bytes) { 13 } else { 5 };
@@ -68,7 +70,7 @@ fn long_log(log: &[u8], fragment_bytes: usize) {
         };
         assert_eq!((fragment.first, fragment.last), (at == 0, at + 1 == chunks.len()));
         assert_eq!(fragment.offset, joined.len() as u64);
-        joined.extend_from_slice(&fragment.bytes);
+        joined.extend_from_slice(fragment.bytes.stored());
     }
     assert_eq!(joined, log);
 }
