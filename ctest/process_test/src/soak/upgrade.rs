@@ -60,6 +60,17 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
     }
     let [leader, _, _] = shard.roles();
     rebuild(&mut shard, leader, "was wiped and loaded a snapshot");
+
+    // These logs shrink so much that the Raft log is no longer compacted, so `replace` would not end.
+    shard.set("compression", "lz4");
+    for i in shard.roles().into_iter().rev() {
+        shard[i].shut_down();
+        shard.start(i);
+        shard.await_status();
+        shard.await_commits(MIB);
+    }
+    let logs = shard.converge();
+    shard.say(&format!("all replicas compress; {logs} logs"));
 }
 
 /// Version 0.2.0 leaves a gap between the snapshot and the Raft log of a replica that it rebuilds.
