@@ -4,6 +4,7 @@
 #   scripts/bench.sh [OPTION]...            runs the standard suite (options of `mako-raft-bench suite`)
 #   scripts/bench.sh --long [OPTION]...     runs ten minutes of full load (options of `mako-raft-bench endure`)
 #   scripts/bench.sh --report               regenerates the report from the saved results, without measuring
+#   scripts/bench.sh --tls                  compares the library's TLS record layer with that of rustls
 #   scripts/bench.sh --against COMMIT [OPTION]...
 #                                           compares the work tree with a commit in interleaved runs (options of
 #                                           `mako-raft-bench compare`); reports the differences that exceed the noise
@@ -24,9 +25,10 @@
 #   --out DIRECTORY       saves the results and the tables there (docs, or target/wan with --library)
 # Cells of --wan (all by default):
 #   cold-start scanning-start failover saturated-cold tls production
+#   durable-off durable-lz4 durable-random-off durable-random-lz4 durable-small-off durable-small-lz4
 #   saturated-50 saturated-100 loss latency-full latency-growing
 #   latency-growing-half latency-light tls-latency near-far near-far-saturated elections-300 elections-loss tpcc-off
-#   tpcc-lz4 tpcc-zstd reads snapshot
+#   tpcc-lz4 tpcc-zstd shared-path rate-limit reads snapshot
 # If WAN_DRIVER is the path of a mako-raft-bench, --wan uses it instead of building one.
 #
 # The C++ API is measured if cmake and a C++ compiler are installed. Mako's allocator is measured if libjemalloc.so.2
@@ -154,6 +156,7 @@ case "${1-}" in
   # The comment at the top of this script.
   -h | --help) sed -n '2,/^[^#]/ { s/^# \{0,1\}//p }' "$root_dir/scripts/bench.sh" ;;
   --long) build_bench . "$target" && exec "$bench" endure "${@:2}" ;;
+  --tls) build_bench . "$target" && exec "$bench" tls "${@:2}" ;;
   --wan) wan "${@:2}" ;;
   --report) build_bench . "$target" && exec "$bench" report docs "${@:2}" ;;
   *)

@@ -98,12 +98,20 @@ class Load {
     std::deque<Clock::time_point> outstanding;  // When each uncommitted log was due.
   };
 
+  bool submit(const std::string& log, uint32_t id) const {
+    const size_t length = piece_bytes(shape_);
+    for (size_t at = 0; at < kLogBytes; at += length) {
+      if (!raft_impl::add_log_to_nc(&log[at], static_cast<int>(length), id, 1, nullptr))
+        return false;
+    }
+    return true;
+  }
+
   void submit_forever(uint32_t id) {
     LogSeries series(shape_, id);
     for (uint64_t number = partitions_[id].first_number;; ++number) {
       wait_for_turn(&partitions_[id]);
-      const std::string& log = series.log(number);
-      if (!raft_impl::add_log_to_nc(log.data(), kLogBytes, id, 1, nullptr)) break;
+      if (!submit(series.log(number), id)) break;
     }
     // A later log would follow a gap, so this partition ends here.
     const std::lock_guard<std::mutex> lock(mutex_);

@@ -16,12 +16,16 @@
 // The mean size of Mako's logs under TPC-C.
 constexpr size_t kLogBytes = 286208;
 
-enum class Shape : uint8_t { kRandom, kTpcc };
+// kSmall is kTpcc, cut into logs of 104 bytes. The benchmark counts all those pieces as one log.
+enum class Shape : uint8_t { kRandom, kTpcc, kSmall };
+
+inline size_t piece_bytes(Shape shape) { return shape == Shape::kSmall ? 104 : kLogBytes; }
+static_assert(kLogBytes % 104 == 0, "all pieces have one size");
 
 class LogSeries {
  public:
   LogSeries(Shape shape, uint32_t partition) : shape_(shape), seed_(std::mt19937_64(partition)()) {
-    if (shape == Shape::kTpcc) {
+    if (shape != Shape::kRandom) {
       // Several bodies, so that a compressor finds no copy of a log within its window.
       TpccLogs generator(partition);
       for (int i = 0; i < 3; ++i) bodies_.push_back(generator.next(kLogBytes));
@@ -90,17 +94,31 @@ class LogSeries {
 // Compares the logs of one partition with its series.
 class Checker {
  public:
-  Checker(Shape shape, uint32_t partition) : series_(shape, partition) {}
+  Checker(Shape shape, uint32_t partition)
+      : series_(shape, partition), piece_bytes_(piece_bytes(shape)) {}
 
   bool is_next(const char* log, size_t length) {
-    return length == kLogBytes && series_.matches(position_, log);
+    if (length != piece_bytes_) return false;
+    if (length == kLogBytes) return series_.matches(position_, log);
+    const size_t offset = position_ * length % kLogBytes;
+    if (offset == 0 || body_ == nullptr) body_ = series_.log(whole_logs()).data();
+    return std::memcmp(log, body_ + offset, length) == 0;
   }
 
+  // Counts pieces.
   uint64_t position() const { return position_; }
-  void seek(uint64_t position) { position_ = position; }
+  void seek(uint64_t position) {
+    if (position != position_ + 1) body_ = nullptr;
+    position_.store(position, std::memory_order_release);
+  }
+
+  uint64_t whole_logs() const { return position_ * piece_bytes_ / kLogBytes; }
+  bool is_at_last_piece() const { return (position_ + 1) * piece_bytes_ % kLogBytes == 0; }
 
  private:
   LogSeries series_;
+  const size_t piece_bytes_;
+  const char* body_ = nullptr;
   std::atomic<uint64_t> position_{0};
 };
 

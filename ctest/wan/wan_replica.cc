@@ -1,6 +1,6 @@
 // A replica for the wide-area benchmark. It checks every log, and submits logs if it is told to.
 //
-//   wan_replica random|tpcc SNAPSHOT_MB MAKO_ARGUMENT...
+//   wan_replica random|tpcc|small SNAPSHOT_MB MAKO_ARGUMENT...
 //
 // With a SNAPSHOT_MB of 0 it has no snapshot callbacks. Each line of standard input is a command,
 // and is answered with the replica's state as NAME=NUMBER words:
@@ -16,6 +16,7 @@
 #include <atomic>
 #include <cstdlib>
 #include <iostream>
+#include <map>
 #include <sstream>
 
 #include "load.h"
@@ -53,7 +54,7 @@ class Replica {
           partition);
       register_for_leader(
           [this, partition](const char* log, int length) {
-            load_.committed(partition);
+            if (checkers_[partition].is_at_last_piece()) load_.committed(partition);
             check(partition, log, length);
           },
           partition);
@@ -83,7 +84,7 @@ class Replica {
 
   void print_state(bool with_commits) {
     uint64_t delivered = 0;
-    for (const Checker& checker : checkers_) delivered += checker.position();
+    for (const Checker& checker : checkers_) delivered += checker.whole_logs();
     std::cout << "time_us=" << to_us(Clock::now().time_since_epoch()) << " leads=" << leads_
               << " step_downs=" << step_downs_ << " database=" << get_database_state(0)
               << " delivered=" << delivered << " wrong=" << wrong_
@@ -108,7 +109,7 @@ class Replica {
   void set_leading(bool leads) {
     if (leads && is_standby_.exchange(false)) {
       // Every log of the previous leader has been delivered before this announcement.
-      for (uint32_t id = 0; id < checkers_.size(); ++id) load_.skip(id, checkers_[id].position());
+      for (uint32_t id = 0; id < checkers_.size(); ++id) load_.skip(id, checkers_[id].whole_logs());
       load_.start(standby_mb_per_s_, standby_outstanding_mb_);
     }
     if (!leads_.exchange(leads) || leads) return;
@@ -176,14 +177,15 @@ class Replica {
 
 int main(int argc, char** argv) {
   const std::string shape = argc > 3 ? argv[1] : "";
-  if (shape != "random" && shape != "tpcc") {
-    std::cerr << "usage: wan_replica random|tpcc SNAPSHOT_MB MAKO_ARGUMENT...\n";
+  const std::map<std::string, Shape> shapes = {
+      {"random", Shape::kRandom}, {"tpcc", Shape::kTpcc}, {"small", Shape::kSmall}};
+  if (shapes.count(shape) == 0) {
+    std::cerr << "usage: wan_replica random|tpcc|small SNAPSHOT_MB MAKO_ARGUMENT...\n";
     return 2;
   }
   // setup skips its first argument.
   if (setup(argc - 2, argv + 2).empty()) return 1;
-  Replica replica(shape == "tpcc" ? Shape::kTpcc : Shape::kRandom,
-                  std::strtoull(argv[2], nullptr, 10));
+  Replica replica(shapes.at(shape), std::strtoull(argv[2], nullptr, 10));
   if (setup2() != 0) std::_Exit(1);
   for (std::string line; std::getline(std::cin, line); replica.print_state(line == "commits")) {
     if (!replica.obey(line)) {

@@ -54,6 +54,13 @@ pub enum Command {
     },
     /// Compares two builds in alternating runs; fails on a regression that exceeds the noise
     Compare(CompareOptions),
+    /// Compares the CPU time of the library's TLS record layer with that of rustls
+    #[cfg(feature = "tls")]
+    Tls {
+        /// The number of rounds
+        #[arg(default_value_t = 9)]
+        count: usize,
+    },
     /// Measures failover after the leader is killed under load
     Failover {
         /// The number of runs, each with a new shard

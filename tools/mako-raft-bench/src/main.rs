@@ -25,6 +25,8 @@ mod run;
 mod run_options;
 mod scratch;
 mod suite;
+#[cfg(feature = "tls")]
+mod tls;
 mod usage;
 mod wan;
 mod words;
@@ -76,6 +78,8 @@ fn obey(command: Command) -> Result<(), Wrong> {
             endure::run(&options)?;
         }
         Command::Wan(options) => wan::run(&options)?,
+        #[cfg(feature = "tls")]
+        Command::Tls { count } => tls::run(count)?,
         Command::Report { folder } => {
             report::write(&folder)?;
             wan::regenerate_report(&folder)?;

@@ -1,7 +1,8 @@
 //! What the links and the disk carry without the library.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use serde::Deserialize;
@@ -11,6 +12,7 @@ use crate::floor;
 use super::network::{address, Links, Network, HOSTS};
 use super::process::{wait_for, Process};
 
+const PORT: u16 = 5201;
 const CONNECTIONS: u32 = 12;
 const LONGEST_SECONDS: u32 = 30;
 const INTERVAL_SECONDS: f64 = 0.5;
@@ -32,34 +34,64 @@ pub fn link_rate(
 ) -> Result<f64, String> {
     let seconds = seconds.min(LONGEST_SECONDS);
     let network = Network::start(programs, links)?;
-    let report = |host: usize| directory.join(format!("iperf-{host}.json"));
-    let failed = |error: std::io::Error| format!("cannot run iperf3: {error}");
-    let iperf = |host: usize, arguments: String, output: Stdio| {
-        Process::spawn(network.command(host, "iperf3").args(arguments.split(' ')).stdout(output))
-    };
-    let mut processes = Vec::new();
-    for host in 1..HOSTS {
-        let arguments = format!("--server -4 --one-off --json --interval {INTERVAL_SECONDS}");
-        processes.push(iperf(host, arguments, File::create(report(host)).map_err(failed)?.into())?);
-        wait_for("iperf3 to listen", 10, || {
-            let sockets = network.on_host(host, || fs::read_to_string("/proc/thread-self/net/tcp"));
-            Ok(sockets.map_err(failed)?.lines().count() > 1)
+    Flows::start(&network, directory, 1..HOSTS, CONNECTIONS, seconds)?.slowest_rate()
+}
+
+fn failed(error: std::io::Error) -> String {
+    format!("cannot run iperf3: {error}")
+}
+
+/// iperf3, from host 0 to some others.
+pub struct Flows {
+    processes: Vec<Process>,
+    reports: Vec<PathBuf>,
+    seconds: u32,
+}
+
+impl Flows {
+    pub fn start(
+        network: &Network,
+        directory: &Path,
+        hosts: Range<usize>,
+        connections: u32,
+        seconds: u32,
+    ) -> Result<Self, String> {
+        let iperf = |host: usize, arguments: String, output: Stdio| {
+            Process::spawn(
+                network.command(host, "iperf3").args(arguments.split(' ')).stdout(output),
+            )
+        };
+        let (mut processes, mut reports) = (Vec::new(), Vec::new());
+        for host in hosts.clone() {
+            let report = directory.join(format!("iperf-{host}.json"));
+            let arguments =
+                format!("--server -4 --port {PORT} --one-off --json --interval {INTERVAL_SECONDS}");
+            processes.push(iperf(host, arguments, File::create(&report).map_err(failed)?.into())?);
+            reports.push(report);
+            wait_for("iperf3 to listen", 10, || {
+                let sockets =
+                    network.on_host(host, || fs::read_to_string("/proc/thread-self/net/tcp"));
+                Ok(sockets.map_err(failed)?.contains(&format!(":{PORT:04X} ")))
+            })?;
+        }
+        for server in hosts.map(address) {
+            let arguments =
+                format!("--client {server} --port {PORT} --parallel {connections} --time {seconds} --interval 0");
+            processes.push(iperf(0, arguments, Stdio::null())?);
+        }
+        Ok(Self { processes, reports, seconds })
+    }
+
+    /// Waits for their end. Returns the MB/s of the slowest receiver in the second half.
+    pub fn slowest_rate(mut self) -> Result<f64, String> {
+        wait_for("iperf3 to finish", u64::from(self.seconds) + 30, || {
+            Ok(self.processes.iter_mut().all(Process::has_exited))
         })?;
+        self.reports.iter().try_fold(f64::INFINITY, |slowest, report| {
+            let json = fs::read_to_string(report).map_err(failed)?;
+            Ok(slowest.min(second_half_rate(&json, self.seconds.into())?))
+        })
     }
-    for server in (1..HOSTS).map(address) {
-        let arguments =
-            format!("--client {server} --parallel {CONNECTIONS} --time {seconds} --interval 0");
-        processes.push(iperf(0, arguments, Stdio::null())?);
-    }
-    wait_for("iperf3 to finish", u64::from(seconds) + 30, || {
-        Ok(processes.iter_mut().all(Process::has_exited))
-    })?;
-    let mut slowest = f64::INFINITY;
-    for host in 1..HOSTS {
-        let json = fs::read_to_string(report(host)).map_err(failed)?;
-        slowest = slowest.min(second_half_rate(&json, seconds.into())?);
-    }
-    Ok(slowest)
 }
 
 #[derive(Deserialize)]

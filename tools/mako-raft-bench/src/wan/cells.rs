@@ -22,6 +22,10 @@ pub enum Scenario {
     Latency,
     FullLogLatency,
     GrowingLogLatency,
+    /// The highest rate whose p50 is within 1.2 round trips.
+    HighestRate,
+    /// Saturated, beside one other TCP connection.
+    SharedPath,
     Elections,
     Reads,
     Snapshot,
@@ -43,8 +47,8 @@ pub enum Load {
 pub enum Reference {
     Iperf,
     Disk,
-    /// The cell [`SATURATED_COLD`].
-    Plaintext,
+    /// The throughput of the cell with this name.
+    Cell(&'static str),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +72,8 @@ impl Cell {
     }
 
     pub fn tools(&self, is_rate_given: bool) -> impl Iterator<Item = Tool> {
-        let uses_iperf = self.reference(is_rate_given) == Some(Reference::Iperf);
+        let uses_iperf = self.reference(is_rate_given) == Some(Reference::Iperf)
+            || self.scenario == Scenario::SharedPath;
         let tools = [uses_iperf.then_some("iperf3"), self.setup.tls.then_some("openssl")];
         tools.into_iter().flatten().map(|name| (name, name))
     }
@@ -104,7 +109,7 @@ const PLAIN: Setup = Setup {
 const KEEPS_UP: Goal = median(OfOffered, 95.0);
 const NO_ELECTION: &[Goal] = &[worst(Elections, 0.0)];
 
-pub const SATURATED_COLD: Cell = Cell {
+const SATURATED_COLD: Cell = Cell {
     name: "saturated-cold",
     scenario: Scenario::Throughput,
     links: Links { favours_emulator: false, ..links(50.0, 0.0) },
@@ -173,6 +178,34 @@ const TPCC: Cell = Cell {
     ..SATURATED
 };
 
+const LZ4: &[(&str, &str)] = &[("MAKO_RAFT_COMPRESSION", "lz4")];
+
+const DURABLE: Cell = Cell {
+    name: "durable-off",
+    scenario: Scenario::HighestRate,
+    setup: Setup { snapshot_mb: 100, tls: true, durable: true, ..TPCC.setup },
+    reference: None,
+    goals: &[],
+    shown: &[Throughput, Written, LeaderCpu, FollowerCpu, Idle],
+    ..SATURATED_COLD
+};
+
+/// A saturated durable shard with these logs, without compression.
+const fn uncompressed(name: &'static str, logs: &'static str) -> Cell {
+    let (scenario, setup) = (Scenario::Throughput, Setup { logs, ..DURABLE.setup });
+    Cell { name, scenario, setup, shown: &[Throughput, LeaderCpu, FollowerCpu], ..DURABLE }
+}
+
+/// The same with lz4, compared with `baseline`.
+const fn with_lz4(name: &'static str, baseline: Cell, goals: &'static [Goal]) -> Cell {
+    let setup = Setup { environment: LZ4, ..baseline.setup };
+    Cell { name, setup, reference: Some(Reference::Cell(baseline.name)), goals, ..baseline }
+}
+
+const RANDOM: Cell = uncompressed("durable-random-off", "random");
+const SMALL: Cell = uncompressed("durable-small-off", "small");
+const COSTS_LITTLE: &[Goal] = &[median(OfBaseline, 95.0)];
+
 pub const CELLS: &[Cell] = &[
     COLD_START,
     Cell {
@@ -185,7 +218,7 @@ pub const CELLS: &[Cell] = &[
     Cell {
         name: "tls",
         setup: Setup { tls: true, ..SATURATED_COLD.setup },
-        reference: Some(Reference::Plaintext),
+        reference: Some(Reference::Cell(SATURATED_COLD.name)),
         goals: &[median(OfBaseline, 85.0), median(BusiestThread, 75.0)],
         ..SATURATED_COLD
     },
@@ -199,6 +232,15 @@ pub const CELLS: &[Cell] = &[
         shown: &[Offered, P99],
         ..SATURATED_COLD
     },
+    DURABLE,
+    Cell {
+        shown: &[Throughput, LeaderCpu, FollowerCpu, Idle],
+        ..with_lz4("durable-lz4", DURABLE, &[median(OfBaseline, 180.0), median(Written, 0.5)])
+    },
+    RANDOM,
+    with_lz4("durable-random-lz4", RANDOM, COSTS_LITTLE),
+    SMALL,
+    with_lz4("durable-small-lz4", SMALL, COSTS_LITTLE),
     SATURATED,
     Cell { name: "saturated-100", links: links(100.0, 0.0), outstanding_mb: 192, ..SATURATED },
     Cell {
@@ -245,7 +287,7 @@ pub const CELLS: &[Cell] = &[
     TPCC,
     Cell {
         name: "tpcc-lz4",
-        setup: Setup { environment: &[("MAKO_RAFT_COMPRESSION", "lz4")], ..TPCC.setup },
+        setup: Setup { environment: LZ4, ..TPCC.setup },
         goals: &[median(OfLinkRate, 1.9)],
         ..TPCC
     },
@@ -253,6 +295,19 @@ pub const CELLS: &[Cell] = &[
         name: "tpcc-zstd",
         setup: Setup { environment: &[("MAKO_RAFT_COMPRESSION", "zstd")], ..TPCC.setup },
         goals: &[median(OfLinkRate, 2.4)],
+        ..TPCC
+    },
+    Cell {
+        name: "shared-path",
+        scenario: Scenario::SharedPath,
+        goals: &[median(OtherFlow, 25.0)],
+        shown: &[Throughput, Connections],
+        ..TPCC
+    },
+    Cell {
+        name: "rate-limit",
+        setup: Setup { environment: &[("MAKO_RAFT_LINK_BYTES_PER_S", "10MiB")], ..PLAIN },
+        goals: NO_ELECTION,
         ..TPCC
     },
     Cell {

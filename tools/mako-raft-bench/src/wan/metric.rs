@@ -39,6 +39,9 @@ pub enum Metric {
     PageFaults,
     PeakMemory,
     Connections,
+    /// The bytes that a replica writes to its disk for each byte that is committed.
+    Written,
+    OtherFlow,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -79,6 +82,8 @@ impl Metric {
             Self::PageFaults => ("page faults", "", 0, Lower),
             Self::PeakMemory => ("peak memory", " MB", 0, Lower),
             Self::Connections => ("connections", "", 0, Lower),
+            Self::Written => ("written for each byte", "", 2, Lower),
+            Self::OtherFlow => ("the other flow's share", " %", 1, Higher),
         }
     }
 

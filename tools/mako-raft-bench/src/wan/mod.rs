@@ -29,6 +29,8 @@ pub use options::WanOptions;
 pub use report::regenerate as regenerate_report;
 use results::CellResult;
 use runner::Runner;
+#[cfg(feature = "tls")]
+pub use shard::{create_certificates, PROCESSES};
 use work_directory::WorkDirectory;
 
 /// Measures the selected cells in rounds, so that each run is close in time to its baseline.

@@ -17,13 +17,19 @@ pub struct ProcessUsage {
     pub cpu_seconds: f64,
     pub page_faults: f64,
     pub peak_mb: f64,
+    pub written_mb: f64,
 }
 
 impl ProcessUsage {
     pub fn of(id: u32) -> Result<Self, String> {
         let peak_kib =
             read(&format!("/proc/{id}/status"), |text| crate::usage::field(text, "VmHWM:"))?;
-        read(&format!("/proc/{id}/stat"), |stat| Self::parse(stat, peak_kib))
+        let usage = read(&format!("/proc/{id}/stat"), |stat| Self::parse(stat, peak_kib))?;
+        // A kernel may be built without this file.
+        let written = read(&format!("/proc/{id}/io"), |text| {
+            text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse::<f64>().ok()
+        });
+        Ok(Self { written_mb: written.unwrap_or(0.0) / 1e6, ..usage })
     }
 
     fn parse(stat: &str, peak_kib: u64) -> Option<Self> {
@@ -34,6 +40,7 @@ impl ProcessUsage {
             cpu_seconds: (field(14)? + field(15)?) / TICKS_PER_SECOND,
             page_faults: field(10)? + field(12)?,
             peak_mb: peak_kib as f64 * 1024.0 / 1e6,
+            written_mb: 0.0,
         })
     }
 }
@@ -100,7 +107,12 @@ mod tests {
     #[test]
     fn a_process_is_counted_without_its_children() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 1000 9 20 9 150 75 9 9 20 0";
-        let expected = ProcessUsage { cpu_seconds: 2.25, page_faults: 1020.0, peak_mb: 1.024 };
+        let expected = ProcessUsage {
+            cpu_seconds: 2.25,
+            page_faults: 1020.0,
+            peak_mb: 1.024,
+            written_mb: 0.0,
+        };
         assert_eq!(ProcessUsage::parse(stat, 1000), Some(expected));
     }
 

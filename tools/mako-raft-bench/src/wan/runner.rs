@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::scratch::Scratch;
 
 use super::baseline;
-use super::cells::{Cell, Load, Reference, SATURATED_COLD};
+use super::cells::{Cell, Load, Reference, CELLS};
 use super::metric::{Metric, Run};
 use super::network::Links;
 use super::options::WanOptions;
@@ -43,8 +43,8 @@ impl<'a> Runner<'a> {
         let reference = cell.reference(self.options.rate.is_some());
         let baseline = reference.map(|reference| self.baseline(reference, cell)).transpose()?;
         let run = self.measure(cell, baseline)?;
-        if cell.name == SATURATED_COLD.name && run.problems().is_empty() {
-            self.remember(Reference::Plaintext, cell.links, run.get(Metric::Throughput));
+        if run.problems().is_empty() {
+            self.remember(Reference::Cell(cell.name), cell.links, run.get(Metric::Throughput));
         }
         Ok(run)
     }
@@ -64,10 +64,11 @@ impl<'a> Runner<'a> {
                 baseline::link_rate(programs, self.directory, cell.links, *seconds)?
             }
             Reference::Disk => baseline::disk_rate(self.directory)?,
-            Reference::Plaintext => {
-                let run = self.measure(&SATURATED_COLD, None)?;
+            Reference::Cell(name) => {
+                let other = CELLS.iter().find(|it| it.name == name).expect("the cell exists");
+                let run = self.measure(other, None)?;
                 if let Some(problem) = run.problems().first() {
-                    return Err(format!("in the plaintext baseline, {problem}"));
+                    return Err(format!("in the baseline {name}, {problem}"));
                 }
                 run.get(Metric::Throughput)
             }

@@ -51,6 +51,14 @@ impl Sample {
         self.replicas.iter().map(|replica| replica.usage.peak_mb).fold(0.0, f64::max)
     }
 
+    /// What the busiest replica has written since `earlier`, for each byte that was committed.
+    pub fn written_since(&self, earlier: &Sample) -> Option<f64> {
+        let pairs = self.replicas.iter().zip(&earlier.replicas);
+        let written = pairs.map(|(now, then)| now.usage.written_mb - then.usage.written_mb);
+        let most = written.reduce(f64::max).filter(|&megabytes| megabytes > 0.0)?;
+        Some(most / (self.committed_mb() - earlier.committed_mb()))
+    }
+
     /// Rates and costs since `earlier`, which must have the same replicas.
     pub fn figures_since(&self, earlier: &Sample) -> Run {
         let mut run = Run::default();

@@ -16,6 +16,13 @@ const SETTLED_ROUND_TRIPS: f64 = 1.15;
 /// The highest rate at which Mako is deployed, in MB/s.
 const MAKO_PEAK_RATE: f64 = 630.0;
 
+/// The search for the highest rate begins with this many MB/s, and raises it by this factor.
+const FIRST_RATE: f64 = 50.0;
+const RATE_STEP: f64 = 1.15;
+const SUSTAINED_ROUND_TRIPS: f64 = 1.2;
+/// Cubic needs this long to divide a path.
+const SHARED_SECONDS_MIN: f64 = 40.0;
+
 /// What the command line and the baseline add to a cell.
 #[derive(Clone, Copy)]
 pub struct Parameters {
@@ -51,6 +58,9 @@ struct Trial<'a> {
 impl Trial<'_> {
     fn measure(&mut self) -> Result<Run, String> {
         let seconds = self.parameters.seconds;
+        if self.cell.scenario == Scenario::HighestRate {
+            self.parameters.rate = Some(FIRST_RATE);
+        }
         let load = self.load_command("load");
         let event = format!("the start of the load in {}", self.cell.name);
         let start = self.recorder.start_timeline(&event, |shard| shard.ask(0, &load).map(drop))?;
@@ -87,6 +97,8 @@ impl Trial<'_> {
                 self.recorder.run_for(seconds)?;
                 self.recorder.figures_since(&start)
             }
+            Scenario::HighestRate => self.highest_rate(&start),
+            Scenario::SharedPath => self.shared_path(),
             Scenario::Reads => self.reads(),
             Scenario::Snapshot => self.snapshot(),
         }
@@ -225,6 +237,37 @@ impl Trial<'_> {
         let start = self.recorder.run_for(1.0)?;
         self.recorder.run_for(seconds)?;
         self.recorder.figures_since(&start)
+    }
+
+    /// Raises the rate until it is missed twice in a row.
+    fn highest_rate(&mut self, start: &Sample) -> Result<Run, String> {
+        let limit_ms = SUSTAINED_ROUND_TRIPS * self.cell.links.round_trip_ms;
+        let (mut best, mut rate, mut misses) = (Run::default(), FIRST_RATE, 0);
+        while misses < 2 {
+            self.parameters.rate = Some(rate);
+            let run = self.latency(self.parameters.seconds / 6.0)?;
+            if run.get(Metric::P50) <= limit_ms && run.get(Metric::Throughput) >= 0.95 * rate {
+                (best, rate, misses) = (run, rate * RATE_STEP, 0);
+            } else {
+                misses += 1;
+            }
+        }
+        let throughput = best.get(Metric::Throughput);
+        best.set(Metric::OfBaseline, self.parameters.baseline.map(|it| 100.0 * throughput / it));
+        best.set(Metric::Written, self.recorder.latest().written_since(start));
+        Ok(best)
+    }
+
+    /// Another flow begins once the link has filled the path.
+    fn shared_path(&mut self) -> Result<Run, String> {
+        let seconds = self.parameters.seconds.max(SHARED_SECONDS_MIN);
+        self.recorder.run_for(2.0)?;
+        let flow = self.recorder.shard().start_other_flow(seconds as u32)?;
+        let half = self.recorder.run_for(seconds / 2.0)?;
+        self.recorder.run_for(seconds / 2.0)?;
+        let mut run = self.recorder.figures_since(&half)?;
+        run.set(Metric::OtherFlow, 800.0 * flow.slowest_rate()? / self.cell.links.mbit_per_s);
+        Ok(run)
     }
 
     fn reads(&mut self) -> Result<Run, String> {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{json, Map, Value};
 
+use super::baseline::Flows;
 use super::network::{address, Links, Network, HOSTS, LAST_HOST};
 use super::process::{self, wait_for, Coprocess};
 use super::replica::{wrong_and_missing, ReplicaState};
@@ -24,7 +25,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How the replicas are started.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Setup {
-    /// "random" or "tpcc".
+    /// "random", "tpcc" or "small".
     pub logs: &'static str,
     /// With 0, the host has no snapshot callbacks.
     pub snapshot_mb: u32,
@@ -132,6 +133,11 @@ impl Shard {
         Ok(())
     }
 
+    /// Starts one TCP connection beside the link from host 0 to host 1.
+    pub fn start_other_flow(&self, seconds: u32) -> Result<Flows, String> {
+        Flows::start(&self.network, &self.directory, 1..2, 1, seconds)
+    }
+
     pub fn emulator_id(&self) -> u32 {
         self.network.emulator_id()
     }
@@ -228,7 +234,8 @@ fn shard_file() -> String {
     )
 }
 
-fn create_certificates(directory: &Path) -> Result<(), String> {
+/// Writes `ca.pem`, and `NAME.pem` and `NAME.key` for each process.
+pub fn create_certificates(directory: &Path) -> Result<(), String> {
     let create = |name: &str, extra: &str| {
         let arguments = format!(
             "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 \
