@@ -49,10 +49,10 @@ while read -r file; do has_format "$file" rustfmt --edition 2021; done < <(linte
 while read -r file; do
   has_format "$file" clang-format --assume-filename="$file"
 done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
-# In the background, because clang-tidy uses one core, and so does clippy for much of its time.
-linted '*.cc' | xargs -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null &
+# In the background, because clippy uses one core for much of its time.
+linted '*.cc' | xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null &
 tidy=$!
-mapfile -t scripts < <(linted '*.sh' .ci/run)
+mapfile -t scripts < <(linted '*.sh' .ci/run .ci/rustc-wrapper)
 shellcheck -x "${scripts[@]}" || failed=1
 cargo clippy --quiet --locked --workspace --all-targets -- -D warnings || failed=1
 cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1

@@ -2,7 +2,7 @@
 # Runs the tests.
 #   scripts/test.sh            all of them: Rust, C and C++, planted bugs, the demo and the release library
 #   scripts/test.sh --quick    the unit tests and the faster Rust tests, in under two minutes once they are built
-# Installs cmake, a C++ compiler and Chromium if the full run lacks them. The last line is "N passed, N failed".
+# The full run installs the tools that it lacks. The last line is "N passed, N failed".
 # A step that does not compile, or hangs, counts as one failure.
 set -uo pipefail
 # shellcheck source=scripts/tools.sh
@@ -54,6 +54,13 @@ cargo_test() {
   record_cargo_test $? "$work/output"
 }
 
+# await_cargo_test PID OUTPUT_FILE: for tests that run in the background.
+await_cargo_test() {
+  wait "$1"
+  record_cargo_test $? "$2"
+  cat "$2"
+}
+
 # run_ctest DIRECTORY ARGUMENT...
 run_ctest() {
   # CMake 3.18 has no --test-dir.
@@ -80,20 +87,27 @@ quick_tests() {
 
 all_tests() {
   need_tools
-  echo "== cargo test"
-  # Compiles while the remaining tools are installed. If it fails, cargo_test reports that.
-  timeout "$step_seconds" cargo test --locked --workspace --no-run &
-  need_tools chromium chromedriver=chromium-driver openssl curl
-  # The network tests report themselves as skipped without these, or without the right to use them.
-  [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
-  wait
-
-  # The release build uses the CPU time that the following steps leave, much of it while tests wait for
-  # timers.
+  # The release build uses the CPU time that the following steps leave.
   nice -n 19 timeout "$step_seconds" bash -c '. scripts/tools.sh
     configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
       build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
   local release_build=$!
+
+  echo "== cargo test"
+  # Compiles while the remaining tools are installed. If it fails, cargo_test reports that.
+  timeout "$step_seconds" cargo test --locked --workspace --no-run &
+  local compiling=$!
+  need_tools chromium chromedriver=chromium-driver openssl curl lintian dpkg-shlibdeps=dpkg-dev man=man-db groff=groff-base \
+    systemd-analyze=systemd python3
+  need_promtool
+  # The network tests report themselves as skipped without these, or without the right to use them.
+  [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
+  wait "$compiling"
+
+  # The planted bugs are compiled on one core, which the tests can spare while they wait for timers.
+  { scripts/plant.sh && exec nice -n 15 "${cargo_test_command[@]}" --manifest-path target/planted/Cargo.toml \
+    --target-dir "${CARGO_TARGET_DIR:-target}" --test simulation -- planted mends; } >"$work/planted" 2>&1 &
+  local planted=$!
 
   # The simulator runs later. Cargo cannot exclude one test program, so a runner skips it.
   # shellcheck disable=SC2016
@@ -110,11 +124,6 @@ all_tests() {
   step timeout "$step_seconds" bash -c '. scripts/tools.sh; build_tests Debug'
   local debug_status=$?
 
-  echo "== planted bugs"
-  step scripts/plant.sh &&
-    cargo_test --manifest-path target/planted/Cargo.toml --target-dir "${CARGO_TARGET_DIR:-target}" \
-      --test simulation -- planted mends
-
   # The simulator has no real timeouts, so it can use the CPU time that ctest leaves.
   nice -n 19 "${cargo_test_command[@]}" --test simulation >"$work/simulation" 2>&1 &
   local simulation=$!
@@ -126,10 +135,10 @@ all_tests() {
     step timeout "$step_seconds" scripts/demo.sh
   fi
 
+  echo "== planted bugs"
+  await_cargo_test "$planted" "$work/planted"
   echo "== the simulator"
-  wait "$simulation"
-  record_cargo_test $? "$work/simulation"
-  cat "$work/simulation"
+  await_cargo_test "$simulation" "$work/simulation"
 
   echo "== building the release library"
   step wait "$release_build"

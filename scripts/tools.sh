@@ -53,6 +53,23 @@ need_tools() {
     || { echo "That failed. Please run:  $install" >&2; exit 1; }
 }
 
+# need_promtool: puts promtool on the PATH. Debian 12 has it only in the package of the Prometheus server, whose
+# installation would start that server, so the program is unpacked into build/tools instead.
+need_promtool() {
+  local tools=$root_dir/build/tools
+  export PATH="$PATH:$tools/usr/bin"
+  command -v promtool >/dev/null && return
+  if apt-cache show promtool >/dev/null 2>&1; then
+    need_tools promtool
+    return
+  fi
+  mkdir -p "$tools"
+  (cd "$tools" && apt-get download -qq -o APT::Sandbox::User="$(id -un)" prometheus &&
+    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool) ||
+    { echo "Can't get promtool. Please run apt-get update, or put it on the PATH." >&2; exit 1; }
+  rm -f "$tools"/prometheus_*.deb
+}
+
 # configure_tests NAME [CMAKE_OPTION]...: configures build/NAME with the tests, and sets `build` to that directory.
 configure_tests() {
   build=$root_dir/build/$1
@@ -72,5 +89,8 @@ build_targets() {
 build_tests() {
   configure_tests "${1,,}" -DCMAKE_BUILD_TYPE="$1" && build_targets "${@:2}"
 }
+
+# The build of raft-rs fails if $PROTOC is not of version 3. Without the variable it uses a compiler of its own.
+case $("${PROTOC:-true}" --version 2>/dev/null) in "libprotoc 3."[1-9]*) ;; *) unset PROTOC ;; esac
 
 root_dir=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
