@@ -323,6 +323,22 @@ fn the_only_snapshot_is_on_a_hung_disk_and_no_other_replica_is_clean() {
 }
 
 #[test]
+fn the_newest_snapshot_is_always_on_a_peer_that_cannot_send_it() {
+    reaches(Profile::Sick, 19_000_182, |world, _, status| {
+        let mut fetches =
+            status.snapshot.progress.iter().filter(|it| it.activity == Activity::Fetching);
+        fetches.any(|it| world.network.drops_large[usize::from(it.process.0)])
+    });
+}
+
+#[test]
+fn a_leader_whose_large_packets_are_lost_is_replaced_in_a_shard_that_compresses() {
+    reaches(Profile::Sick, 19_000_991, |world, life, _| {
+        life.account.announced && world.network.drops_large[usize::from(life.process)]
+    });
+}
+
+#[test]
 fn the_save_of_the_only_clean_replica_hangs() {
     reaches(Profile::Sick, 12_292_466, |world, life, status| {
         status.snapshot.database == DatabaseState::Speculative

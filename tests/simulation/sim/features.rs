@@ -16,6 +16,8 @@ pub const FIRST_SEED: u64 = 17_000_000;
 pub struct Features {
     loads_at_restart: bool,
     compresses: bool,
+    /// The host's logs keep their size.
+    pub is_incompressible: bool,
 }
 
 impl Features {
@@ -24,6 +26,7 @@ impl Features {
         Self {
             loads_at_restart: is_late,
             compresses: is_late && Random::new(seed ^ 0x6c7a_3400).chance(500),
+            is_incompressible: false,
         }
     }
 
@@ -39,7 +42,9 @@ impl Features {
 
     /// Submits a chunk, compressed if the runtime would try that.
     pub fn submit(self, replica: &mut Replica, chunk: Chunk) {
-        let may_compress = self.compresses && replica.level() >= Some(Level::COMPRESSION);
+        let may_compress = self.compresses
+            && !self.is_incompressible
+            && replica.level() >= Some(Level::COMPRESSION);
         let attempt =
             || compress(&chunk, &mut Encoder::new(Compression::Lz4), BytesMut::with_capacity);
         replica.submit(may_compress.then(attempt).flatten().unwrap_or(chunk));

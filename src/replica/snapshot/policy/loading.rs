@@ -212,7 +212,12 @@ impl Policy<'_> {
         let offered = self.offers(view).filter(|id| useful.contains(&id.index) && is_new(id));
         let attempt = self.receiver.attempts();
         let resumable = self.receiver.resumable().filter(|_| self.receiver.withheld().is_none());
-        if let Some(id) = offered.max_by_key(|&id| (Some(id) == resumable, id)) {
+        // A peer that saves but cannot send may always have the newest snapshot.
+        let silent = self.receiver.silent_source();
+        let has_other_source =
+            |id| self.sources.all().any(|(it, its)| Some(it) != silent && its.snapshot == Some(id));
+        let rank = |&id: &SnapshotId| (Some(id) == resumable, has_other_source(id), id);
+        if let Some(id) = offered.max_by_key(rank) {
             let from = self.sources.pick(attempt, view, |advert| advert.snapshot == Some(id))?;
             return Some((from, Wanted::Stored(id)));
         }

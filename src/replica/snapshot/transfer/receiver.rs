@@ -84,6 +84,8 @@ pub struct Receiver {
     attempts: u32,
     /// The attempts that have ended in silence since data last arrived.
     silences: u32,
+    /// The source of the latest of those attempts.
+    silent_source: Option<ProcessId>,
     written_at: Option<Time>,
     withheld: Option<LogIndex>,
     backoff: Backoff,
@@ -129,6 +131,11 @@ impl Receiver {
     /// The index of a snapshot that its sources offer and do not send.
     pub fn withheld(&self) -> Option<LogIndex> {
         self.withheld
+    }
+
+    /// The peer that was asked last, if attempts keep ending in silence.
+    pub fn silent_source(&self) -> Option<ProcessId> {
+        self.silent_source.filter(|_| self.silences >= SILENCES_MAX)
     }
 
     /// The snapshot of which a part has already arrived.
@@ -314,7 +321,7 @@ impl Receiver {
     pub fn interrupt(&mut self, reason: &str, view: &View, out: &mut Actions) {
         let Some(from) = self.source() else { return };
         if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
-            self.silences = self.silences.saturating_add(1);
+            (self.silences, self.silent_source) = (self.silences.saturating_add(1), Some(from));
             // A short outage must not cost a draft that was growing until then.
             let timeout_ms = u64::from(SILENCES_MAX) * SILENCE_MS;
             let is_overdue = self.written_at.is_none_or(|at| view.ms_since(at) >= timeout_ms);

@@ -98,7 +98,12 @@ impl World {
                 self.schedule.after(0, Event::ApplyWorker(life, 0));
             }
             Sickness::HungDisk => place.is_disk_hung = is_sick,
-            Sickness::LostLargePackets => self.network.drops_large[usize::from(process)] = is_sick,
+            Sickness::LostLargePackets => {
+                self.network.drops_large[usize::from(process)] = is_sick;
+                // Compressed, this leader's logs would all be small enough to escape the fault.
+                let life = place.current.expect("sick processes are not restarted");
+                self.lives[life].features.is_incompressible = is_sick;
+            }
             Sickness::Deaf | Sickness::Mute => {
                 for other in (0..self.plan.processes()).filter(|&other| other != process) {
                     let (from, to) = if sickness == Sickness::Deaf {
