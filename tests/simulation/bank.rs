@@ -26,6 +26,11 @@ fn the_bank_keeps_its_money_and_its_acknowledged_transfers() {
 }
 
 #[test]
+fn a_large_block_of_the_gap_file_does_not_overfill_the_held_logs() {
+    all_hold(Profile::Bank, 19_000_831..19_000_832);
+}
+
+#[test]
 fn equal_seeds_give_equal_traces() {
     let trace = |seed| run(Request::new(seed, Profile::Bank), Detail::Everything).trace;
     assert!((0..3).all(|seed| trace(seed) == trace(seed)));

@@ -364,7 +364,9 @@ impl Replica {
         if !self.can_replay() {
             return;
         }
-        let entries = self.snapshots.take_fetched_entries().unwrap_or_else(|| self.read_backlog());
+        let bytes = self.config.limits.committed_bytes;
+        let fetched = self.snapshots.take_fetched_entries(bytes);
+        let entries = fetched.unwrap_or_else(|| self.read_backlog(bytes));
         let result = entries.iter().try_for_each(|entry| {
             let replayed = self.dispatcher.replay(entry, self.release_rule(), &mut self.out)?;
             if let Some(control) = replayed.control {
@@ -380,9 +382,8 @@ impl Replica {
         self.poll_snapshots();
     }
 
-    fn read_backlog(&mut self) -> Vec<Entry> {
+    fn read_backlog(&mut self, bytes: u64) -> Vec<Entry> {
         let Some(node) = self.phase.node() else { return Vec::new() };
-        let bytes = self.config.limits.committed_bytes;
         self.dispatcher.read_backlog(node.log(), &self.history, bytes).unwrap_or_else(|failure| {
             if failure.is_transient {
                 let text = format!("{}; retrying", failure.text);

@@ -157,9 +157,15 @@ impl Backfill {
         !self.batch.is_empty()
     }
 
-    /// The next entries to replay.
-    pub fn take(&mut self) -> Option<Vec<Entry>> {
-        self.has_entries().then(|| std::mem::take(&mut self.batch))
+    /// The next entries to replay, up to the one that reaches `max_bytes`.
+    pub fn take(&mut self, max_bytes: u64) -> Option<Vec<Entry>> {
+        let mut bytes = 0;
+        let is_last = |entry: &Entry| {
+            bytes += entry.data.len() as u64;
+            bytes >= max_bytes
+        };
+        let count = self.batch.iter().position(is_last).map_or(self.batch.len(), |last| last + 1);
+        self.has_entries().then(|| self.batch.drain(..count).collect())
     }
 
     pub fn owns(&self, job: Job) -> bool {

@@ -399,8 +399,10 @@ impl Snapshots {
             || self.backfill.has_entries()
     }
 
-    pub fn take_fetched_entries(&mut self) -> Option<Vec<Entry>> {
-        self.entry_fetcher.as_mut().map_or_else(|| self.backfill.take(), EntryFetcher::take)
+    pub fn take_fetched_entries(&mut self, max_bytes: u64) -> Option<Vec<Entry>> {
+        self.entry_fetcher
+            .as_mut()
+            .map_or_else(|| self.backfill.take(max_bytes), EntryFetcher::take)
     }
 
     /// Starts the pending save, which [`Policy::may_start_save`] has allowed.
