@@ -18,6 +18,8 @@ const FAULTS_PER_COMPARISON: usize = 8;
 const SAVE_MS: [u64; 4] = [2_500, 400, 10_000, 400];
 /// With 16 logs per second and partition, a follower is 70 % busy.
 const APPLY_MS: u64 = 44;
+/// Such a follower gains 27 entries a second, so it replays this many well within the timeout.
+const SHORT_BACKLOG: u64 = 4_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
@@ -88,7 +90,7 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
                 assert!(disk <= DISK_BYTES, "{} uses {disk} bytes of disk", replica.name());
             }
         }
-        soak.shard.await_status();
+        soak.await_status();
         let logs = soak.shard.converge();
         soak.shard.say(&format!("the databases are equal after {logs} logs"));
         if Instant::now() >= end {
@@ -102,6 +104,16 @@ pub fn run(plan: Plan, minutes: u64, seed: u64) {
 }
 
 impl Soak {
+    /// While saves fail, each rebuild replays from the same snapshot and takes three times as long
+    /// as the one before. A long backlog therefore has a timeout of its own.
+    fn await_status(&self) {
+        self.shard.wait("a short backlog", || {
+            let mut snapshots = self.shard.up().filter_map(|replica| replica.report().snapshot);
+            snapshots.all(|it| it.backlog_entries <= SHORT_BACKLOG)
+        });
+        self.shard.await_status();
+    }
+
     fn strike(&mut self) {
         use Fault::*;
         let storage = self.shard.storage();
@@ -122,7 +134,7 @@ impl Soak {
             Transfer | FailSaves | FailAllSaves | Kill | KillAll => false,
         };
         if needs_status {
-            self.shard.await_status();
+            self.await_status();
         }
         let roles = self.shard.roles();
         let (committed, victim) = (self.shard[roles[0]].get("logs"), roles[position]);
