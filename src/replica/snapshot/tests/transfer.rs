@@ -65,6 +65,19 @@ fn a_snapshot_is_withheld_if_its_stalled_link_keeps_being_closed() {
 }
 
 #[test]
+fn pieces_that_overtake_their_manifest_cause_only_a_short_backoff() {
+    let (mut receiver, mut out) = (Receiver::default(), Actions::default());
+    for attempt in 0..10 {
+        let view = at(attempt * 2_000);
+        assert!(receiver.is_ready(&view), "attempt {attempt}");
+        receiver.fetch(FIRST, Wanted::Stored(snapshot(30).id), &view, &mut out);
+        let number = out.new_job().0 - 1;
+        receiver.step((FIRST, number), StateMessage::Ends(PartitionId(0), 0), &view, &mut out);
+        assert!(!receiver.is_active());
+    }
+}
+
+#[test]
 fn short_outages_do_not_cost_a_snapshot_that_was_arriving() {
     let (mut receiver, mut out) = (Receiver::default(), Actions::default());
     receiver.written(PartitionId(0), 10, &at(0), &mut out);
