@@ -41,6 +41,7 @@ struct Ward {
     steps: u64,
     delivered: u64,
     delivered_at_us: u64,
+    has_large_logs: bool,
 }
 
 impl Ward {
@@ -85,7 +86,7 @@ impl World {
         for &(process, sickness) in &sick {
             self.set_sick(process, sickness, true);
         }
-        Ward { sick, steps: 0, delivered: 0, delivered_at_us: self.now() }
+        Ward { sick, steps: 0, delivered: 0, delivered_at_us: self.now(), has_large_logs: false }
     }
 
     fn set_sick(&mut self, process: u16, sickness: Sickness, is_sick: bool) {
@@ -98,12 +99,7 @@ impl World {
                 self.schedule.after(0, Event::ApplyWorker(life, 0));
             }
             Sickness::HungDisk => place.is_disk_hung = is_sick,
-            Sickness::LostLargePackets => {
-                self.network.drops_large[usize::from(process)] = is_sick;
-                // Compressed, this leader's logs would all be small enough to escape the fault.
-                let life = place.current.expect("sick processes are not restarted");
-                self.lives[life].features.is_incompressible = is_sick;
-            }
+            Sickness::LostLargePackets => self.network.drops_large[usize::from(process)] = is_sick,
             Sickness::Deaf | Sickness::Mute => {
                 for other in (0..self.plan.processes()).filter(|&other| other != process) {
                     let (from, to) = if sickness == Sickness::Deaf {
@@ -139,9 +135,20 @@ impl World {
         self.current_lives().filter(|life| ward.is_healthy(life.process))
     }
 
+    /// Compressed logs are so small that a leader would not notice its lost large packets. The
+    /// load therefore becomes incompressible once such a process has led.
+    fn keep_logs_large(&mut self, ward: &mut Ward) {
+        let leader = self.leader().map(|leader| usize::from(self.lives[leader].process));
+        ward.has_large_logs |= leader.is_some_and(|process| self.network.drops_large[process]);
+        for life in &mut self.lives {
+            life.features.is_incompressible = ward.has_large_logs;
+        }
+    }
+
     /// Runs one step with read barriers on the leader. Returns whether a healthy host got a new log.
     fn step(&mut self, ward: &mut Ward) -> Result<bool, Violation> {
         for _ in 0..READS_PER_STEP {
+            self.keep_logs_large(ward);
             self.leader().into_iter().for_each(|leader| self.start_read(leader));
             self.run_until(self.now() + STEP_US / READS_PER_STEP)?;
         }
