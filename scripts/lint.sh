@@ -50,7 +50,8 @@ while read -r file; do
   has_format "$file" clang-format --assume-filename="$file"
 done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
 # In the background, because clippy uses one core for much of its time.
-linted '*.cc' | xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null &
+linted '*.cc' |
+  nice -n 19 xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null &
 tidy=$!
 mapfile -t scripts < <(linted '*.sh' .ci/run .ci/rustc-wrapper)
 shellcheck -x "${scripts[@]}" || failed=1
