@@ -77,7 +77,7 @@ pub(super) fn runtime_config(configuration: &Configuration, run: RunId) -> Runti
         },
         busy_poll: Duration::from_micros(settings.busy_poll_us),
         compression: settings.compression,
-        link_bytes_per_s: Some(settings.link_bytes_per_s).filter(|&rate| rate < 1 << 40),
+        link_bytes_per_s: settings.link_rate_limit(),
         tls: None,
         members: None,
         cluster: None,

@@ -302,6 +302,11 @@ pub fn mistyped_variables(names: impl Iterator<Item = String>) -> impl Iterator<
 }
 
 impl Settings {
+    /// `link_bytes_per_s`, unless it has its highest value, which means no limit.
+    pub(crate) fn link_rate_limit(&self) -> Option<u64> {
+        Some(self.link_bytes_per_s).filter(|&rate| rate < keys::TIB)
+    }
+
     /// From the files' `raft` section, then the environment, then the command line; the later wins. Also
     /// what is odd and allowed.
     ///

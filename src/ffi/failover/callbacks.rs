@@ -81,12 +81,29 @@ pub struct mako_raft_failover_callbacks {
     pub stop_executing: mako_raft_stop_callback,
 }
 
+#[derive(Clone, Copy)]
+enum Callback {
+    Timestamp,
+    Apply,
+    StartExecuting,
+    StopExecuting,
+    Undo,
+}
+
+impl Callback {
+    const COUNT: usize = Self::Undo as usize + 1;
+
+    fn runs_on_several_threads(self) -> bool {
+        matches!(self, Self::Timestamp | Self::Apply)
+    }
+}
+
 /// Checked [`mako_raft_failover_callbacks`]. The owner keeps their context.
 pub(in crate::ffi) struct Callbacks {
     functions: mako_raft_failover_callbacks,
     undo: mako_raft_undo_callback,
     /// For each function, whether it has returned once.
-    has_returned: [AtomicBool; 5],
+    has_returned: [AtomicBool; Callback::COUNT],
 }
 
 // SAFETY, for every call below: the host gave the function for this context, and the header limits
@@ -114,27 +131,31 @@ impl Callbacks {
     pub fn timestamp(&self, context: &Context, partition: u32, log: &[u8]) -> Option<u64> {
         // This is the host's thread, and a cancellation must not unwind through the submission.
         let _held_off = cancel::hold_off();
-        let timestamp = self.call(0, self.functions.timestamp, |timestamp| unsafe {
-            timestamp(context.pointer(), partition, log.as_ptr().cast(), log.len())
-        });
+        let timestamp =
+            self.call(Callback::Timestamp, self.functions.timestamp, |timestamp| unsafe {
+                timestamp(context.pointer(), partition, log.as_ptr().cast(), log.len())
+            });
         timestamp.filter(|&timestamp| timestamp != 0)
     }
 
     pub fn apply(&self, context: &Context, log: &mako_raft_failover_log) -> Result<(), String> {
-        let reason =
-            self.call(1, self.functions.apply, |apply| unsafe { apply(context.pointer(), log) });
+        let reason = self.call(Callback::Apply, self.functions.apply, |apply| unsafe {
+            apply(context.pointer(), log)
+        });
         // SAFETY: the callback returns null or a C string.
         unsafe { result_of(reason) }
     }
 
     pub fn start_executing(&self, context: &Context, start: ExecutionStart) {
-        self.call(2, self.functions.start_executing, |function| unsafe {
+        self.call(Callback::StartExecuting, self.functions.start_executing, |function| unsafe {
             function(context.pointer(), start.after, start.is_takeover)
         });
     }
 
     pub fn stop_executing(&self, context: &Context) {
-        self.call(3, self.functions.stop_executing, |stop| unsafe { stop(context.pointer()) });
+        self.call(Callback::StopExecuting, self.functions.stop_executing, |stop| unsafe {
+            stop(context.pointer())
+        });
     }
 
     pub fn has_undo(&self) -> bool {
@@ -142,24 +163,27 @@ impl Callbacks {
     }
 
     pub fn undo(&self, context: &Context, cut: u64) -> Result<(), String> {
-        let reason = self.call(4, self.undo, |undo| unsafe { undo(context.pointer(), cut) });
+        let reason =
+            self.call(Callback::Undo, self.undo, |undo| unsafe { undo(context.pointer(), cut) });
         // SAFETY: the callback returns null or a C string.
         unsafe { result_of(Some(reason.ok_or("the process is exiting")?)) }
     }
 
-    /// Calls the function with this number, unless the host's static objects are gone.
+    /// Calls the function, unless the host's static objects are gone.
     fn call<F: Copy, T: Copy>(
         &self,
-        number: usize,
+        callback: Callback,
         function: Option<F>,
         call: impl FnOnce(F) -> T + Copy,
     ) -> Option<T> {
         let function = function.filter(|_| !exiting::is_over())?;
         let call = move || call(function);
-        // The first two are `timestamp` and `apply`, which run on several threads at once.
-        let result =
-            if number < 2 { exiting::call_host(call) } else { exiting::call_host_alone(call) };
-        exiting::note_first(&self.has_returned[number]);
+        let result = if callback.runs_on_several_threads() {
+            exiting::call_host(call)
+        } else {
+            exiting::call_host_alone(call)
+        };
+        exiting::note_first(&self.has_returned[callback as usize]);
         Some(result)
     }
 }
