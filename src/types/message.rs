@@ -177,6 +177,8 @@ impl PeerMessage {
                 Lane::Entries
             }
             PeerMessage::State(_, step) if step.keeps_its_place() => Lane::Snapshot,
+            // The pieces that follow a manifest must not overtake it.
+            PeerMessage::Snapshot(_, message) if matches!(**message, SnapshotMessage::Manifest(..)) => Lane::Snapshot,
             PeerMessage::Entries(..) => Lane::Snapshot,
             _ => Lane::Control,
         }

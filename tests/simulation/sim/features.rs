@@ -2,10 +2,11 @@
 
 use bytes::BytesMut;
 use mako_raft::ids::Level;
+use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::payload::codec::Encoder;
 use mako_raft::replica::payload::{compress, Chunk};
 use mako_raft::replica::{Replica, ReplicaConfig};
-use mako_raft::types::link::Compression;
+use mako_raft::types::link::{Compression, Lane};
 
 use super::random::Random;
 
@@ -16,6 +17,8 @@ pub const FIRST_SEED: u64 = 17_000_000;
 pub struct Features {
     loads_at_restart: bool,
     compresses: bool,
+    /// Otherwise a piece can overtake its manifest, as it can if the source runs 0.3.0.
+    orders_manifests: bool,
     /// The host's logs keep their size.
     pub is_incompressible: bool,
 }
@@ -26,6 +29,7 @@ impl Features {
         Self {
             loads_at_restart: is_late,
             compresses: is_late && Random::new(seed ^ 0x6c7a_3400).chance(500),
+            orders_manifests: is_late,
             is_incompressible: false,
         }
     }
@@ -37,6 +41,14 @@ impl Features {
     pub fn start(self, replica: &mut Replica) {
         if self.compresses {
             replica.request_compression();
+        }
+    }
+
+    /// The lane of a message for which the library has chosen `lane`.
+    pub fn lane(self, message: &PeerMessage, lane: Lane) -> Lane {
+        match message {
+            PeerMessage::Snapshot(..) if !self.orders_manifests => Lane::Control,
+            _ => lane,
         }
     }
 

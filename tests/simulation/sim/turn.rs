@@ -299,6 +299,7 @@ impl World {
             Ok((_, back)) if back == *message => {}
             other => return Violation::new("every frame decodes to its message", format!("{message:?}, {other:?}")),
         }
+        let lane = self.lives[id].features.lane(message, lane);
         self.network.send(id, to, bytes, lane, &mut self.schedule);
         Ok(())
     }

@@ -65,15 +65,11 @@ fn a_snapshot_is_withheld_if_its_stalled_link_keeps_being_closed() {
 }
 
 #[test]
-fn pieces_that_overtake_their_manifest_cause_only_a_short_backoff() {
-    let (mut receiver, mut out) = (Receiver::default(), Actions::default());
-    for attempt in 0..10 {
-        let view = at(attempt * 2_000);
-        assert!(receiver.is_ready(&view), "attempt {attempt}");
-        receiver.fetch(FIRST, Wanted::Stored(snapshot(30).id), &view, &mut out);
-        let number = out.new_job().0 - 1;
-        receiver.step((FIRST, number), StateMessage::Ends(PartitionId(0), 0), &view, &mut out);
-        assert!(!receiver.is_active());
+fn a_manifest_travels_in_the_lane_of_its_pieces() {
+    let manifest = SnapshotMessage::Manifest(1, snapshot(30).manifest);
+    let lane = PeerMessage::Snapshot(1, Box::new(manifest)).lane();
+    for step in [StateMessage::Piece(PART, 0, vec![1; 30].into()), StateMessage::Ends(PART, 30)] {
+        assert_eq!(PeerMessage::State(1, step).lane(), lane);
     }
 }
 

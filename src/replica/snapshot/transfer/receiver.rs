@@ -243,11 +243,6 @@ impl Receiver {
             }
             (step, _) => {
                 if self.receive(step, view, out).is_none() {
-                    // A piece can overtake the manifest, which uses another connection. That is
-                    // no reason to wait for more than two seconds.
-                    if self.download.is_none() && self.backoff.failures() >= 5 {
-                        self.backoff.reset();
-                    }
                     self.interrupt("a piece is missing or out of order", view, out);
                 }
             }

@@ -15,6 +15,7 @@ use super::process::{run_id, Process, Thread};
 use super::roster::PROCESSES_MAX;
 use crate::sim::describe::describe;
 use crate::sim::disk::Disk;
+use crate::sim::features::Features;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::life::frame;
 use crate::sim::network::{ConnId, Line, Network, Notice, Side};
@@ -360,6 +361,7 @@ impl Cluster {
         process.step(thread, self.disks[at].as_mut(), cx)?;
         for (to, message) in process.outgoing.drain(..) {
             let (bytes, lane) = frame(&message);
+            let lane = Features::of(cx.plan.seed).lane(&message, lane);
             self.network.send(life, to.0, bytes, lane, &mut cx.schedule);
         }
         if thread == Thread::EventLoop {
