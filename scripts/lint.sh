@@ -11,7 +11,7 @@ case "${1:-}" in
   --fix) fix=1 ;;
   *) wrong_line "no such option: \"$1\"" ;;
 esac
-need_tools clang-format clang-tidy shellcheck
+need_tools
 for tool in rustfmt cargo-clippy; do
   command -v "$tool" >/dev/null || {
     echo "No $tool. Please run:  rustup component add rustfmt clippy" >&2
@@ -44,20 +44,33 @@ has_format() {
   rm -f "$formatted"
 }
 
-# Through standard input: given a file, rustfmt would format the modules below it as well.
-while read -r file; do has_format "$file" rustfmt --edition 2021; done < <(linted '*.rs')
-while read -r file; do
-  has_format "$file" clang-format --assume-filename="$file"
-done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
-# In the background, because clippy uses one core for much of its time.
-linted '*.cc' |
-  nice -n 19 xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null &
-tidy=$!
-mapfile -t scripts < <(linted '*.sh' .ci/run .ci/rustc-wrapper)
-shellcheck -x "${scripts[@]}" || failed=1
-cargo clippy --quiet --locked --workspace --all-targets -- -D warnings || failed=1
-cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1
-wait "$tidy" || failed=1
+lint_rust() {
+  local file
+  # Through standard input: given a file, rustfmt would format the modules below it as well.
+  while read -r file; do has_format "$file" rustfmt --edition 2021; done < <(linted '*.rs')
+  cargo clippy --quiet --locked --workspace --all-targets -- -D warnings || failed=1
+  cargo clippy --quiet --locked --workspace --no-default-features -- -D warnings || failed=1
+}
+
+lint_other_languages() {
+  need_tools clang-format clang-tidy shellcheck
+  local file scripts
+  while read -r file; do
+    has_format "$file" clang-format --assume-filename="$file"
+  done < <(linted '*.cc' '*.h' '*.c' | grep -vx include/mako_raft.h)
+  mapfile -t scripts < <(linted '*.sh' .ci/run .ci/rustc-wrapper)
+  shellcheck -x "${scripts[@]}" || failed=1
+  # With the CPU time that clippy leaves, which uses one core for much of its run.
+  linted '*.cc' |
+    nice -n 19 xargs -P "$(nproc)" -I '{}' clang-tidy --quiet '{}' -- -std=c++17 -Iinclude -Ictest/mako_stand_in 2>/dev/null ||
+    failed=1
+  return "$failed"
+}
+
+lint_other_languages &
+others=$!
+lint_rust
+wait "$others" || failed=1
 
 [ "$failed" -eq 0 ] || echo "scripts/lint.sh --fix corrects the format. Other findings must be fixed by hand." >&2
 exit "$failed"
