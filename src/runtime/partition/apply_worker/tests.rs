@@ -92,6 +92,11 @@ impl Running {
 
 type Call = (&'static str, Vec<u8>, u64, std::thread::ThreadId);
 
+fn delivery(first_slot: u64, executed_here: bool, body: DeliveryBody) -> WorkItem {
+    let first_slot = Slot(first_slot);
+    WorkItem::Deliver(Delivery { partition: PARTITION, cut: None, first_slot, executed_here, body })
+}
+
 fn logs(first_slot: u64, executed_here: bool, logs: &[&[u8]]) -> WorkItem {
     let origin = Origin { process: ProcessId(0), run: RunId(1) };
     let mut writer = ChunkWriter::new(origin, PARTITION, 64);
@@ -99,8 +104,7 @@ fn logs(first_slot: u64, executed_here: bool, logs: &[&[u8]]) -> WorkItem {
     let Payload::Logs { logs, .. } = Payload::parse(&writer.seal().bytes).unwrap() else {
         panic!("logs")
     };
-    let (first_slot, body) = (Slot(first_slot), DeliveryBody::Logs(logs));
-    WorkItem::Deliver(Delivery { partition: PARTITION, cut: None, first_slot, executed_here, body })
+    delivery(first_slot, executed_here, DeliveryBody::Logs(logs))
 }
 
 #[test]
@@ -116,14 +120,7 @@ fn each_log_goes_to_the_callback_of_who_executed_it_in_slot_order_on_one_thread(
         length: 4,
         timestamp: 0,
     };
-    let (first_slot, executed_here) = (Slot(5), true);
-    running.push(vec![WorkItem::Deliver(Delivery {
-        partition: PARTITION,
-        cut: None,
-        first_slot,
-        executed_here,
-        body: joined,
-    })]);
+    running.push(vec![delivery(5, true, joined)]);
     let seen: Vec<Call> = (0..5).map(|_| calls.recv_timeout(SOON).unwrap()).collect();
     let expected: [(&str, &[u8], u64); 5] = [
         ("follower", b"a", 1),
@@ -373,14 +370,7 @@ fn a_worker_that_has_ended_keeps_no_log_that_it_did_not_deliver() {
             length: 100,
             timestamp: 0,
         };
-        let first_slot = Slot(slot as u64);
-        WorkItem::Deliver(Delivery {
-            partition: PARTITION,
-            cut: None,
-            first_slot,
-            executed_here: false,
-            body,
-        })
+        delivery(slot as u64, false, body)
     };
     running.push(vec![joined(1), joined(2)]);
     assert_eq!(enters.recv_timeout(SOON), Ok(1));
@@ -411,14 +401,7 @@ fn what_a_callback_writes_into_its_log_changes_nothing_that_is_kept() {
     running.partition.ledger().accept();
     let fragments = [&b"long"[..], b"er"].map(|it| Bytes::from(it).into()).to_vec();
     let body = DeliveryBody::Joined { fragments, length: 6, timestamp: 0 };
-    let joined = Delivery {
-        partition: PARTITION,
-        cut: None,
-        first_slot: Slot(3),
-        executed_here: false,
-        body,
-    };
-    let items = vec![logs(1, true, &[b"a"]), logs(2, false, &[b"b"]), WorkItem::Deliver(joined)];
+    let items = vec![logs(1, true, &[b"a"]), logs(2, false, &[b"b"]), delivery(3, false, body)];
     // As the log holds them: the same memory.
     let kept = items.clone();
     running.push(items);
@@ -455,14 +438,8 @@ fn an_entry_of_which_a_log_does_not_end_stops_the_replica_there() {
     let Payload::Logs { logs: broken, .. } = Payload::parse(&bytes.into()).unwrap() else {
         panic!("logs")
     };
-    let broken = Delivery {
-        partition: PARTITION,
-        cut: None,
-        first_slot: Slot(2),
-        executed_here: false,
-        body: DeliveryBody::Logs(broken),
-    };
-    running.push(vec![logs(1, false, &[b"x"]), WorkItem::Deliver(broken), logs(4, false, &[b"y"])]);
+    let broken = delivery(2, false, DeliveryBody::Logs(broken));
+    running.push(vec![logs(1, false, &[b"x"]), broken, logs(4, false, &[b"y"])]);
     let seen: Vec<u64> = (0..2).map(|_| calls.recv_timeout(SOON).unwrap().2).collect();
     assert_eq!(seen, [1, 2]);
     running.stop();
@@ -494,14 +471,7 @@ fn compressed_logs_are_delivered_and_a_damaged_entry_stops_the_replica() {
         else {
             panic!()
         };
-        let (first_slot, body) = (Slot(first_slot), DeliveryBody::Logs(logs));
-        WorkItem::Deliver(Delivery {
-            partition: PARTITION,
-            cut: None,
-            first_slot,
-            executed_here: false,
-            body,
-        })
+        delivery(first_slot, false, DeliveryBody::Logs(logs))
     };
     running.push(vec![item(1, 900, 0), item(3, 500, 0), item(5, 500, 1)]);
     let seen: Vec<Vec<u8>> = (0..4).map(|_| calls.recv_timeout(SOON).unwrap().1).collect();
