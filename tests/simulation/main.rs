@@ -164,6 +164,14 @@ fn compression_does_not_lock_out_a_learner_of_an_earlier_release() {
 }
 
 #[test]
+fn a_move_ends_once_the_earlier_releases_that_block_it_are_upgraded() {
+    // A new process lacks the level of compression, and damage leaves no source at level 2.
+    for seed in [19_000_354, 19_000_377] {
+        all_hold(Profile::Moving, seed..seed + 1);
+    }
+}
+
+#[test]
 fn invariants_hold_in_small_shards_and_with_disks_beside_memory() {
     all_hold_in(Profile::Mixed, 0..60, |world, life, _| {
         let has_restarted = world.processes.iter().any(|it| it.starts > 1);

@@ -5,7 +5,7 @@ use mako_raft::replica::{FormerMembers, ReplicaConfig};
 
 use super::invariants::checks::{Checked, Violation};
 use super::life::{Ask, Life};
-use super::plan::VOTERS_MAX;
+use super::plan::{Fault, VOTERS_MAX};
 use super::schedule::{Event, LifeId};
 use super::world::World;
 
@@ -218,6 +218,9 @@ impl World {
             self.wait_for_move()?;
             self.load_on = true;
         }
+        if self.upgrade_blocking_processes()? {
+            self.wait_for_move()?;
+        }
         match &self.moving {
             Some(moving) if !self.is_stuck_in_a_move() => {
                 let leader = self.leader().map(|leader| self.status(leader));
@@ -228,6 +231,38 @@ impl World {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether `life` runs an earlier release, with which the move cannot end.
+    fn blocks_the_move(&self, life: &Life) -> bool {
+        // It was added to a shard that had reached a level that it lacks.
+        let is_refused = life.edition > 0
+            && self.current_lives().any(|other| !life.levels.contains(other.level))
+            && self.status(life.id).member.is_none();
+        // At level 2 only followers are snapshot sources, and all their snapshots may be damaged.
+        let lacks_source = self.moving.is_some()
+            && self.plan.faults.has(Fault::SnapshotDamage)
+            && self.processes[life.process as usize].is_at_level_2
+            && self.has_no_spare_database();
+        is_refused || lacks_source
+    }
+
+    /// Upgrades those processes one at a time. Returns whether there were any.
+    fn upgrade_blocking_processes(&mut self) -> Result<bool, Violation> {
+        if self.is_stuck_in_a_move() || self.is_stuck_between_versions() {
+            return Ok(false);
+        }
+        let blocking = self.current_lives().filter(|life| self.blocks_the_move(life));
+        let mut left: Vec<LifeId> = blocking.map(|life| life.id).collect();
+        let (has_any, until_us) = (!left.is_empty(), self.now() + MOVE_US_MAX);
+        while !left.is_empty() && self.now() < until_us {
+            if let Some(next) = left.iter().position(|&life| self.may_crash(life)) {
+                self.upgrade(left.swap_remove(next));
+            }
+            self.run_until(self.now() + LOOK_US)?;
+            left.retain(|&life| self.is_alive(life));
+        }
+        Ok(has_any)
     }
 
     fn wait_for_move(&mut self) -> Checked {
@@ -274,17 +309,18 @@ impl World {
         majority_forms || blank.len() == self.processes.len()
     }
 
+    fn has_no_spare_database(&self) -> bool {
+        let survives = self.leader().and_then(|leader| self.status(leader).survives);
+        survives.is_some_and(|survives| survives.databases == 0)
+    }
+
     /// Only the leader's database is complete, the log was cut, and followers alone save theirs: the operator can't restart the
     /// leader any more.
     pub(super) fn is_stuck_in_a_move(&self) -> bool {
-        let leader = self.leader().map(|leader| self.status(leader));
-        let is_last = leader
-            .and_then(|leader| leader.survives)
-            .is_some_and(|survives| survives.databases == 0);
         let is_sound = |life: &&Life| {
             !self.may_be_witness(life) && !self.may_be_speculative(life) && !life.account.announced
         };
         let has_spare = self.current_lives().filter(is_sound).any(|life| self.has_seat(life.id));
-        self.moving.is_some() && !self.plan.durable && is_last && !has_spare
+        self.moving.is_some() && !self.plan.durable && self.has_no_spare_database() && !has_spare
     }
 }

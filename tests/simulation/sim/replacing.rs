@@ -80,11 +80,22 @@ impl World {
                 && self.may_crash(life)
         });
         let Some(life) = may_go.next() else { return false };
+        self.restart_with_another_release(life);
+        true
+    }
+
+    /// Restarts a process with the current release.
+    pub(super) fn upgrade(&mut self, life: LifeId) {
+        self.processes[self.lives[life].process as usize].is_at_level_2 = false;
+        self.restart_with_another_release(life);
+    }
+
+    /// The process leaves level 0, but may still be limited to level 2.
+    fn restart_with_another_release(&mut self, life: LifeId) {
         let process = self.lives[life].process;
         self.processes[process as usize].is_old = false;
         self.kill(life, "to be started with the present version");
         self.schedule.after(LOOK_US, Event::Start(process));
-        true
     }
 
     /// After the faults: one after the other.
