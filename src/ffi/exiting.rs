@@ -26,6 +26,7 @@ static IS_OVER: AtomicBool = AtomicBool::new(false);
 /// The calls of the host that have returned, and those of them that ran alone.
 static ALL_CALLS: Order = Order::new();
 static LONE_CALLS: Order = Order::new();
+static SUBMISSIONS: Order = Order::new();
 
 thread_local! {
     /// This thread called exit(), and was the first. No destructor: those of this thread have run by then.
@@ -65,9 +66,20 @@ pub(super) fn watch_interpreter() {
     }
 }
 
+/// Tells a sanitizer that what this thread has done so far precedes the callbacks of its next log.
+pub(super) fn before_submission() {
+    SUBMISSIONS.release();
+}
+
 /// Makes one call of a host function. If the call outlasts the wait at exit, the host's runtime may
 /// end the thread in it, as Python does. The thread then sleeps until the process is gone.
 pub(super) fn call_host<T: Copy>(call: impl FnOnce() -> T + Copy) -> T {
+    SUBMISSIONS.acquire();
+    call_host_in_submission(call)
+}
+
+/// The same on a submitting thread, which is not ordered with the other submitting threads.
+pub(super) fn call_host_in_submission<T: Copy>(call: impl FnOnce() -> T + Copy) -> T {
     extern "C" fn sleep_if_exiting(_: *mut c_void) {
         while is_over() {
             std::thread::sleep(Duration::from_secs(60));

@@ -48,6 +48,7 @@ pub unsafe extern "C-unwind" fn mako_raft_submit(
     ticket: *mut u64,
     leader_site: *mut u16,
 ) -> mako_raft_status {
+    super::exiting::before_submission();
     let mut attempt = Attempt::in_steps();
     // A cancellation would drop the log unnoticed, and the watermark could then pass it.
     let is_cancellable = !super::failover::default_shard::is_registered();

@@ -1,5 +1,6 @@
-// A correct host under ThreadSanitizer. Only the gate and the order of the callbacks protect its
-// data. With the argument "race" a worker also writes outside the gate, which must be reported.
+// A correct host under ThreadSanitizer. Only the gate and the order of submissions and callbacks
+// protect its data. With the argument "race" a worker also writes outside the gate, which must be
+// reported.
 #include <mako_raft/failover.h>
 
 #include <atomic>
@@ -11,17 +12,24 @@
 
 namespace {
 
+// These must not synchronise any threads, or they would hide the library's part.
+std::atomic<int> started{0};
+std::atomic<bool> has_applied{false};
+
 struct Host : mako_raft::FailoverHost {
   mako_raft::WorkerGate gate;
   uint64_t step = 0;
   uint64_t transactions[2] = {};
   uint64_t total = 0;
+  uint64_t submitted_with[2] = {};
   uint64_t applied_with = 0;
   uint64_t unprotected = 0;
 
   uint64_t timestamp(uint32_t, const char*, size_t) override { return 0; }
   void apply(const mako_raft::CommittedLog& log) override {
-    if (log.partition == 0) applied_with = step;
+    if (log.partition != 0) return;
+    applied_with = step * submitted_with[0];
+    has_applied.store(true, std::memory_order_relaxed);
   }
   void start_executing(uint64_t, bool) override {
     step = 1;
@@ -33,15 +41,15 @@ struct Host : mako_raft::FailoverHost {
   }
 };
 
-// It must not synchronise the workers with the main thread, or it would hide the gate's part.
-std::atomic<int> started{0};
-
 void work(Host* host, uint32_t partition, bool races) {
   if (!host->gate.enter()) return;
   while (host->gate.checkpoint([] {})) {
     if (races) ++host->unprotected;
     host->transactions[partition] += host->step;
-    if (host->transactions[partition] == 1) mako_raft_submit("", 0, partition, nullptr, nullptr);
+    if (host->transactions[partition] == 1) {
+      host->submitted_with[partition] = host->step;
+      mako_raft_submit("", 0, partition, nullptr, nullptr);
+    }
     if (host->transactions[partition] == 100) started.fetch_add(1, std::memory_order_relaxed);
     std::this_thread::yield();
   }
@@ -63,6 +71,7 @@ int main(int argc, char** argv) {
                            std::thread(work, host.get(), 1, races)};
   CHECK(mako_raft_setup2(0, 0) == MAKO_RAFT_OK);
   while (started.load(std::memory_order_relaxed) < 2) std::this_thread::yield();
+  while (!has_applied.load(std::memory_order_relaxed)) std::this_thread::yield();
   CHECK(mako_raft_shutdown() == MAKO_RAFT_OK);
   host->gate.shut_down();
   for (std::thread& worker : workers) worker.join();

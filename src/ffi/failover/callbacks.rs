@@ -92,10 +92,6 @@ enum Callback {
 
 impl Callback {
     const COUNT: usize = Self::Undo as usize + 1;
-
-    fn runs_on_several_threads(self) -> bool {
-        matches!(self, Self::Timestamp | Self::Apply)
-    }
 }
 
 /// Checked [`mako_raft_failover_callbacks`]. The owner keeps their context.
@@ -178,10 +174,12 @@ impl Callbacks {
     ) -> Option<T> {
         let function = function.filter(|_| !exiting::is_over())?;
         let call = move || call(function);
-        let result = if callback.runs_on_several_threads() {
-            exiting::call_host(call)
-        } else {
-            exiting::call_host_alone(call)
+        let result = match callback {
+            Callback::Timestamp => exiting::call_host_in_submission(call),
+            Callback::Apply => exiting::call_host(call),
+            Callback::StartExecuting | Callback::StopExecuting | Callback::Undo => {
+                exiting::call_host_alone(call)
+            }
         };
         exiting::note_first(&self.has_returned[callback as usize]);
         Some(result)

@@ -74,6 +74,7 @@ unsafe fn submit(
         let shard = &required(shard, "shard")?.shard;
         let log =
             elements(log.cast(), length, "log").inspect_err(|_| shard.report_invalid_log())?;
+        exiting::before_submission();
         let pending = method(shard, partition, log)?;
         let (applied, has_callback) = Default::default();
         store(receipt, || {
