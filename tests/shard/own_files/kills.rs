@@ -12,12 +12,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use mako_raft::config::Builder;
+use mako_raft::storage::disk::survey::Survey;
 use mako_raft::Shard;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::host::{log, Journal, Options};
-use super::{database_file, first_segment, segments, Replica};
+use super::{database_file, first_segment, Replica};
 use crate::fixture::{shut_down, Layout, NAMES};
 use crate::harness::process::{self, Process};
 use crate::harness::SOON;
@@ -76,6 +77,10 @@ fn write_while_leading(shard: &Shard, partition: u32, first_id: u64) {
 }
 
 // The test.
+
+fn survey(root: &Path, name: &str) -> Survey {
+    Survey::of_log(&root.join(name).join("group-0")).unwrap()
+}
 
 struct Cluster {
     processes: [Option<Process>; 3],
@@ -154,14 +159,27 @@ impl Cluster {
         self.run_until(|_| Instant::now() >= end);
     }
 
+    /// Returns when the Raft log of `name` no longer has the entry at `index`. The number of a
+    /// segment does not show that, because a checkpoint repeats the entries that are not yet applied.
+    #[track_caller]
+    fn await_compaction_of(&mut self, root: &Path, name: &str, index: u64) {
+        loop {
+            let segment = first_segment(root, name);
+            if survey(root, name).first_index > index {
+                return;
+            }
+            self.run_until(|_| first_segment(root, name) > segment);
+        }
+    }
+
     /// Keeps `victim` away until it needs a snapshot, and returns when a load begins.
     fn provoke_load(&mut self, victim: usize) {
         self.kill(&[victim]);
         let root = self.layout.directory.path().to_owned();
-        let others = [1, 2].map(|step| NAMES[(victim + step) % 3]);
-        let newest = others.map(|name| *segments(&root, name).last().unwrap());
-        for (name, newest) in others.into_iter().zip(newest) {
-            self.run_until(|_| first_segment(&root, name) > newest + 1);
+        // Its host may have applied entries that were on disk only at the others.
+        let last = NAMES.map(|name| survey(&root, name).last_index).into_iter().max().unwrap();
+        for name in [1, 2].map(|step| NAMES[(victim + step) % 3]) {
+            self.await_compaction_of(&root, name, last + 1);
         }
         let loads = self.loads;
         self.start_missing();
