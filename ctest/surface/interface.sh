@@ -46,6 +46,7 @@ layouts() {
       echo "printf(\"%s: %zu bytes\", \"struct $name\", sizeof(struct $name)); puts(\"\");"
       tr ';' '\n' <<<"$fields" | while read -r declaration; do
         field=${declaration##*[ *]}
+        field=${field%%[*}
         case "$field" in
           "" | reserved*) ;;
           *) echo "printf(\"%s at %zu\", \"struct $name: $declaration\", offsetof(struct $name, $field)); puts(\"\");" ;;
