@@ -12,6 +12,7 @@
 mod address;
 
 mod data_ee264b32;
+mod host_3ac14c7c;
 mod host_6391976;
 mod host_d6cc33e;
 mod host_d8e1c2c;

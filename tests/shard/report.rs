@@ -10,6 +10,8 @@ use crate::fixture::{shut_down_all, Layout};
 const RELEASED: &str = include_str!("../releases/status_d6cc33e.json");
 /// The same of release ee264b32, whose host has a watermark and a digest.
 const WITH_WATERMARK: &str = include_str!("../releases/status_ee264b32.json");
+/// The same of release 3ac14c7c, in a named shard of a cluster.
+const IN_CLUSTER: &str = include_str!("../releases/status_3ac14c7c.json");
 
 fn assert_includes(ours: &Value, theirs: &Value, path: &str) {
     match theirs {
@@ -44,6 +46,16 @@ fn every_field_of_a_release_with_a_watermark_is_read() {
     assert_eq!((report.role(), report.leader()), (Some(Role::Leader), Some("a")));
     assert_eq!(report.assessment.unwrap().failure_tolerance, 1);
     assert_eq!(report.watermark.unwrap().held_logs, 1);
+}
+
+#[test]
+fn every_field_of_a_release_with_clusters_is_read() {
+    let report: Report = serde_json::from_str(IN_CLUSTER).unwrap();
+    assert_includes(&json!(report), &serde_json::from_str(IN_CLUSTER).unwrap(), "");
+    assert_eq!((report.shard_name.as_deref(), report.ready), (Some("shard0"), Some(true)));
+    assert_eq!(report.replica.unwrap().level, Some(9));
+    let cluster = report.cluster.unwrap();
+    assert_eq!((cluster.shards, cluster.epoch, cluster.watermark), (2, 3, 405));
 }
 
 #[test]
