@@ -4,13 +4,14 @@
 //! of that release, as a test program that has this file without the other hosts. If a host stops
 //! compiling or passing, restore the API (see `src/compat/`) instead of editing the host.
 //!
-//! `data_ee264b32/` has files that its release wrote, which the current library must still read.
+//! Each `data_` folder has files that its release wrote, which the current library must still read.
 
 #![allow(deprecated, reason = "the hosts use the names of their releases")]
 
 #[path = "../harness/address.rs"]
 mod address;
 
+mod data_3ac14c7c;
 mod data_ee264b32;
 mod host_3ac14c7c;
 mod host_6391976;

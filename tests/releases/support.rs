@@ -1,7 +1,9 @@
-//! What the hosts share. Nothing here uses the library, so it compiles with every release.
+//! What these tests share. Nothing here uses the library, so it compiles with every release.
 
+use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -56,4 +58,22 @@ pub fn ask(host: &str, request: &str) -> String {
     let mut response = String::new();
     client.read_to_string(&mut response).unwrap();
     response
+}
+
+/// Copies a recorded data directory. Its segments have 1 MiB each, mostly of padding, so they are
+/// checked in compressed.
+pub fn unpack(from: &Path, to: &Path) {
+    for entry in fs::read_dir(from).unwrap() {
+        let source = entry.unwrap().path();
+        let target = to.join(source.file_name().unwrap());
+        if source.is_dir() {
+            fs::create_dir(&target).unwrap();
+            unpack(&source, &target);
+        } else if source.extension().is_some_and(|extension| extension == "zst") {
+            let bytes = zstd::decode_all(File::open(source).unwrap()).unwrap();
+            fs::write(target.with_extension(""), bytes).unwrap();
+        } else {
+            fs::write(target, fs::read(source).unwrap()).unwrap();
+        }
+    }
 }

@@ -3,29 +3,12 @@
 
 mod history;
 
-use std::fs::{self, File};
 use std::path::Path;
 
 use mako_raft::ids::ProcessId;
 
 use crate::address::own_address;
-
-/// The segments have 1 MiB each, mostly of padding, so they are checked in compressed.
-fn unpack(from: &Path, to: &Path) {
-    for entry in fs::read_dir(from).unwrap() {
-        let source = entry.unwrap().path();
-        let target = to.join(source.file_name().unwrap());
-        if source.is_dir() {
-            fs::create_dir(&target).unwrap();
-            unpack(&source, &target);
-        } else if source.extension().is_some_and(|extension| extension == "zst") {
-            let bytes = zstd::decode_all(File::open(source).unwrap()).unwrap();
-            fs::write(target.with_extension(""), bytes).unwrap();
-        } else {
-            fs::write(target, fs::read(source).unwrap()).unwrap();
-        }
-    }
-}
+use crate::support::unpack;
 
 #[test]
 fn a_data_directory_of_format_4_opens_with_its_whole_history_and_takes_more() {

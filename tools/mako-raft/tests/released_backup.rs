@@ -4,8 +4,13 @@
 mod address;
 #[path = "../../../tests/releases/data_ee264b32/history.rs"]
 mod history;
+#[path = "../../../tests/releases/data_3ac14c7c/history.rs"]
+mod history_3ac14c7c;
 
+use std::path::Path;
 use std::process::Command;
+
+use history_3ac14c7c::{check_and_continue, cluster_builders, End, Recorded, CLUSTER, SINGLE};
 
 const BACKUP: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/data_ee264b32/backup");
@@ -28,5 +33,39 @@ fn a_backup_of_format_2_is_restored_with_its_whole_history_and_takes_more() {
     // The backup ends before the clean stop, so the first takeover drops the held transaction.
     history::check_and_continue(&history::builder(&address, data.path()), Some(105), |shard| {
         assert_eq!(shard.report().lineage().unwrap().generation, 2);
+    });
+}
+
+/// Restores the backup of `shard` into `root`, for a voter at `host`.
+fn restore_format_3(shard: &Recorded, root: &Path, host: &str) {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/data_3ac14c7c");
+    let backup = format!("{folder}/{}.backup", shard.name);
+    assert!(std::fs::read(&backup).unwrap().starts_with(b"mako-raft backup 3\n"));
+    run(&["log", "verify", &backup]);
+
+    let (file, directory) = (shard.write_file(root, host), root.join(shard.name));
+    let [file, directory] = [&file, &directory].map(|path| path.to_str().unwrap());
+    run(&["restore", "-f", file, "-P", "a", "-r", directory, &backup]);
+}
+
+#[test]
+fn a_backup_of_format_3_is_restored_with_its_whole_history_and_takes_more() {
+    let (root, host) = (tempfile::tempdir().unwrap(), address::own_address());
+    restore_format_3(&SINGLE, root.path(), &host);
+    let end = End { last: 404, highest: 404, slots: [202], next_epoch: 0 };
+    check_and_continue([SINGLE], [SINGLE.builder(root.path(), &host)], end, |[shard]| {
+        assert_eq!(shard.report().lineage().unwrap().generation, 2);
+    });
+}
+
+#[test]
+fn the_backups_of_a_compressed_cluster_are_restored_as_one_cluster() {
+    let (root, host) = (tempfile::tempdir().unwrap(), address::own_address());
+    for shard in &CLUSTER {
+        restore_format_3(shard, root.path(), &host);
+    }
+    let end = End { last: 404, highest: 404, slots: [202, 10], next_epoch: 3 };
+    check_and_continue(CLUSTER, cluster_builders(root.path(), &host), end, |shards| {
+        assert!(shards.iter().all(|shard| shard.report().lineage().unwrap().generation == 2));
     });
 }

@@ -1,0 +1,71 @@
+//! Data directories of formats 5 and 6 that release 3ac14c7c (0.4.0) has written. `history.rs`
+//! describes their contents. `tools/mako-raft/tests/released_backup.rs` restores the backups beside
+//! them.
+
+mod history;
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use mako_raft::Shard;
+
+use self::history::{End, Recorded, CLUSTER, SINGLE};
+use crate::address::own_address;
+use crate::support::{unpack, TIMEOUT};
+
+/// The address in the directories. `own_address` never returns it.
+const HOST: &str = "127.254.0.4";
+
+fn unpack_directory(shard: &Recorded, root: &Path, format: u32) {
+    let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/data_3ac14c7c");
+    let directory = root.join(shard.name);
+    std::fs::create_dir(&directory).unwrap();
+    unpack(&recorded.join(shard.name), &directory);
+    let meta = std::fs::read_to_string(directory.join("group-0/META")).unwrap();
+    assert!(meta.contains(&format!("\nformat {format}\n")), "{meta}");
+}
+
+/// The shards of the cluster dial each other at their recorded addresses, so runs of the test on
+/// one machine must take turns. A run has its turn while it holds the result.
+fn reserve_host() -> TcpListener {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        match TcpListener::bind((HOST, 7000)) {
+            Ok(listener) => return listener,
+            Err(error) => assert!(Instant::now() < deadline, "cannot reserve {HOST}: {error}"),
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+fn lineage(shard: &Shard) -> String {
+    shard.report().lineage().unwrap().id.clone()
+}
+
+#[test]
+fn a_data_directory_of_format_5_opens_with_its_whole_history_and_takes_more() {
+    let root = tempfile::tempdir().unwrap();
+    unpack_directory(&SINGLE, root.path(), 5);
+    // The directory records the shard's address, so only the listening address can be chosen.
+    let builder = SINGLE.builder(root.path(), HOST).set("listen", &own_address());
+    let end = End { last: 405, highest: 406, slots: [203], next_epoch: 0 };
+    history::check_and_continue([SINGLE], [builder], end, |[shard]| {
+        assert_eq!(lineage(shard), "f980172e8864fccd");
+        assert!(shard.report().last_backup_age_seconds.is_some());
+        assert!(shard.check(TIMEOUT).unwrap().is_equal());
+    });
+}
+
+#[test]
+fn a_compressed_cluster_of_format_6_opens_with_its_whole_history_and_takes_more() {
+    let (_turn, root) = (reserve_host(), tempfile::tempdir().unwrap());
+    for shard in &CLUSTER {
+        unpack_directory(shard, root.path(), 6);
+    }
+    let builders = history::cluster_builders(root.path(), HOST);
+    let end = End { last: 405, highest: 406, slots: [203, 10], next_epoch: 4 };
+    history::check_and_continue(CLUSTER, builders, end, |shards| {
+        assert_eq!(shards.each_ref().map(lineage), ["729380b248b71a2d", "3dbf08175ab7e112"]);
+    });
+}
