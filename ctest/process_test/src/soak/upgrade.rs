@@ -17,7 +17,7 @@ pub struct Release<'a> {
 impl<'a> Release<'a> {
     /// `None` if no release has that level.
     pub fn new(host: &'a Path, level: &str) -> Option<Self> {
-        Some(Self { host, level: ["2", "5", "7"].into_iter().find(|&known| known == level)? })
+        Some(Self { host, level: ["2", "5", "7", "9"].into_iter().find(|&known| known == level)? })
     }
 }
 
@@ -51,7 +51,7 @@ fn roll(plan: Plan, Release { host: old, level }: Release, new: &Path) {
         replace(&mut shard, i, "rolled back");
     }
 
-    // The earlier release ignores the variable.
+    // Releases before 0.4.0 ignore the variable.
     shard.use_version(new, None);
     shard.set("shard_name", "upgraded");
     for i in shard.roles().into_iter().rev() {
