@@ -98,8 +98,9 @@ all_tests() {
   timeout "$step_seconds" cargo test --locked --workspace --no-run &
   local compiling=$!
   need_tools chromium chromedriver=chromium-driver openssl curl lintian dpkg-shlibdeps=dpkg-dev man=man-db groff=groff-base \
-    systemd-analyze=systemd python3
+    systemd-analyze=systemd python3 pkg-config
   need_promtool
+  need_alertmanager
   # The network tests report themselves as skipped without these, or without the right to use them.
   [ "$(id -u)" -ne 0 ] || need_tools ip=iproute2 nft=nftables
   wait "$compiling"

@@ -53,21 +53,28 @@ need_tools() {
     || { echo "That failed. Please run:  $install" >&2; exit 1; }
 }
 
-# need_promtool: puts promtool on the PATH. Debian 12 has it only in the package of the Prometheus server, whose
-# installation would start that server, so the program is unpacked into build/tools instead.
-need_promtool() {
-  local tools=$root_dir/build/tools
+# need_unpacked PROGRAM PACKAGE [FILE]...: puts the program on the PATH. Installing its Debian package would start a
+# server, so the program and these files are unpacked into build/tools instead.
+need_unpacked() {
+  local program=$1 package=$2 tools=$root_dir/build/tools
   export PATH="$PATH:$tools/usr/bin"
-  command -v promtool >/dev/null && return
-  if apt-cache show promtool >/dev/null 2>&1; then
-    need_tools promtool
-    return
-  fi
+  command -v "$program" >/dev/null && return
   mkdir -p "$tools"
-  (cd "$tools" && apt-get download -qq -o APT::Sandbox::User="$(id -un)" prometheus &&
-    dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool) ||
-    { echo "Can't get promtool. Please run apt-get update, or put it on the PATH." >&2; exit 1; }
-  rm -f "$tools"/prometheus_*.deb
+  (cd "$tools" && apt-get download -qq -o APT::Sandbox::User="$(id -un)" "$package" &&
+    dpkg-deb --fsys-tarfile "$package"_*.deb | tar -x "./usr/bin/$program" "${@:3}") ||
+    { echo "Can't get $program. Please run apt-get update, or put it on the PATH." >&2; exit 1; }
+  rm -f "$tools/$package"_*.deb
+}
+
+# need_promtool: puts promtool on the PATH. Debian 12 has it only in the package of the Prometheus server.
+need_promtool() {
+  if apt-cache show promtool >/dev/null 2>&1; then need_tools promtool; else need_unpacked promtool prometheus; fi
+}
+
+# need_alertmanager: puts Alertmanager on the PATH, under its own name or under Debian's.
+need_alertmanager() {
+  command -v alertmanager >/dev/null ||
+    need_unpacked prometheus-alertmanager prometheus-alertmanager ./usr/share/prometheus/alertmanager
 }
 
 # configure_tests NAME [CMAKE_OPTION]...: configures build/NAME with the tests, and sets `build` to that directory.

@@ -1,6 +1,8 @@
 //! The example rules for Alertmanager, in a real Alertmanager.
 
+use std::env;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::{json, Value};
@@ -35,13 +37,27 @@ fn alerts() -> Vec<Value> {
     labels.map(|labels| json!({ "labels": labels })).collect()
 }
 
+/// Debian's build reads its templates from a fixed place in `/usr/share`. `scripts/test.sh` only
+/// unpacks the package, so they are mounted there within the sandbox.
+fn mount_unpacked_templates(_: Sandbox) {
+    const TEMPLATES: &str = "prometheus/alertmanager";
+    if Path::new("/usr/share").join(TEMPLATES).exists() {
+        return;
+    }
+    let path = env::var_os("PATH").unwrap_or_default();
+    let mut candidates = env::split_paths(&path).map(|programs| programs.join("../share"));
+    if let Some(share) = candidates.find(|share| share.join(TEMPLATES).exists()) {
+        run_tool(Command::new("mount").arg("--bind").arg(share).arg("/usr/share")).unwrap();
+    }
+}
+
 fn the_alerts_of_a_dead_machine_are_grouped() {
     let is_installed = |program: &&str| run_tool(Command::new(program).arg("--version")).is_ok();
     let Some(program) = ["prometheus-alertmanager", "alertmanager"].into_iter().find(is_installed)
     else {
         skip("Alertmanager is not installed")
     };
-    Sandbox::enter().unwrap_or_else(|reason| skip(&reason));
+    mount_unpacked_templates(Sandbox::enter().unwrap_or_else(|reason| skip(&reason)));
     let directory = Scratch::create();
     directory.write("alertmanager.yml", RULES);
     let mut server = Launcher::new("alertmanager", &directory);
