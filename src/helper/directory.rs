@@ -159,6 +159,11 @@ pub(super) fn served_ports() -> Vec<Arc<Partition>> {
     PORTS.iter().flat_map(|shard| read(&shard.0).iter().flatten().cloned().collect::<Vec<_>>()).collect()
 }
 
+/// Partition 0, or another one if this process does not replicate that.
+pub(super) fn first_port() -> Option<Arc<Partition>> {
+    port(0).or_else(|| served_ports().into_iter().next())
+}
+
 /// The name of the process that runs `site`.
 pub(super) fn process_name_of(site: u16) -> Option<String> {
     let topology = &configuration()?.topology;

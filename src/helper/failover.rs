@@ -34,10 +34,12 @@ pub fn promise(partition: u32, timestamp: u64) -> Result<(), HelperError> {
 
 /// As [`crate::Shard::watermark`]. It is 0 before `setup2`.
 pub fn watermark() -> u64 {
-    match directory::port(0) {
-        Some(partition) => partition.watermark(),
-        None => directory::served_ports().first().map_or(0, |partition| partition.watermark()),
-    }
+    directory::first_port().map_or(0, |partition| partition.watermark())
+}
+
+/// As [`crate::Shard::replay_floor`]. It is 0 before `setup2`.
+pub fn replay_floor() -> u64 {
+    directory::first_port().map_or(0, |partition| partition.replay_floor())
 }
 
 /// The cluster that this shard belongs to. It is `None` before `setup`, and without `raft.cluster`.

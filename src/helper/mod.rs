@@ -32,7 +32,7 @@ pub use host::{CallbackRole, ElectionCallback, HostDatabase, LogCall, LogCallbac
 pub use crate::types::snapshot::{OnStepDown, SaveMode};
 #[doc(inline)]
 pub use host::{FailoverHost, FailoverLog};
-pub use failover::{cluster, promise, register_failover, set_timestamp_limit, timestamp_limit, watermark};
+pub use failover::{cluster, promise, register_failover, replay_floor, set_timestamp_limit, timestamp_limit, watermark};
 #[doc(inline)]
 pub use host::DigestCallback;
 pub use registration::register_digest;

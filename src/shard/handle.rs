@@ -205,6 +205,13 @@ impl Shard {
         self.instance.runtime.partitions().first().map_or(0, |it| it.watermark())
     }
 
+    /// The host has applied every transaction up to this timestamp, in all partitions. None of them
+    /// is delivered again or undone, so the host may forget the rows that they have deleted. It
+    /// stands still during a save, and is 0 during a load and without a watermark. It never blocks.
+    pub fn replay_floor(&self) -> u64 {
+        self.instance.runtime.partitions().first().map_or(0, |it| it.replay_floor())
+    }
+
     /// The cluster that this shard belongs to, if `raft.cluster` is set.
     pub fn cluster(&self) -> Option<&super::Cluster> {
         self.instance.cluster.as_ref()

@@ -159,6 +159,18 @@ pub extern "C" fn mako_raft_watermark() -> u64 {
     reading(0, helper::watermark)
 }
 
+/// Returns the replay floor, on any replica of a host with a watermark. Every transaction up to it has
+/// been applied in all partitions, and so have the logs without a timestamp before them. None of them
+/// is delivered again unless a load comes first, no undo cuts below it, and no start continues below
+/// it. The host may therefore forget the rows that those transactions have deleted.
+///
+/// It stands still from the moment at which a save's position is fixed until that save has ended.
+/// It is 0 at first, and while a snapshot is loaded. The call does not block.
+#[no_mangle]
+pub extern "C" fn mako_raft_replay_floor() -> u64 {
+    reading(0, helper::replay_floor)
+}
+
 /// For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
 /// is assumed for a member that has declared nothing. Once half of the lowest limit is used, the log
 /// and the status warn. It can be called at any time, and holds until the shutdown.

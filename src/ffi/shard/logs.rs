@@ -103,6 +103,13 @@ pub unsafe extern "C" fn mako_raft_shard_watermark(shard: *const mako_raft_shard
     reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.watermark()))
 }
 
+/// As mako_raft_replay_floor. It is 0 for null.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_shard_replay_floor(shard: *const mako_raft_shard) -> u64 {
+    // SAFETY: null or a live handle.
+    reading(0, || unsafe { shard.as_ref() }.map_or(0, |handle| handle.shard.replay_floor()))
+}
+
 /// As mako_raft_get_cluster. It is null for null.
 #[no_mangle]
 pub unsafe extern "C" fn mako_raft_shard_get_cluster(

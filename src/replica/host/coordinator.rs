@@ -427,6 +427,15 @@ impl Host {
         self.tenures.highest(committed)
     }
 
+    /// The replay floor must not pass the `after` of a start callback that may be on its way, nor
+    /// the cut of an undo, which the opening of a cluster epoch leaves below the released timestamp.
+    pub fn holds_replay_floor(&self) -> bool {
+        let database = &self.database;
+        database.is_leading() && !self.tenures.has_started()
+            || database.is_stepping_down()
+            || database.undo().holds_delivery()
+    }
+
     // A cluster, in which a takeover only seals the epoch.
 
     pub fn has_proposed_takeover(&self) -> bool {

@@ -50,6 +50,11 @@ impl Tenures {
         self.tenure.is_some()
     }
 
+    /// The start callback of the current tenure has returned.
+    pub fn has_started(&self) -> bool {
+        self.tenure.as_ref().is_some_and(|it| it.has_started)
+    }
+
     /// Returns the message for a host whose timestamps do not rise.
     pub fn accepted(&mut self, chunk: &Chunk) -> Option<String> {
         let (tenure, partition) = (self.tenure.as_mut()?, chunk.partition);

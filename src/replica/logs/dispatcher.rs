@@ -23,6 +23,7 @@ use super::held::{HeldLogs, Item, Marker};
 use super::history::History;
 use super::memory::Usage;
 use super::outbox::{Decided, Fate};
+use super::replay_floor::ReplayFloor;
 use super::streams::Streams;
 
 /// Reading from disk pauses while apply workers that make progress hold this much.
@@ -83,6 +84,7 @@ pub struct Dispatcher {
     /// Since this entry, held logs have been waiting for the host and not for the watermark.
     lags_since: Option<LogIndex>,
     backlog: Backlog,
+    floor: ReplayFloor,
     origin: Origin,
     memory_limit: usize,
     /// A read of the backlog has failed, and waits for the next tick.
@@ -98,6 +100,7 @@ impl Dispatcher {
             held: HeldLogs::new(spill, memory_limit / HELD_SHARE),
             lags_since: None,
             backlog: Backlog::new(memory_limit),
+            floor: ReplayFloor::default(),
             origin: config.origin(),
             memory_limit,
             is_postponed: false,
@@ -347,6 +350,7 @@ impl Dispatcher {
     }
 
     fn pass_or_hold(&mut self, logs: Delivery, shared: bool, release: Release) -> Option<Delivery> {
+        self.floor.dispatched(self.streams.applied(), self.streams.timestamps().released());
         let is_safe = logs.body.timestamp() <= self.streams.timestamps().released();
         if is_safe && self.held.is_empty() && release.allows(&logs) {
             self.streams.hand_over(&logs, shared);
@@ -411,6 +415,33 @@ impl Dispatcher {
             }
         }
         has_lost
+    }
+
+    // The replay floor.
+
+    pub fn replay_floor(&self) -> u64 {
+        self.floor.published()
+    }
+
+    /// Follows the progress of the apply workers. The host sees it only if `may_rise`.
+    pub fn update_floor(&mut self, may_rise: bool) {
+        // Without a complete database, entries count as delivered although the host never gets them.
+        if !self.streams.is_complete() {
+            return;
+        }
+        let delivered = self.delivered_index();
+        self.floor.delivered(delivered);
+        if delivered == self.streams.applied() {
+            self.floor.caught_up(self.streams.timestamps().released());
+        }
+        if may_rise {
+            self.floor.publish();
+        }
+    }
+
+    /// The load callbacks are about to replace the database.
+    pub fn reset_floor(&mut self) {
+        self.floor = ReplayFloor::default();
     }
 
     // The backlog.

@@ -1,10 +1,11 @@
 //! The logs of the partitions, on their way into the Raft log and out of it.
 //!
 //! - `outbox.rs`: the logs that were accepted and are not decided yet
-//! - `dispatcher.rs`: turns committed entries into deliveries. It owns the next three
+//! - `dispatcher.rs`: turns committed entries into deliveries. It owns the next four
 //! - `streams.rs`: the slots of the committed logs
 //! - `held.rs`: the logs that wait for the watermark
 //! - `backlog.rs`: the entries that wait for a save or a load
+//! - `replay_floor.rs`: the timestamp up to which the host has applied everything
 //! - `history.rs`: evicts old entries from memory, and reads them again
 //! - `memory.rs`, `retention.rs`, `refused.rs`: how much of the Raft log stays in memory, and for whom
 //! - `trimming.rs`: what may leave memory before the limit is reached
@@ -25,6 +26,7 @@ pub(super) mod history;
 pub(super) mod memory;
 pub(super) mod outbox;
 pub(super) mod refused;
+mod replay_floor;
 pub(super) mod retention;
 pub(super) mod streams;
 #[cfg(test)]

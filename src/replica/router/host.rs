@@ -64,6 +64,22 @@ impl Replica {
         self.host.acknowledged()
     }
 
+    /// The timestamp up to which the host has applied every transaction, as of the last turn.
+    pub fn replay_floor(&self) -> u64 {
+        self.dispatcher.replay_floor()
+    }
+
+    /// Called at the end of a turn. The floor stands still during a save, because the logs after the
+    /// snapshot's position are replayed on whatever the host has saved.
+    pub(super) fn update_replay_floor(&mut self) {
+        if self.dispatcher.streams().timestamps().is_empty() || self.node().is_none() {
+            return;
+        }
+        let is_saving = self.dispatcher.held().has_save() || self.policy().saver.has_begun();
+        let may_rise = self.uses_watermark() && !is_saving && !self.host.holds_replay_floor();
+        self.dispatcher.update_floor(may_rise);
+    }
+
     /// A shutdown waits for the stop callback, so no partition may be throttled any more.
     pub fn host_retires(&mut self) {
         self.host.retires();

@@ -252,6 +252,7 @@ impl Replica {
                     self.send(to, message);
                 }
                 Action::Task(task) => self.out.events.push(Event::Snapshot(task)),
+                Action::ResetReplayFloor => self.dispatcher.reset_floor(),
                 Action::Work(item) => self.out.deliveries.push(item),
                 Action::Log(severity, text) => self.log(severity, text),
                 Action::Milestone(milestone) => self.reach(milestone),

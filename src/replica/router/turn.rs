@@ -78,6 +78,7 @@ impl Replica {
         self.end_credit_if_full();
         self.report_to_cluster();
         self.direct_host();
+        self.update_replay_floor();
         self.flush(out);
         if let Some(node) = self.node().filter(|_| cfg!(debug_assertions)) {
             self.dispatcher.validate(node);

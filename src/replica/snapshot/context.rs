@@ -115,6 +115,8 @@ pub enum Action {
     BeginBacklog,
     /// Stop delivering and discard the backlog: the database will be replaced.
     DropDatabase,
+    /// The load callbacks follow.
+    ResetReplayFloor,
     /// The host has loaded the snapshot with this log start. Deliver the entries after it.
     DeliverFrom(Box<LogStart>),
     /// Make a commit index of at least this one durable.

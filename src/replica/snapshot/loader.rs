@@ -109,6 +109,7 @@ impl Loader {
         match load.stage {
             Stage::Draining if view.workers_are_idle => {
                 out.push(Action::DropDatabase);
+                out.push(Action::ResetReplayFloor);
                 let job = out.new_job();
                 out.info(format!("loading the snapshot at entry {}", start.index));
                 out.task(SnapshotTask::Load(job, load.snapshot.id));

@@ -99,6 +99,11 @@ impl Saver {
         self.save.is_none() && self.callbacks.is_none() && self.background.is_none()
     }
 
+    /// A save has its position, and either it or the host's work on it has not ended.
+    pub fn has_begun(&self) -> bool {
+        !self.is_idle() && self.pending().is_none()
+    }
+
     pub fn backoff(&self) -> &Backoff {
         &self.backoff
     }

@@ -49,6 +49,8 @@ pub struct Group {
     needs_owner: bool,
     /// This process only looks for the member table, and must get no link.
     is_unlisted: bool,
+    /// The timestamps of several groups are unrelated, so they have no common replay floor.
+    is_only_group: bool,
     partitions: Partitions,
     disk: Option<Disk>,
     snapshots: Executor,
@@ -75,6 +77,7 @@ impl Group {
             me: config.me,
             needs_owner: config.shard_name.is_some() && parts.replica.role() == Role::Unformed,
             is_unlisted: config.start.is_unlisted,
+            is_only_group: config.groups.len() == 1,
             replica: parts.replica,
             state: parts.state,
             members: replica::processes(&layout.voters, &layout.learners, layout.former.as_ref()),
@@ -240,6 +243,10 @@ impl Group {
             self.partitions.stage(item);
         }
         self.state.set_watermark(self.replica.acknowledged());
+        // Before the events and deliveries, which may start a load.
+        if self.is_only_group {
+            self.state.set_replay_floor(self.replica.replay_floor());
+        }
         if let Some(cluster) = &self.cluster {
             cluster.publish(&self.replica);
             let (wants_theirs, own) =

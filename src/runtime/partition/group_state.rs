@@ -17,6 +17,7 @@ pub struct GroupState {
     /// 0 if unknown, 1 if logs are missing, 2 if complete.
     database: AtomicU8,
     watermark: AtomicU64,
+    replay_floor: AtomicU64,
     inbox: Arc<Inbox>,
     host_reports: Inbox<HostReport>,
     jobs: Arc<ActiveJobs>,
@@ -34,6 +35,7 @@ impl GroupState {
             leader: 0.into(),
             database: 0.into(),
             watermark: 0.into(),
+            replay_floor: 0.into(),
             inbox,
             host_reports: Inbox::new(wakeup.clone()),
             jobs,
@@ -73,6 +75,16 @@ impl GroupState {
 
     pub fn watermark(&self) -> u64 {
         self.watermark.load(Ordering::Acquire)
+    }
+
+    pub fn set_replay_floor(&self, floor: u64) {
+        if self.replay_floor() != floor {
+            self.replay_floor.store(floor, Ordering::Release);
+        }
+    }
+
+    pub fn replay_floor(&self) -> u64 {
+        self.replay_floor.load(Ordering::Acquire)
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {

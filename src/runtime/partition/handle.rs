@@ -69,6 +69,11 @@ impl Partition {
         self.group.watermark()
     }
 
+    /// The timestamp up to which the host has applied every transaction, in all partitions.
+    pub fn replay_floor(&self) -> u64 {
+        self.group.replay_floor()
+    }
+
     /// The highest timestamp that the host has submitted or promised here.
     pub(in crate::runtime) fn highest_timestamp(&self) -> u64 {
         self.intake.highest_timestamp()
