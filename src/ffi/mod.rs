@@ -27,6 +27,7 @@ pub mod submission;
 pub mod leadership;
 pub mod snapshot;
 pub mod step_down;
+pub mod host_format;
 pub mod failover;
 pub mod shard;
 pub mod counters;

@@ -10,6 +10,7 @@ mod epoch;
 mod failover;
 #[doc(hidden)]
 pub mod host;
+mod host_format;
 mod leadership;
 mod lifecycle;
 mod microbench;
@@ -36,6 +37,7 @@ pub use failover::{cluster, promise, register_failover, replay_floor, set_timest
 #[doc(inline)]
 pub use host::DigestCallback;
 pub use registration::register_digest;
+pub use host_format::{host_format, set_host_format};
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
 pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};

@@ -24,6 +24,7 @@ pub use super::flow::{FlowLimit, FlowStatus};
 use crate::types::read::ReadError;
 use crate::types::snapshot::{SnapshotStatus, SnapshotTask, Stall};
 use crate::types::status::words;
+use crate::types::status::HostFormatStatus;
 pub use crate::types::status::{Role, WatermarkStatus};
 
 pub use crate::types::durable::Write;
@@ -444,6 +445,8 @@ pub struct Status {
     pub check: Option<CheckStatus>,
     /// `None` unless the host uses the watermark.
     pub watermark: Option<WatermarkStatus>,
+    /// `None` unless the host has declared a format.
+    pub host_format: Option<HostFormatStatus>,
     /// `None` for a single shard.
     pub cluster: Option<ClusterStatus>,
     /// On a leader whose commits have stalled: the replicas that cause it.

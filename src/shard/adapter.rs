@@ -127,6 +127,7 @@ impl RuntimeHost for Adapter {
             has_digest: self.has_digest,
             has_undo: self.has_undo && self.uses_watermark(),
             timestamp_limits: None,
+            format: 0,
             follows_at_once: true,
         }
     }

@@ -73,6 +73,8 @@ impl Level {
     pub const CLUSTER: Level = Level::HOSTS;
     /// Entries whose logs are compressed.
     pub const COMPRESSION: Level = Level(9);
+    /// The format of a host in a standing. The shard must be at this level before a host writes a format above 0.
+    pub const HOST_FORMATS: Level = Level(10);
 }
 
 /// The levels that a process speaks, both ends included.
@@ -86,7 +88,7 @@ pub struct Levels {
 
 impl Levels {
     /// Those of this version.
-    pub const OURS: Levels = Levels { min: Level(0), max: Level::COMPRESSION };
+    pub const OURS: Levels = Levels { min: Level(0), max: Level::HOST_FORMATS };
 
     /// It understands what `level` added.
     pub fn know(self, level: Level) -> bool {

@@ -56,6 +56,8 @@ pub struct Standing {
     pub has_watermark: bool,
     /// Together with `has_watermark`: the highest timestamp that its host can handle, if it has declared one.
     pub timestamp_limit: Option<u64>,
+    /// Between processes of level 10 and later, together with `details`: the newest format that its host can read.
+    pub host_format: u32,
 }
 
 impl Standing {

@@ -68,6 +68,8 @@ const BLANK_MEMBER: u8 = 2;
 const WITNESS: u8 = 3;
 /// Ends the standing of a process whose host has a watermark.
 const WATERMARK_HOST: u8 = 1;
+/// A flag in the same byte: the host's format follows.
+const HOST_FORMAT: u8 = 2;
 
 const ASK_STATE: u8 = 1;
 const STATE_BEGINS: u8 = 2;
@@ -315,8 +317,15 @@ impl Encoder {
                 }
                 if let Some(details) = &standing.details {
                     details.encode(w.tail);
+                    let has_format = standing.host_format > 0;
+                    let host = (WATERMARK_HOST * u8::from(standing.has_watermark)) | (HOST_FORMAT * u8::from(has_format));
+                    if host != 0 {
+                        w.tail.put_u8(host);
+                    }
+                    if has_format {
+                        w.tail.put_u32_le(standing.host_format);
+                    }
                     if standing.has_watermark {
-                        w.tail.put_u8(WATERMARK_HOST);
                         standing.timestamp_limit.into_iter().for_each(|limit| w.tail.put_u64_le(limit));
                     }
                 }
@@ -645,12 +654,17 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let log_end = if member.is_some() { (Term(r.u64()?), LogIndex(r.u64()?)) } else { Default::default() };
             let (blank, is_witness) = (kind == BLANK_MEMBER, kind == WITNESS);
             let details = if r.rest().is_empty() { None } else { Some(Details::decode(&mut r)?) };
-            let has_watermark = !r.rest().is_empty();
-            if has_watermark && r.u8()? != WATERMARK_HOST {
+            let host = if r.rest().is_empty() { None } else { Some(r.u8()?) };
+            if host.is_some_and(|flags| flags == 0 || flags > (WATERMARK_HOST | HOST_FORMAT)) {
                 return Err(WireError("an unknown kind of host"));
             }
-            let timestamp_limit = if r.rest().is_empty() { None } else { Some(r.u64()?) };
-            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark, timestamp_limit })
+            let [has_watermark, has_format] = [WATERMARK_HOST, HOST_FORMAT].map(|flag| host.unwrap_or(0) & flag != 0);
+            let host_format = if has_format { r.u32()? } else { 0 };
+            if has_format && host_format == 0 {
+                return Err(WireError("a host format of 0"));
+            }
+            let timestamp_limit = if has_watermark && !r.rest().is_empty() { Some(r.u64()?) } else { None };
+            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark, timestamp_limit, host_format })
         }
         PREPARE => PeerMessage::Prepare(r.ballot()?),
         PROMISE => {
@@ -853,6 +867,17 @@ mod tests {
         let PeerMessage::Standing(marked) = standing(true) else { unreachable!() };
         let limited = PeerMessage::Standing(Standing { timestamp_limit: Some(1 << 40), ..marked });
         assert_eq!(decode(joined(&encode(GroupId(3), &limited))).unwrap().1, limited);
+    }
+
+    #[test]
+    fn any_kind_of_host_can_report_a_format() {
+        for (has_watermark, timestamp_limit) in [(false, None), (true, None), (true, Some(1 << 40))] {
+            let details = Some(Details::default());
+            let standing = PeerMessage::Standing(Standing { details, has_watermark, timestamp_limit, host_format: 3, ..Standing::default() });
+            let bytes = joined(&encode(GroupId(3), &standing));
+            assert_eq!(decode(bytes.clone()).unwrap().1, standing);
+            assert!(decode([&bytes[..], &[0]].concat().into()).is_err());
+        }
     }
 
     #[test]

@@ -133,6 +133,7 @@ impl RuntimeHost for Callbacks {
             has_digest: self.partitions.values().any(|it| it.has_digest()),
             has_undo: self.failover.as_ref().is_some_and(|host| host.has_undo()),
             timestamp_limits: self.step_down.timestamp_limits(),
+            format: self.step_down.format(),
             // Mako submits a fixed time after its start, and never checks the result.
             follows_at_once: false,
         }

@@ -1,6 +1,6 @@
 //! The host's declarations, and the pause callback that it has registered for the end of its leadership.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::runtime::threads::sync::locked;
@@ -21,6 +21,7 @@ pub struct StepDownSlot {
     declaration: Mutex<Option<OnStepDown>>,
     save_mode: Mutex<SaveMode>,
     timestamp_limits: Mutex<Option<TimestampLimits>>,
+    format: AtomicU32,
     pause: Mutex<Option<Arc<dyn PauseCallbacks>>>,
     version: AtomicU64,
     applies_after_commit: bool,
@@ -65,6 +66,15 @@ impl StepDownSlot {
 
     pub(super) fn timestamp_limits(&self) -> Option<TimestampLimits> {
         *locked(&self.timestamp_limits)
+    }
+
+    pub(crate) fn set_format(&self, newest: u32) {
+        self.format.store(newest, Ordering::Relaxed);
+        self.version.fetch_add(1, Ordering::Release);
+    }
+
+    pub(super) fn format(&self) -> u32 {
+        self.format.load(Ordering::Relaxed)
     }
 
     pub(super) fn declaration(&self) -> Option<OnStepDown> {

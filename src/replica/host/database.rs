@@ -111,6 +111,11 @@ impl Database {
         self.host.timestamp_limits.filter(|_| self.uses_watermark())
     }
 
+    /// The newest format of its own logs and snapshots that the host can read.
+    pub fn format(&self) -> u32 {
+        self.host.format
+    }
+
     pub fn has_undo(&self) -> bool {
         self.host.has_undo
     }

@@ -41,6 +41,7 @@ pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
     Standing {
         has_watermark: false,
         timestamp_limit: None,
+        host_format: 0,
         member,
         blank: false,
         leaving: false,

@@ -8,6 +8,7 @@
 //! - `contacts.rs`: what it knows of processes without a link
 //! - `table_choice.rs`: which table a process without a lineage uses
 //! - `listing.rs`: the id that the table of a named shard gives to such a process
+//! - `host_format.rs`: which format the hosts may write
 //! - `view.rs`: what the components here and in `bootstrap/` read
 //! - `moving.rs`: changes by `raft.moved_from` in a shard that has no member table yet
 //!
@@ -34,6 +35,7 @@ pub(super) mod contacts;
 #[cfg(test)]
 pub(super) mod fixture;
 pub(super) mod health;
+pub(super) mod host_format;
 pub(super) mod listing;
 pub(super) mod moving;
 pub(super) mod peers;

@@ -20,6 +20,19 @@ use crate::types::snapshot::SnapshotMessage;
 /// Who acknowledges nothing for so long may have lost what it was sent.
 const STANDS_STILL_MS: u64 = 1_000;
 
+/// What the host of another process has declared that it can handle.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Declarations {
+    pub timestamp_limit: Option<u64>,
+    pub format: u32,
+}
+
+impl Declarations {
+    pub fn of(standing: &Standing) -> Self {
+        Self { timestamp_limit: standing.timestamp_limit, format: standing.host_format }
+    }
+}
+
 /// One other process.
 #[derive(Debug, Clone, Default)]
 pub struct Peer {
@@ -45,7 +58,7 @@ pub struct Peer {
     /// What the run that was connected last speaks.
     pub levels: Option<Levels>,
     /// From its last standing, which may have come on an earlier connection.
-    pub timestamp_limit: Option<u64>,
+    pub declarations: Declarations,
     /// Those that the connected run was started with.
     pub files: Files,
     /// It said goodbye and its connection is gone.
@@ -203,7 +216,7 @@ impl Peers {
                 last_run: Some(run),
                 last_member: peer.last_member.filter(|_| peer.last_run == Some(run)),
                 levels: Some(levels),
-                timestamp_limit: peer.timestamp_limit,
+                declarations: peer.declarations,
                 heard: Some(now),
                 former_heard,
                 progress: if peer.last_run == Some(run) { peer.progress } else { FollowerProgress::default() },
@@ -221,7 +234,7 @@ impl Peers {
                 last_run: peer.last_run,
                 last_member: peer.standing.as_ref().map_or(peer.last_member, |its| its.member.as_ref().map(|(_, id)| *id)),
                 levels: peer.levels,
-                timestamp_limit: peer.timestamp_limit,
+                declarations: peer.declarations,
                 report: peer.report,
                 heard: peer.heard,
                 former_heard: peer.former_heard,

@@ -128,8 +128,8 @@ impl<'a> View<'a> {
     pub fn timestamp_limit(&self, node: &Node, limits: TimestampLimits) -> TimestampLimit {
         let own = TimestampLimit { timestamp: limits.own, process: self.config.me };
         let of_peer = |process| {
-            let timestamp = self.peers.get(process)?.timestamp_limit.unwrap_or(limits.unreported);
-            Some(TimestampLimit { timestamp, process })
+            let reported = self.peers.get(process)?.declarations.timestamp_limit;
+            Some(TimestampLimit { timestamp: reported.unwrap_or(limits.unreported), process })
         };
         let others = member_processes(node).into_iter().filter_map(of_peer);
         others.fold(own, |lowest, it| if it.timestamp < lowest.timestamp { it } else { lowest })

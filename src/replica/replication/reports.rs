@@ -152,6 +152,9 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
     if let PeerMessage::Standing(standing) = message {
         standing.details.take_if(|_| !levels.is_some_and(|it| it.know(Level::DETAILS)));
         standing.has_watermark &= levels.is_some_and(|it| it.know(Level::HOSTS));
+        if !levels.is_some_and(|it| it.know(Level::HOST_FORMATS)) {
+            standing.host_format = 0;
+        }
     }
     // A reload makes a witness even at level 0.
     if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {

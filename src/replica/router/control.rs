@@ -4,6 +4,7 @@ use super::Replica;
 use crate::ids::{Level, LogIndex};
 use crate::replica::control::Control;
 use crate::replica::logs::dispatcher::Pass;
+use crate::replica::membership::host_format;
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::payload::encode_control;
@@ -36,6 +37,18 @@ impl Replica {
                  it, or remove its raft.level_max"
             );
             self.remind("compression", "", Severity::Info, text);
+        }
+    }
+
+    /// Called on each tick. The level prevents a rollback, so it waits until every host has a use for it.
+    pub(super) fn raise_level_for_host_formats(&mut self) {
+        let (level, declared) = (Level::HOST_FORMATS, self.host.database().format());
+        let is_below = |node: &Node| node.is_leader() && node.level() < level;
+        if declared > 0
+            && self.node().is_some_and(is_below)
+            && host_format::lowest(&self.view(), declared).0 > 0
+        {
+            self.propose_once(Control::Level(level));
         }
     }
 

@@ -19,7 +19,7 @@ impl Replica {
     /// What this process sends in an inquiry, whichever side has dialled.
     pub fn introduction(&self) -> Introduction {
         // The release of the process at the other end is not known.
-        let standing = Standing { has_watermark: false, ..self.standing() };
+        let standing = Standing { has_watermark: false, host_format: 0, ..self.standing() };
         let table = self.registry.current().filter(|_| standing.member.is_some()).cloned();
         Introduction { standing, table }
     }

@@ -6,12 +6,13 @@ use crate::replica::control::Control;
 use crate::replica::host::{Claims, Impediments, Overflow, OwnTerm, View};
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
+use crate::replica::membership::host_format;
 use crate::replica::milestone::Milestone;
 use crate::replica::notifier::HostReport;
 use crate::replica::output::{Event, Severity};
 use crate::replica::phase::Phase;
 use crate::types::snapshot::HostProfile;
-use crate::types::status::WatermarkStatus;
+use crate::types::status::{HostFormatStatus, WatermarkStatus};
 
 /// A new leader gets this long to start its host.
 const WARN_AFTER_MS: u64 = 5_000;
@@ -22,7 +23,17 @@ impl Replica {
         if profile.has_digest && profile.partitions.is_empty() {
             self.host.trust_mut().rule_out_copies();
         }
+        let has_new_format = profile.format != self.host.database().format();
         self.host.set_profile(profile);
+        if has_new_format {
+            self.announce_standing();
+        }
+    }
+
+    /// Which format the host may write. `None` if it has declared none.
+    pub fn host_format(&self) -> Option<HostFormatStatus> {
+        let declared = self.host.database().format();
+        (declared > 0).then(|| host_format::status(&self.view(), declared, self.level()))
     }
 
     /// Takes a result of the notifier.

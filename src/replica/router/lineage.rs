@@ -9,6 +9,7 @@ use crate::replica::bootstrap::{
 };
 use crate::replica::config::{NotResumed, Recovered};
 use crate::replica::lineage::Lineage;
+use crate::replica::membership::peers::Declarations;
 use crate::replica::message::{PeerMessage, Standing};
 use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
@@ -172,7 +173,7 @@ impl Replica {
         }
         let Some(peer) = self.peers.connected_mut(from) else { return };
         let is_first = peer.standing.replace(standing.clone()).is_none();
-        peer.timestamp_limit = standing.timestamp_limit;
+        peer.declarations = Declarations::of(&standing);
         let awaits_table = is_first && !peer.knows(Level::DETAILS);
         peer.standing_heard = self.clock.last_tick();
         if let Some(node) = self.phase.node().filter(|_| is_first) {

@@ -211,6 +211,7 @@ impl Replica {
         let watermark = self.uses_watermark().then(|| self.watermark());
         Status {
             watermark,
+            host_format: self.host_format(),
             cluster: self.cluster_status(),
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
@@ -403,6 +404,7 @@ impl Replica {
     }
 
     fn standing(&self) -> Standing {
+        let reports_format = self.config.levels.know(Level::HOST_FORMATS);
         Standing {
             member: self.identity.taken().cloned(),
             blank: self.is_blank(),
@@ -412,6 +414,7 @@ impl Replica {
             details: Some(self.details()),
             has_watermark: self.uses_watermark(),
             timestamp_limit: self.host.database().timestamp_limits().map(|it| it.own),
+            host_format: if reports_format { self.host.database().format() } else { 0 },
         }
     }
 

@@ -345,6 +345,7 @@ impl Replica {
         self.snapshots.set_may_raise_level(may_raise);
         self.raise_level_for_scans();
         self.raise_level_for_compression();
+        self.raise_level_for_host_formats();
         let stalled = self.followers().map(|followers| {
             let laggards = followers.lacking(self.dispatcher.head().applied());
             laggards.iter().filter(|it| it.has_stopped).map(|it| it.process).collect()

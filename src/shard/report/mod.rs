@@ -34,7 +34,9 @@ pub use assessment::{Assessment, Stall, Voter, VoterProblem};
 pub use check::{Checks, Compared, Comparison};
 pub use cluster::ClusterReport;
 pub use network::{Link, Network, Peer, Tls};
-pub use replica::{Completeness, DiskLeft, Lineage, Partition, Replica, Survives, Watermark};
+pub use replica::{
+    Completeness, DiskLeft, HostFormat, Lineage, Partition, Replica, Survives, Watermark,
+};
 pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
 
 /// What one process knows about itself and its shard.
@@ -82,6 +84,9 @@ pub struct Report {
     /// Present if the host uses the watermark.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watermark: Option<Watermark>,
+    /// Present if the host has declared a format.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_format: Option<HostFormat>,
     /// `None` without certificates.
     pub tls: Option<Tls>,
     /// On a leader whose commits have stalled: the causes.

@@ -155,6 +155,19 @@ pub struct Watermark {
     pub warning: Option<String>,
 }
 
+/// The format of the host's own logs and snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct HostFormat {
+    /// The newest that this host can read.
+    pub declared: u32,
+    /// The newest that it may write.
+    pub writable: u32,
+    /// For the operator, if the two differ: what holds the declared format back.
+    pub note: Option<String>,
+}
+
 /// Whether a database has all logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

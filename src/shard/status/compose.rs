@@ -4,7 +4,7 @@ use crate::config::settings::Settings;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
 use crate::shard::report::{Checks, Completeness, Health, Lineage, Link, Membership, Network};
-use crate::shard::report::{Peer, Replica, Report, Survives, Tls};
+use crate::shard::report::{HostFormat, Peer, Replica, Report, Survives, Tls};
 use crate::types::members::MemberTable;
 
 use super::sample::Sample;
@@ -46,6 +46,11 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
         database_state: status.map(|status| status.snapshot.database).into(),
         snapshot: status.map(|status| snapshot::compose::snapshot(&status.snapshot, name)),
         watermark: status.and_then(|status| status.watermark).map(watermark::compose),
+        host_format: status.and_then(|status| status.host_format).map(|it| HostFormat {
+            declared: it.declared,
+            writable: it.writable,
+            note: it.note(),
+        }),
         tls: sample.certificates.clone().map(|certificates| Tls {
             mode: settings.tls.peer_mode().into(),
             certificate_expires_at: certificates.expires_at,

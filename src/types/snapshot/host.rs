@@ -106,6 +106,8 @@ pub struct HostProfile {
     pub has_undo: bool,
     /// `None` if its timestamps do not run out.
     pub timestamp_limits: Option<TimestampLimits>,
+    /// The newest format of its own logs and snapshots that it can read, or 0.
+    pub format: u32,
     /// Early logs are refused as soon as another leader is known, instead of being kept for a while.
     pub follows_at_once: bool,
 }

@@ -1,0 +1,24 @@
+//! The format of the host's own logs and snapshots. See `docs/upgrading.md`.
+
+use super::boundary::infallible;
+use crate::helper;
+
+/// Declares the newest format of its own logs and snapshots that this host can read. The numbers are
+/// the host's, and a host that never calls this has format 0. It can be called at any time after
+/// mako_raft_setup, and holds until the shutdown.
+///
+/// Once every member supports level 10 and has declared a format above 0, the shard moves to that
+/// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
+#[no_mangle]
+pub extern "C" fn mako_raft_set_host_format(newest: u32) {
+    infallible((), || helper::set_host_format(newest));
+}
+
+/// The newest format that the host may write: the lowest among the members, including learners. An
+/// absent member counts with its last report to this process, and one that was never heard as 0, so
+/// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
+/// It waits for the library's event loop.
+#[no_mangle]
+pub extern "C" fn mako_raft_host_format() -> u32 {
+    infallible(0, helper::host_format)
+}
