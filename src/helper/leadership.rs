@@ -2,7 +2,7 @@
 
 use crate::replica::NeverLeads;
 use crate::runtime::NotSought;
-use crate::shard::unanswered;
+use crate::shard::{unanswered, ShardMember};
 
 use super::{directory, lifecycle, HelperError};
 
@@ -14,6 +14,14 @@ pub fn is_leader(partition: u32) -> bool {
 /// The site of the partition's leader, where that is known.
 pub fn leader_site(partition: u32) -> Option<u16> {
     directory::site_of(partition, directory::port(partition)?.leader()?)
+}
+
+/// The Raft leader as far as this replica knows, with its address in the member table. Its host may not execute
+/// yet. `None` before `setup2`, after the shutdown, and once the replica has stopped itself.
+pub fn leader() -> Option<ShardMember> {
+    let table = lifecycle::instance()?.live.table();
+    let member = table.get(directory::first_port()?.leader()?)?;
+    Some(ShardMember::new(&member.name, &member.address.host, member.address.port))
 }
 
 /// Makes the process of `site` the preferred leader of the whole shard; an id that is in no partition

@@ -40,7 +40,7 @@ pub use registration::register_digest;
 pub use host_format::{host_format, set_host_format};
 pub use epoch::{epoch, set_epoch};
 pub(crate) use directory::is_set_up;
-pub use leadership::{is_leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};
+pub use leadership::{is_leader, leader, leader_site, request_snapshot, restore_alone, set_preferred_leader, upgrade_to_leader};
 pub(crate) use lifecycle::EXIT_PATIENCE;
 pub use lifecycle::{hosts, pre_shutdown_step, setup, setup2, shutdown};
 #[doc(hidden)]

@@ -4,6 +4,7 @@ use std::ffi::c_char;
 use std::ptr::null_mut;
 
 use crate::ffi::boundary::{infallible, reading};
+use crate::shard::ShardMember;
 use crate::{helper, Cluster};
 
 /// The cluster of shards that a replica belongs to (docs/cluster.md). Any thread may use it, also
@@ -16,7 +17,7 @@ impl mako_raft_cluster {
     }
 }
 
-/// The process that leads one shard in a cluster epoch.
+/// The process that leads a shard.
 #[repr(C)]
 pub struct mako_raft_cluster_leader {
     /// Its name, followed by a NUL.
@@ -30,6 +31,28 @@ pub struct mako_raft_cluster_leader {
 fn terminated(text: &str) -> [c_char; 256] {
     let mut bytes = text.bytes().take(255);
     [(); 256].map(|()| bytes.next().unwrap_or(0) as c_char)
+}
+
+/// Returns whether there was a leader and a place to write it.
+///
+/// # Safety
+/// `leader` is null or writable.
+unsafe fn write_leader(found: Option<ShardMember>, leader: *mut mako_raft_cluster_leader) -> bool {
+    let Some(found) = found.filter(|_| !leader.is_null()) else { return false };
+    let (name, host) = (terminated(&found.name), terminated(&found.host));
+    // SAFETY: not null, so the caller's structure.
+    unsafe { leader.write(mako_raft_cluster_leader { name, host, port: found.port }) };
+    true
+}
+
+/// Writes the Raft leader of the default shard as far as this replica knows it, with its address in
+/// the member table. The shard need not be in a cluster, and the leader's host may not execute yet.
+/// Returns false if no leader is known, before mako_raft_setup2 and after the shutdown. Any thread may
+/// call it.
+#[no_mangle]
+pub unsafe extern "C" fn mako_raft_get_leader(leader: *mut mako_raft_cluster_leader) -> bool {
+    // SAFETY: null or the caller's structure.
+    infallible(false, || unsafe { write_leader(helper::leader(), leader) })
 }
 
 /// # Safety
@@ -89,11 +112,8 @@ pub unsafe extern "C" fn mako_raft_cluster_get_leader(
 ) -> bool {
     // SAFETY: null or a live handle.
     let found = unsafe { with(cluster, |it| it.epoch().leaders.get(shard as usize).cloned()) };
-    let Some(found) = found.filter(|_| !leader.is_null()) else { return false };
-    let (name, host) = (terminated(&found.name), terminated(&found.host));
-    // SAFETY: not null, so the caller's structure.
-    unsafe { leader.write(mako_raft_cluster_leader { name, host, port: found.port }) };
-    true
+    // SAFETY: null or the caller's structure.
+    unsafe { write_leader(found, leader) }
 }
 
 /// Whether transactions of `epoch` can still be completed. Once it is false, `stop_executing` must not
