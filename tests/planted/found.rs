@@ -102,6 +102,7 @@ finds! {
     a_first_timestamp_beside_a_voter_without_a_watermark_is_found: StartBesideOldHost, Bank, 0..500;
     a_voter_without_a_watermark_that_counts_is_found: CountOldHost, Bank, 0..1_500;
     a_sole_voter_that_waits_for_its_learner_is_found: WaitForLearner, Bank, 0..1_000;
+    a_replay_floor_that_ignores_held_logs_is_found: FloorIgnoresHeldLogs, Bank, 0..20;
     a_replay_that_does_not_wait_for_the_undo_is_found: ReplayBeforeUndo, Undo, 0..100;
     an_undo_after_a_lost_log_without_a_timestamp_is_found: UndoUntimedLoss, Undo, 0..200;
     an_undo_that_keeps_a_dropped_transaction_is_found: UndoAboveCut, Undo, 0..100;

@@ -56,6 +56,7 @@ bugs! {
     KeepAllAfterLoss,
     ScanIsComplete,
     ExecuteDuringScan,
+    FloorIgnoresHeldLogs,
     // A rule of the undo is broken.
     ReplayBeforeUndo,
     UndoUntimedLoss,

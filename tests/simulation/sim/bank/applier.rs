@@ -14,6 +14,7 @@ use mako_raft::types::snapshot::{Job, SaveMode, SnapshotEvent, SnapshotId, Store
 use super::context::{Context, Defect};
 use super::coverage::Situation;
 use super::database::{decode_log, Database};
+use super::floor::{Floor, Use};
 use super::host::Host;
 use super::plan::{partition_id, position};
 use crate::sim::invariants::checks::{Checked, Violation};
@@ -67,6 +68,7 @@ pub struct Applier {
     store: SnapshotStore,
     tasks: VecDeque<StoreTask>,
     pub reports: Vec<Report>,
+    pub floor: Floor,
 }
 
 /// Digests are numbered independently of saves and loads. This mapping is its own inverse.
@@ -108,6 +110,7 @@ impl Applier {
             store,
             tasks: VecDeque::new(),
             reports: Vec::new(),
+            floor: Floor::new(process, partitions),
         }
     }
 
@@ -132,6 +135,7 @@ impl Applier {
     // The apply workers.
 
     pub fn push(&mut self, item: WorkItem, commit: LogIndex) {
+        self.floor.queued(&item);
         self.queues[position(item.partition())].push_back((item, commit));
     }
 
@@ -177,7 +181,7 @@ impl Applier {
         if !executed_here && host.is_executing() && self.has_watermark {
             return Violation::new(NO_OVERLAP, place());
         }
-        let logs = match &delivery.body {
+        let logs: Vec<(Vec<_>, u64)> = match &delivery.body {
             DeliveryBody::Logs(logs) => {
                 let logs = logs.decompressed().expect("a valid entry");
                 let logs = logs.iter().map(|log| log.expect("a valid log"));
@@ -188,13 +192,15 @@ impl Applier {
                 vec![(decode_log(&Body::concat(fragments).expect("valid fragments")), *timestamp)]
             }
         };
+        let given: Vec<_> = logs.iter().flat_map(|(batch, _)| batch).copied().collect();
+        self.floor.applied(partition, &given, cut)?;
         for (batch, timestamp) in logs {
             assert_eq!(batch.last().map(|it| it.timestamp), Some(timestamp), "{}", place());
             let verb = if executed_here { "gets the receipt of" } else { "replays" };
             cx.minor(self.process, || format!("{verb} {batch:?} on {partition}, cut {cut:?}"));
             let kept = batch.partition_point(|it| cut.is_none_or(|cut| it.timestamp <= cut));
             for transaction in &batch[..kept] {
-                cx.audit.deliver(transaction.id, commit);
+                cx.audit.deliver(transaction, commit);
             }
             if !executed_here {
                 host.replay(&batch, cut);
@@ -268,6 +274,17 @@ impl Applier {
 
     pub fn is_saving(&self) -> bool {
         self.jobs.values().any(|it| matches!(it.operation, Operation::Save(_)))
+    }
+
+    /// A job counts from the turn that has started it, and not only from its first callback.
+    pub fn database_use(&self) -> Use {
+        if self.jobs.values().any(|it| matches!(it.operation, Operation::Load(_))) {
+            Use::Load
+        } else if self.is_saving() {
+            Use::Save
+        } else {
+            Use::Replay
+        }
     }
 
     /// The jobs that can take a step, and whether that step works on a table.

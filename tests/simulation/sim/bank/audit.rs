@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mako_raft::ids::{LogIndex, Term};
 
-use super::database::{Database, TransactionId};
+use super::database::{Database, Transaction, TransactionId};
 use crate::sim::invariants::checks::{Checked, Violation};
 
 pub const MONEY_IS_CONSERVED: &str = "money is conserved";
@@ -49,6 +49,8 @@ pub struct Audit {
     settled: Settled,
     acknowledged: BTreeSet<TransactionId>,
     delivered: BTreeSet<TransactionId>,
+    /// The same, ordered by timestamp.
+    timestamps: BTreeSet<(u64, TransactionId)>,
     /// Money also moves to and from other shards.
     is_in_cluster: bool,
 }
@@ -89,9 +91,20 @@ impl Audit {
     }
 
     /// A replica has been given the transaction, below any cut.
-    pub fn deliver(&mut self, id: TransactionId, commit: LogIndex) {
+    pub fn deliver(&mut self, &Transaction { id, timestamp, .. }: &Transaction, commit: LogIndex) {
         self.settle(id, commit);
         self.delivered.insert(id);
+        self.timestamps.insert((timestamp, id));
+    }
+
+    /// The delivered transactions that the history keeps, above `low` and up to `high`.
+    pub fn kept_between(
+        &self,
+        low: u64,
+        high: u64,
+    ) -> impl Iterator<Item = (u64, TransactionId)> + '_ {
+        let above = self.timestamps.range((low + 1, 0)..).copied();
+        above.take_while(move |it| it.0 <= high).filter(|(_, id)| self.settled.0.contains_key(id))
     }
 
     pub fn settled(&self) -> &Settled {

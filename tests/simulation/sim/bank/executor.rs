@@ -118,6 +118,10 @@ impl Executor {
         self.has_undone
     }
 
+    pub fn running_call(&self) -> Option<Call> {
+        self.notifier.running()
+    }
+
     pub fn is_undoing(&self) -> bool {
         matches!(self.notifier.running(), Some(Call::Undo(_)))
     }

@@ -4,7 +4,7 @@
 //! and invariants. It shares their network, disks and spill.
 //!
 //! - `host.rs`, `database.rs`: the bank. Read these first
-//! - `audit.rs`: the invariants of its data
+//! - `audit.rs`, `floor.rs`: the invariants of its data, and of the replay floor
 //! - `process.rs`: a replica with its threads, which are in `executor.rs` and `applier.rs`
 //! - `cluster.rs`, `roster.rs`: the processes and the loop over events
 //! - `faults.rs`, `operator.rs`, `maintenance.rs`, `backup.rs`: what happens to them
@@ -20,6 +20,7 @@ pub mod database;
 pub mod doubt;
 mod executor;
 pub mod faults;
+pub mod floor;
 pub mod host;
 mod intake;
 pub mod maintenance;

@@ -9,8 +9,8 @@ use super::backup::Backup;
 use super::cluster::Cluster;
 use super::context::Activity;
 use super::coverage::Situation;
-use super::maintenance;
 use super::process::Process;
+use super::{floor, maintenance};
 use crate::sim::invariants::checks::{Checked, Violation};
 
 /// The operator adopts a database only after the shard has been down for this long.
@@ -131,6 +131,12 @@ pub fn is_healthy(cluster: &Cluster) -> bool {
         })
 }
 
+/// No replica has a transaction above its replay floor.
+pub fn have_floors_caught_up(cluster: &Cluster) -> bool {
+    let above = |floor| cluster.cx.audit.kept_between(floor, u64::MAX).next();
+    cluster.running().all(|it| above(it.applier.floor.published()).is_none())
+}
+
 /// Whether `mako-raft status` would exit with 0. It judges only by what the replicas report.
 pub fn status_is_zero(cluster: &Cluster) -> bool {
     let statuses: Vec<Status> =
@@ -188,7 +194,7 @@ pub fn finish(cluster: &mut Cluster) -> Checked {
     // A callback that a fault has delayed may still make the first check incomplete.
     for _ in 0..2 {
         if check_agrees(cluster, cluster.ids()[0], 30_000)? {
-            return Ok(());
+            return cluster.expect(floor::CATCHES_UP, |it| have_floors_caught_up(it));
         }
         cluster.run_us(2_000_000)?;
     }

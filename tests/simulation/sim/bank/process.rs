@@ -283,7 +283,9 @@ impl Process {
                 self.replica.set_log_on_disk(disk.log_bytes());
             }
             Thread::Notifier => {
+                self.applier.floor.check_call(self.executor.running_call(), false)?;
                 let reports = self.executor.run_notifier(&mut self.host, cx)?;
+                self.applier.floor.check_call(self.executor.running_call(), true)?;
                 self.applier.reports.extend(reports.into_iter().map(Report::Host));
                 self.needs_turn = true;
             }
@@ -367,12 +369,23 @@ impl Process {
         for event in out.events {
             self.handle(event, cx)?;
         }
+        self.publish_floor(cx)?;
         self.needs_turn = self.replica.has_work();
         if watermark.held_bytes > cx.plan.held_bytes_max() {
             let text = format!("p{}: {watermark:?}", self.id);
             return Violation::new("the memory of held logs is bounded", text);
         }
         Ok(())
+    }
+
+    fn publish_floor(&mut self, cx: &Context) -> Checked {
+        let (before, database_use) = (self.applier.floor.published(), self.applier.database_use());
+        self.applier.floor.publish(self.replica.replay_floor(), database_use)?;
+        // A host with a planted bug lacks transactions that it was given.
+        if cx.has_planted_bug {
+            return Ok(());
+        }
+        self.applier.floor.check_contents(before, self.host.database(), &cx.audit)
     }
 
     pub fn applied_index(&self) -> LogIndex {
