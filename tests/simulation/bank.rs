@@ -14,6 +14,7 @@ use crate::sim::bank::host::ReplayBug;
 use crate::sim::bank::plan::{Plan, Software};
 use crate::sim::bank::process::Process;
 use crate::sim::bank::{operator, play};
+use crate::sim::features::FIRST_SEED_WITH_FORMATS;
 use crate::sim::invariants::checks::{Checked, Violation};
 use crate::sim::plan::{Profile, Request};
 use crate::sim::run::run;
@@ -28,6 +29,14 @@ fn the_bank_keeps_its_money_and_its_acknowledged_transfers() {
 #[test]
 fn a_large_block_of_the_gap_file_does_not_overfill_the_held_logs() {
     all_hold(Profile::Bank, 19_000_831..19_000_832);
+}
+
+#[test]
+fn hosts_write_a_format_only_if_every_member_reads_it() {
+    let seeds = |count| FIRST_SEED_WITH_FORMATS..FIRST_SEED_WITH_FORMATS + count;
+    let (bank, cluster) = (all_hold(Profile::Bank, seeds(30)), all_hold(Profile::Cluster, seeds(3)));
+    assert!(bank.bank.of(Situation::HostFormatHeldBack) > 0, "{}", bank.bank);
+    assert!([bank, cluster].iter().all(|it| it.bank.of(Situation::HostFormat) > 0));
 }
 
 #[test]

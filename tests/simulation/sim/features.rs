@@ -12,6 +12,8 @@ use super::random::Random;
 
 /// The first seed with compressed entries, and with snapshots that replace a replay at a restart.
 pub const FIRST_SEED: u64 = 17_000_000;
+/// The first seed in which the bank's hosts may declare formats.
+pub const FIRST_SEED_WITH_FORMATS: u64 = 20_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Features {
@@ -21,6 +23,7 @@ pub struct Features {
     orders_manifests: bool,
     /// The host's logs keep their size.
     pub is_incompressible: bool,
+    pub declares_formats: bool,
 }
 
 impl Features {
@@ -31,6 +34,8 @@ impl Features {
             compresses: is_late && Random::new(seed ^ 0x6c7a_3400).chance(500),
             orders_manifests: is_late,
             is_incompressible: false,
+            declares_formats: seed >= FIRST_SEED_WITH_FORMATS
+                && Random::new(seed ^ 0x666f_726d).chance(750),
         }
     }
 

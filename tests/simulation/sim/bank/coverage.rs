@@ -72,9 +72,11 @@ pub enum Situation {
     RegionLost,
     ClusterRestored,
     LossAccepted,
+    HostFormat,
+    HostFormatHeldBack,
 }
 
-const NAMES: [&str; 65] = [
+const NAMES: [&str; 67] = [
     "elections",
     "takeovers",
     "takeovers directly after another",
@@ -140,6 +142,8 @@ const NAMES: [&str; 65] = [
     "losses of a region",
     "restores of a cluster",
     "accepted losses",
+    "ticks with a host format above 0",
+    "ticks with a host format that a level holds back",
 ];
 
 /// How often each [`Situation`] has occurred.

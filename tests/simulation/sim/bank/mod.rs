@@ -5,6 +5,7 @@
 //!
 //! - `host.rs`, `database.rs`: the bank. Read these first
 //! - `audit.rs`, `floor.rs`: the invariants of its data, and of the replay floor
+//! - `formats.rs`: the formats that the hosts declare
 //! - `process.rs`: a replica with its threads, which are in `executor.rs` and `applier.rs`
 //! - `cluster.rs`, `roster.rs`: the processes and the loop over events
 //! - `faults.rs`, `operator.rs`, `maintenance.rs`, `backup.rs`: what happens to them
@@ -21,6 +22,7 @@ pub mod doubt;
 mod executor;
 pub mod faults;
 pub mod floor;
+pub mod formats;
 pub mod host;
 mod intake;
 pub mod maintenance;

@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::context::Activity;
 use super::coverage::Situation;
 use super::process::Process;
-use super::{floor, maintenance};
+use super::{floor, formats, maintenance};
 use crate::sim::invariants::checks::{Checked, Violation};
 
 /// The operator adopts a database only after the shard has been down for this long.
@@ -194,6 +194,7 @@ pub fn finish(cluster: &mut Cluster) -> Checked {
     // A callback that a fault has delayed may still make the first check incomplete.
     for _ in 0..2 {
         if check_agrees(cluster, cluster.ids()[0], 30_000)? {
+            cluster.expect(formats::ARE_AGREED, |it| formats::are_agreed(it))?;
             return cluster.expect(floor::CATCHES_UP, |it| have_floors_caught_up(it));
         }
         cluster.run_us(2_000_000)?;

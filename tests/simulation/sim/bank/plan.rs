@@ -6,6 +6,7 @@ use mako_raft::types::cluster::Place;
 use mako_raft::types::snapshot::SaveMode;
 
 use super::host::ReplayBug;
+use crate::sim::features::Features;
 use crate::sim::plan::choose_log_tail;
 use crate::sim::random::Random;
 use crate::sim::shards::teller::Mistake;
@@ -70,6 +71,7 @@ pub struct Plan {
     pub has_timer: bool,
     /// The hosts with a watermark have an undo callback.
     pub has_undo: bool,
+    pub declares_formats: bool,
     pub partitions: usize,
     pub durable: bool,
     pub save_mode: SaveMode,
@@ -123,6 +125,7 @@ impl Plan {
             software: Vec::new(),
             has_timer: false,
             has_undo: false,
+            declares_formats: Features::of(seed).declares_formats,
             partitions: random.pick(&[1, 2, 2, 3, 3, 4]),
             durable: random.chance(500),
             save_mode: random.pick(&[Blocking, Blocking, Captured, LiveScan, LiveScan, LiveScan]),

@@ -23,6 +23,7 @@ use super::audit::Settled;
 use super::context::{Context, Defect};
 use super::coverage::Situation;
 use super::executor::Executor;
+use super::formats;
 use super::host::Host;
 use super::plan::{position, Software};
 use crate::sim::disk::Disk;
@@ -144,6 +145,7 @@ impl Process {
             save_mode: plan.save_mode,
             has_digest: true,
             has_undo: plan.has_undo && software.has_watermark,
+            format: formats::declared(software, plan),
             ..HostProfile::default()
         });
         let store = store.unwrap_or_else(|| SnapshotStore::temporary(None));
@@ -312,6 +314,7 @@ impl Process {
         let (now, held) = (Time(cx.schedule.now), self.replica.watermark());
         self.input(cx, |replica| replica.tick(now));
         cx.ticks += 1;
+        formats::check(self.id, &self.replica, cx)?;
         cx.coverage.count_if(held.spilled_bytes > 0, Situation::Spilled);
         let is_full = held.held_bytes > cx.plan.limits.log_memory_bytes / 4;
         cx.coverage.count_if(is_full, Situation::HeldFull);

@@ -13,7 +13,7 @@ use crate::sim::bank::coverage::Situation;
 use crate::sim::bank::faults::Injector;
 use crate::sim::bank::maintenance::{self, crash, tolerates_crash};
 use crate::sim::bank::operator::{self, votes};
-use crate::sim::bank::floor;
+use crate::sim::bank::{floor, formats};
 use crate::sim::invariants::checks::{Checked, Violation};
 
 pub const SERVES_AGAIN: &str = "the cluster serves once every shard has a majority";
@@ -421,6 +421,7 @@ pub fn finish(world: &mut World, is_planned: bool) -> Checked {
     if check(world, number, id, 30_000)?
         || world.run_us(2_000_000).and(check(world, number, id, 30_000))?
     {
+        world.expect(formats::ARE_AGREED, |it| it.shards.iter().all(formats::are_agreed))?;
         let have_caught_up = |it: &mut World| it.shards.iter().all(operator::have_floors_caught_up);
         return world.expect(floor::CATCHES_UP, have_caught_up);
     }

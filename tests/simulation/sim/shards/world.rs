@@ -29,6 +29,7 @@ pub fn plans(seed: u64, mistake: Option<Mistake>) -> Vec<Plan> {
             partitions: common.partitions.min(3),
             latency_us: common.latency_us,
             durable: common.durable,
+            declares_formats: common.declares_formats,
             changes_members,
             has_undo: true,
             call_timeout_us: 1_500_000,
