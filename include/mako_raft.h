@@ -360,7 +360,7 @@ typedef bool (*mako_raft_load_callback)(void *context,
 // Stops or restarts the host's workers. See mako_raft_register_pause.
 typedef void (*mako_raft_pause_callback)(void *context);
 
-// The process that leads one shard in a cluster epoch.
+// The process that leads a shard.
 typedef struct mako_raft_cluster_leader {
     // Its name, followed by a NUL.
     char name[256];
@@ -1027,6 +1027,26 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
+// Declares the newest format of its own logs and snapshots that this host can read. The numbers are
+// the host's, and a host that never calls this has format 0. It can be called at any time after
+// mako_raft_setup, and holds until the shutdown.
+//
+// Once every member supports level 10 and has declared a format above 0, the shard moves to that
+// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
+void mako_raft_set_host_format(uint32_t newest);
+
+// The newest format that the host may write: the lowest among the members, including learners. An
+// absent member counts with its last report to this process, and one that was never heard as 0, so
+// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
+// It waits for the library's event loop.
+uint32_t mako_raft_host_format(void);
+
+// Writes the Raft leader of the default shard as far as this replica knows it, with its address in
+// the member table. The shard need not be in a cluster, and the leader's host may not execute yet.
+// Returns false if no leader is known, before mako_raft_setup2 and after the shutdown. Any thread may
+// call it.
+bool mako_raft_get_leader(struct mako_raft_cluster_leader *leader);
+
 // Returns a new handle for the cluster of the default shard. It is null before mako_raft_setup, and
 // unless raft.cluster is set. Such a shard needs a host with a watermark and an undo callback.
 struct mako_raft_cluster *mako_raft_get_cluster(void);
@@ -1103,6 +1123,15 @@ mako_raft_status mako_raft_promise(uint32_t partition,
 // timestamps up to the watermark, survive any failover and may be acknowledged. It is 0 at first,
 // and does not advance while another replica leads. The call does not block.
 uint64_t mako_raft_watermark(void);
+
+// Returns the replay floor, on any replica of a host with a watermark. Every transaction up to it has
+// been applied in all partitions, and so have the logs without a timestamp before them. None of them
+// is delivered again unless a load comes first, no undo cuts below it, and no start continues below
+// it. The host may therefore forget the rows that those transactions have deleted.
+//
+// It stands still from the moment at which a save's position is fixed until that save has ended.
+// It is 0 at first, and while a snapshot is loaded. The call does not block.
+uint64_t mako_raft_replay_floor(void);
 
 // For a host whose timestamps can run out. `own` is the highest that it can handle, and `unreported`
 // is assumed for a member that has declared nothing. Once half of the lowest limit is used, the log
@@ -1244,6 +1273,9 @@ mako_raft_status mako_raft_shard_promise(const struct mako_raft_shard *shard,
 
 // As mako_raft_watermark. It is 0 for null.
 uint64_t mako_raft_shard_watermark(const struct mako_raft_shard *shard);
+
+// As mako_raft_replay_floor. It is 0 for null.
+uint64_t mako_raft_shard_replay_floor(const struct mako_raft_shard *shard);
 
 // As mako_raft_get_cluster. It is null for null.
 struct mako_raft_cluster *mako_raft_shard_get_cluster(const struct mako_raft_shard *shard);
