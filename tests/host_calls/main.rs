@@ -6,6 +6,7 @@ mod harness;
 mod callbacks;
 mod counters;
 mod life_cycle;
+mod members;
 mod network_clients;
 mod no_ops_and_microbenchmark;
 mod status_pages;

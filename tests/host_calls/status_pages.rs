@@ -19,7 +19,7 @@ fn answer(shard: &Shard, request: &str) -> String {
 }
 
 /// Status and body.
-fn get(shard: &Shard, path: &str) -> (u16, String) {
+pub fn get(shard: &Shard, path: &str) -> (u16, String) {
     let text = answer(shard, &format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", shard.host));
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no HTTP: {text}"));
     assert!(head.contains(&format!("\r\nContent-Length: {}\r\n", body.len())), "{head}");

@@ -20,6 +20,7 @@ mod network;
 mod outcomes;
 mod own_files;
 mod recovery;
+mod replay_floor;
 mod report;
 mod restarts;
 mod saving;

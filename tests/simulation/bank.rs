@@ -34,7 +34,8 @@ fn a_large_block_of_the_gap_file_does_not_overfill_the_held_logs() {
 #[test]
 fn hosts_write_a_format_only_if_every_member_reads_it() {
     let seeds = |count| FIRST_SEED_WITH_FORMATS..FIRST_SEED_WITH_FORMATS + count;
-    let (bank, cluster) = (all_hold(Profile::Bank, seeds(30)), all_hold(Profile::Cluster, seeds(3)));
+    let (bank, cluster) =
+        (all_hold(Profile::Bank, seeds(30)), all_hold(Profile::Cluster, seeds(3)));
     assert!(bank.bank.of(Situation::HostFormatHeldBack) > 0, "{}", bank.bank);
     assert!([bank, cluster].iter().all(|it| it.bank.of(Situation::HostFormat) > 0));
 }

@@ -72,6 +72,10 @@ static uint64_t watermark(void) {
   return shard ? mako_raft_shard_watermark(shard) : mako_raft_watermark();
 }
 
+static uint64_t replay_floor(void) {
+  return shard ? mako_raft_shard_replay_floor(shard) : mako_raft_replay_floor();
+}
+
 static mako_raft_status start_handle(mako_raft_extended_host host, const char *data_dir) {
   char address[32];
   own_address(address, sizeof address, ":7001");
@@ -137,6 +141,7 @@ static void promises_and_the_shutdown_release_logs(bool has_handle) {
   CHECK(submit(0) == MAKO_RAFT_OK && sem_wait(&applied) == 0 && watermark() == 0);
   hold_a_log();
   CHECK(promise(1, 10) == MAKO_RAFT_OK && sem_wait(&applied) == 0);
+  while (replay_floor() != 10) sched_yield();
   CHECK(last_log.slot == 2 && last_log.is_own && last_log.cut == MAKO_RAFT_NO_CUT);
 
   CHECK(pthread_create(&worker, NULL, work, NULL) == 0 && sem_wait(&entered) == 0);

@@ -197,6 +197,18 @@ mod tests {
     }
 
     #[test]
+    fn only_a_peer_at_level_10_is_told_the_format_of_the_host() {
+        for (max, expected) in [(Level::COMPRESSION, 0), (Level::HOST_FORMATS, 2)] {
+            let peer = Peer { levels: Some(Levels { min: Level(0), max }), ..Peer::default() };
+            let mut standing = standing(None);
+            standing.host_format = 2;
+            let mut message = PeerMessage::Standing(standing);
+            downgrade(&mut message, Some(&peer));
+            assert!(matches!(message, PeerMessage::Standing(it) if it.host_format == expected));
+        }
+    }
+
+    #[test]
     fn a_peer_at_level_0_is_told_that_a_witness_has_lost_logs() {
         for (max, expected) in [(Level(0), (false, true)), (Level::LOG_STARTS, (true, false))] {
             let peer = Peer { levels: Some(Levels { min: Level(0), max }), ..Peer::default() };

@@ -78,7 +78,12 @@ impl Floor {
     }
 
     /// The host is given the next delivery of `partition`, which has these transactions.
-    pub fn applied(&mut self, partition: usize, given: &[Transaction], cut: Option<u64>) -> Checked {
+    pub fn applied(
+        &mut self,
+        partition: usize,
+        given: &[Transaction],
+        cut: Option<u64>,
+    ) -> Checked {
         let (number, overtaker) = self.waiting[partition].pop_front().expect("it was queued");
         let timestamps = given.iter().map(|it| it.timestamp).filter(|&it| it > 0);
         if timestamps.clone().chain(overtaker).any(|it| it <= self.published) {

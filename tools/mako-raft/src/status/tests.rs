@@ -51,6 +51,18 @@ fn a_speculative_leader_and_an_earlier_version_are_healthy() {
 }
 
 #[test]
+fn a_format_that_is_held_back_is_mentioned_once_and_is_healthy() {
+    let answer = |role, state| {
+        let mut answer = in_state(role, state);
+        answer["host_format"] = json!({ "declared": 1, "note": "p2 holds it back" });
+        Ok(answer)
+    };
+    let answers = [("p1", answer("leader", "speculative")), ("p2", answer("follower", "clean"))];
+    health(&answers).unwrap();
+    assert_eq!(described(&answers).matches("p2 holds it back.\n").count(), 1);
+}
+
+#[test]
 fn divergence_outranks_a_missing_replica_but_not_an_outage() {
     let mut answers = [
         ("p1", Ok(in_state("leader", "speculative"))),
