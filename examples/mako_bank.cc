@@ -3,9 +3,9 @@
 //   mako_bank PROCESS SHARD_FILE MAKO_SHARD_CONFIG WORKERS [REPORT_EVERY]
 //
 // Whichever replica leads moves money between the accounts of a branch, as fast as it can. An
-// account exists only while its balance is not zero. Each worker numbers its transactions, and
-// reports every REPORT_EVERY of them (default 100,000) once they are durable. In a cluster, the
-// accounts of each branch are spread over the shards.
+// account exists only while its balance is not zero, and has an overdraft limit. Each worker
+// numbers its transactions, and reports every REPORT_EVERY of them (default 100,000) once they are
+// durable. In a cluster, the accounts of each branch are spread over the shards.
 #include <mako_raft/worker.h>
 
 #include <chrono>
@@ -24,6 +24,7 @@
 
 namespace {
 
+using mako_raft::Deadline;
 using mako_raft::Outcome;
 using mako_raft::Receipt;
 using mako_raft::Table;
@@ -31,6 +32,8 @@ using mako_raft::Txn;
 
 constexpr unsigned kBranches = 1000;
 constexpr unsigned kAccountsPerBranch = 8;
+constexpr int64_t kOverdraftLimit = 20;
+constexpr std::chrono::seconds kRequestTimeout(5);
 
 struct Bank {
   mako_raft::Database& database;
@@ -45,6 +48,9 @@ int64_t number_in(const std::optional<std::string>& value) {
   return value ? std::stoll(*value) : 0;
 }
 
+// The keys of a branch's accounts begin with this.
+std::string prefix_of(unsigned branch) { return std::to_string(branch) + '/'; }
+
 struct Account {
   Table& table;
   std::string key;
@@ -52,17 +58,28 @@ struct Account {
 
 Account find_account(const Bank& bank, unsigned branch, unsigned number) {
   return {*bank.accounts[number % bank.accounts.size()],
-          std::to_string(branch) + '/' + std::to_string(number)};
+          prefix_of(branch) + std::to_string(number)};
 }
 
-int64_t balance_of(Txn& txn, const Account& account) {
-  return number_in(txn.get(account.table, account.key));
-}
+// The refusal of a request. Nothing is written.
+struct OverdraftRefused {};
 
 void deposit(Txn& txn, const Account& account, int64_t amount, const std::string& memo) {
-  const int64_t balance = balance_of(txn, account) + amount;
+  const int64_t balance = number_in(txn.get(account.table, account.key)) + amount;
+  if (amount < 0 && balance < -kOverdraftLimit) throw OverdraftRefused();
   if (balance == 0) return txn.remove(account.table, account.key);
   txn.put(account.table, account.key, std::to_string(balance) + ' ' + memo);
+}
+
+int64_t total_of(Txn& txn, const Bank& bank, unsigned branch) {
+  const std::string prefix = prefix_of(branch);
+  int64_t total = 0;
+  for (Table* const table : bank.accounts) {
+    for (const Txn::Row& row : txn.scan(*table, prefix, prefix + '~', kAccountsPerBranch)) {
+      total += std::stoll(row.value);
+    }
+  }
+  return total;
 }
 
 // A service would keep each client's reply here, and send it once the outcome is final.
@@ -70,21 +87,24 @@ class Replies {
  public:
   Replies(const Bank& bank, unsigned worker) : bank_(bank), worker_(worker) {}
 
-  void add(Receipt receipt, int64_t number) {
-    if (std::exchange(leadership_, receipt.leadership) != receipt.leadership) {
-      report("continues after", number - 1);
+  // A refusal has no number. It rests on reads, so it has to wait as well.
+  void add(Receipt receipt, std::optional<int64_t> number) {
+    if (number && std::exchange(leadership_, receipt.leadership) != receipt.leadership) {
+      report("continues after", *number - 1);
     }
     waiting_.push_back({receipt, number});
   }
 
-  void send_final_ones() {
+  // By default it waits for none of them.
+  void send_final_ones(Deadline deadline = Deadline()) {
     int64_t durable = 0;
     int64_t dropped = 0;
     int64_t unknown = 0;
     for (; !waiting_.empty(); waiting_.pop_front()) {
-      const Outcome outcome = bank_.database.outcome(waiting_.front().receipt);
+      const Waiting& oldest = waiting_.front();
+      const Outcome outcome = bank_.database.wait_for_outcome(oldest.receipt, deadline);
       if (outcome == Outcome::kPending) break;
-      if (outcome == Outcome::kDurable) durable = waiting_.front().number;
+      if (outcome == Outcome::kDurable) durable = oldest.number.value_or(durable);
       dropped += outcome == Outcome::kDropped ? 1 : 0;
       unknown += outcome == Outcome::kUnknown ? 1 : 0;
     }
@@ -96,7 +116,7 @@ class Replies {
  private:
   struct Waiting {
     Receipt receipt;
-    int64_t number;
+    std::optional<int64_t> number;
   };
 
   void report(const char* what, int64_t number) const {
@@ -110,36 +130,58 @@ class Replies {
   int64_t reported_ = 0;
 };
 
-void work(const Bank& bank, unsigned id) {
-  mako_raft::Worker worker(bank.database);
-  Replies replies(bank, id);
-  std::mt19937 random(std::random_device{}());
-  for (; !bank.database.has_shut_down(); replies.send_final_ones()) {
-    // A former leader still owes its clients their replies.
-    if (!bank.database.wait_until_executing(std::chrono::milliseconds(10))) continue;
-    const unsigned branch = random() % kBranches;
-    const unsigned payer = random() % kAccountsPerBranch;
-    const unsigned payee = random() % kAccountsPerBranch;
-    const std::string memo(random() % 200, '.');
-    int64_t number = 0;
-    int64_t total = 0;
-    const std::optional<Receipt> receipt = worker.execute([&](Txn& txn) {
-      deposit(txn, find_account(bank, branch, payer), -1, memo);
-      deposit(txn, find_account(bank, branch, payee), 1, memo);
-      total = 0;
-      for (unsigned account = 0; account < kAccountsPerBranch; ++account) {
-        total += balance_of(txn, find_account(bank, branch, account));
-      }
-      number = number_in(txn.get(bank.journal, std::to_string(id))) + 1;
-      txn.put(bank.journal, std::to_string(id), std::to_string(number));
-    });
-    if (receipt && total != 0) {
+void transfer(const Bank& bank, unsigned id, mako_raft::Worker& worker, Replies& replies) {
+  static thread_local std::mt19937 random(std::random_device{}());
+  const unsigned branch = random() % kBranches;
+  const Account payer = find_account(bank, branch, random() % kAccountsPerBranch);
+  const Account payee = find_account(bank, branch, random() % kAccountsPerBranch);
+  const std::string memo(random() % 200, '.');
+  int64_t number = 0;
+  int64_t total = 0;
+  const auto transaction = [&](Txn& txn) {
+    deposit(txn, payer, -1, memo);
+    deposit(txn, payee, 1, memo);
+    total = total_of(txn, bank, branch);
+    number = number_in(txn.get(bank.journal, std::to_string(id))) + 1;
+    txn.put(bank.journal, std::to_string(id), std::to_string(number));
+  };
+  try {
+    const std::optional<Receipt> receipt =
+        worker.execute(transaction, std::chrono::steady_clock::now() + kRequestTimeout);
+    if (!receipt) return;
+    if (total != 0) {
       std::fprintf(stderr, "the accounts of branch %u add up to %" PRId64 "\n", branch, total);
       std::abort();
     }
-    if (receipt) replies.add(*receipt, number);
+    replies.add(*receipt, number);
+  } catch (const OverdraftRefused&) {
+    if (const std::optional<Receipt> receipt = worker.receipt())
+      replies.add(*receipt, std::nullopt);
+  } catch (const mako_raft::DeadlineExceeded& error) {
+    std::printf("worker %u: gives up a request: %s\n", id, error.what());
   }
-  replies.send_final_ones();
+}
+
+void work(const Bank& bank, unsigned id) {
+  constexpr std::chrono::milliseconds kIdleTime(100);
+  mako_raft::Worker worker(bank.database);
+  Replies replies(bank, id);
+  std::string known_leader;
+  while (!bank.database.has_shut_down()) {
+    if (bank.database.wait_until_executing(kIdleTime)) {
+      transfer(bank, id, worker, replies);
+      replies.send_final_ones();
+      continue;
+    }
+    // A former leader still owes its clients their replies.
+    replies.send_final_ones(std::chrono::steady_clock::now() + kIdleTime);
+    // A service would redirect its clients there.
+    const std::optional<mako_raft::ShardLeader> leader = bank.database.leader();
+    if (id == 0 && leader && std::exchange(known_leader, leader->name) != leader->name) {
+      std::printf("the leader is %s at %s\n", leader->name.c_str(), leader->host.c_str());
+    }
+  }
+  replies.send_final_ones(mako_raft::kNoDeadline);
 }
 
 void run(const std::vector<std::string>& arguments) {

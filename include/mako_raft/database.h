@@ -3,15 +3,16 @@
 // cluster, its transactions can use the tables of the other shards.
 //
 // docs/mako.md has the edits that Mako needs, and examples/mako_bank.cc is a whole application. It
-// needs C++17 and the names of Mako's tree of November 2025. mako_raft::detail is internal.
+// needs C++17 and one of the trees of Mako that it names. mako_raft::detail is internal.
 #ifndef MAKO_RAFT_DATABASE_H
 #define MAKO_RAFT_DATABASE_H
 
+#include <atomic>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <mako.hh>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -21,10 +22,15 @@
 #include <utility>
 #include <vector>
 
+#include "cluster.h"
+#include "database/deadline.h"
 #include "database/edits.h"
+#include "database/executor.h"
 #include "database/host.h"
+#include "database/local_table.h"
 #include "database/outcomes.h"
 #include "database/process.h"
+#include "database/schema.h"
 #include "database/shards/caller.h"
 #include "database/shards/remote_table.h"
 #include "digest.h"
@@ -45,6 +51,9 @@ struct DatabaseOptions {
   std::chrono::milliseconds flush_interval{5};
   // SIGINT and SIGTERM end wait_for_exit.
   bool handles_signals = true;
+  // No transaction begins while this many bytes of logs are not durable yet, for example because
+  // one worker's function blocks. They take about three times as much memory.
+  size_t max_pending_bytes = size_t{128} << 20U;
 };
 
 // A process has one. Methods throw std::runtime_error if they fail.
@@ -59,11 +68,12 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     return std::shared_ptr<Database>(new Database(options, /*needs_new_edits=*/true));
   }
 
-  // Mako numbers tables in the order of these calls, so it must be the same on all replicas and in
-  // all later versions of the application. In a cluster, every shard has a table of this name.
+  // Mako numbers tables in the order of these calls, so it must be the same in all processes, and a
+  // later version of the application must open new tables last. A process whose order differs from
+  // its shard's fails. In a cluster, every shard has a table of this name.
   Table& open_table(const std::string& name) { return open_table(name, shard()); }
   Table& open_table(const std::string& name, uint32_t shard) {
-    if (shard >= shards()) throw std::runtime_error("there is no shard " + std::to_string(shard));
+    require_shard(shard);
     for (uint32_t each = 0; each < shards(); ++each) open_index(name, static_cast<int>(each));
     return *open_index(name, static_cast<int>(shard));
   }
@@ -75,7 +85,7 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   // Joins the shard. It returns at once, whether or not this replica is going to lead.
   void start() {
     if (host_) throw std::runtime_error("the database has been started already");
-    host_ = create_host();
+    host_ = create_host(schema_, {edits_, options_.flush_interval, options_.max_pending_bytes});
     // The library keeps the database alive for as long as it may call the host.
     const std::shared_ptr<detail::Host> host(shared_from_this(), host_.get());
     mako_raft_set_read_only_logs(true);  // unlike Mako's replay, ours does not write into a log
@@ -83,15 +93,14 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     register_streamed_snapshots(
         0, SaveMode::kLiveScan, [host](SnapshotWriter& writer) { host->save(writer); },
         [host](SnapshotReader& reader) { host->load(reader); });
-    register_digest(0, shards() > 1 ? detail::kClusterDigestVersion : detail::kDigestVersion,
-                    [host] { return host->digest(); });
+    detail::register_digest(
+        0, [host] { return host->digest_version(); }, [host] { return host->digest(); });
+    for (uint32_t id = 0; id < workers(); ++id) slots_.emplace_back(*host_, schema_, id);
     if (::setup2(0, 0) != 0) {
       throw std::runtime_error("the replica could not start; see the message above");
     }
     for (uint32_t id = 0; id < workers(); ++id) {
-      timers_.emplace_back([host = host_.get(), id, interval = options_.flush_interval] {
-        while (host->gate().wait_for_tick(interval)) host->tick(id);
-      });
+      timers_.emplace_back([host = host_.get(), id] { host->run_timer(id); });
     }
   }
 
@@ -108,10 +117,22 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
   }
   bool has_shut_down() const { return host().gate().has_ended(); }
 
+  // The process that leads this shard, if this replica knows one. It may not be executing yet.
+  std::optional<ShardLeader> leader() const {
+    mako_raft_cluster_leader found;
+    if (!host_ || !mako_raft_get_leader(&found)) return std::nullopt;
+    return ShardLeader{found.name, found.host, found.port};
+  }
+
   // For the last transaction that this thread has committed.
   static Receipt last_receipt() { return this_worker().receipt; }
   // It does not wait, and any thread may call it.
   Outcome outcome(Receipt receipt) const { return host().outcomes().of(receipt); }
+  // Returns kPending only at the deadline. Any thread may call it, but not inside a transaction.
+  Outcome wait_for_outcome(Receipt receipt, Deadline deadline = kNoDeadline) const {
+    if (this_worker().is_inside) throw std::runtime_error("a transaction cannot await an outcome");
+    return host().outcomes().wait_for(receipt, deadline);
+  }
 
   // Returns after request_exit, a signal, or a failure of this replica. Call shut_down next.
   static void wait_for_exit() { detail::ExitRequest::wait(); }
@@ -127,60 +148,68 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     host().gate().end();
     host().stop_serving_shards();
     for (std::thread& timer : std::exchange(timers_, {})) timer.join();
-    if (const char* const failure = host().failure()) return failure;
+    if (std::optional<std::string> failure = host().failure()) return failure;
     if (!is_clean) return detail::kReplicaFailed;
     return std::nullopt;
   }
 
-  // The methods of abstract_db. Mako never frees a worker, so each thread begins and ends once.
+  // The methods of abstract_db.
 
   using mbta_wrapper::open_index;
   abstract_ordered_index* open_index(const std::string& name, int shard) override {
-    abstract_ordered_index* const table = mbta_wrapper::open_index(name, shard);
-    if (shard < 0 || static_cast<uint32_t>(shard) == this->shard()) return table;
-    const int id = table->get_table_id();
-    global_table_instances[id] = &remote_tables_.try_emplace(id, name, id, this).first->second;
-    return global_table_instances[id];
+    const uint32_t owner = shard < 0 ? this->shard() : static_cast<uint32_t>(shard);
+    require_shard(owner);
+    const int number = schema_.open(owner, name);
+    mbta_ordered_index* const table = global_table_instances[owner * detail::kLastTable + number];
+    table->set_table_name(name);
+    return table;
   }
 
-  void thread_init(bool is_loader, int source = 0) override {
+  // Replay needs every table.
+  void close_index(abstract_ordered_index*) override {}
+
+  void thread_init(bool is_loader, int = 0) override {
     if (is_loader) throw std::runtime_error("insert the initial rows with ordinary transactions");
-    const std::lock_guard<std::mutex> guard(detail::thread_init_mutex);
-    if (started_workers_ == workers()) {
-      throw std::runtime_error("there are more workers than the shard has partitions");
+    if (this_worker().slot != nullptr) throw std::runtime_error("this thread is a worker already");
+    host();
+    for (WorkerSlot& slot : slots_) {
+      if (slot.is_taken.exchange(true)) continue;
+      slot.executor.attach();
+      this_worker().slot = &slot;
+      detail::this_caller = slot.caller ? &*slot.caller : nullptr;
+      return;
     }
-    mbta_wrapper::thread_init(false, source);
-    ++started_workers_;
-    this_worker().partition = &host().partitions().at(TThread::getPartitionID());
-    if (shards() > 1) {
-      detail::this_caller = &callers_.emplace_back(host().epoch(), TThread::getPartitionID());
-    }
+    throw std::runtime_error("there are more workers than the shard has partitions");
   }
 
   void thread_end() override {
-    leave();
-    detail::Partition* const partition = std::exchange(this_worker().partition, nullptr);
-    if (partition == nullptr) return;
+    if (this_worker().is_inside) abort_txn_local(nullptr);
+    WorkerSlot* const slot = std::exchange(this_worker().slot, nullptr);
+    if (slot == nullptr) return;
     detail::this_caller = nullptr;
-    const std::lock_guard<std::mutex> guard(*partition);
-    detail::submit_batch(pending_batch, TThread::getPartitionID());
-    partition->set_batch(nullptr);
+    const std::lock_guard<std::mutex> guard(slot->partition);
+    detail::submit_batch(pending_batch, slot->id);
+    slot->partition.set_batch(nullptr);
+    detail::Executor::detach();
+    slot->is_taken = false;
   }
 
   void* new_txn(uint64_t flags, str_arena& arena, void* buffer,
                 TxnProfileHint hint = HINT_DEFAULT) override {
-    // Replay and the other threads of this header have no partition.
-    if (this_worker().partition != nullptr) {
-      while (!try_enter() && wait_until_executing()) continue;
+    // Helpers and loaders are not workers.
+    if (this_worker().slot != nullptr) {
+      while (!try_enter(kNoDeadline) && wait_until_executing()) continue;
     }
+    detail::Executor::current().reset();
     void* const transaction = mbta_wrapper::new_txn(flags, arena, buffer, hint);
+    detail::Rcu::fence();
     if (detail::this_caller != nullptr) detail::this_caller->begin();
     return transaction;
   }
 
   bool commit_txn(void* transaction) override {
     WorkerState& worker = this_worker();
-    if (worker.partition == nullptr) return mbta_wrapper::commit_txn(transaction);
+    if (worker.slot == nullptr) return mbta_wrapper::commit_txn(transaction);
     if (!worker.is_inside) throw abstract_abort_exception();
     mbta_wrapper::commit_txn(transaction);
     if (detail::this_caller != nullptr) detail::this_caller->install();
@@ -203,22 +232,36 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
 
  protected:
   // Without `needs_new_edits`, Mako may have only those of version 0.3.0.
-  Database(const DatabaseOptions& options, bool needs_new_edits) : options_(options) {
-    if (options.flush_interval.count() <= 0)
-      throw std::runtime_error("flush_interval must be positive");
-    detail::ExitRequest::listen(options.handles_signals);
-    BenchmarkConfig::getInstance().setIsReplicated(1);
-    detail::set_up_library(BenchmarkConfig::getInstance());
-    initWithDB();  // sets up Mako's allocator; the empty database that it returns is not needed
-    init();
+  Database(const DatabaseOptions& options, bool needs_new_edits)
+      : options_(checked(options)), schema_(set_up_process(options)) {
+    for (uint32_t id = 0; id <= shards() * detail::kLastTable; ++id) {
+      // Mako does not use the id 0.
+      if (id == 0 || (id - 1) / detail::kLastTable == shard()) {
+        install_table<detail::LocalTable>(std::to_string(id), static_cast<int>(id));
+      } else {
+        install_table<detail::RemoteTable>(std::to_string(id), static_cast<int>(id));
+      }
+    }
     check_edits(needs_new_edits || shards() > 1);
   }
 
-  virtual std::unique_ptr<detail::Host> create_host() {
-    return std::make_unique<detail::Host>(*this, has_new_edits());
+  // Replaces the table with this id. Call it before the start.
+  template <class Kind>
+  Kind& install_table(const std::string& name, int id) {
+    auto table = std::make_unique<Kind>(name, id, this);
+    Kind& installed = *table;
+    tables_.push_back(std::move(table));
+    if (global_table_instances.size() <= static_cast<size_t>(id)) {
+      global_table_instances.resize(id + 1);
+    }
+    global_table_instances[id] = &installed;
+    return installed;
   }
 
-  bool has_new_edits() const { return has_new_edits_; }
+  virtual std::unique_ptr<detail::Host> create_host(detail::Schema& schema,
+                                                    const detail::HostSettings& settings) {
+    return std::make_unique<detail::Host>(*this, schema, settings);
+  }
 
   detail::Host& host() const {
     if (!host_) throw std::runtime_error("the database has not been started");
@@ -228,8 +271,24 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
  private:
   friend class Worker;
 
+  // What a worker needs. Another thread can take it over when that worker has ended.
+  struct WorkerSlot {
+    WorkerSlot(detail::Host& host, detail::Schema& schema, uint32_t number)
+        : id(number),
+          partition(host.partitions()[number]),
+          executor(static_cast<int>(number), number, &partition.retired_versions()) {
+      if (shards() > 1) caller.emplace(host.epoch(), schema, number);
+    }
+
+    const uint32_t id;
+    detail::Partition& partition;
+    detail::Executor executor;
+    std::optional<detail::Caller> caller;
+    std::atomic<bool> is_taken{false};
+  };
+
   struct WorkerState {
-    detail::Partition* partition = nullptr;
+    WorkerSlot* slot = nullptr;
     // It holds the partition's lock, for a transaction that the gate has admitted.
     bool is_inside = false;
     Receipt receipt;
@@ -240,30 +299,53 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     return state;
   }
 
+  static void require_shard(uint32_t shard) {
+    if (shard >= shards()) throw std::runtime_error("there is no shard " + std::to_string(shard));
+  }
+
+  static const DatabaseOptions& checked(const DatabaseOptions& options) {
+    if (options.flush_interval.count() <= 0 || options.max_pending_bytes == 0) {
+      throw std::runtime_error("flush_interval and max_pending_bytes must be positive");
+    }
+    return options;
+  }
+
+  // Returns the number of this shard.
+  static uint32_t set_up_process(const DatabaseOptions& options) {
+    detail::ExitRequest::listen(options.handles_signals);
+    BenchmarkConfig::getInstance().setIsReplicated(1);
+    detail::set_up_library(BenchmarkConfig::getInstance());
+    detail::set_up_mako(BenchmarkConfig::getInstance());
+    return shard();
+  }
+
   void check_edits(bool needs_new_edits) {
-    const detail::Edits edits = detail::find_edits(*this);
-    has_new_edits_ = needs_new_edits || edits.has_begun_new_edits();
-    if (const std::string missing = edits.missing(has_new_edits_); !missing.empty()) {
+    edits_ = detail::find_edits(*this);
+    const bool has_new_edits = needs_new_edits || edits_.has_begun_new_edits();
+    if (const std::string missing = edits_.missing(has_new_edits); !missing.empty()) {
       throw std::runtime_error("Mako lacks edits that docs/mako.md describes: " + missing);
     }
 #ifndef FAIL_NEW_VERSION
     // Mako would otherwise read the low digit of a wide timestamp as an earlier epoch.
-    if (has_new_edits_) throw std::runtime_error("wide timestamps need FAIL_NEW_VERSION turned on");
+    if (has_new_edits) throw std::runtime_error("wide timestamps need FAIL_NEW_VERSION turned on");
 #endif
-    if (has_new_edits_) return;
-    mako_raft_log(/*level=*/2,
-                  "Mako has only the edits of version 0.3.0, so a deposed leader must reload, and "
-                  "the shard stops after 420 million transactions; see docs/mako.md");
+    for (const std::string& warning : edits_.warnings())
+      mako_raft_log(/*level=*/2, warning.c_str());
   }
 
-  bool try_enter() {
+  // Returns false if this replica does not execute. Throws DeadlineExceeded.
+  bool try_enter(Deadline deadline) {
     WorkerState& worker = this_worker();
     if (worker.is_inside) return true;
-    if (worker.partition == nullptr) throw std::runtime_error("this thread is not a worker");
-    worker.partition->lock();
+    if (worker.slot == nullptr) throw std::runtime_error("this thread is not a worker");
+    // Without the lock, so that the timer can let the watermark pass this partition.
+    if (!host_->gate().wait_for_room(deadline)) {
+      throw DeadlineExceeded("earlier transactions have not become durable by the deadline");
+    }
+    worker.slot->partition.lock();
     // A stop closes the gate and then takes each lock, so it waits for every admitted transaction.
     worker.is_inside = host_->gate().admits();
-    if (!worker.is_inside) worker.partition->unlock();
+    if (!worker.is_inside) worker.slot->partition.unlock();
     return worker.is_inside;
   }
 
@@ -271,19 +353,19 @@ class Database : public mbta_wrapper, public std::enable_shared_from_this<Databa
     WorkerState& worker = this_worker();
     if (!std::exchange(worker.is_inside, false)) return;
     if (detail::this_caller != nullptr) detail::this_caller->abort();
-    worker.partition->set_batch(pending_batch);
-    if (worker.partition->is_flush_due()) worker.partition->flush();
-    worker.partition->unlock();
+    detail::Partition& partition = worker.slot->partition;
+    partition.set_batch(pending_batch);
+    if (partition.is_flush_due()) partition.flush();
+    partition.unlock();
   }
 
   const DatabaseOptions options_;
-  bool has_new_edits_ = false;
+  detail::Schema schema_;
+  detail::Edits edits_;
+  std::vector<std::unique_ptr<mbta_ordered_index>> tables_;
   std::unique_ptr<detail::Host> host_;
+  std::deque<WorkerSlot> slots_;
   std::vector<std::thread> timers_;
-  std::map<int, detail::RemoteTable> remote_tables_;
-  // These two are guarded by thread_init_mutex.
-  uint32_t started_workers_ = 0;
-  std::deque<detail::Caller> callers_;
 };
 
 }  // namespace mako_raft

@@ -22,7 +22,7 @@ namespace mako_raft {
 namespace detail {
 
 struct DigestFunction {
-  uint32_t version;
+  std::function<uint32_t()> version;
   std::function<uint64_t()> hash;
 
   static bool call(void* context, uint32_t partition, uint64_t* digest,
@@ -30,7 +30,7 @@ struct DigestFunction {
     const DigestFunction& self = *static_cast<const DigestFunction*>(context);
     try {
       *digest = self.hash();
-      *version = self.version;
+      *version = self.version();
       return true;
     } catch (const std::exception& error) {
       log_failure(partition, error.what());
@@ -52,6 +52,21 @@ struct DigestFunction {
   }
 };
 
+// `version` is called after each digest.
+static inline void register_digest(uint32_t partition, std::function<uint32_t()> version,
+                                   std::function<uint64_t()> hash) {
+  typedef DigestFunction Function;
+  withdraw_when_unloaded();
+  const mako_raft_status status =
+      hash ? mako_raft_register_digest(partition, &Function::call,
+                                       new Function{std::move(version), std::move(hash)},
+                                       &Function::destroy)
+           : mako_raft_register_digest(partition, nullptr, nullptr, nullptr);
+  if (status != MAKO_RAFT_OK) {
+    throw std::runtime_error(std::string("register_digest: ") + mako_raft_last_error());
+  }
+}
+
 }  // namespace detail
 
 // Registers the function that hashes the database of `partition`. If one database serves all
@@ -64,15 +79,8 @@ struct DigestFunction {
 // Call this after setup. Throws std::runtime_error if the registration is refused.
 static inline void register_digest(uint32_t partition, uint32_t version,
                                    std::function<uint64_t()> hash) {
-  typedef detail::DigestFunction Function;
-  detail::withdraw_when_unloaded();
-  const mako_raft_status status =
-      hash ? mako_raft_register_digest(partition, &Function::call,
-                                       new Function{version, std::move(hash)}, &Function::destroy)
-           : mako_raft_register_digest(partition, nullptr, nullptr, nullptr);
-  if (status != MAKO_RAFT_OK) {
-    throw std::runtime_error(std::string("register_digest: ") + mako_raft_last_error());
-  }
+  detail::register_digest(
+      partition, [version] { return version; }, std::move(hash));
 }
 
 // Whether the digest that this thread computes is no longer wanted. The function should then return

@@ -6,6 +6,7 @@
 #include <cstring>
 #include <mako.hh>
 #include <stdexcept>
+#include <string>
 #include <string_view>
 
 #include "timestamps.h"
@@ -49,9 +50,23 @@ class ByteReader {
     return result;
   }
 
+  std::string_view text() { return bytes(number<uint32_t>()); }
+
  private:
   std::string_view rest_;
 };
+
+// ByteReader reads what these two append.
+
+template <class Number>
+void append_number(std::string& bytes, const Number& number) {
+  bytes.append(reinterpret_cast<const char*>(&number), sizeof number);
+}
+
+inline void append_text(std::string& bytes, std::string_view text) {
+  append_number(bytes, static_cast<uint32_t>(text.size()));
+  bytes += text;
+}
 
 // Mako's markers are no longer than a trailer.
 inline bool is_batch(std::string_view log) { return log.size() > sizeof(BatchTrailer); }

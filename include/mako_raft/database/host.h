@@ -4,23 +4,29 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <mako.hh>
 #include <mutex>
 #include <optional>
 #include <stdexcept>
+#include <string>
 #include <string_view>
 #include <thread>
 
 #include "../failover.h"
 #include "../streamed_snapshots.h"
 #include "batch.h"
+#include "edits.h"
 #include "gate.h"
 #include "load.h"
+#include "node_pool.h"
 #include "outcomes.h"
 #include "partition.h"
 #include "process.h"
+#include "purger.h"
+#include "schema.h"
 #include "shards/server.h"
 #include "snapshot.h"
 #include "tables.h"
@@ -44,14 +50,30 @@ inline uint32_t snapshot_threads() {
   return std::min(mako_raft_partitions(), std::thread::hardware_concurrency());
 }
 
+struct HostSettings {
+  Edits edits;
+  std::chrono::milliseconds flush_interval;
+  size_t max_pending_bytes;
+};
+
 class Host : public FailoverHost {
  public:
-  // `has_new_edits`: Mako can undo, and has wide timestamps.
-  Host(abstract_db& database, bool has_new_edits)
-      : has_new_edits_(has_new_edits), tables_(database, snapshot_threads()) {
-    for (uint32_t id = 0; id < mako_raft_partitions(); ++id) partitions_.emplace_back(id, epoch_);
+  Host(abstract_db& database, Schema& schema, const HostSettings& settings)
+      : has_new_edits_(settings.edits.calls_reclaim),
+        flush_interval_(settings.flush_interval),
+        schema_(schema),
+        tables_(database, snapshot_threads()),
+        purger_(tables_, mako_raft_partitions(), settings.edits.allows_purging(), &replay_floor),
+        gate_(settings.max_pending_bytes) {
+    for (uint32_t id = 0; id < mako_raft_partitions(); ++id) {
+      partitions_.emplace_back(id, epoch_, gate_);
+    }
+    partitions_[0].set_flush_hook([this] {
+      if (gate_.is_open()) submit_table_marker();
+    });
     set_wide(false);
-    if (epoch_.cluster()) server_.emplace(database, gate_, epoch_);
+    mako_raft_set_host_format(kHostFormat);
+    if (epoch_.cluster()) server_.emplace(database, gate_, epoch_, schema, partitions_);
   }
 
   Gate& gate() { return gate_; }
@@ -64,26 +86,39 @@ class Host : public FailoverHost {
     if (server_) server_->stop();
   }
 
-  // Why the process must exit, or null.
-  const char* failure() const { return failure_; }
+  // Why the process must exit. It is the first reason, which the others follow from.
+  std::optional<std::string> failure() {
+    const std::lock_guard<std::mutex> guard(failure_mutex_);
+    return failure_;
+  }
+
   void fail(const char* reason) {
-    failure_ = reason;
+    const std::lock_guard<std::mutex> guard(failure_mutex_);
+    if (!failure_) failure_ = reason;
     ExitRequest::post();
   }
 
-  // Called regularly while the gate is open, on one thread for each partition. A full queue blocks
-  // a flush until the other partitions have advanced, so one thread cannot serve all.
-  void tick(uint32_t id) {
-    Partition& partition = partitions_[id];
-    const std::unique_lock<std::mutex> lock(partition, std::try_to_lock);
-    if (!lock) return partition.request_flush();
-    if (!gate_.is_open()) return;
-    partition.flush();
-    if (id == 0 && !gate_.has_timestamps()) pass_limit();
+  // Flushes a partition and frees its garbage, until the gate has ended. A full queue blocks a
+  // flush until the other partitions have advanced, so each partition needs its own thread.
+  void run_timer(uint32_t id) {
+    constexpr std::chrono::milliseconds kIdleInterval(100);
+    for (std::chrono::milliseconds pause = flush_interval_; gate_.sleep(pause);) {
+      if (gate_.is_open()) flush(id);
+      // Promises move the watermark without a callback.
+      if (id == 0) outcomes_.wake_waiters();
+      const Purger::Progress progress = collect_garbage(id);
+      if (progress == Purger::Progress::kBusy) {
+        pause = {};
+      } else {
+        const bool is_idle = progress == Purger::Progress::kIdle && !gate_.is_open();
+        pause = is_idle ? kIdleInterval : flush_interval_;
+      }
+    }
   }
 
   uint64_t timestamp(uint32_t partition, const char* data, size_t size) override {
     const std::string_view log(data, size);
+    if (TableMarker::is_one(log)) return TableMarker::decode(log).timestamp;
     // The initial rows depend on nothing, and must not wait for the partitions that are still idle.
     if (is_loader_thread || !is_batch(log) || log == kWideMarker) return 0;
     const uint64_t newest = widen(last_timestamp_bits(log), latest_timestamp());
@@ -92,24 +127,24 @@ class Host : public FailoverHost {
   }
 
   void apply(const CommittedLog& committed) override {
-    if (committed.is_own) return note_watermark(committed);
-    outcomes_.end_leadership(0, Outcome::kUnknown);
+    committed.is_own ? note_watermark(committed) : give_up_leadership();
     const std::string_view log(committed.data, committed.size);
-    if (log.size() == mako::ADVANCER_MARKER_NUM) is_populated_ = true;
-    if (log == kWideMarker) return set_wide(true);
-    if (!is_batch(log)) return;
-    const uint64_t newest =
-        committed.timestamp != 0 ? committed.timestamp : last_timestamp_bits(log);
-    if (committed.timestamp == 0) note_stored(newest);
-    Tables::attach_thread(kFirstApplyThread + committed.partition);
-    for_each_write(log, newest, [&](int table, const RowView& row) {
-      if (row.timestamp <= committed.cut) tables_.put_if_newer(table - id_offset_, row);
-    });
+    if (TableMarker::is_one(log)) {
+      if (committed.timestamp <= committed.cut) record_tables(TableMarker::decode(log));
+    } else if (log == kWideMarker) {
+      set_wide(true);
+    } else if (is_batch(log)) {
+      apply_batch(committed);
+    } else if (log.size() == mako::ADVANCER_MARKER_NUM) {
+      is_populated_ = true;
+    }
   }
 
   void start_executing(uint64_t after, bool is_takeover) override {
     continue_after(std::max<uint64_t>(after, newest_stored_));
     epoch_.begin();
+    schema_.forget_uncommitted();
+    may_mark_ = schema_.recorded().has_value();
     if (is_takeover) {
       outcomes_.begin_leadership();
       for (Partition& partition : partitions_) partition.take_kept_batches();
@@ -130,16 +165,18 @@ class Host : public FailoverHost {
   bool has_undo() const override { return has_new_edits_; }
 
   void undo(uint64_t cut) override {
-    Tables::attach_thread(kUndoThread);
     const uint64_t kept = std::max(cut, undo_floor_.load());
+    for (Partition& partition : partitions_) partition.retired_versions().give_back_above(kept);
     for (Partition& partition : partitions_) {
       for (const Partition::KeptBatch& batch : partition.take_kept_batches()) {
         if (batch.newest_timestamp <= kept) continue;
-        for_each_write(batch.bytes, batch.newest_timestamp, [&](int table, const RowView& row) {
-          if (row.timestamp > kept) tables_.rewind(table - id_offset_, row.key, kept);
+        for_each_write(batch.bytes, batch.newest_timestamp, [&](int id, const RowView& row) {
+          if (row.timestamp > kept) rewind(id - id_offset_, row.key, kept);
         });
       }
     }
+    NodePool::donate();
+    keep_rows_so_far();
     // Only now, because an operator may adopt a database whose undo has failed.
     outcomes_.end_leadership(cut, Outcome::kDropped);
   }
@@ -147,30 +184,36 @@ class Host : public FailoverHost {
   // The library has logged the reason.
   void replica_failed(const char*) override { fail(kReplicaFailed); }
 
-  // A live scan is safe because replay keeps the newest write and stores deletions as rows.
-  void save(SnapshotWriter& writer) {
-    Tables::attach_thread(kSaveThread);
-    save_tables(tables_, {is_populated_, is_wide_}, writer);
-  }
+  // A live scan is safe because replay keeps the newest write, and no row that is deleted meanwhile
+  // is purged.
+  void save(SnapshotWriter& writer) { save_tables(tables_, flags(), writer); }
 
   void load(SnapshotReader& reader) {
-    outcomes_.end_leadership(0, Outcome::kUnknown);
-    Tables::attach_thread(kFirstApplyThread);
-    const ShardFlags flags = read_snapshot_header(reader);
-    set_wide(flags.is_wide);
-    note_stored(load_tables(tables_, flags, reader));
-    is_populated_ = flags.is_populated;
+    give_up_leadership();
+    const ShardFlags loaded = read_snapshot_header(reader);
+    stop_on_mismatch([&] { schema_.replace(loaded.names); });
+    set_wide(loaded.is_wide);
+    const auto keeps_purger_out = purger_.begin_load(loaded.names.has_value());
+    note_stored(load_tables(tables_, loaded, reader, [this](int table, const RowView& row) {
+      purger_.note_deletion(0, table, row.key, row.timestamp);
+    }));
+    is_populated_ = loaded.is_populated;
   }
 
-  uint64_t digest() {
-    Tables::attach_thread(kFirstApplyThread);
-    return hash_tables(tables_, {is_populated_, is_wide_});
+  uint64_t digest() { return hash_tables(tables_, flags()); }
+
+  uint32_t digest_version() {
+    if (schema_.recorded()) return kNamedDigestVersion;
+    return epoch_.cluster() ? kClusterDigestVersion : kDigestVersion;
   }
 
  protected:
   // In a cluster, the workers and the helpers wait until every shard has its initial rows.
   virtual void start_workers() {
     if (epoch_.cluster() && epoch_.number() == 0) return epoch_.cluster().finish_load();
+    // New tables are recorded before a transaction can use them.
+    const std::lock_guard<std::mutex> guard(partitions_[0]);
+    submit_table_marker();
     gate_.set_open(true);
   }
 
@@ -181,10 +224,103 @@ class Host : public FailoverHost {
   std::atomic<bool> is_populated_{false};
 
  private:
+  using Clock = std::chrono::steady_clock;
+
+  ShardFlags flags() { return {is_populated_, is_wide_, schema_.recorded()}; }
+
+  void flush(uint32_t id) {
+    if (id == 0) ask_for_host_format();
+    Partition& partition = partitions_[id];
+    const std::unique_lock<std::mutex> lock(partition, std::try_to_lock);
+    if (!lock) return partition.request_flush();
+    if (!gate_.is_open()) return;
+    partition.flush();
+    if (id == 0 && !gate_.has_timestamps()) pass_limit();
+  }
+
+  // The first marker waits until every member can read it.
+  void ask_for_host_format() {
+    constexpr std::chrono::milliseconds kQuestionInterval(100);
+    if (may_mark_ || Clock::now() < next_format_question_) return;
+    next_format_question_ = Clock::now() + kQuestionInterval;
+    if (mako_raft_host_format() >= kHostFormat) may_mark_ = true;
+  }
+
+  // Needs the lock of partition 0, whose batch has been submitted. The marker has a timestamp, so
+  // that a takeover which drops it also drops every later transaction, and needs no reload.
+  void submit_table_marker() {
+    if (!may_mark_ || !gate_.has_timestamps()) return;
+    std::optional<TableNames> names = schema_.take_unrecorded();
+    if (!names) return;
+    const std::string log = TableMarker{take_timestamp(), std::move(*names)}.encode();
+    // After a refusal the library stops the host, and the next start submits it again.
+    mako_raft_submit(log.data(), log.size(), 0, nullptr, nullptr);
+  }
+
+  void record_tables(const TableMarker& marker) {
+    stop_on_mismatch([&] { schema_.record(marker.names); });
+    purger_.note_marker(marker.timestamp);
+  }
+
+  template <class Compare>
+  void stop_on_mismatch(const Compare& compare) {
+    try {
+      compare();
+    } catch (const TableMismatch& mismatch) {
+      fail(mismatch.what());
+      throw;
+    }
+  }
+
+  void apply_batch(const CommittedLog& committed) {
+    // The initial rows include no deletions.
+    if (committed.is_own && committed.timestamp == 0) return;
+    const std::string_view batch(committed.data, committed.size);
+    const uint64_t newest =
+        committed.timestamp != 0 ? committed.timestamp : last_timestamp_bits(batch);
+    if (committed.timestamp == 0) note_stored(newest);
+    const RcuScope one_for_all_rows;
+    for_each_write(batch, newest, [&](int id, const RowView& row) {
+      if (row.timestamp > committed.cut) return;
+      if (!committed.is_own) tables_.put_if_newer(id - id_offset_, row);
+      if (row.value != kTombstone) return;
+      purger_.note_deletion(committed.partition, id - id_offset_, row.key, row.timestamp);
+    });
+  }
+
+  void rewind(int table, std::string_view key, uint64_t cut) {
+    tables_.rewind(table, key, cut);
+    // The purger may have skipped the row while a dropped transaction had revived it.
+    if (const std::optional<uint64_t> deleted_at = tables_.find_deletion(table, key)) {
+      purger_.note_deletion(0, table, key, *deleted_at);
+    }
+  }
+
+  // Returns after a flush interval even if there is more to do.
+  Purger::Progress collect_garbage(uint32_t id) {
+    Partition& partition = partitions_[id];
+    const Clock::time_point end = Clock::now() + flush_interval_;
+    Purger::Progress progress = Purger::Progress::kBusy;
+    do {
+      Rcu::advance();
+      progress = purger_.step(id, partition.retired_versions());
+    } while (progress == Purger::Progress::kBusy && Clock::now() < end);
+    NodePool::donate();
+    const bool keeps_more = partition.release(std::max(watermark(), undo_floor_.load()));
+    return keeps_more ? std::max(progress, Purger::Progress::kWaiting) : progress;
+  }
+
+  // Another leader's log or a snapshot has come, so no undo will.
+  void give_up_leadership() {
+    if (outcomes_.leadership() == 0) return;
+    keep_rows_so_far();
+    outcomes_.end_leadership(0, Outcome::kUnknown);
+  }
+
   void note_watermark(const CommittedLog& own) {
     if (own.cut == MAKO_RAFT_NO_CUT) outcomes_.note_durable(own.timestamp);
-    // Row versions are freed below these.
-    stable_timestamp.store(watermark(), std::memory_order_relaxed);
+    outcomes_.wake_waiters();
+    // With only the edits of version 0.3.0, Mako frees the row versions below this.
     sync_util::sync_logger::setSingleWatermark(static_cast<uint32_t>(watermark()));
   }
 
@@ -216,9 +352,13 @@ class Host : public FailoverHost {
   // sees. Only partition 0 calls it.
   void note_stored(uint64_t newest) { newest_stored_ = std::max(newest_stored_.load(), newest); }
 
+  // Mako can undo, and has wide timestamps.
   const bool has_new_edits_;
+  const std::chrono::milliseconds flush_interval_;
   const int id_offset_ = table_id_offset();
+  Schema& schema_;
   Tables tables_;
+  Purger purger_;
   Gate gate_;
   Epoch epoch_;
   Outcomes outcomes_;
@@ -226,7 +366,11 @@ class Host : public FailoverHost {
   std::atomic<bool> is_wide_{false};
   std::atomic<uint64_t> newest_stored_{0};
   std::atomic<uint64_t> undo_floor_{0};
-  std::atomic<const char*> failure_{nullptr};
+  std::atomic<bool> may_mark_{false};
+  // Only the timer of partition 0 uses it.
+  Clock::time_point next_format_question_;
+  std::mutex failure_mutex_;
+  std::optional<std::string> failure_;
   std::optional<Server> server_;
 };
 

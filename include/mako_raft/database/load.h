@@ -6,6 +6,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -14,6 +15,7 @@
 #include <thread>
 #include <utility>
 
+#include "node_pool.h"
 #include "snapshot_format.h"
 #include "tables.h"
 
@@ -125,15 +127,20 @@ class BlockQueue {
   bool is_closed_ = false;
 };
 
-// Changes only the rows that differ, which on a former leader are few. Emptying the table first
-// would double its memory, because Mako is slow to free erased rows. Returns the newest timestamp.
-inline uint64_t load_block(Tables& tables, const RowBlock& block, bool is_wide) {
+// Gets the table and the row for each deleted row of a snapshot, on any thread.
+using DeletionListener = std::function<void(int, const RowView&)>;
+
+// Changes only the rows that differ, which on a former leader are few. Returns the newest
+// timestamp.
+inline uint64_t load_block(Tables& tables, const RowBlock& block, bool is_wide,
+                           const DeletionListener& on_deletion) {
   const int table = block.range.table;
   TableCursor old(tables, block.range);
   uint64_t newest = 0;
   for (std::string_view rest = block.rows; !rest.empty();) {
     const RowView row = take_row(rest, is_wide);
     newest = std::max(newest, row.timestamp);
+    if (on_deletion && row.value == kTombstone) on_deletion(table, row);
     for (; !old.at_end() && old.row().key < row.key; old.advance()) {
       tables.erase(table, old.row().key);
     }
@@ -150,21 +157,11 @@ inline uint64_t load_block(Tables& tables, const RowBlock& block, bool is_wide) 
   return newest;
 }
 
-template <class Reader>
-ShardFlags read_snapshot_header(Reader& reader) {
-  SnapshotHeader header;
-  reader.read(&header, sizeof header);
-  const bool is_wide = header.format == kWideFormat;
-  if ((header.format != kNarrowFormat && !is_wide) || header.tables != kLastTable) {
-    throw std::runtime_error("the snapshot was saved by another host or another version of Mako");
-  }
-  return {header.is_populated != 0, is_wide};
-}
-
 // Reads what follows the header. Returns the newest timestamp.
 template <class Reader>
-uint64_t load_tables(Tables& tables, ShardFlags flags, Reader& reader) {
-  BlockReader<Reader> blocks(reader, flags.is_wide);
+uint64_t load_tables(Tables& tables, const ShardFlags& flags, Reader& reader,
+                     const DeletionListener& on_deletion = {}) {
+  BlockReader<Reader> blocks(reader, flags.has_wide_rows());
   BlockQueue queue(2 * size_t{tables.pool().size()});
   const std::thread::id caller = std::this_thread::get_id();
   std::mutex mutex;
@@ -182,9 +179,9 @@ uint64_t load_tables(Tables& tables, ShardFlags flags, Reader& reader) {
       // The other threads may have emptied the queue meanwhile.
       if (!queue.pop(block, /*waits=*/!reads)) {
         if (reads && queue.has_space()) continue;
-        return;
+        return NodePool::donate();
       }
-      const uint64_t timestamp = load_block(tables, block, flags.is_wide);
+      const uint64_t timestamp = load_block(tables, block, flags.has_wide_rows(), on_deletion);
       const std::lock_guard<std::mutex> guard(mutex);
       newest = std::max(newest, timestamp);
     }

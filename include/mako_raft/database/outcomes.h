@@ -4,11 +4,14 @@
 
 #include <algorithm>
 #include <atomic>
+#include <chrono>
+#include <condition_variable>
 #include <cstdint>
 #include <mutex>
 #include <vector>
 
 #include "../failover.h"
+#include "deadline.h"
 
 namespace mako_raft {
 
@@ -56,8 +59,27 @@ class Outcomes {
   // `rest`. Only the first call for a leadership counts.
   void end_leadership(uint64_t cut, Outcome rest) {
     if (current_ == 0) return;
-    const std::lock_guard<std::mutex> guard(mutex_);
+    std::unique_lock<std::mutex> lock(mutex_);
     if (current_.exchange(0) != 0) ends_.back() = {std::max(cut, note_durable(watermark())), rest};
+    lock.unlock();
+    wake_waiters();
+  }
+
+  // Returns kPending at the deadline.
+  Outcome wait_for(Receipt receipt, Deadline deadline) {
+    Outcome outcome = of(receipt);
+    if (outcome != Outcome::kPending || deadline <= std::chrono::steady_clock::now())
+      return outcome;
+    std::unique_lock<std::mutex> lock(waiters_mutex_);
+    wait_until(may_have_changed_, lock, deadline,
+               [&] { return (outcome = of(receipt)) != Outcome::kPending; });
+    return outcome;
+  }
+
+  // Call it when the watermark may have moved.
+  void wake_waiters() {
+    const std::lock_guard<std::mutex> guard(waiters_mutex_);
+    may_have_changed_.notify_all();
   }
 
   Outcome of(Receipt receipt) {
@@ -82,6 +104,8 @@ class Outcomes {
   std::atomic<uint64_t> durable_{0};
   std::mutex mutex_;
   std::vector<End> ends_;
+  std::mutex waiters_mutex_;
+  std::condition_variable may_have_changed_;
 };
 
 }  // namespace detail

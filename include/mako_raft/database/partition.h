@@ -1,10 +1,12 @@
-// What the leader holds for one worker: its pending batch, and the batches that an undo may need.
+// What the leader holds for one worker: its pending batch, and what an undo may need.
 #ifndef MAKO_RAFT_DATABASE_PARTITION_H
 #define MAKO_RAFT_DATABASE_PARTITION_H
 
 #include <atomic>
+#include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -12,6 +14,8 @@
 
 #include "../failover.h"
 #include "batch.h"
+#include "gate.h"
+#include "retired_versions.h"
 #include "shards/epoch.h"
 
 namespace mako_raft::detail {
@@ -23,10 +27,15 @@ class alignas(64) Partition : public std::mutex {
  public:
   struct KeptBatch {
     uint64_t newest_timestamp;
+    size_t size;
+    // Empty if Mako cannot undo.
     std::string bytes;
   };
 
-  Partition(uint32_t id, Epoch& epoch) : id_(id), epoch_(epoch) {}
+  Partition(uint32_t id, Epoch& epoch, Gate& gate) : id_(id), epoch_(epoch), gate_(gate) {}
+
+  // Those of the worker's transactions and its helpers'. Needs no lock.
+  RetiredVersions& retired_versions() { return retired_; }
 
   // The worker was busy when its timer came, and should flush after its transaction. Needs no lock.
   void request_flush() { is_flush_due_.store(true, std::memory_order_relaxed); }
@@ -35,10 +44,14 @@ class alignas(64) Partition : public std::mutex {
   // Null once the worker's thread is about to end, which destroys the batch.
   void set_batch(StringAllocator* batch) { batch_ = batch; }
 
+  // Each flush calls it after the batch, on the worker's thread or another. It may submit a log.
+  void set_flush_hook(std::function<void()> hook) { flush_hook_ = std::move(hook); }
+
   // Submits the batch, and lets the watermark pass everything that other workers have executed.
   void flush() {
     is_flush_due_.store(false, std::memory_order_relaxed);
     submit_batch(batch_, id_);
+    if (flush_hook_) flush_hook_();
     // The last promises of an epoch may have been lost.
     if (std::exchange(flushed_epoch_, epoch_.number()) != epoch_.number()) submitted_ = 0;
     const uint64_t latest = epoch_.promisable();
@@ -49,28 +62,44 @@ class alignas(64) Partition : public std::mutex {
   // where a batch promises nothing, helpers call it without the lock.
   void note_batch(std::string_view batch, uint64_t newest_timestamp, bool keeps_it) {
     if (!epoch_.cluster()) submitted_ = newest_timestamp;
-    const uint64_t stable = watermark();
+    KeptBatch kept = {newest_timestamp, batch.size(), std::string(keeps_it ? batch : "")};
     const std::lock_guard<std::mutex> guard(kept_mutex_);
-    while (!kept_.empty() && kept_.front().newest_timestamp <= stable) kept_.pop_front();
-    if (keeps_it) kept_.push_back({newest_timestamp, std::string(batch)});
+    gate_.add_pending(batch.size());
+    kept_.push_back(std::move(kept));
+  }
+
+  // Frees what is kept for the transactions up to `stable`, below which no undo goes. Returns
+  // whether anything remains. Needs no lock.
+  bool release(uint64_t stable) {
+    std::unique_lock<std::mutex> lock(kept_mutex_);
+    for (; !kept_.empty() && kept_.front().newest_timestamp <= stable; kept_.pop_front()) {
+      gate_.remove_pending(kept_.front().size);
+    }
+    const bool has_batches = !kept_.empty();
+    lock.unlock();
+    return retired_.free_up_to(stable) || has_batches;
   }
 
   // Needs no lock.
   std::deque<KeptBatch> take_kept_batches() {
     const std::lock_guard<std::mutex> guard(kept_mutex_);
+    for (const KeptBatch& batch : kept_) gate_.remove_pending(batch.size);
     return std::exchange(kept_, {});
   }
 
  private:
   const uint32_t id_;
   Epoch& epoch_;
+  Gate& gate_;
   std::atomic<bool> is_flush_due_{false};
   StringAllocator* batch_ = nullptr;
+  std::function<void()> flush_hook_;
   // The newest timestamp of a batch or a promise.
   uint64_t submitted_ = 0;
   uint64_t flushed_epoch_ = 0;
   std::mutex kept_mutex_;
   std::deque<KeptBatch> kept_;
+  RetiredVersions retired_;
 };
 
 }  // namespace mako_raft::detail

@@ -1,4 +1,4 @@
-// What exists once in a process: the library's settings, and the request to exit.
+// What exists once in a process: the settings of the library and of Mako, and the request to exit.
 #ifndef MAKO_RAFT_DATABASE_PROCESS_H
 #define MAKO_RAFT_DATABASE_PROCESS_H
 
@@ -13,7 +13,7 @@
 
 #include "../../mako_raft.h"
 #include "../cluster.h"
-#include "tables.h"
+#include "executor.h"
 
 namespace mako_raft::detail {
 
@@ -42,8 +42,6 @@ class ExitRequest {
 
 // Makes Mako the shard that the cluster file says.
 inline void take_place_in_cluster(BenchmarkConfig& settings) {
-  // Each helper, worker and apply thread needs one of Mako's thread ids, and a few others do.
-  constexpr uint32_t kOtherThreads = 8 + kPoolSizeMax;
   const Cluster cluster;
   const std::string shards = std::to_string(settings.getNshards());
   if (!cluster) {
@@ -60,7 +58,8 @@ inline void take_place_in_cluster(BenchmarkConfig& settings) {
                              ", but the cluster file makes this shard " +
                              std::to_string(cluster.shard()));
   }
-  if ((cluster.shards() + 1) * mako_raft_partitions() + kOtherThreads > MAX_THREADS ||
+  // Each worker and each helper needs one of Mako's thread ids.
+  if (cluster.shards() * mako_raft_partitions() > kLoaderThreadId ||
       cluster.shards() * mako::NUM_TABLES_PER_SHARD > INT16_MAX) {
     throw std::runtime_error("Mako has too few thread ids or table ids for " + shards +
                              " shards with this many partitions");
@@ -94,6 +93,14 @@ inline void set_up_library(BenchmarkConfig& settings) {
                              std::to_string(mako_raft_partitions()));
   }
   take_place_in_cluster(settings);
+}
+
+// Sets up Mako's allocator. With several shards, Mako would also start to exchange watermarks.
+inline void set_up_mako(BenchmarkConfig& settings) {
+  const size_t shards = settings.getNshards();
+  settings.setNshards(1);
+  initWithDB();  // the empty database that it returns is not needed
+  settings.setNshards(shards);
 }
 
 }  // namespace mako_raft::detail

@@ -70,14 +70,14 @@ void scan_tables(Tables& tables, bool is_wide, const Use& use, const Check& chec
 }
 
 template <class Writer>
-void save_tables(Tables& tables, ShardFlags flags, Writer& writer) {
-  const SnapshotHeader header = snapshot_header(flags);
-  writer.write(&header, sizeof header);
+void save_tables(Tables& tables, const ShardFlags& flags, Writer& writer) {
+  const std::string header = snapshot_header(flags);
+  writer.write(header.data(), header.size());
   const auto write = [&](std::string_view rows, bool ends_table) {
     writer.write(rows.data(), rows.size());
     if (ends_table) writer.write(&kEndOfTable, sizeof kEndOfTable);
   };
-  scan_tables(tables, flags.is_wide, write, [] {});
+  scan_tables(tables, flags.has_wide_rows(), write, [] {});
 }
 
 // Hashes the fields of a snapshot, each padded to whole words. std::hash may differ between builds.
@@ -91,11 +91,14 @@ class SnapshotHasher {
     if (size > 0) mix(bytes, size);
   }
 
-  void add_rows(std::string_view rows, bool is_wide) {
+  void add_rows(std::string_view rows, const ShardFlags& flags) {
+    const bool is_wide = flags.has_wide_rows();
     while (!rows.empty()) {
-      add(rows.data(), sizeof(RowHeader));
-      if (is_wide) add(rows.data() + sizeof(RowHeader), sizeof(uint32_t));
+      const char* const head = rows.data();
       const RowView row = take_row(rows, is_wide);
+      if (flags.names && row.value == kTombstone) continue;
+      add(head, sizeof(RowHeader));
+      if (is_wide) add(head + sizeof(RowHeader), sizeof(uint32_t));
       add(row.key.data(), row.key.size());
       add(row.value.data(), row.value.size());
     }
@@ -114,15 +117,15 @@ class SnapshotHasher {
   uint64_t hash_ = 1;
 };
 
-inline uint64_t hash_tables(Tables& tables, ShardFlags flags) {
+inline uint64_t hash_tables(Tables& tables, const ShardFlags& flags) {
   SnapshotHasher hasher;
-  const SnapshotHeader header = snapshot_header(flags);
-  hasher.add(&header, sizeof header);
+  const std::string header = snapshot_header(flags);
+  hasher.add(header.data(), header.size());
   const auto add = [&](std::string_view rows, bool ends_table) {
-    hasher.add_rows(rows, flags.is_wide);
+    hasher.add_rows(rows, flags);
     if (ends_table) hasher.add(&kEndOfTable, sizeof kEndOfTable);
   };
-  scan_tables(tables, flags.is_wide, add, [] {
+  scan_tables(tables, flags.has_wide_rows(), add, [] {
     if (digest_is_cancelled()) throw std::runtime_error("the check was cancelled");
   });
   return hasher.hash();

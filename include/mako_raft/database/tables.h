@@ -1,4 +1,4 @@
-// Reads and writes the rows of Mako's tables while its workers are parked. Nothing here is logged.
+// Reads and writes the rows of Mako's tables outside transactions. Nothing here is logged.
 #ifndef MAKO_RAFT_DATABASE_TABLES_H
 #define MAKO_RAFT_DATABASE_TABLES_H
 
@@ -16,15 +16,14 @@
 #include <vector>
 
 #include "batch.h"
-#include "row_lookup.h"
+#include "rcu.h"
+#include "retired_versions.h"
+#include "schema.h"
 #include "thread_pool.h"
+#include "tree.h"
 #include "versions.h"
 
 namespace mako_raft::detail {
-
-// These numbers count within a shard. Mako's ids, as in its logs, count across the shards.
-constexpr int kFirstTable = 1;
-constexpr int kLastTable = mako::NUM_TABLES_PER_SHARD;
 
 inline int table_id_offset() {
   return static_cast<int>(BenchmarkConfig::getInstance().getShardIndex()) * kLastTable;
@@ -33,66 +32,12 @@ inline int table_id_offset() {
 // More would wait for the one thread at a time that lists keys or uses the snapshot.
 constexpr uint32_t kPoolSizeMax = 8;
 
-// The numbers for Tables::attach_thread.
-constexpr uint32_t kSaveThread = 0;
-constexpr uint32_t kUndoThread = 1;
-constexpr uint32_t kFirstPoolThread = 2;
-constexpr uint32_t kFirstApplyThread = kFirstPoolThread + kPoolSizeMax - 1;
-
-// `stored` is a copy of the row's newest version.
-inline RowView parse_row(std::string_view key, std::string_view stored) {
-  const Version version(const_cast<char*>(stored.data()), stored.size());
-  return {key, version.value(), version.timestamp()};
-}
-
-// Masstree adds each new thread to a list without a lock.
-inline std::mutex thread_init_mutex;
-
-// Up to `capacity` consecutive rows of a table, tombstones included.
-class RowChunk : private abstract_ordered_index::scan_callback {
- public:
-  explicit RowChunk(size_t capacity) : keys_(capacity), values_(capacity) {}
-
-  // Call it inside a transaction.
-  void fill(abstract_ordered_index& table, const std::string& from, const std::string* before) {
-    size_ = 0;
-    const ShowTombstones shown;
-    table.shard_scan(from, before, *this);
-  }
-
-  size_t size() const { return size_; }
-  bool is_full() const { return size_ == keys_.size(); }
-  RowView operator[](size_t index) const { return parse_row(keys_[index], values_[index]); }
-
- private:
-  struct ShowTombstones {
-    const bool were_hidden = TThread::is_multiversion();
-    ShowTombstones() { TThread::disable_multiversion(); }
-    ~ShowTombstones() {
-      if (were_hidden) TThread::enable_multiverison();
-    }
-  };
-
-  bool invoke(const char* key, size_t key_size, const std::string& value) override {
-    keys_[size_].assign(key, key_size);
-    values_[size_++] = value;
-    return !is_full();
-  }
-
-  std::vector<std::string> keys_;
-  std::vector<std::string> values_;
-  size_t size_ = 0;
-};
-
 // The keys of a table from `from` on, and up to but not including `before`.
 struct KeyRange {
   int table = kFirstTable;
   std::string from;
   std::optional<std::string> before;
 };
-
-// The lowest key that is greater than `key`.
-inline std::string key_after(std::string_view key) { return std::string(key) + '\0'; }
 
 // Consecutive keys of a table, from Tables::take_keys.
 class KeyList {
@@ -119,69 +64,82 @@ class KeyList {
   std::vector<Row> rows_;
 };
 
-// Rows are updated in place. The locks here keep the readers and writers of a row apart, so the
-// transactions that insert and erase never conflict.
+// Rows are updated in place, and the locks here keep the readers and writers of a row apart.
+// Workers do not take them, so only take_keys, find_deletion and purge may run beside workers.
 class Tables {
  public:
   // `threads` save, load and hash the tables together.
   explicit Tables(abstract_db& database, uint32_t threads = 1)
       : database_(database),
         erasures_(kLastTable + 1),
-        pool_(std::clamp(threads, 1U, kPoolSizeMax),
-              [](uint32_t index) { attach_thread(kFirstPoolThread + index); }) {}
+        pool_(std::clamp(threads, 1U, kPoolSizeMax)) {}
 
   ThreadPool& pool() { return pool_; }
-
-  // Every thread calls this before its first access. Running threads need different numbers.
-  static void attach_thread(uint32_t number) {
-    static thread_local bool is_attached = false;
-    if (is_attached) return;
-    is_attached = true;
-    const std::lock_guard<std::mutex> guard(thread_init_mutex);
-    // Mako gives its own threads the lowest ids.
-    TThread::set_id(MAX_THREADS - 1 - static_cast<int>(number));
-    TThread::disable_multiversion();
-    mbta_ordered_index::mbta_type::thread_init();
-  }
 
   void put_if_newer(int table, const RowView& row) { put(table, row, /*always=*/false); }
   void overwrite(int table, const RowView& row) { put(table, row, /*always=*/true); }
 
   // For a row that is absent, and that no other thread uses.
   void insert(int table, const RowView& row) {
-    static thread_local std::string bytes;
-    bytes.resize(Version::size_of(row.value));
-    Version(bytes.data(), bytes.size()).assign(row.value, row.timestamp);
-    abstract_ordered_index& rows = index(table);
-    void* const transaction = begin();
-    rows.put(transaction, lcdf::Str(row.key.data(), static_cast<int>(row.key.size())), bytes);
-    commit(transaction);
+    const Tree rows = tree(table);
+    const RcuScope reading;
+    rows.insert(row.key, make_row(row.value, row.timestamp));
   }
 
   // Leaves no tombstone.
   void erase(int table, std::string_view key) {
-    abstract_ordered_index& rows = index(table);
-    const std::lock_guard<std::mutex> guard(lock_of(table, key));
-    if (StoredRow* const stored = RowLookup::find(rows, key)) erase(table, key, *stored);
+    with_row(table, key, [&](StoredRow* stored) {
+      if (stored == nullptr) return;
+      free_versions(*stored);
+      unlink(table, key);
+    });
   }
 
   // Gives the row the state that it had at the timestamp `cut`.
   void rewind(int table, std::string_view key, uint64_t cut) {
-    abstract_ordered_index& rows = index(table);
-    const std::lock_guard<std::mutex> guard(lock_of(table, key));
-    StoredRow* const stored = RowLookup::find(rows, key);
-    if (stored != nullptr && !rewind_versions(*stored, cut)) erase(table, key, *stored);
+    with_row(table, key, [&](StoredRow* stored) {
+      if (stored == nullptr || rewind_versions(*stored, cut)) return;
+      free_versions(*stored);
+      unlink(table, key);
+    });
+  }
+
+  // The timestamp at which the row was deleted, or 0 if it is locked and may be deleted.
+  std::optional<uint64_t> find_deletion(int table, std::string_view key) {
+    return with_row(table, key, [](StoredRow* stored) -> std::optional<uint64_t> {
+      if (stored == nullptr) return std::nullopt;
+      const Observation seen = Observation::of(*stored);
+      if (seen.state == Observation::State::kLocked) return 0;
+      if (seen.state == Observation::State::kInvalid || seen.is_live()) return std::nullopt;
+      return seen.newest.timestamp();
+    });
+  }
+
+  // Erases the row if it was deleted at or below `floor`. Returns false if a worker has locked it.
+  bool purge(int table, std::string_view key, uint64_t floor, RetiredVersions& retired) {
+    return with_row(table, key, [&](StoredRow* stored) {
+      if (stored == nullptr) return true;
+      const Observation seen = Observation::of(*stored);
+      if (seen.state != Observation::State::kValid)
+        return seen.state != Observation::State::kLocked;
+      if (seen.is_live() || seen.newest.timestamp() > floor) return true;
+      if (!seen.invalidate(*stored)) return false;
+      if (seen.newest.bytes() != Version::own_buffer(*stored)) retired.add(seen.newest.bytes(), 0);
+      unlink(table, key);
+      return true;
+    });
   }
 
   // Replaces `keys` with up to `limit` keys, including those of tombstones, and removes them from
   // `range`. Returns whether it may have more. A row that is being replayed may be missed.
   bool take_keys(KeyRange& range, size_t limit, KeyList& keys) {
-    abstract_ordered_index& rows = index(range.table);
+    const Tree rows = tree(range.table);
+    const RcuScope reading;
     keys.table_ = range.table;
     keys.erasures_ = erasures_[range.table];
     keys.bytes_.clear();
     keys.rows_.clear();
-    RowLookup::for_each_key(rows, range.from, [&](std::string_view key, StoredRow* stored) {
+    rows.scan(range.from, Direction::kAscending, [&](std::string_view key, StoredRow* stored) {
       if (range.before && key >= *range.before) return false;
       keys.bytes_ += key;
       keys.rows_.push_back({keys.bytes_.size(), stored});
@@ -200,9 +158,11 @@ class Tables {
     __builtin_prefetch(keys.rows_[std::min(position + kPrefetchDistance, keys.size() - 1)].stored);
     const std::string_view key = keys[position];
     const std::lock_guard<std::mutex> guard(lock_of(keys.table_, key));
-    StoredRow* const stored = erasures_[keys.table_] == keys.erasures_
-                                  ? keys.rows_[position].stored
-                                  : RowLookup::find(index(keys.table_), key);
+    StoredRow* stored = keys.rows_[position].stored;
+    if (erasures_[keys.table_] != keys.erasures_) {
+      const RcuScope reading;
+      stored = tree(keys.table_).find(key);
+    }
     if (stored == nullptr) return false;
     const Version newest(*stored);
     use(RowView{key, newest.value(), newest.timestamp()});
@@ -216,47 +176,36 @@ class Tables {
     return stripes_[(hash + table) % stripes_.size()].mutex;
   }
 
-  void put(int table, const RowView& row, bool always) {
-    abstract_ordered_index& rows = index(table);
-    const size_t size = Version::size_of(row.value);
-    const std::lock_guard<std::mutex> guard(lock_of(table, row.key));
-    if (StoredRow* const stored = RowLookup::find(rows, row.key)) {
-      if (!always && row.timestamp <= Version(*stored).timestamp()) return;
-      if (size <= static_cast<size_t>(stored->capacity())) {
-        clear_versions(*stored);
-        const Version version(stored->data(), size);
-        version.assign(row.value, row.timestamp);
-        return show_version(*stored, version);
-      }
-      erase(table, row.key, *stored);
-    }
-    insert(table, row);
+  // Calls `use` with the row or null, and with its lock.
+  template <class Use>
+  auto with_row(int table, std::string_view key, const Use& use) -> decltype(use(nullptr)) {
+    const Tree rows = tree(table);
+    const RcuScope reading;
+    const std::lock_guard<std::mutex> guard(lock_of(table, key));
+    return use(rows.find(key));
   }
 
-  void erase(int table, std::string_view key, StoredRow& stored) {
-    clear_versions(stored);
-    void* const transaction = begin();
-    index(table).remove(transaction, lcdf::Str(key.data(), static_cast<int>(key.size())));
-    commit(transaction);
+  void put(int table, const RowView& row, bool always) {
+    with_row(table, row.key, [&](StoredRow* stored) {
+      if (stored == nullptr) return insert(table, row);
+      if (always || row.timestamp > Version(*stored).timestamp()) {
+        assign_row(*stored, row.value, row.timestamp);
+      }
+    });
+  }
+
+  void unlink(int table, std::string_view key) {
+    tree(table).erase(key);
     // Last, and under the row's lock: a scan that sees the new count cannot find the row.
     ++erasures_[table];
   }
 
-  abstract_ordered_index& index(int table) {
+  Tree tree(int table) {
     if (table < kFirstTable || table > kLastTable) {
       throw std::runtime_error("table " + std::to_string(table) + " is not in this shard");
     }
-    return *database_.get_index_by_table_id(table + id_offset_);
+    return Tree(*database_.get_index_by_table_id(table + id_offset_));
   }
-
-  void commit(void* transaction) {
-    // Mako raises its counter by the difference from this one, in 32 bits. From 0, that can be
-    // positive.
-    TThread::txn->tid_unique_ = next_counter();
-    database_.commit_txn_no_paxos(transaction);
-  }
-
-  void* begin() { return database_.new_txn(0, unused_arena_, nullptr); }
 
   abstract_db& database_;
   const int id_offset_ = table_id_offset();
@@ -265,7 +214,6 @@ class Tables {
   };
   std::vector<Stripe> stripes_{1024};
   std::vector<std::atomic<uint64_t>> erasures_;
-  str_arena unused_arena_;
   ThreadPool pool_;
 };
 

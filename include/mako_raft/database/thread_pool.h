@@ -18,10 +18,8 @@ namespace mako_raft::detail {
 // Its threads start at the first use and then stay, because Mako cannot forget a thread.
 class ThreadPool {
  public:
-  // `size` includes the caller of `run`. Each other thread first calls `attach` with 0, 1 and so
-  // on.
-  ThreadPool(uint32_t size, std::function<void(uint32_t)> attach)
-      : size_(size), attach_(std::move(attach)) {}
+  // `size` includes the caller of `run`.
+  explicit ThreadPool(uint32_t size) : size_(size) {}
   ThreadPool(const ThreadPool&) = delete;
   ThreadPool& operator=(const ThreadPool&) = delete;
 
@@ -37,10 +35,7 @@ class ThreadPool {
   // Calls `work` on all threads at once. When all have returned, it throws the first exception.
   void run(const std::function<void()>& work) {
     const std::lock_guard<std::mutex> only_caller(run_mutex_);
-    while (threads_.size() + 1 < size_) {
-      threads_.emplace_back(&ThreadPool::serve, this, static_cast<uint32_t>(threads_.size()),
-                            runs_);
-    }
+    while (threads_.size() + 1 < size_) threads_.emplace_back(&ThreadPool::serve, this, runs_);
     std::unique_lock<std::mutex> lock(mutex_);
     work_ = &work;
     ++runs_;
@@ -78,8 +73,7 @@ class ThreadPool {
  private:
   static constexpr uint64_t kStepsAhead = 4;
 
-  void serve(uint32_t index, uint64_t runs) {
-    attach_(index);
+  void serve(uint64_t runs) {
     std::unique_lock<std::mutex> lock(mutex_);
     for (;; ++runs) {
       changed_.wait(lock, [&] { return runs_ > runs || is_closing_; });
@@ -103,7 +97,6 @@ class ThreadPool {
   }
 
   const uint32_t size_;
-  const std::function<void(uint32_t)> attach_;
   std::mutex run_mutex_;
   std::vector<std::thread> threads_;
 

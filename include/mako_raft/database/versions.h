@@ -2,8 +2,9 @@
 //
 // A version is a value, 32 bits of its timestamp, and a mako::Node. A worker allocates a new
 // version for each update, whose Node has the transaction's counter and links to the previous
-// version. The oldest one may be in the row's own buffer. A version that this header writes is
-// always there and has no predecessor, so its link holds its timestamp instead.
+// version. That link is valid only until the watermark has passed the update. The oldest version
+// may be in the row's own buffer. A version that this header writes has no predecessor, so its link
+// holds its timestamp instead.
 #ifndef MAKO_RAFT_DATABASE_VERSIONS_H
 #define MAKO_RAFT_DATABASE_VERSIONS_H
 
@@ -12,18 +13,21 @@
 #include <cstdlib>
 #include <cstring>
 #include <mako.hh>
-#include <random>
+#include <new>
 #include <stdexcept>
+#include <string>
 #include <string_view>
 
+#include "batch.h"
 #include "timestamps.h"
 
 namespace mako_raft::detail {
 
 using StoredRow = versioned_str_struct;
 
-// No undo goes below this timestamp, so the versions that it has made obsolete can be freed.
-inline std::atomic<uint64_t> stable_timestamp{0};
+// With only the edits of version 0.3.0, a row owns its old versions and Mako frees them. Otherwise
+// they belong to a RetiredVersions.
+inline bool rows_own_old_versions = true;
 
 class Version {
  public:
@@ -42,12 +46,13 @@ class Version {
     mako::Node own{};
     static_assert(sizeof own.data == sizeof timestamp, "a 64-bit machine is required");
     std::memcpy(&own.data, &timestamp, sizeof timestamp);
-    set_node(own);
+    std::memcpy(bytes_ + size_ - sizeof own, &own, sizeof own);
   }
 
   char* bytes() const { return bytes_; }
   size_t size() const { return size_; }
   std::string_view value() const { return {bytes_, size_ - mako::EXTRA_BITS_FOR_VALUE}; }
+  bool is_deletion() const { return value() == kTombstone; }
 
   uint64_t timestamp() const {
     const mako::Node own = node();
@@ -55,29 +60,12 @@ class Version {
     return counter != 0 ? counter * kTimestampStep : reinterpret_cast<uintptr_t>(own.data);
   }
 
-  // A worker has inserted the row with this version, or its predecessors have been freed.
   bool is_first() const { return node().data_size == 0; }
   bool has_previous() const { return node().data_size > 0; }
   Version previous() const { return {node().data, static_cast<size_t>(node().data_size)}; }
 
-  void unlink() const {
-    mako::Node own = node();
-    own.data_size = 0;
-    set_node(own);
-  }
-
   void free(StoredRow& row) const {
     if (bytes_ != own_buffer(row)) std::free(bytes_);
-  }
-
-  void free_with_predecessors(StoredRow& row) const {
-    Version version = *this;
-    while (version.has_previous()) {
-      const Version previous = version.previous();
-      version.free(row);
-      version = previous;
-    }
-    version.free(row);
   }
 
   static char* own_buffer(StoredRow& row) { return reinterpret_cast<char*>(&row + 1); }
@@ -90,23 +78,88 @@ class Version {
     return own;
   }
 
-  void set_node(const mako::Node& own) const {
-    std::memcpy(bytes_ + size_ - sizeof own, &own, sizeof own);
-  }
-
   char* bytes_;
   size_t size_;
 };
+
+// A row as it is seen while workers may change it.
+struct Observation {
+  enum class State {
+    // Another thread is committing a write.
+    kLocked,
+    // Its insert has not committed, or it has been purged.
+    kInvalid,
+    kValid,
+  };
+
+  // Mako's word for a row, with its lock and a count of its changes.
+  static uint64_t word_of(StoredRow& row) {
+    return __atomic_load_n(&row.version(), __ATOMIC_ACQUIRE);
+  }
+
+  // Unlike Mako, this checks that the address and the length belong together before it uses them.
+  // `is_committing`: this thread's own locks do not count.
+  static Observation of(StoredRow& row, bool is_committing = false) {
+    for (;;) {
+      const uint64_t word = word_of(row);
+      const bool is_locked = is_committing ? TransactionTid::is_locked_elsewhere(word)
+                                           : TransactionTid::is_locked(word);
+      if (is_locked) return {State::kLocked, word};
+      if ((word & TransactionTid::user_bit) != 0) return {State::kInvalid, word};
+      const Version newest(row);
+      std::atomic_thread_fence(std::memory_order_acquire);
+      if (word_of(row) == word) return {State::kValid, word, newest};
+    }
+  }
+
+  bool is_live() const { return state == State::kValid && !newest.is_deletion(); }
+
+  // Fails if the row has been locked or changed since. A transaction that writes it then aborts.
+  bool invalidate(StoredRow& row) const {
+    return __sync_bool_compare_and_swap(&row.version(), word, word | TransactionTid::user_bit);
+  }
+
+  State state;
+  uint64_t word;
+  // Of a valid row.
+  Version newest = {nullptr, 0};
+};
+
+// The other functions need the row to themselves.
 
 inline void show_version(StoredRow& row, Version version) {
   row.modifyData(version.bytes());
   row.set_length(static_cast<int>(version.size()));
 }
 
-// Frees all versions. The row is invalid until it is assigned or erased.
-inline void clear_versions(StoredRow& row) {
-  Version(row).free_with_predecessors(row);
-  show_version(row, {Version::own_buffer(row), 0});
+// The row is unusable until it is assigned or erased.
+inline void free_versions(StoredRow& row) {
+  Version version(row);
+  while (rows_own_old_versions && version.has_previous()) {
+    const Version previous = version.previous();
+    version.free(row);
+    version = previous;
+  }
+  version.free(row);
+}
+
+inline StoredRow* make_row(std::string_view value, uint64_t timestamp) {
+  static thread_local std::string bytes;
+  bytes.resize(Version::size_of(value));
+  Version(bytes.data(), bytes.size()).assign(value, timestamp);
+  return static_cast<StoredRow*>(StoredRow::make(bytes, /*word=*/0));
+}
+
+// Replaces all versions.
+inline void assign_row(StoredRow& row, std::string_view value, uint64_t timestamp) {
+  const size_t size = Version::size_of(value);
+  const bool fits = size <= static_cast<size_t>(row.capacity());
+  char* const bytes = fits ? Version::own_buffer(row) : static_cast<char*>(std::malloc(size));
+  if (bytes == nullptr) throw std::bad_alloc();
+  free_versions(row);
+  const Version version(bytes, size);
+  version.assign(value, timestamp);
+  show_version(row, version);
 }
 
 // Removes the versions above `cut`. Returns false if the row was inserted above it.
@@ -118,33 +171,6 @@ inline bool rewind_versions(StoredRow& row, uint64_t cut) {
     newest.free(row);
   }
   return true;
-}
-
-// Replaces Mako's reclamation, which can free the version that an undo needs. Mako calls it with
-// the Node of a new version, while the row is locked and still has the length of the previous one.
-inline void reclaim_versions(StoredRow* row, mako::Node* link) {
-  // A hot row has a long chain above the watermark, which is too slow to walk on every update. The
-  // choice is random, so that no pattern of updates can keep a row from it.
-  constexpr uint32_t kUpdatesPerWalk = 61;
-  static thread_local std::minstd_rand random;  // NOLINT(cert-msc32-c,cert-msc51-cpp)
-
-  mako::Node newest;
-  std::memcpy(&newest, static_cast<void*>(link), sizeof newest);
-  Version kept(newest.data, row->length());
-  if (kept.size() > INT16_MAX) {
-    // The link cannot hold this size.
-    kept.free_with_predecessors(*row);
-    newest.data_size = -1;
-    std::memcpy(static_cast<void*>(link), &newest, sizeof newest);
-    return;
-  }
-  const uint64_t stable = stable_timestamp.load(std::memory_order_relaxed);
-  if (kept.timestamp() > stable && random() % kUpdatesPerWalk != 0) return;
-  while (kept.timestamp() > stable && kept.has_previous()) kept = kept.previous();
-  if (!kept.has_previous()) return;
-  const Version obsolete = kept.previous();
-  kept.unlink();
-  obsolete.free_with_predecessors(*row);
 }
 
 }  // namespace mako_raft::detail

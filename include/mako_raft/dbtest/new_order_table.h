@@ -3,23 +3,22 @@
 #define MAKO_RAFT_DBTEST_NEW_ORDER_TABLE_H
 
 #include <bitset>
-#include <cstdint>
+#include <cstddef>
 #include <mako.hh>
 #include <string>
 
-#include "../database/tables.h"
+#include "../database/local_table.h"
 
 namespace mako_raft::dbtest {
 
 // The undelivered orders of one warehouse, which one worker uses.
 //
-// Delivery scans each district from a cursor in that worker's memory. After a takeover the cursor
-// may be too low, and the scan then gives up after ten tombstones. If deliveries were dropped it is
-// too high, and skips orders. This table corrects the start of the scan until the worker has found
-// an order, which resets its cursor.
-class NewOrderTable : public mbta_ordered_index {
+// Delivery scans each district from a cursor in that worker's memory. If deliveries were dropped,
+// the cursor is too high and skips orders. This table starts the scan at the district's first order
+// until the worker has found one, which resets its cursor.
+class NewOrderTable : public detail::LocalTable {
  public:
-  using mbta_ordered_index::mbta_ordered_index;
+  using LocalTable::LocalTable;
 
   // Call it while the workers are parked.
   void distrust_cursors() { has_valid_cursor_.reset(); }
@@ -29,32 +28,26 @@ class NewOrderTable : public mbta_ordered_index {
     new_order::key key;
     Decode(from, key);
     if (has_valid_cursor_.test(key.no_d_id)) {
-      return mbta_ordered_index::scan(transaction, from, before, callback, strings);
+      return LocalTable::scan(transaction, from, before, callback, strings);
     }
-    if (!find_oldest_undelivered(key, before)) return;
-    mbta_ordered_index::scan(transaction, Encode(key), before, callback, strings);
-    has_valid_cursor_.set(key.no_d_id);
+    key.no_o_id = 0;
+    Forwarder forwarder(callback);
+    LocalTable::scan(transaction, Encode(key), before, forwarder, strings);
+    has_valid_cursor_.set(key.no_d_id, forwarder.has_seen_a_row);
   }
 
  private:
-  // A binary search: orders are delivered oldest first, so all tombstones precede all live rows.
-  bool find_oldest_undelivered(new_order::key& key, const std::string* before) {
-    detail::RowChunk next(1);
-    bool found = false;
-    int32_t low = 0;
-    for (int32_t high = INT32_MAX; low < high;) {
-      key.no_o_id = low + (high - low) / 2;
-      next.fill(*this, Encode(key), before);
-      if (next.size() == 1 && next[0].value == detail::kTombstone) {
-        low = key.no_o_id + 1;
-      } else {
-        high = key.no_o_id;
-        found = next.size() == 1;
-      }
+  struct Forwarder : scan_callback {
+    explicit Forwarder(scan_callback& to) : callback(to) {}
+
+    bool invoke(const char* key, size_t key_size, const std::string& value) override {
+      has_seen_a_row = true;
+      return callback.invoke(key, key_size, value);
     }
-    key.no_o_id = low;
-    return found;
-  }
+
+    scan_callback& callback;
+    bool has_seen_a_row = false;
+  };
 
   // Districts are numbered from 1 to 10.
   std::bitset<11> has_valid_cursor_;

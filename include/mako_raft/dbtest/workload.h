@@ -4,7 +4,6 @@
 
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
@@ -20,6 +19,8 @@
 #include "../database.h"
 #include "edits.h"
 #include "new_order_table.h"
+#include "table_names.h"
+#include "unused_rpcs.h"
 
 namespace mako_raft::dbtest {
 
@@ -30,14 +31,12 @@ class Workload : public Database {
     BenchmarkConfig& settings = BenchmarkConfig::getInstance();
     settings.setRunMode(RUNMODE_OPS);
     settings.setOpsPerWorker(UINT64_MAX);
+    disable_ready_files(settings, 0);
+    settings.setNumErpcServer(0);
     // This opens the tables, but starts no worker yet.
     runner_ = start_workers_tpcc(1, this, static_cast<int>(settings.getNthreads()));
     runner_->f_mode = 1;  // populate() runs the loaders instead
-    // The calls between shards need neither Mako's servers nor its helpers.
-    mako::stop_erpc_server();
-    mako::stop_helper();
-    std::unique_lock<std::mutex> lock(detail::thread_init_mutex);
-    mako_helper_ended_.wait(lock, [this] { return mako_helpers_ == 0; });
+    settings.setNshards(shard_count_);
   }
 
   // Mako prints its report once the workers have exited. That takes a second, so it comes after the
@@ -59,13 +58,15 @@ class Workload : public Database {
   // Loads the initial rows before it lets the workers execute.
   class TpccHost : public detail::Host {
    public:
-    explicit TpccHost(Workload& workload)
-        : Host(workload, workload.has_new_edits()), workload_(workload) {}
+    TpccHost(Workload& workload, detail::Schema& schema, const detail::HostSettings& settings)
+        : Host(workload, schema, settings), workload_(workload) {}
 
     uint64_t timestamp(uint32_t partition, const char* data, size_t size) override {
       const uint64_t newest = Host::timestamp(partition, data, size);
+      if (detail::TableMarker::is_one({data, size})) return newest;
       if (newest == 0 || takeovers_ > 1 || checked_batches_++ >= kCheckedBatches) return newest;
-      if (const char* const text = find_missing_edit({data, size}, newest, workload_.tables_)) {
+      if (const char* const text =
+              find_missing_edit({data, size}, newest, workload_.checked_tables_)) {
         // An orderly shutdown would commit this batch, and spoil the data for a corrected build.
         std::fprintf(stderr, "dbtest: %s\n", text);
         std::_Exit(1);
@@ -88,7 +89,7 @@ class Workload : public Database {
     static constexpr uint64_t kCheckedBatches = 20;
 
     void start_workers() override {
-      for (const auto& table : workload_.new_order_tables_) table->distrust_cursors();
+      for (NewOrderTable* const table : workload_.new_order_tables_) table->distrust_cursors();
       if (is_populated_) return release_workers();
       workload_.start_loader([this] {
         is_populated_ = true;
@@ -107,14 +108,21 @@ class Workload : public Database {
     std::atomic<uint64_t> takeovers_{0};
   };
 
-  std::unique_ptr<detail::Host> create_host() override { return std::make_unique<TpccHost>(*this); }
+  std::unique_ptr<detail::Host> create_host(detail::Schema& schema,
+                                            const detail::HostSettings& settings) override {
+    return std::make_unique<TpccHost>(*this, schema, settings);
+  }
 
   template <class Then>
   void start_loader(Then when_populated) {
     const std::lock_guard<std::mutex> guard(loader_mutex_);
     cancels_loader_ = false;
     loader_ = std::thread([this, when_populated] {
-      if (populate()) when_populated();
+      loader_executor_.attach();
+      detail::is_loader_thread = true;
+      const bool is_complete = populate();
+      detail::Executor::detach();
+      if (is_complete) when_populated();
     });
   }
 
@@ -147,26 +155,13 @@ class Workload : public Database {
   }
 
   void thread_init(bool is_loader, int source) override {
-    if (!is_loader) return Database::thread_init(false, source);
-    if (source == kMakoHelper) {
-      // It borrows the id of one of our helpers, which start after it has ended.
-      is_mako_helper_ = true;
-      return detail::Tables::attach_thread(detail::helper_thread(mako_helpers_++));
-    }
-    if (detail::is_loader_thread) return;  // one thread runs all loaders
-    const std::lock_guard<std::mutex> guard(detail::thread_init_mutex);
-    mbta_wrapper::thread_init(true, source);  // NOLINT(bugprone-parent-virtual-call)
-    TThread::set_pid(kLoaderPartition);
-    detail::is_loader_thread = true;
+    // One thread runs all loaders, and is attached already.
+    if (is_loader) return;
+    Database::thread_init(false, source);
+    TThread::sclient = unconnected_client();
   }
 
   void thread_end() override {
-    if (is_mako_helper_) {
-      abort_txn_local(nullptr);
-      const std::lock_guard<std::mutex> guard(detail::thread_init_mutex);
-      --mako_helpers_;
-      return mako_helper_ended_.notify_all();
-    }
     if (!detail::is_loader_thread) return Database::thread_end();
     detail::submit_batch(pending_batch, kLoaderPartition);
   }
@@ -178,30 +173,39 @@ class Workload : public Database {
   }
 
   abstract_ordered_index* open_index(const std::string& name, int shard) override {
+    if (shard >= 0 && static_cast<uint32_t>(shard) != this->shard())
+      return open_remote(name, shard);
     abstract_ordered_index* const table = Database::open_index(name, shard);
-    if (shard >= 0 && static_cast<uint32_t>(shard) != this->shard()) return table;
+    names_.add_local(name);
     const int id = table->get_table_id();
-    if (name.rfind("district", 0) == 0) tables_.district.insert(id);
-    if (name.rfind("history", 0) == 0) tables_.history.insert(id);
+    if (name.rfind("district", 0) == 0) checked_tables_.district.insert(id);
+    if (name.rfind("history", 0) == 0) checked_tables_.history.insert(id);
     if (name.rfind("new_order", 0) != 0) return table;
-    tables_.new_order.insert(id);
-    new_order_tables_.emplace_back(new NewOrderTable(name, id, this));
-    global_table_instances[id] = new_order_tables_.back().get();
-    return global_table_instances[id];
+    checked_tables_.new_order.insert(id);
+    return new_order_tables_.emplace_back(&install_table<NewOrderTable>(name, id));
+  }
+
+  abstract_ordered_index* open_remote(const std::string& name, int shard) {
+    abstract_ordered_index* const table = Database::open_index(names_.translate(name), shard);
+    // Directly after its last table, Mako starts RPC threads for the other shards. Without shards,
+    // it starts none.
+    if (++remote_tables_ == names_.tablespaces() * warehouses_ * (shard_count_ - 1)) {
+      BenchmarkConfig::getInstance().setNshards(0);
+    }
+    return table;
   }
 
   static constexpr int kLoaderPartition = 0;
-  // The `source` of the threads that Mako starts for the calls of other shards.
-  static constexpr int kMakoHelper = 1;
 
-  static inline thread_local bool is_mako_helper_ = false;
-  std::atomic<uint32_t> mako_helpers_{0};
-  std::condition_variable mako_helper_ended_;
-
+  const uint32_t shard_count_ = shards();
+  const size_t warehouses_ = BenchmarkConfig::getInstance().getNthreads();
+  TpccTableNames names_{warehouses_};
+  size_t remote_tables_ = 0;
   bench_runner* runner_ = nullptr;
-  TpccTables tables_;
-  std::vector<std::unique_ptr<NewOrderTable>> new_order_tables_;
+  TpccTables checked_tables_;
+  std::vector<NewOrderTable*> new_order_tables_;
 
+  detail::Executor loader_executor_{detail::kLoaderThreadId, kLoaderPartition, nullptr};
   std::mutex loader_mutex_;
   std::thread loader_;
   std::atomic<bool> cancels_loader_{false};

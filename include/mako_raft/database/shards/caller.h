@@ -14,7 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "commit_step.h"
+#include "../commit_step.h"
+#include "../schema.h"
 #include "connection.h"
 #include "epoch.h"
 #include "messages.h"
@@ -25,29 +26,40 @@ namespace mako_raft::detail {
 // rows in all shards, validates the reads, takes a timestamp above all their clocks, and installs.
 class Caller {
  public:
-  Caller(Epoch& epoch, uint32_t partition)
-      : epoch_(epoch), partition_(partition), peers_(epoch.cluster().shards()) {}
+  Caller(Epoch& epoch, Schema& schema, uint32_t partition)
+      : epoch_(epoch), schema_(schema), partition_(partition), peers_(epoch.cluster().shards()) {}
 
   // Call it directly after Mako has begun the transaction.
   void begin() {
     abort();
+    if (const uint64_t openings = schema_.openings(); openings != compared_openings_) {
+      // A greeting compares the tables.
+      compared_openings_ = openings;
+      for (Peer& peer : peers_) peer.connection.reset();
+    }
     is_doomed_ = false;
     written_bytes_ = 0;
     prepare_step_.add_to_transaction();
   }
 
-  // Returns kDone with the value, or kAbsent. A conflict or a failure aborts the transaction.
+  // Returns kDone with the value, or kAbsent. A conflict or a failure aborts the transaction. Like
+  // `write`, it throws TableMismatch if the shards number their tables differently.
   Message read(uint32_t shard, const Message& request) {
+    require_connection(shard);
+    if (request.kind == Kind::kScan && !peers_[shard].can_scan) {
+      throw std::runtime_error("the leader of shard " + std::to_string(shard) +
+                               " has the headers of version 0.4.0, so its tables cannot be "
+                               "scanned; upgrade all shards first");
+    }
     involve(shard);
-    Message reply = {Kind::kRefused};
-    if (!is_doomed_ && send(shard, request)) reply = receive(shard);
-    if (reply.kind != Kind::kRefused) return reply;
-    is_doomed_ = true;
-    throw abstract_db::abstract_abort_exception();
+    Message reply = send(shard, request) ? receive(shard) : Message{Kind::kRefused};
+    if (reply.kind == Kind::kRefused) doom();
+    return reply;
   }
 
   // The last write of a row counts, but an insert does not replace a value.
   void write(uint32_t shard, int table, WriteKind kind, std::string key, std::string value) {
+    require_connection(shard);
     written_bytes_ += key.size() + value.size() + kWriteOverhead;
     if (written_bytes_ > kMaxMessageBytes - kWriteOverhead) {
       throw std::invalid_argument("a transaction can write 8,000,000 bytes to other shards");
@@ -72,7 +84,7 @@ class Caller {
   void abort() {
     for (const uint32_t shard : std::exchange(involved_, {})) {
       peers_[shard].writes.clear();
-      if (is_connected(peers_[shard])) send(shard, {Kind::kAbort});
+      send(shard, {Kind::kAbort});
     }
   }
 
@@ -85,10 +97,21 @@ class Caller {
   struct Peer {
     std::unique_ptr<Connection> connection;
     uint64_t epoch = 0;
+    bool can_scan = false;
     std::map<std::pair<int, std::string>, std::pair<WriteKind, std::string>> writes;
     // While connections fail in `epoch`: when to log that.
     Clock::time_point warn_at;
   };
+
+  [[noreturn]] void doom() {
+    is_doomed_ = true;
+    throw abstract_db::abstract_abort_exception();
+  }
+
+  void require_connection(uint32_t shard) {
+    if (is_doomed_ || !epoch_.is_running()) doom();
+    if (!is_connected(peers_.at(shard)) && !connect(shard)) doom();
+  }
 
   Peer& involve(uint32_t shard) {
     if (std::find(involved_.begin(), involved_.end(), shard) == involved_.end()) {
@@ -133,7 +156,7 @@ class Caller {
   // After a failed call the epoch does not run, so nothing more is sent in it.
   bool send(uint32_t shard, const Message& message) {
     Peer& peer = peers_[shard];
-    if (!epoch_.is_running() || (!is_connected(peer) && !connect(shard))) return false;
+    if (!epoch_.is_running() || !is_connected(peer)) return false;
     try {
       peer.connection->send(message, patience());
       return true;
@@ -172,10 +195,17 @@ class Caller {
                                peer.epoch};
     try {
       peer.connection = Connection::dial(address, patience());
-      peer.connection->send(Message{Kind::kHello}.add_number(greeting), patience());
+      Message hello = Message{Kind::kHello}.add_number(greeting).add_number(kCallVersion);
+      hello.fields += encode_names(schema_.opened(shard));
+      peer.connection->send(hello, patience());
       const Message reply = peer.connection->receive_first(patience());
+      if (reply.kind == Kind::kTablesDiffer) throw TableMismatch(reply.fields);
       if (reply.kind != Kind::kDone) throw CallError(reply.fields);
+      peer.can_scan = !reply.fields.empty();
       return true;
+    } catch (const TableMismatch&) {
+      peer.connection.reset();
+      throw;
     } catch (const std::runtime_error& error) {
       peer.connection.reset();
       if (Clock::now() >= peer.warn_at && epoch_.is_running()) {
@@ -191,8 +221,10 @@ class Caller {
   static void warn(const std::string& text) { mako_raft_log(/*level=*/2, text.c_str()); }
 
   Epoch& epoch_;
+  Schema& schema_;
   const uint32_t partition_;
   std::vector<Peer> peers_;
+  uint64_t compared_openings_ = 0;
   std::vector<uint32_t> involved_;
   size_t written_bytes_ = 0;
   // A helper has dropped the reads so far, so they cannot be validated.

@@ -2,7 +2,7 @@
 #ifndef MAKO_RAFT_DATABASE_SHARDS_HELPER_H
 #define MAKO_RAFT_DATABASE_SHARDS_HELPER_H
 
-#include <algorithm>
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <mako.hh>
@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "../batch.h"
+#include "../commit_step.h"
 #include "../gate.h"
-#include "commit_step.h"
 #include "connection.h"
 #include "epoch.h"
 #include "messages.h"
@@ -26,8 +26,8 @@ namespace mako_raft::detail {
 // rows are locked, and when its reads are validated. One thread calls `serve`.
 class Helper {
  public:
-  Helper(abstract_db& database, const Gate& gate, Epoch& epoch)
-      : database_(database), gate_(gate), epoch_(epoch) {}
+  Helper(abstract_db& database, const Gate& gate, Epoch& epoch, uint32_t partition)
+      : database_(database), gate_(gate), epoch_(epoch), partition_(partition) {}
 
   // Returns when the connection has ended.
   void serve(Connection& connection, uint64_t epoch) {
@@ -39,7 +39,7 @@ class Helper {
         const std::lock_guard<std::mutex> guard(busy_);
         handle(request);
       }
-    } catch (const std::runtime_error&) {
+    } catch (const std::exception&) {
       // It holds no lock. A worker that still wants something from it ends the epoch.
       const std::lock_guard<std::mutex> guard(busy_);
       abort();
@@ -54,6 +54,8 @@ class Helper {
 
   // That of Mako's own helpers.
   static constexpr size_t kMaxScannedRows = 512;
+  // A reply to a scan ends with the row that reaches this size.
+  static constexpr size_t kPageBytes = size_t{1} << 20U;
 
   // An open transaction keeps Masstree from freeing rows, so it must not outlast its epoch.
   Message next_request() {
@@ -73,7 +75,10 @@ class Helper {
     owes_reply_ = true;
     try {
       if (!gate_.admits() || !epoch_.cluster().is_running(connection_epoch_)) throw Conflict();
-      if (!std::exchange(is_open_, true)) {
+      if (!is_open_) {
+        // It must not wait, because the worker holds back the watermark that would make room.
+        if (!gate_.has_room()) throw Conflict();
+        is_open_ = true;
         arena_.reset();
         transaction_ = database_.new_txn(0, arena_, nullptr);
         locked_step_.add_to_transaction();
@@ -82,7 +87,7 @@ class Helper {
     } catch (const Conflict&) {
       abort();
       if (owes_reply_) reply({Kind::kRefused});
-    } catch (const std::runtime_error&) {
+    } catch (const std::exception&) {
       // The rows that it has inserted must be gone before it counts as idle.
       abort();
       throw;
@@ -96,6 +101,8 @@ class Helper {
         return get(fields);
       case Kind::kGetMiddle:
         return get_middle(fields);
+      case Kind::kScan:
+        return scan(fields);
       case Kind::kLock:
       case Kind::kLockAndValidate:
         validates_at_once_ = request.kind == Kind::kLockAndValidate;
@@ -126,7 +133,7 @@ class Helper {
   }
 
   static std::string read_key(ByteReader& fields) {
-    std::string key = read_text(fields);
+    std::string key(fields.text());
     if (!is_valid_key(key)) throw CallError("a key has a wrong length");
     return key;
   }
@@ -135,8 +142,6 @@ class Helper {
     abstract_ordered_index& table = read_table(fields);
     Message answer = {Kind::kDone};
     if (!table.get(transaction_, read_key(fields), answer.fields)) answer = {Kind::kAbsent};
-    // Mako reports this conflict without an exception.
-    if (TThread::transget_without_throw) throw Conflict();
     reply(answer);
   }
 
@@ -149,12 +154,30 @@ class Helper {
       }
     } rows;
     abstract_ordered_index& table = read_table(fields);
-    const std::string from = read_text(fields);
-    const std::string before = read_text(fields);
-    if (std::max(from.size(), before.size()) > kMaxKeyBytes) throw CallError("a key is too long");
+    const std::string from(fields.text());
+    const std::string before(fields.text());
     table.scan(transaction_, from, &before, rows, nullptr);
-    if (TThread::transget_without_throw || rows.values.empty()) throw Conflict();
+    if (rows.values.empty()) throw Conflict();
     reply({Kind::kDone, rows.values[(rows.values.size() - 1) / 2]});
+  }
+
+  void scan(ByteReader& fields) {
+    struct Page : abstract_ordered_index::scan_callback {
+      Message rows = {Kind::kDone};
+      uint64_t wanted = 0;
+      bool invoke(const char* key, size_t key_size, const std::string& value) override {
+        rows.add_text({key, key_size}).add_text(value);
+        if (wanted-- > 1 && rows.fields.size() < kPageBytes) return true;
+        rows.add_text("");
+        return false;
+      }
+    } page;
+    abstract_ordered_index& table = read_table(fields);
+    const std::string from(fields.text());
+    const std::string before(fields.text());
+    page.wanted = fields.number<uint64_t>();
+    table.scan(transaction_, from, &before, page, nullptr);
+    reply(page.rows);
   }
 
   void commit(ByteReader& writes) {
@@ -167,7 +190,7 @@ class Helper {
       const auto kind = writes.number<WriteKind>();
       abstract_ordered_index& table = read_table(writes);
       const std::string key = read_key(writes);
-      const std::string& value = values.emplace_back(read_text(writes));
+      const std::string& value = values.emplace_back(writes.text());
       if (kind == WriteKind::kRemove) {
         table.remove(transaction_, key);
       } else if (!is_valid_value(value)) {
@@ -181,7 +204,7 @@ class Helper {
     validated_step_.add_to_transaction();
     database_.commit_txn(transaction_);
     is_open_ = false;
-    submit_batch(pending_batch, TThread::getPartitionID());
+    submit_batch(pending_batch, partition_);
   }
 
   // Replies, and returns whether the worker goes on with a message of this kind.
@@ -205,6 +228,7 @@ class Helper {
   abstract_db& database_;
   const Gate& gate_;
   Epoch& epoch_;
+  const uint32_t partition_;
   std::mutex busy_;
   Connection* connection_ = nullptr;
   uint64_t connection_epoch_ = 0;

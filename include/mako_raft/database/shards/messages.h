@@ -15,11 +15,13 @@
 
 #include "../batch.h"
 #include "../timestamps.h"
+#include "../tree.h"
 
 namespace mako_raft::detail {
 
 enum class Kind : uint8_t {
-  // The first message, with a Greeting.
+  // The first message, with a Greeting. Since version 0.5.0, kCallVersion and the names of the
+  // tables that the caller has opened in that shard follow, and the reply has kCallVersion too.
   kHello,
   // A table and a key.
   kGet,
@@ -38,7 +40,15 @@ enum class Kind : uint8_t {
   kAbsent,
   // The helper has aborted its part.
   kRefused,
+  // Version 0.4.0 ends the epoch on the later kinds, so they need a kCallVersion from the peer.
+  // A table, a first key, an end key or an empty one, and a number of rows. The reply has the key
+  // and the value of each row, and then an empty key if the range may have more.
+  kScan,
+  // A reply to kHello, with the reason.
+  kTablesDiffer,
 };
+
+constexpr uint32_t kCallVersion = 1;
 
 enum class WriteKind : uint8_t { kPut, kInsert, kRemove };
 
@@ -54,8 +64,6 @@ struct Greeting {
 
 // Twice what a Txn can write.
 constexpr uint32_t kMaxMessageBytes = 8'000'000;
-
-constexpr size_t kMaxKeyBytes = 1'024;
 
 inline bool is_valid_key(std::string_view key) {
   return !key.empty() && key.size() <= kMaxKeyBytes;
@@ -74,13 +82,12 @@ struct Message {
 
   template <class Number>
   Message& add_number(const Number& number) {
-    fields.append(reinterpret_cast<const char*>(&number), sizeof number);
+    append_number(fields, number);
     return *this;
   }
 
   Message& add_text(std::string_view text) {
-    add_number(static_cast<uint32_t>(text.size()));
-    fields += text;
+    append_text(fields, text);
     return *this;
   }
 
@@ -95,16 +102,12 @@ struct Message {
     ByteReader reader(bytes);
     const auto kind = reader.number<Kind>();
     const auto clock = reader.number<uint64_t>();
-    if (kind > Kind::kRefused || clock / kTimestampStep >= uint64_t{1} << 48U) {
+    if (kind > Kind::kTablesDiffer || clock / kTimestampStep >= uint64_t{1} << 48U) {
       throw std::runtime_error("a message from another shard is malformed");
     }
     return {kind, std::string(bytes.substr(sizeof kind + sizeof clock)), clock};
   }
 };
-
-inline std::string read_text(ByteReader& reader) {
-  return std::string(reader.bytes(reader.number<uint32_t>()));
-}
 
 }  // namespace mako_raft::detail
 

@@ -2,15 +2,23 @@
 #ifndef MAKO_RAFT_DATABASE_SHARDS_REMOTE_TABLE_H
 #define MAKO_RAFT_DATABASE_SHARDS_REMOTE_TABLE_H
 
+#include <algorithm>
 #include <cstdint>
 #include <mako.hh>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 
 #include "caller.h"
 #include "messages.h"
 
 namespace mako_raft::detail {
+
+// A callback that knows how many rows it needs. A transaction conflicts with the writes to all rows
+// that another shard has sent, whether or not it has used them.
+struct LimitedScan : abstract_ordered_index::scan_callback {
+  virtual uint64_t rows_wanted() const = 0;
+};
 
 // As with Mako's local tables, a transaction does not read its own writes.
 class RemoteTable : public mbta_ordered_index {
@@ -28,9 +36,33 @@ class RemoteTable : public mbta_ordered_index {
   // As in Mako, it reads the middle row of the range, and aborts if there is none.
   void scanRemoteOne(void*, const std::string& from, const std::string& before,
                      std::string& value) override {
-    // Either bound may be empty.
-    if (from.size() > kMaxKeyBytes || before.size() > kMaxKeyBytes) refuse("such a long key");
-    value = caller().read(shard_, request(Kind::kGetMiddle).add_text(from).add_text(before)).fields;
+    value = caller().read(shard_, range_request(Kind::kGetMiddle, from, before)).fields;
+  }
+
+  // Each page of rows takes a round trip.
+  void scan(void*, const std::string& from, const std::string* before, scan_callback& callback,
+            str_arena* strings) override {
+    constexpr uint64_t kFirstPageRows = 16;
+    constexpr uint64_t kPageRowsMax = 1 << 16;
+    const auto* const limited = dynamic_cast<const LimitedScan*>(&callback);
+    Message next = range_request(Kind::kScan, from, before != nullptr ? *before : "");
+    std::string own_string;
+    for (uint64_t rows = kFirstPageRows;; rows = std::min(8 * rows, kPageRowsMax)) {
+      const Message page = caller().read(
+          shard_, next.add_number(limited != nullptr ? limited->rows_wanted() : rows));
+      std::string_view last_key;
+      for (ByteReader fields(page.fields);;) {
+        if (fields.at_end()) return;
+        const std::string_view key = fields.text();
+        if (key.empty()) break;
+        std::string& value = strings != nullptr ? *(*strings)() : own_string;
+        value = fields.text();
+        if (!callback.invoke(key.data(), key.size(), value)) return;
+        last_key = key;
+      }
+      next = request(Kind::kScan).add_text(key_after(last_key));
+      next.add_text(before != nullptr ? *before : "");
+    }
   }
 
   const char* put(void*, lcdf::Str key, const std::string& value) override {
@@ -43,9 +75,6 @@ class RemoteTable : public mbta_ordered_index {
 
   // Mako would use an empty local copy for these.
 
-  void scan(void*, const std::string&, const std::string*, scan_callback&, str_arena*) override {
-    refuse("scan");
-  }
   void rscan(void*, const std::string&, const std::string*, scan_callback&, str_arena*) override {
     refuse("rscan");
   }
@@ -72,6 +101,12 @@ class RemoteTable : public mbta_ordered_index {
   }
 
   Message request(Kind kind) { return Message{kind}.add_number(get_table_id()); }
+
+  // Either bound may be empty.
+  Message range_request(Kind kind, const std::string& from, const std::string& before) {
+    if (from.size() > kMaxKeyBytes || before.size() > kMaxKeyBytes) refuse("such a long key");
+    return request(kind).add_text(from).add_text(before);
+  }
 
   const char* write(WriteKind kind, const lcdf::Str& key, const std::string& value) {
     if (kind != WriteKind::kRemove && !is_valid_value(value)) {

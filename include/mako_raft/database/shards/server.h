@@ -15,21 +15,20 @@
 #include <thread>
 #include <utility>
 
-#include "../tables.h"
+#include "../executor.h"
+#include "../partition.h"
+#include "../schema.h"
 #include "connection.h"
 #include "helper.h"
 
 namespace mako_raft::detail {
 
-// The number of helper `index` for Tables::attach_thread.
-inline uint32_t helper_thread(uint32_t index) {
-  return kFirstApplyThread + mako_raft_partitions() + index;
-}
-
 // A follower listens too, so that a port that is taken shows at the start and not in a failover.
 class Server {
  public:
-  Server(abstract_db& database, const Gate& gate, Epoch& epoch) : gate_(gate), epoch_(epoch) {
+  Server(abstract_db& database, const Gate& gate, Epoch& epoch, Schema& schema,
+         std::deque<Partition>& partitions)
+      : gate_(gate), epoch_(epoch), schema_(schema) {
     const CallAddress address(epoch.cluster().shard(),
                               BenchmarkConfig::getInstance().getPaxosProcName());
     try {
@@ -39,8 +38,10 @@ class Server {
                                error.what());
     }
     for (uint32_t index = 0; index < (epoch.cluster().shards() - 1) * partitions_; ++index) {
-      Slot& slot = slots_.emplace_back(database, gate, epoch);
-      slot.thread = std::thread([this, &slot, index] { run_helper(slot, index); });
+      const uint32_t partition = index % partitions_;
+      Slot& slot = slots_.emplace_back(database, gate, epoch, static_cast<int>(partitions_ + index),
+                                       partition, partitions[partition].retired_versions());
+      slot.thread = std::thread([this, &slot] { run_helper(slot); });
     }
     acceptor_ = std::thread([this] { accept(); });
   }
@@ -68,9 +69,11 @@ class Server {
 
  private:
   struct Slot {
-    Slot(abstract_db& database, const Gate& gate, Epoch& current)
-        : helper(database, gate, current) {}
+    Slot(abstract_db& database, const Gate& gate, Epoch& current, int thread_id, uint32_t partition,
+         RetiredVersions& retired)
+        : executor(thread_id, partition, &retired), helper(database, gate, current, partition) {}
 
+    Executor executor;
     Helper helper;
     std::thread thread;
     std::mutex mutex;
@@ -88,10 +91,8 @@ class Server {
     slot.assigned.notify_one();
   }
 
-  void run_helper(Slot& slot, uint32_t index) {
-    Tables::attach_thread(helper_thread(index));
-    TThread::enable_multiverison();
-    TThread::set_pid(static_cast<int>(index % partitions_));
+  void run_helper(Slot& slot) {
+    slot.executor.attach();
     std::unique_lock<std::mutex> lock(slot.mutex);
     for (;;) {
       slot.assigned.wait(lock, [&] { return has_ended_ || slot.connection; });
@@ -120,13 +121,28 @@ class Server {
     const Patience patience(epoch_.cluster(), epoch_.number(), std::chrono::milliseconds(200));
     const Message hello = connection->receive_first(patience);
     if (hello.kind != Kind::kHello) return;
-    const auto greeting = ByteReader(hello.fields).number<Greeting>();
-    if (const char* const objection = objection_to(greeting)) {
-      return connection->send({Kind::kRefused, objection}, patience);
-    }
-    connection->send({Kind::kDone}, patience);
+    ByteReader fields(hello.fields);
+    const auto greeting = fields.number<Greeting>();
+    const Message reply = answer(greeting, fields);
+    connection->send(reply, patience);
+    if (reply.kind != Kind::kDone) return;
     const uint32_t other = greeting.from_shard - (greeting.from_shard > greeting.to_shard ? 1 : 0);
     assign(slots_[other * partitions_ + greeting.partition], std::move(connection), greeting.epoch);
+  }
+
+  Message answer(const Greeting& greeting, ByteReader rest) {
+    if (const char* const objection = objection_to(greeting)) return {Kind::kRefused, objection};
+    // Version 0.4.0 does not name its tables.
+    if (rest.at_end()) return {Kind::kDone};
+    rest.number<uint32_t>();
+    try {
+      if (!schema_.admit(greeting.from_shard, decode_names(rest))) {
+        return {Kind::kRefused, "it has not recorded the new tables yet"};
+      }
+    } catch (const TableMismatch& mismatch) {
+      return {Kind::kTablesDiffer, mismatch.what()};
+    }
+    return Message{Kind::kDone}.add_number(kCallVersion);
   }
 
   const char* objection_to(const Greeting& greeting) const {
@@ -145,6 +161,7 @@ class Server {
 
   const Gate& gate_;
   Epoch& epoch_;
+  Schema& schema_;
   const uint32_t partitions_ = mako_raft_partitions();
   std::unique_ptr<Connection> listener_;
   std::atomic<bool> has_ended_{false};

@@ -1,6 +1,6 @@
 // Runs a function in the middle of one of Mako's commits, which saves an edit of Mako.
-#ifndef MAKO_RAFT_DATABASE_SHARDS_COMMIT_STEP_H
-#define MAKO_RAFT_DATABASE_SHARDS_COMMIT_STEP_H
+#ifndef MAKO_RAFT_DATABASE_COMMIT_STEP_H
+#define MAKO_RAFT_DATABASE_COMMIT_STEP_H
 
 #include <functional>
 #include <mako.hh>
@@ -31,4 +31,4 @@ class CommitStep : public TObject {
 
 }  // namespace mako_raft::detail
 
-#endif  // MAKO_RAFT_DATABASE_SHARDS_COMMIT_STEP_H
+#endif  // MAKO_RAFT_DATABASE_COMMIT_STEP_H
