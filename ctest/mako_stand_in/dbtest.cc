@@ -1,4 +1,6 @@
 // A replica of dbtest on the stand-in for Mako (see mako.hh): dbtest FILE PROCESS [SHARDS THREADS]
+//
+// In a cluster, Mako's file is mako.txt.
 #include "workload.h"
 
 // The edit in dbtest.cc relies on this, in every release.
@@ -8,7 +10,7 @@ static_assert(std::is_same_v<decltype(mako_raft::run_dbtest()), int>);
 int main(int argc, char** argv) {
   CHECK(argc == 3 || argc == 5);
   std::setvbuf(stdout, nullptr, _IOLBF, 0);
-  static const transport::Configuration mako_config;
+  static const transport::Configuration mako_config("mako.txt");
   BenchmarkConfig& settings = BenchmarkConfig::getInstance();
   settings.setConfig(&mako_config);
   settings.setPaxosConfigFile({argv[1]});

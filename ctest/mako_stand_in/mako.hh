@@ -1,15 +1,18 @@
-// A STAND-IN, not Mako: it has only the names that the headers of mako_raft use. Tables are
-// std::maps, and commits take Mako's steps in Mako's order. With one shard, a lock also lets only
-// one transaction run at a time. Tests against it check the headers' own logic, and cannot show
-// that they fit the real Mako.
+// A STAND-IN, not Mako: it has only the names that the headers of mako_raft use. Transactions run
+// concurrently, and commits take the steps of Mako's main line (1cb52c8f) in the same order. Tests
+// against it check the headers' own logic, and cannot show that they fit the real Mako.
 //
-// With STAND_IN_EDITS_OF_0_3_0, it lacks the later edits of docs/mako.md. The environment variable
-// STAND_IN_LACKS can name one further edit.
+// The parts of Mako that the headers must leave alone abort the process. It does not protect absent
+// keys or ranges, so the headers have to.
+//
+// With STAND_IN_EDITS_OF_0_3_0, it is the tree of that release, without the later edits of
+// docs/mako.md. The environment variable STAND_IN_LACKS can name one further edit: pending_batch,
+// reclaim, delete, empty_leaf or free_order.
 #ifndef MAKO_RAFT_STAND_IN_MAKO_HH
 #define MAKO_RAFT_STAND_IN_MAKO_HH
 
-#include "database.h"
-#include "settings.h"
-#include "tpcc.h"
+#include "mako/database.h"
+#include "mako/settings.h"
+#include "mako/tpcc.h"
 
 #endif

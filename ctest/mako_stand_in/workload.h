@@ -13,12 +13,7 @@
 
 namespace stand_in {
 
-constexpr uint16_t kInitialTable = 1, kCounterTable = 2, kRowTable = 3;
 constexpr size_t kInitialRows = 600;
-
-inline mbta_ordered_index& table(abstract_db* database, int id) {
-  return static_cast<mbta_ordered_index&>(*database->get_index_by_table_id(id));
-}
 
 struct ThreadScope {
   abstract_db& database;
@@ -26,29 +21,54 @@ struct ThreadScope {
   ~ThreadScope() { database.thread_end(); }
 };
 
-inline void work(abstract_db* database) {
+// The first warehouse's stock has the counter, and the second's has the rows.
+inline void execute(abstract_db* database, const TpccTables& tables) {
+  std::string counter = "0";
+  tables.stock[0]->get(nullptr, "count", counter);
+  const size_t count = std::stoul(counter);
+  const size_t rows = stored_rows(*tables.stock[1]);
+  const size_t initial_rows = stored_rows(*tables.item);
+  const std::string next = std::to_string(count + 1);
+  std::string value;
+  const bool finds_last_row =
+      count == 0 || tables.stock[1]->get(nullptr, std::to_string(count), value);
+  const bool finds_next_row = tables.stock[1]->get(nullptr, next, value);
+  // The other shard has no counter in that table.
+  const bool finds_remote_tables =
+      tables.remote_item == nullptr || (tables.remote_item->get(nullptr, "0", value) &&
+                                        !tables.remote_stock->get(nullptr, "count", value));
+  const std::string new_counter = mako::Encode(next + ".");
+  const std::string row = mako::Encode("row");
+  tables.stock[0]->put(nullptr, "count", new_counter);
+  tables.stock[1]->put(nullptr, next, row);
+  database->commit_txn(nullptr);
+
+  // Only a transaction that has committed has read a consistent state. The other worker may have
+  // had one uncommitted insert.
+  CHECK(initial_rows == kInitialRows && finds_remote_tables);
+  CHECK(finds_last_row && !finds_next_row && (rows == count || rows == count + 1));
+  if (count % 300 == 299) std::puts("executes");
+}
+
+inline void work(abstract_db* database, const TpccTables& tables) {
   const ThreadScope scope(*database, false);
+  if (BenchmarkConfig::getInstance().waits_for_ready_files()) {
+    fail("the workers would wait for files of the other shards");
+  }
   str_arena arena;
   while (BenchmarkConfig::getInstance().isRunning()) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));  // limits the load
     database->new_txn(0, arena, nullptr);
-    // After the shutdown, a follower's rows may be those of any moment.
-    if (!BenchmarkConfig::getInstance().isRunning()) return database->abort_txn(nullptr);
-    std::string counter = "0";
-    table(database, kCounterTable).get(nullptr, "count", counter);
-    const size_t count = std::stoul(counter);
-    CHECK(table(database, kInitialTable).size() == kInitialRows);
-    CHECK(table(database, kRowTable).size() == count);
-    const std::string next = std::to_string(count + 1);
-    table(database, kCounterTable).put(nullptr, "count", mako::Encode(next + "."));
-    table(database, kRowTable).put(nullptr, next, mako::Encode("row"));
-    if (count % 300 == 299) std::puts("executes");
     try {
-      database->commit_txn(nullptr);
+      // After the shutdown, a follower's rows may be those of any moment.
+      if (!BenchmarkConfig::getInstance().isRunning())
+        throw abstract_db::abstract_abort_exception();
+      execute(database, tables);
     } catch (const abstract_db::abstract_abort_exception&) {
       database->abort_txn(nullptr);
     }
   }
+  TThread::sclient->statistics();
 }
 
 }  // namespace stand_in
@@ -57,7 +77,7 @@ inline void work(abstract_db* database) {
 // SUBMIT_BAD_LOG, it commits a log that cannot be replayed.
 inline void bench_loader::run() {
   const stand_in::ThreadScope scope(*database, true);
-  mbta_ordered_index& table = stand_in::table(database, stand_in::kInitialTable);
+  const std::string initial = mako::Encode("initial");
   str_arena arena;
   if (std::getenv("SUBMIT_BAD_LOG")) {
     const std::string truncated(12, '\0');
@@ -70,17 +90,14 @@ inline void bench_loader::run() {
       std::_Exit(0);
     }
     database->new_txn(0, arena, nullptr);
-    const std::string key = std::to_string(row);
-    if (std::string value; !table.get(nullptr, key, value)) {
-      table.put(nullptr, key, mako::Encode("initial"));
-    }
+    tables.item->insert(nullptr, std::to_string(row), initial);
     database->commit_txn(nullptr);
   }
 }
 
 inline void bench_runner::run() {
-  std::thread other(stand_in::work, database);
-  stand_in::work(database);
+  std::thread other(stand_in::work, database, tables);
+  stand_in::work(database, tables);
   other.join();
   std::puts("reports");
 }

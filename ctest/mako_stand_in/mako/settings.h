@@ -7,11 +7,17 @@
 #include <cstdlib>
 #include <fstream>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
+#include "probes.h"
+
 #define FAIL_NEW_VERSION
+
+// The snapshots of earlier releases were saved with fewer.
+#ifndef STAND_IN_TABLES
+#define STAND_IN_TABLES 200
+#endif
 
 constexpr int MAX_THREADS = 64;
 constexpr int RUNMODE_OPS = 1;
@@ -26,15 +32,6 @@ using Counter = int64_t;
 constexpr int kNodeBits = 48;
 #endif
 
-inline bool lacks(const std::string& edit) {
-  static const char* const name = std::getenv("STAND_IN_LACKS");
-  return name != nullptr && edit == name;
-}
-
-struct Transaction {
-  std::make_unsigned_t<Counter> tid_unique_ = 0;
-};
-
 }  // namespace stand_in
 
 namespace mako {
@@ -47,10 +44,8 @@ struct Node {
 
 constexpr int ADVANCER_MARKER_NUM = 2;
 constexpr int EXTRA_BITS_FOR_VALUE = sizeof(uint32_t) + sizeof(Node);
-constexpr int NUM_TABLES_PER_SHARD = 4;
+constexpr int NUM_TABLES_PER_SHARD = STAND_IN_TABLES;
 inline uint32_t getCurrentTimeMillis() { return 0; }
-inline void stop_erpc_server() {}
-inline void stop_helper() {}
 inline int convertCluster(const std::string& process) {
   return process == "localhost" ? 0 : process.back() - '0';
 }
@@ -58,7 +53,11 @@ inline std::string Encode(const std::string& value) {
   return value + std::string(EXTRA_BITS_FOR_VALUE, '\0');
 }
 
+class ShardClient;
+
 }  // namespace mako
+
+class Transaction;
 
 namespace sync_util::sync_logger {
 inline stand_in::Counter local_replica_id = 0;
@@ -66,16 +65,19 @@ inline void setSingleWatermark(uint32_t) {}
 }  // namespace sync_util::sync_logger
 
 namespace TThread {
+inline thread_local int id = 0;
 inline thread_local int partition = 0;
 inline thread_local bool keeps_versions = false;
-inline thread_local bool transget_without_throw = false;
-inline thread_local stand_in::Transaction* txn = nullptr;
-inline void set_id(int) {}
+inline thread_local bool isHomeWarehouse = false;
+inline thread_local Transaction* txn = nullptr;
+inline thread_local mako::ShardClient* sclient = nullptr;
+inline void set_id(int value) { id = value; }
 inline void set_pid(int value) { partition = value; }
-inline int getPartitionID() { return partition; }
-inline bool is_multiversion() { return keeps_versions; }
 inline void enable_multiverison() { keeps_versions = true; }
-inline void disable_multiversion() { keeps_versions = false; }
+inline void set_is_micro(int) {}
+inline void set_shard_index(int) {}
+inline void set_nshards(int) {}
+inline void set_warehouses(int) {}
 }  // namespace TThread
 
 namespace transport {
@@ -95,6 +97,7 @@ struct Configuration {
 
   size_t nshards = 1;
   std::string host;
+  int warehouses = 2;
   bool multi_shard_mode = false;
 };
 }  // namespace transport
@@ -113,6 +116,8 @@ class BenchmarkConfig {
   std::string getPaxosProcName() const { return process_; }
   const std::vector<std::string>& getPaxosConfigFile() const { return files_; }
   bool isRunning() const { return is_running_; }
+  int getIsMicro() const { return 0; }
+  size_t getNumErpcServer() const { return rpc_servers_; }
 
   void setConfig(const transport::Configuration* value) { mako_config_ = value; }
   void setNshards(size_t value) { shards_ = value; }
@@ -121,15 +126,25 @@ class BenchmarkConfig {
   void setPaxosProcName(std::string value) { process_ = std::move(value); }
   void setPaxosConfigFile(std::vector<std::string> value) { files_ = std::move(value); }
   void setRunning(bool value) { is_running_ = value; }
+  void setNumErpcServer(size_t value) { rpc_servers_ = value; }
   void setIsReplicated(int) {}
   void setRunMode(int) {}
   void setOpsPerWorker(uint64_t) {}
+
+#ifdef STAND_IN_EDITS_OF_0_3_0
+  bool waits_for_ready_files() const { return false; }
+#else
+  bool waits_for_ready_files() const { return shards_ > 1 && ready_file_seconds_ > 0; }
+  void setNfsSyncTimeoutSec(int value) { ready_file_seconds_ = value; }
+#endif
 
  private:
   const transport::Configuration* mako_config_ = nullptr;
   size_t shards_ = 1;
   size_t shard_ = 0;
   size_t threads_ = 2;
+  size_t rpc_servers_ = 2;
+  int ready_file_seconds_ = 60;
   std::string process_;
   std::vector<std::string> files_;
   std::atomic<bool> is_running_{true};
@@ -137,6 +152,9 @@ class BenchmarkConfig {
 
 // STAND_IN_COUNTER lets a new shard begin close to a limit of its timestamps.
 inline void initWithDB() {
+  if (BenchmarkConfig::getInstance().getNshards() > 1) {
+    stand_in::fail("Mako would start to exchange watermarks");
+  }
   if (const char* const counter = std::getenv("STAND_IN_COUNTER")) {
     sync_util::sync_logger::local_replica_id = static_cast<stand_in::Counter>(std::stoll(counter));
   }

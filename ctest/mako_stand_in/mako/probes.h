@@ -1,0 +1,46 @@
+// What the stand-in offers to tests: missing edits, interleavings, and counts of its memory.
+#ifndef MAKO_RAFT_STAND_IN_PROBES_H
+#define MAKO_RAFT_STAND_IN_PROBES_H
+
+#include <atomic>
+#include <cstdint>
+#include <cstdio>
+#include <cstdlib>
+#include <random>
+#include <string_view>
+#include <thread>
+
+namespace stand_in {
+
+[[noreturn]] inline void fail(const char* reason) {
+  std::fprintf(stderr, "the stand-in for Mako aborts: %s\n", reason);
+  std::abort();
+}
+
+inline bool lacks(std::string_view edit) {
+#ifdef STAND_IN_EDITS_OF_0_3_0
+  if (edit != "pending_batch") return true;
+#endif
+  static const char* const name = std::getenv("STAND_IN_LACKS");
+  return name != nullptr && edit == name;
+}
+
+// Tests with one thread turn it off, because each yield is slow on a busy machine.
+inline std::atomic<bool> yields{true};
+
+// Lets a few cores reach many interleavings. A loop passes the number of its rounds.
+inline void maybe_yield(size_t rounds = 1) {
+  static thread_local std::minstd_rand random(std::random_device{}());
+  if (yields && random() % (64 * rounds) == 0) std::this_thread::yield();
+}
+
+// The rows, versions and copies of keys that have not been freed. allocations.cc counts them.
+inline std::atomic<int64_t> live_blocks{0};
+// The tree nodes that have ever been allocated. Like Masstree, the stand-in only reuses them.
+inline std::atomic<int64_t> allocated_nodes{0};
+
+constexpr int kPoison = 0xdd;
+
+}  // namespace stand_in
+
+#endif
