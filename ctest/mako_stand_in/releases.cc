@@ -1,0 +1,128 @@
+// What the headers of earlier releases have stored, and what they do with today's logs:
+//
+//   releases ee264b32|3ac14c7c SNAPSHOT
+//
+// save_tables of each release wrote its snapshot_RELEASE.bin on a little-endian machine, from the
+// rows that are listed here. Those files must never be regenerated. mako_dbtest_narrow covers the
+// names that the edits of ee264b32 use.
+#define STAND_IN_TABLES 4
+
+#include <string>
+
+#include "offline_shard.h"
+
+namespace {
+
+using namespace mako_raft::detail;
+using stand_in::Rows;
+
+constexpr int kSkipped = 77;
+
+// Version 0.3.0, with format 1.
+namespace release_ee264b32 {
+
+// What hash_tables returned for these rows, with digest version 1.
+constexpr uint64_t kSavedDigest = 0xb986770c99f0c27f;
+
+// Table 3 is empty, and table 1 has more rows than a cursor reads at once.
+Rows saved_rows() {
+  Rows rows;
+  for (uint32_t i = 1; i <= 300; ++i)
+    rows[{1, std::to_string(i)}] = {std::to_string(i * i), 10 * i};
+  rows[{2, "deleted"}] = {"B", 3010};
+  rows[{2, "long"}] = {std::string(300, 'x'), 3020};
+  rows[{4, std::string("\0\xff", 2)}] = {std::string("\xff\0\1", 3), 3'000'000'000};
+  return rows;
+}
+
+void check(stand_in::Stream snapshot) {
+  stand_in::OfflineShard shard;
+  Tables& tables = shard.tables;
+  tables.overwrite(3, {"not in the snapshot", "value", 10});
+
+  const ShardFlags flags = read_snapshot_header(snapshot);
+  CHECK(load_tables(tables, flags, snapshot) == 3'000'000'000);
+  CHECK(snapshot.remaining() == 0);
+  CHECK(flags.is_populated && !flags.is_wide);
+  Rows expected = saved_rows();
+  CHECK(shard.rows() == expected);
+  // Replicas of different releases compare their digests if the version is the same.
+  CHECK(kDigestVersion != 1 || hash_tables(tables, flags) == kSavedDigest);
+
+  // Only the write to row 1 is newer than the row in the snapshot.
+  shard.replay(stand_in::encode(20, {{1, "1", "newer"}, {1, "3", "older"}, {3, "added", "row"}}),
+               20);
+  expected[{1, "1"}] = {"newer", 20};
+  expected[{3, "added"}] = {"row", 20};
+  CHECK(shard.rows() == expected);
+}
+
+}  // namespace release_ee264b32
+
+// Version 0.4.0, with format 2.
+namespace release_3ac14c7c {
+
+// What hash_tables returned for these rows, with the digest versions 1 and 2.
+constexpr uint64_t kSavedDigest = 0x587cbee1b692d192;
+
+// The low 32 bits of the timestamps wrap within table 1.
+Rows saved_rows() {
+  constexpr uint64_t kWrap = uint64_t{7} << 32U;
+  Rows rows;
+  for (uint64_t i = 1; i <= 300; ++i) {
+    rows[{1, std::to_string(i)}] = {std::to_string(i * i), kWrap - 1000 + 10 * i};
+  }
+  rows[{2, "deleted"}] = {"B", kWrap + 3010};
+  rows[{2, "long"}] = {std::string(300, 'x'), 3020};
+  rows[{4, std::string("\0\xff", 2)}] = {std::string("\xff\0\1", 3), 2'000'000'000'000'000};
+  return rows;
+}
+
+// A frozen copy of how that release divides a log into transactions. An exception stops its
+// replica.
+void divide(std::string_view log) {
+  if (log == "wide timestamps" || log.size() <= 8) return;
+  for (ByteReader transactions(log.substr(0, log.size() - 8)); !transactions.at_end();) {
+    transactions.number<uint32_t>();
+    transactions.number<uint16_t>();
+    transactions.bytes(transactions.number<uint32_t>());
+  }
+}
+
+void check(stand_in::Stream snapshot) {
+  stand_in::OfflineShard shard;
+  shard.tables.overwrite(3, {"not in the snapshot", "value", 10});
+  const ShardFlags flags = read_snapshot_header(snapshot);
+  CHECK(flags.is_populated && flags.is_wide && !flags.names);
+  CHECK(load_tables(shard.tables, flags, snapshot) == 2'000'000'000'000'000);
+  CHECK(snapshot.remaining() == 0 && shard.rows() == saved_rows());
+  CHECK(kDigestVersion == 1 && kClusterDigestVersion == 2 && shard.hash(flags) == kSavedDigest);
+
+  // A shard can roll back until its first marker.
+  stand_in::Stream saved;
+  save_tables(shard.tables, flags, saved);
+  CHECK(saved.bytes == snapshot.bytes);
+  divide(stand_in::batch_of(stand_in::encode(10, {{1, "key", "value"}})));
+
+  // Afterwards, that release refuses the marker and the snapshots.
+  for (const TableNames& names : {TableNames{}, TableNames{"a"}, TableNames(kLastTable, "table")}) {
+    CHECK(throws([&] { divide(TableMarker{10, names}.encode()); }, "truncated"));
+    const std::string header = snapshot_header({true, true, names});
+    const auto format = ByteReader(header).number<uint32_t>();
+    CHECK(format != 0x4d4b0001 && format != 0x4d4b0002);
+  }
+}
+
+}  // namespace release_3ac14c7c
+}  // namespace
+
+// NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
+int main(int argc, char** argv) {
+  if (__BYTE_ORDER__ != __ORDER_LITTLE_ENDIAN__) return kSkipped;
+  CHECK(argc == 3);
+  stand_in::OfflineShard::set_up_process();
+  const std::map<std::string, void (*)(stand_in::Stream)> checks = {
+      {"ee264b32", &release_ee264b32::check}, {"3ac14c7c", &release_3ac14c7c::check}};
+  checks.at(argv[1])(stand_in::Stream::from_file(argv[2]));
+  return 0;
+}
