@@ -1,77 +1,28 @@
 // Tests the parts of the headers for Mako, against a stand-in (see mako.hh).
-#include <mako_raft/worker.h>
+#include <mako_raft/database/host.h>
+#include <mako_raft/dbtest/edits.h>
+#include <mako_raft/dbtest/new_order_table.h>
+#include <mako_raft/dbtest/table_names.h>
 #include <malloc.h>
 
-#include "workload.h"
+#include "offline_shard.h"
+#include "purging.h"
 
 namespace {
 
 using namespace mako_raft::dbtest;
 using namespace mako_raft::detail;
+using stand_in::batch_of;
 using stand_in::encode;
+using stand_in::live_blocks;
+using stand_in::Stream;
+using Database = stand_in::OfflineShard;
 
-constexpr ShardFlags kNarrow = {true, false};
-constexpr ShardFlags kWide = {true, true};
 constexpr uint64_t kWrap = uint64_t{1} << 32U;
 
-std::string batch_of(const std::string& transactions) {
-  return transactions + std::string(sizeof(BatchTrailer), '\0');
-}
-
-struct Database {
-  mbta_wrapper mako;
-  Tables tables{mako, /*threads=*/3};
-  Database() { mako.init(); }
-
-  void replay(const std::string& transactions, uint64_t newest) {
-    for_each_write(batch_of(transactions), newest,
-                   [this](int table, const RowView& row) { tables.put_if_newer(table, row); });
-  }
-
-  // As a worker, with the timestamp 10 * `counter`. An empty value deletes.
-  void execute(int64_t counter, const std::string& key, const std::string& value) {
-    sync_util::sync_logger::local_replica_id = counter;
-    TThread::enable_multiverison();
-    str_arena arena;
-    mako.new_txn(0, arena, nullptr);
-    value.empty() ? table().remove(nullptr, key)
-                  : void(table().put(nullptr, key, mako::Encode(value)));
-    mako.commit_txn(nullptr);
-    TThread::disable_multiversion();
-  }
-
-  mbta_ordered_index& table() { return stand_in::table(&mako, 1); }
-  Version row(const std::string& key) { return Version(*RowLookup::find(table(), key)); }
-  std::string_view value(const std::string& key) { return row(key).value(); }
-  uint64_t hash(ShardFlags flags = kNarrow) { return hash_tables(tables, flags); }
-
-  int versions(const std::string& key) {
-    int count = 1;
-    for (Version version = row(key); version.has_previous(); version = version.previous()) ++count;
-    return count;
-  }
-};
-
-struct Stream {
-  std::string bytes;
-  size_t position = 0;
-  void write(const void* data, size_t size) { bytes.append(static_cast<const char*>(data), size); }
-  uint64_t remaining() const { return bytes.size() - position; }
-  void read(void* data, size_t size) {
-    CHECK(bytes.copy(static_cast<char*>(data), size, position) == size);
-    position += size;
-  }
-};
-
-template <class Call>
-bool throws(const Call& call) {
-  try {
-    call();
-    return false;
-  } catch (const std::runtime_error&) {
-    return true;
-  }
-}
+ShardFlags narrow() { return {true, false}; }
+ShardFlags wide() { return {true, true}; }
+ShardFlags named() { return {true, true, TableNames{"first", "second"}}; }
 
 void replay_keeps_the_newest_write() {
   Database database;
@@ -79,7 +30,7 @@ void replay_keeps_the_newest_write() {
   database.replay(encode(10, {{1, "a", "older"}, {1, "b", "older"}}), 10);
   CHECK(database.value("a") == "newer");
   CHECK(database.value("b") == kTombstone);
-  CHECK(database.table().size() == 2);
+  CHECK(database.size() == 2);
 
   CHECK(throws([&] { database.replay(encode(40, {{1, "a", "value"}}).substr(0, 15), 40); }));
   CHECK(throws([&] { database.replay(encode(40, {{kLastTable + 1, "a", "value"}}), 40); }));
@@ -102,30 +53,31 @@ void timestamps_keep_their_order_when_their_low_bits_wrap() {
 
 void an_undo_restores_updates_and_deletes_and_removes_inserts() {
   for (const int64_t base : {int64_t{0}, int64_t{1} << 40U}) {
-    stable_timestamp = 0;
     Database database;
     database.tables.overwrite(1, {"replayed", "old", 10 * (base + uint64_t{1})});
     database.execute(base + 2, "deleted", "old");
     database.execute(base + 3, "grown", "old");
     database.execute(base + 4, "grown", "at the cut");
-    const uint64_t expected = database.hash(kWide);
-    stable_timestamp = 10 * (base + 4);
+    const uint64_t expected = database.hash(wide());
+    const uint64_t cut = 10 * (base + 4);
     for (int64_t counter = base + 5; counter < base + 500; counter += 4) {
       database.execute(counter, "grown", std::string(counter - base, 'x'));
       database.execute(counter + 1, "replayed", "new");
       database.execute(counter + 2, "deleted", "");
       database.execute(counter + 3, "inserted", "new");
+      database.free_versions_up_to(cut);
     }
+    database.retired.give_back_above(cut);
     for (const char* key : {"grown", "replayed", "deleted", "inserted", "inserted", "absent"}) {
-      database.tables.rewind(1, key, stable_timestamp);
+      database.tables.rewind(1, key, cut);
     }
-    CHECK(database.hash(kWide) == expected && database.table().size() == 3);
+    for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(UINT64_MAX);
+    CHECK(database.hash(wide()) == expected && database.size() == 3);
   }
 }
 
 void an_undo_fails_if_the_previous_value_was_too_long_for_a_link() {
   for (const size_t size : {40'000, 65'530}) {
-    stable_timestamp = 0;
     Database database;
     database.execute(1, "a", std::string(size, 'x'));
     database.execute(2, "a", "short");
@@ -137,23 +89,43 @@ void an_undo_fails_if_the_previous_value_was_too_long_for_a_link() {
 void changes_of_leader_leave_no_versions_behind() {
   Database database;
   const std::string value(1000, 'x');
+  const int64_t blocks_before = live_blocks;
   size_t bytes_after_first = 0;
   for (int64_t counter = 1; counter < 100'000; counter += 1000) {
     for (int64_t update = counter; update < counter + 900; ++update) {
-      // The watermark lags by 100 transactions.
-      stable_timestamp = 10 * std::max(counter - 1, update - 100);
       database.execute(update, update % 300 == 0 ? "cold" : "hot", value);
-      if (update == counter + 899)
-        CHECK(database.versions("hot") < 600 && database.versions("cold") <= 2);
+      // The watermark lags by 100 transactions.
+      database.free_versions_up_to(10 * std::max(counter - 1, update - 100));
+      CHECK(live_blocks < blocks_before + 110);
     }
-    database.tables.rewind(1, "hot", 10 * (counter + 850));
+    database.retired.give_back_above(10 * (counter + 850));
+    for (const char* key : {"hot", "cold"}) database.tables.rewind(1, key, 10 * (counter + 850));
+    CHECK(database.row("hot").timestamp() == uint64_t{10} * (counter + 850));
+    // As a follower, it forgets the rest. Only the two rows remain.
     for (const char* key : {"hot", "cold"}) {
       database.tables.put_if_newer(1, {key, value, 10 * (counter + uint64_t{999})});
-      CHECK(database.versions(key) == 1);
+      CHECK(database.row(key).is_first());
     }
+    for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(10 * (counter + 999));
+    CHECK(live_blocks <= blocks_before + 2);
     if (counter == 1) bytes_after_first = mallinfo2().uordblks;
   }
   CHECK(mallinfo2().uordblks < bytes_after_first + 20'000);
+}
+
+void a_version_outlives_its_readers() {
+  Database database;
+  database.execute(1, "a", "inserted");
+  database.execute(2, "a", "read");
+  const int64_t blocks = live_blocks;
+  std::optional<RcuScope> reading(std::in_place);
+  const std::string_view value = database.value("a");
+  database.execute(3, "a", "newer");
+  for (int epoch = 0; epoch < 10; ++epoch) database.free_versions_up_to(30);
+  CHECK(value == "read" && live_blocks == blocks + 1);
+  reading.reset();
+  for (int epoch = 0; epoch < 4; ++epoch) database.free_versions_up_to(30);
+  CHECK(live_blocks <= blocks);
 }
 
 void replay_leaves_the_counter_alone() {
@@ -187,7 +159,7 @@ void a_scan_finds_a_row_that_has_moved_since_its_key_was_listed() {
 }
 
 // The table is several blocks long for a save and for a load.
-void a_load_replaces_any_contents(ShardFlags flags) {
+void a_load_replaces_any_contents(const ShardFlags& flags) {
   constexpr uint32_t kRows = 40'000;
   const uint64_t base = flags.is_wide ? 7 * kWrap : 0;
   Database source;
@@ -203,21 +175,21 @@ void a_load_replaces_any_contents(ShardFlags flags) {
   Stream snapshot;
   save_tables(source.tables, flags, snapshot);
   const ShardFlags loaded = read_snapshot_header(snapshot);
-  CHECK(loaded.is_populated && loaded.is_wide == flags.is_wide);
+  CHECK(loaded.is_populated && loaded.is_wide == flags.is_wide && loaded.names == flags.names);
   CHECK(load_tables(target.tables, loaded, snapshot) == base + kRows - 2);
   Stream again;
   save_tables(target.tables, flags, again);
   CHECK(again.bytes == snapshot.bytes && target.row("1").timestamp() == base + 1);
 
-  Tables on_one_thread(source.mako);
+  Tables on_one_thread(source);
   CHECK(hash_tables(on_one_thread, flags) == target.hash(flags));
 
-  const std::string rest = snapshot.bytes.substr(sizeof(SnapshotHeader));
+  const std::string rest = snapshot.bytes.substr(snapshot_header(flags).size());
   for (Stream wrong : {Stream{rest.substr(0, rest.size() / 2)}, Stream{rest + "x"}}) {
     CHECK(throws([&] { load_tables(target.tables, loaded, wrong); }));
   }
   CHECK(target.hash(flags) == source.hash(flags));
-  CHECK(throws([&] { source.hash(kNarrow); }) == flags.is_wide);
+  CHECK(throws([&] { source.hash(narrow()); }) == flags.is_wide);
   Stream foreign{"another host's snapshot"};
   CHECK(throws([&] { read_snapshot_header(foreign); }));
 }
@@ -240,7 +212,7 @@ void the_digest_covers_every_part_of_a_row() {
   const auto hash = [](int table, const RowView& row) {
     Database database;
     database.tables.overwrite(table, row);
-    return database.hash(kWide);
+    return database.hash(wide());
   };
   const uint64_t original = hash(1, {"key", "a long value", 10});
   CHECK(original != hash(2, {"key", "a long value", 10}));
@@ -258,21 +230,47 @@ void delivery_finds_the_oldest_order_from_a_stale_cursor() {
       return false;
     }
   };
-  NewOrderTable table("new_order_0", 1, nullptr);
-  TThread::enable_multiverison();
-  const auto next_order = [&](int32_t cursor) {
+  Database database;
+  NewOrderTable table("new_order_0", 1, &database);
+  const auto next_order = [&](int32_t cursor, int32_t district = 10) {
     FirstOrder first;
-    const std::string end = Encode({10, INT32_MAX});
-    table.scan(nullptr, Encode({10, cursor}), &end, first, nullptr);
+    const std::string end = Encode({district, INT32_MAX});
+    CHECK(database.run(5, [&] {
+      table.scan(nullptr, Encode({district, cursor}), &end, first, nullptr);
+    }));
     return first.key.no_o_id;
   };
-  for (int32_t id = 50; id < 100; ++id) table.install(Encode({10, id}), mako::Encode("B"));
+  const auto add = [&](int32_t district, int32_t id, std::string_view value) {
+    const RcuScope reading;
+    Tree(table).insert(Encode({district, id}), make_row(value, 10));
+  };
+  for (int32_t id = 50; id < 100; ++id) add(10, id, kTombstone);
   CHECK(next_order(0) == 0);
-  for (int32_t id = 100; id < 110; ++id) table.install(Encode({10, id}), mako::Encode("new"));
+  for (int32_t id = 100; id < 110; ++id) add(10, id, "new");
   CHECK(next_order(0) == 100);
   CHECK(next_order(105) == 105);
   table.distrust_cursors();
   CHECK(next_order(105) == 100);
+
+  // Each district has its own cursor, which an empty scan does not make valid.
+  CHECK(next_order(105, 9) == 0);
+  add(9, 7, "new");
+  CHECK(next_order(105, 9) == 7);
+}
+
+void a_remote_table_of_tpcc_gets_the_name_that_its_shard_uses() {
+  TpccTableNames names(/*warehouses_per_shard=*/12);
+  for (const char* name : {"item", "stock_0", "stock_11", "stock_data_0", "oorder_c_id_idx_0"}) {
+    names.add_local(name);
+  }
+  CHECK(names.tablespaces() == 4);
+  CHECK(names.translate("item_remote_13") == "item");
+  CHECK(names.translate("stock_remote_1") == "stock_0");
+  CHECK(names.translate("stock_remote_12") == "stock_11");
+  CHECK(names.translate("stock_remote_13") == "stock_0");
+  CHECK(names.translate("stock_data_remote_27") == "stock_data_2");
+  CHECK(throws([&] { names.translate("history_remote_13"); }, "history_remote_13"));
+  CHECK(throws([&] { names.translate("item"); }));
 }
 
 void a_missing_edit_is_named() {
@@ -317,24 +315,32 @@ void outcomes_are_final_once_the_leadership_has_ended() {
 
 }  // namespace
 
+// These two replace the library's, so that a Host can run without a replica.
+uint32_t mako_raft_partitions() { return 1; }
+uint64_t mako_raft_replay_floor() { return purging::library_floor; }
+
 // NOLINTNEXTLINE(bugprone-exception-escape): an exception fails the test.
 int main() {
-  stand_in::submits_full_batches = false;
-  CHECK(set_reclaim(&reclaim_versions, 0));
+  const Edits edits = Database::set_up_process();
+  CHECK(edits.missing(true).empty() && edits.warnings().empty() && edits.allows_purging());
   replay_keeps_the_newest_write();
   timestamps_keep_their_order_when_their_low_bits_wrap();
   an_undo_restores_updates_and_deletes_and_removes_inserts();
   an_undo_fails_if_the_previous_value_was_too_long_for_a_link();
   changes_of_leader_leave_no_versions_behind();
+  a_version_outlives_its_readers();
   replay_leaves_the_counter_alone();
   a_row_can_outgrow_its_buffer();
   a_scan_finds_a_row_that_has_moved_since_its_key_was_listed();
-  a_load_replaces_any_contents(kNarrow);
-  a_load_replaces_any_contents(kWide);
+  a_load_replaces_any_contents(narrow());
+  a_load_replaces_any_contents(wide());
+  a_load_replaces_any_contents(named());
   long_rows_are_scanned_in_short_blocks();
   the_digest_covers_every_part_of_a_row();
   delivery_finds_the_oldest_order_from_a_stale_cursor();
+  a_remote_table_of_tpcc_gets_the_name_that_its_shard_uses();
   a_missing_edit_is_named();
   outcomes_are_final_once_the_leadership_has_ended();
+  purging::run_all(edits);
   return 0;
 }

@@ -6,5 +6,5 @@ mod last_tree;
 mod stand_in;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    last_tree::CASES.iter().chain(stand_in::CASES)
+    last_tree::CASES.iter().chain(stand_in::all())
 }

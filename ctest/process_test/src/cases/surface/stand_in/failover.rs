@@ -1,12 +1,14 @@
-//! Runs the headers for Mako on `ctest/mako_stand_in`. A leader aborts if its database is
+//! `dbtest` and the example bank through changes of leader. A leader aborts if its database is
 //! inconsistent.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
+use std::time::Duration;
 
 use rustix::process::Signal;
 
+use super::{assert_fails, create_cluster};
 use crate::harness::{programs, topology, wait};
 use crate::terminals::{others, Terminals, ALL};
 
@@ -16,6 +18,8 @@ cases! {
     a_stand_in_passes_the_narrow_limit_once_every_member_is_wide,
     the_example_bank_keeps_its_durable_transactions_on_a_stand_in,
     the_example_bank_spans_three_shards_on_a_stand_in,
+    the_example_bank_of_3ac14c7c_runs_on_a_stand_in,
+    dbtest_spans_two_shards_on_a_stand_in,
 }
 
 const EXECUTES: &str = "executes";
@@ -25,6 +29,8 @@ const NARROW: &str = "mako_dbtest_narrow";
 
 fn a_worker_executes_on_a_stand_in() {
     let mut shard = Terminals::create();
+    // All its tests run within this time, and one that fails may first wait for 30 seconds.
+    shard.set_timeout(Duration::from_secs(100));
     shard.configure(1, 2);
     let mut command = shard.command(0, programs::path("mako_worker"));
     command.args([shard[0].name(), "shard.yml", "unused.yml"]);
@@ -139,8 +145,7 @@ fn send_stray_call(replica: usize) {
 
 /// Every transaction reads all accounts of a branch, and aborts the process unless they add up.
 fn the_example_bank_spans_three_shards_on_a_stand_in() {
-    let mut shards = [0, 1, 2].map(|_| Terminals::create());
-    let files = shards.each_ref().map(|it| it.path("shard.yml"));
+    let mut shards = create_cluster::<3>(3);
     let start = |shard: &mut Terminals, i: usize| {
         let mut command = shard.command(i, programs::path("mako_bank"));
         shard[i].start(command.args([
@@ -151,15 +156,6 @@ fn the_example_bank_spans_three_shards_on_a_stand_in() {
             "50",
         ]));
     };
-    for (number, shard) in (0..).zip(&mut shards) {
-        shard.configure_shard(number, 3, 2);
-        let cluster = format!("cluster: {{name: bank, shards: {files:?}}}");
-        std::fs::write(shard.path("cluster.yml"), cluster).unwrap();
-        std::fs::write(shard.path("mako.txt"), format!("3 {}", topology::loopback(1))).unwrap();
-        shard.set("MAKO_RAFT_CLUSTER", "cluster.yml");
-        shard.set("MAKO_RAFT_ELECTION_MS", 2000);
-        shard.set("MAKO_RAFT_BUSY_POLL_US", 0);
-    }
     // One shard's clock takes the others past 32 bits.
     shards[2].set("STAND_IN_COUNTER", 429_496_000);
     shards.iter_mut().for_each(|shard| ALL.into_iter().for_each(|i| start(shard, i)));
@@ -219,6 +215,39 @@ fn the_example_bank_keeps_its_durable_transactions_on_a_stand_in() {
     (0..3).for_each(|i| shard.shut_down(i));
 }
 
+fn the_example_bank_of_3ac14c7c_runs_on_a_stand_in() {
+    let mut shard = Terminals::create();
+    shard.configure(1, 2);
+    let mut lines = Vec::new();
+    for _ in 0..2 {
+        let mut command = shard.command(0, programs::path("mako_bank_3ac14c7c"));
+        command.args([shard[0].name(), "shard.yml", "unused.yml", "2", "200"]);
+        command.env("MAKO_RAFT_DATA_DIR", shard.data_dir(0));
+        shard[0].start(&command);
+        await_durable(&shard, &[0], &mut lines);
+        shard[0].signal(Signal::TERM);
+        shard.shut_down(0);
+    }
+}
+
+/// The stand-in aborts if Mako would start its own RPCs or its exchange of watermarks, or wait for
+/// the files of other shards. Each transaction reads two tables of the other shard.
+fn dbtest_spans_two_shards_on_a_stand_in() {
+    let mut shards = create_cluster::<2>(1);
+    for shard in &mut shards {
+        let mut command = command(shard, 0, WIDE);
+        shard[0].start(command.args(["2", "2"]));
+    }
+    shards.iter().for_each(|shard| shard.await_line(0, EXECUTES));
+    for shard in &mut shards {
+        shard[0].signal(Signal::TERM);
+    }
+    for shard in &mut shards {
+        shard.await_line(0, "reports");
+        shard.shut_down(0);
+    }
+}
+
 fn fail_over(shard: &mut Terminals) {
     // The second leader has to complete the initial load.
     let mut first = command(shard, 0, WIDE);
@@ -270,15 +299,4 @@ fn start(shard: &mut Terminals, i: usize, program: &str) {
     let mut command = command(shard, i, program);
     command.env("MAKO_RAFT_DATA_DIR", shard.data_dir(i));
     shard[i].start(&command);
-}
-
-/// The replica must log the message and exit with status 1. Returns what it has logged.
-#[track_caller]
-fn assert_fails(shard: &mut Terminals, i: usize, command: &Command, message: &str) -> String {
-    let (offset, timeout) = (shard[i].log().len(), shard.timeout());
-    shard[i].start(command);
-    assert_eq!(shard[i].await_exit(timeout).code(), Some(1));
-    let log = shard[i].log()[offset..].to_owned();
-    assert!(log.contains(message), "the message {message:?} is missing");
-    log
 }

@@ -1,0 +1,107 @@
+//! The calls between two shards of one replica. The test itself plays version 0.4.0.
+
+use std::fs;
+use std::net::{TcpListener, TcpStream};
+
+use super::create_cluster;
+use super::peers::replica::{assert_error, number, run, start};
+use super::peers::wire::{self, Wire, ABORT, DONE, GET, HELLO, LOCK_AND_VALIDATE, REFUSED};
+use crate::harness::{topology, wait};
+use crate::terminals::Terminals;
+
+cases! {
+    a_transaction_scans_a_table_of_another_shard,
+    a_helper_serves_a_worker_of_0_4_0,
+    a_worker_sends_no_scan_to_a_helper_of_0_4_0,
+}
+
+/// Also returns the epoch, which `finish` wants to find unchanged.
+fn start_both(shards: &mut [Terminals; 2]) -> u64 {
+    shards.iter_mut().for_each(|shard| start(shard, 0, "a b"));
+    run(&shards[1], 0, "put 1/b key value");
+    number(&shards[0], 0, "epoch")
+}
+
+#[track_caller]
+fn finish(mut shards: [Terminals; 2], epoch: u64) {
+    run(&shards[0], 0, "put 0/b key value");
+    assert_eq!(number(&shards[0], 0, "epoch"), epoch, "a call has failed");
+    shards.iter_mut().for_each(|shard| shard.shut_down(0));
+}
+
+fn a_transaction_scans_a_table_of_another_shard() {
+    let mut shards = create_cluster::<2>(1);
+    let epoch = start_both(&mut shards);
+    let ask = |line| shards[0].ask(0, line);
+    assert_eq!(ask("scan 1/a 0 10"), "0 of 0");
+    // A page has about a megabyte, and Mako's interface first asks for 16 rows and then for 128.
+    run(&shards[1], 0, "fill 1/a 150 20000");
+    assert_eq!(ask("scan 1/a 0 1000"), "150 of 150");
+    assert_eq!(ask("scan 1/a 0 60"), "60 of 150");
+    assert_eq!(ask("scan 1/a 70 1"), "1 of 150");
+    assert_eq!(ask("scan 1/a 70 1000"), "80 of 150");
+
+    // The table has one row, "key". Only an insert into what the scan has read aborts it.
+    assert_eq!(ask("phantom 1/b 1 later"), "1");
+    assert_eq!(ask("phantom 1/b 1 earlier"), "2");
+    assert_eq!(ask("phantom 1/b 10 zzz"), "2");
+    finish(shards, epoch);
+}
+
+fn a_helper_serves_a_worker_of_0_4_0() {
+    let mut shards = create_cluster::<2>(1);
+    let epoch = start_both(&mut shards);
+    run(&shards[0], 0, "put 1/a key value");
+    let mut old = Wire::new(TcpStream::connect(wire::call_address(topology::loopback(1))).unwrap());
+    assert_eq!(old.call(HELLO, &wire::greeting(epoch)), (DONE, Vec::new()));
+    let value = (DONE, b"value".to_vec());
+    assert_eq!(old.call(GET, &wire::row("key")), value);
+
+    // A read that meets the locked row aborts its transaction, and not the helper's process.
+    assert_eq!(old.call(LOCK_AND_VALIDATE, &wire::put("key", "never installed")).0, DONE);
+    for line in ["once middle 1/a", "once scan 1/a 0 1", "once get 1/a key"] {
+        assert_error(&shards[0], 0, line, "aborted by conflicts");
+    }
+    old.send(ABORT, &[]);
+    assert_eq!(shards[0].ask(0, "middle 1/a"), "value");
+
+    // At the limit of pending bytes, a helper refuses a new transaction and does not wait.
+    run(&shards[1], 0, "block");
+    assert_error(&shards[1], 0, "once flood 1/b", "not become durable");
+    assert_eq!(old.call(GET, &wire::row("key")).0, REFUSED);
+    run(&shards[1], 0, "unblock");
+    wait::until("the helper to serve again", shards[1].timeout(), || {
+        old.call(GET, &wire::row("key")) == value
+    });
+    old.send(ABORT, &[]);
+    finish(shards, epoch);
+}
+
+fn a_worker_sends_no_scan_to_a_helper_of_0_4_0() {
+    let mut shards = create_cluster::<2>(1);
+    // Shard 0 finds the test in the place of shard 1.
+    let host = topology::loopback(2);
+    fs::write(shards[0].path("mako.txt"), format!("2 {host}")).unwrap();
+    let listener = TcpListener::bind(wire::call_address(host)).unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let epoch = start_both(&mut shards);
+
+    shards[0].send(0, "scan 1/a 0 1");
+    let (stream, _) = wait::for_value("a call", shards[0].timeout(), || listener.accept().ok());
+    let mut old = Wire::new(stream);
+    let (kind, fields) = old.receive();
+    // It differs in the worker, and in what follows the greeting of that version.
+    let greeting = wire::greeting(epoch);
+    assert_eq!((kind, &fields[..12], &fields[16..24]), (HELLO, &greeting[..12], &greeting[16..]));
+    old.send(DONE, &[]);
+    assert!(shards[0].await_prefix(0, "").contains("has the headers of version 0.4.0"));
+
+    // The next message belongs to the next transaction.
+    shards[0].send(0, "get 1/a key");
+    assert_eq!(old.receive(), (GET, wire::row("key")));
+    old.send(DONE, b"old value");
+    assert_eq!(old.receive(), (LOCK_AND_VALIDATE, Vec::new()));
+    old.send(DONE, &[]);
+    shards[0].await_line(0, "old value");
+    finish(shards, epoch);
+}

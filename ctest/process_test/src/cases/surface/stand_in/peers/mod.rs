@@ -1,0 +1,4 @@
+//! What the tests talk to: replicas that take commands, and the calls between shards.
+
+pub mod replica;
+pub mod wire;
