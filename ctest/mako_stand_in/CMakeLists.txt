@@ -33,3 +33,5 @@ foreach(release ee264b32 3ac14c7c)
     COMMAND mako_releases ${release} "${CMAKE_CURRENT_SOURCE_DIR}/snapshot_${release}.bin")
   set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 60)
 endforeach()
+
+add_subdirectory(../mako_history mako_history)

@@ -7,6 +7,8 @@
 //! - `node/`: shards of the host in `ctest/node`, and the checker of their histories
 //! - `campaign/`: such shards under load and random faults
 //! - `terminals.rs`: shards of the examples, and of other hosts that print their events
+//! - `history/`: a cluster of Mako under random faults, whose transactions are recorded
+//! - `serializability/`: the checker of that history
 //! - `network/`: the emulated network
 //! - `pods/`: emulated pods, with a DNS server that lags
 //! - `cases/`: the tests that ctest runs
@@ -18,6 +20,7 @@ mod campaign;
 mod cases;
 mod demo;
 mod harness;
+mod history;
 mod network;
 mod node;
 mod pods;
@@ -46,6 +49,7 @@ Usage: process-test list
        process-test bank disk|memory MINUTES SEED
        process-test cluster disk|memory SHARDS MINUTES SEED
        process-test cluster-figures
+       process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [FAULT...]
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
        process-test disk MINUTES MEGABYTES SEED
@@ -100,6 +104,10 @@ fn run(arguments: &[&str]) -> Option<()> {
             soak::shards::run(plan.storage(storage(place)?), count, minutes, seed);
         }
         ["cluster-figures"] => soak::cluster_figures::run(plan),
+        ["history", program, config, faults, seed, ref only @ ..] => {
+            let (faults, seed) = (faults.parse().ok()?, seed.parse().ok()?);
+            history::soak(&absolute(program).ok()?, config.as_ref(), faults, seed, only)?;
+        }
         ["slow-scan"] => cases::network::slow_scan::run_whole_minute(plan),
         ["disk", minutes, megabytes, seed] => {
             let [minutes, megabytes, seed] = [minutes, megabytes, seed].map(|it| it.parse().ok());

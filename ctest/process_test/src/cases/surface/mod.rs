@@ -2,9 +2,10 @@
 
 use super::Case;
 
+mod history;
 mod last_tree;
 mod stand_in;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    last_tree::CASES.iter().chain(stand_in::all())
+    last_tree::CASES.iter().chain(stand_in::all()).chain(history::CASES)
 }
