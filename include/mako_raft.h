@@ -1126,7 +1126,7 @@ uint64_t mako_raft_watermark(void);
 
 // Returns the replay floor, on any replica of a host with a watermark. Every transaction up to it has
 // been applied in all partitions, and so have the logs without a timestamp before them. None of them
-// is delivered again unless a load comes first, no undo cuts below it, and no start continues below
+// is delivered again unless a load comes first, no undo cuts below it, and no takeover starts below
 // it. The host may therefore forget the rows that those transactions have deleted.
 //
 // It stands still from the moment at which a save's position is fixed until that save has ended.
