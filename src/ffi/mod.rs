@@ -27,7 +27,6 @@ pub mod submission;
 pub mod leadership;
 pub mod snapshot;
 pub mod step_down;
-pub mod host_format;
 pub mod failover;
 pub mod shard;
 pub mod counters;

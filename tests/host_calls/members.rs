@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use mako_raft::ffi::failover::cluster::mako_raft_get_leader;
-use mako_raft::ffi::host_format::{mako_raft_host_format, mako_raft_set_host_format};
+use mako_raft::ffi::failover::host_format::{mako_raft_host_format, mako_raft_set_host_format};
 use mako_raft::shard::{Address, MemberChange};
 use mako_raft::{config, helper, Host, Log};
 

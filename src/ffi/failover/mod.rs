@@ -4,9 +4,11 @@
 //! - `default_shard.rs`: registration, promises and the watermark of the global functions
 //! - `cluster.rs`: what a host in a cluster of shards asks and reports
 //! - `gate.rs`: the gate for workers
+//! - `host_format.rs`: the format of the logs and snapshots that every member can read
 
 // The header keeps this order.
 pub mod callbacks;
 pub mod cluster;
 pub mod default_shard;
 pub mod gate;
+pub mod host_format;

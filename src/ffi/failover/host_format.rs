@@ -1,6 +1,6 @@
 //! The format of the host's own logs and snapshots. See `docs/upgrading.md`.
 
-use super::boundary::infallible;
+use crate::ffi::boundary::infallible;
 use crate::helper;
 
 /// Declares the newest format of its own logs and snapshots that this host can read. The numbers are
