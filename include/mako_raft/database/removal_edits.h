@@ -69,7 +69,8 @@ class ScriptedThread {
 
  private:
   struct alignas(64) Line {
-    void* first_word;
+    // The compiler would drop a plain store before a node's constructor.
+    void* volatile first_word;
   };
 
   Fence note(Event event) {
