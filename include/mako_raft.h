@@ -1129,7 +1129,7 @@ uint64_t mako_raft_watermark(void);
 // is delivered again unless a load comes first, no undo cuts below it, and no takeover starts below
 // it. The host may therefore forget the rows that those transactions have deleted.
 //
-// It stands still from the moment at which a save's position is fixed until that save has ended.
+// It stays fixed from the moment at which a save's position is fixed until that save has ended.
 // It is 0 at first, and while a snapshot is loaded. The call does not block.
 uint64_t mako_raft_replay_floor(void);
 

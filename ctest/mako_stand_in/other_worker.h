@@ -18,7 +18,7 @@ inline mako_raft::Receipt execute_elsewhere(mako_raft::Database& database,
   return std::async(std::launch::async, execute).get();
 }
 
-// Its transaction stands still while this exists, so the watermark does too and nothing is purged.
+// Its transaction is paused while this exists, so the watermark does too and nothing is purged.
 class BlockedWorker {
  public:
   // It blocks after `function`, or with `in_commit` once its rows are locked.

@@ -218,7 +218,7 @@ inline bool promise(uint32_t partition, uint64_t timestamp) {
 inline uint64_t watermark() { return mako_raft_watermark(); }
 
 // The host has applied every transaction up to this timestamp, and may forget the rows that those
-// have deleted. It stands still during a save, and is 0 during a load.
+// have deleted. It stays fixed during a save, and is 0 during a load.
 inline uint64_t replay_floor() { return mako_raft_replay_floor(); }
 
 }  // namespace mako_raft

@@ -207,7 +207,7 @@ impl Shard {
 
     /// The host has applied every transaction up to this timestamp, in all partitions. None of them
     /// is delivered again or undone, so the host may forget the rows that they have deleted. It
-    /// stands still during a save, and is 0 during a load and without a watermark. It never blocks.
+    /// stays fixed during a save, and is 0 during a load and without a watermark. It never blocks.
     pub fn replay_floor(&self) -> u64 {
         self.instance.runtime.partitions().first().map_or(0, |it| it.replay_floor())
     }

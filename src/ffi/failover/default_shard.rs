@@ -164,7 +164,7 @@ pub extern "C" fn mako_raft_watermark() -> u64 {
 /// is delivered again unless a load comes first, no undo cuts below it, and no takeover starts below
 /// it. The host may therefore forget the rows that those transactions have deleted.
 ///
-/// It stands still from the moment at which a save's position is fixed until that save has ended.
+/// It stays fixed from the moment at which a save's position is fixed until that save has ended.
 /// It is 0 at first, and while a snapshot is loaded. The call does not block.
 #[no_mangle]
 pub extern "C" fn mako_raft_replay_floor() -> u64 {

@@ -80,7 +80,7 @@ impl Replica {
         self.dispatcher.replay_floor()
     }
 
-    /// Called at the end of a turn. The floor stands still during a save, because the logs after the
+    /// Called at the end of a turn. The floor stays fixed during a save, because the logs after the
     /// snapshot's position are replayed on whatever the host has saved.
     pub(super) fn update_replay_floor(&mut self) {
         if self.dispatcher.streams().timestamps().is_empty() || self.node().is_none() {
