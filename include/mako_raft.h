@@ -1027,20 +1027,6 @@ mako_raft_status mako_raft_register_pause(mako_raft_pause_callback pause,
                                           void *context,
                                           mako_raft_destructor destructor);
 
-// Declares the newest format of its own logs and snapshots that this host can read. The numbers are
-// the host's, and a host that never calls this has format 0. It can be called at any time after
-// mako_raft_setup, and holds until the shutdown.
-//
-// Once every member supports level 10 and has declared a format above 0, the shard moves to that
-// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
-void mako_raft_set_host_format(uint32_t newest);
-
-// The newest format that the host may write: the lowest among the members, including learners. An
-// absent member counts with its last report to this process, and one that was never heard as 0, so
-// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
-// It waits for the library's event loop.
-uint32_t mako_raft_host_format(void);
-
 // Writes the Raft leader of the default shard as far as this replica knows it, with its address in
 // the member table. The shard need not be in a cluster, and the leader's host may not execute yet.
 // Returns false if no leader is known, before mako_raft_setup2 and after the shutdown. Any thread may
@@ -1169,6 +1155,20 @@ bool mako_raft_gate_enter(const struct mako_raft_gate *gate);
 
 // Stops counting a worker that has entered. It must have submitted everything that it executed.
 void mako_raft_gate_leave(const struct mako_raft_gate *gate);
+
+// Declares the newest format of its own logs and snapshots that this host can read. The numbers are
+// the host's, and a host that never calls this has format 0. It can be called at any time after
+// mako_raft_setup, and holds until the shutdown.
+//
+// Once every member supports level 10 and has declared a format above 0, the shard moves to that
+// level, which ends the possibility of a rollback. A lower raft.level_max on any member prevents that.
+void mako_raft_set_host_format(uint32_t newest);
+
+// The newest format that the host may write: the lowest among the members, including learners. An
+// absent member counts with its last report to this process, and one that was never heard as 0, so
+// the result can fall. It is 0 until the shard has committed level 10, and before mako_raft_setup2.
+// It waits for the library's event loop.
+uint32_t mako_raft_host_format(void);
 
 // Whether the digest that this thread is computing is no longer wanted, because of an election, a
 // timeout or a shutdown. The callback should then return at once; its result is ignored. False
