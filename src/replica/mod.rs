@@ -5,7 +5,8 @@
 //! replay it exactly.
 //!
 //! Inputs are the methods of [`Replica`], and outputs come from [`Replica::advance`]. Read
-//! `router/mod.rs` first. The other folders are the components, which keep their state private,
+//! `router/mod.rs` first, and `driver.rs` for the order in which a turn calls them.
+//! The other folders are the components, which keep their state private,
 //! read a view of the replica and return what should be done.
 //!
 //! | folder | subject |
@@ -29,6 +30,7 @@
 //! | `status/` | The status, and the log messages about what a replica waits for |
 
 pub mod config;
+pub mod driver;
 pub mod milestone;
 pub mod output;
 

@@ -12,3 +12,4 @@ mod slow_lines;
 mod streams;
 mod tolerance;
 mod trimming;
+mod turn;

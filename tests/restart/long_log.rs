@@ -12,7 +12,7 @@ use mako_raft::replica::output::{Event, Gate, Outputs, WaitsFor};
 use mako_raft::replica::{Limits, Recovered};
 use raft::eraftpb::{ConfState, HardState, Message, MessageType};
 
-use crate::harness::replicas::{Host, P0, P1};
+use crate::harness::replicas::{P0, P1};
 
 use super::replaying::{
     entry, id, leader_appends, leader_sends, lineage, meet, origin, Disk, Replaying, HELD_MAX,
@@ -194,7 +194,7 @@ fn a_callback_that_is_blocked_during_a_replay_holds_up_its_own_partition_only() 
         while host.replica.has_work() {
             host.turn();
         }
-        let Host { worker, replica, .. } = &mut host.host;
+        let (worker, replica) = (&mut host.host.process.worker, &mut host.host.replica);
         for delivery in worker.drain(..).filter(|delivery| delivery.partition == P1) {
             last_of_p1 = delivery.first_slot;
             replica.delivered(P1, last_of_p1);

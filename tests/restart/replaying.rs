@@ -268,7 +268,7 @@ impl Replaying {
     pub fn work_with_p0_blocked(&mut self) {
         while self.replica.has_work() {
             self.turn();
-            let Host { worker, replica, .. } = &mut self.host;
+            let (worker, replica) = (&mut self.host.process.worker, &mut self.host.replica);
             worker.retain(|delivery| {
                 if delivery.partition == P1 {
                     replica.delivered(P1, delivery.first_slot);

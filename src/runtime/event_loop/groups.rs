@@ -65,12 +65,8 @@ impl Groups {
             let id = self.groups[index].id();
             let may_write = !self.any(|other| other.id() != id && other.is_writing());
             let group = &mut self.groups[index];
-            group.feed();
-            group.advance(&mut self.outputs, network, may_write);
+            group.run(&mut self.outputs, network, may_write);
             group.publish(has_ticked);
-            if has_ticked {
-                group.poll_host();
-            }
         }
     }
 

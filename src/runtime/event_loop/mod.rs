@@ -1,10 +1,10 @@
 //! The one thread that uses the sockets and the replica.
 //!
-//! - `turn.rs`: [`EventLoop`], and the order of its turn. Read this first
+//! - `turn.rs`: [`EventLoop`] and its turn. Read this first
 //! - `poller.rs`: how it waits between two turns
 //! - `network.rs`: messages to and from the transport
 //! - `groups.rs`: the only type that knows that a learner can follow several Raft groups
-//! - `group.rs`, `reads.rs`: one replica, its inputs and outputs, and its read barriers
+//! - `group.rs`, `ports.rs`, `reads.rs`: one replica, its inputs and outputs, and its read barriers
 //! - `partitions.rs`, `disk.rs`: that replica's exchange with the apply workers and the log writer
 //! - `memory.rs`: its share of the process's memory
 //! - `watch.rs`, `connection_log.rs`: log messages about stalls and connections
@@ -17,6 +17,7 @@ mod memory;
 mod network;
 mod partitions;
 mod poller;
+mod ports;
 mod reads;
 mod turn;
 pub(super) mod watch;

@@ -1,4 +1,4 @@
-//! The event loop and the order of its turn.
+//! The event loop. The order within one replica's turn is that of [`crate::replica::driver`].
 //!
 //! A turn takes everything that has arrived since the last one, so batches form without a timer.
 
@@ -166,10 +166,7 @@ impl EventLoop {
 
     /// Returns whether a tick has passed.
     fn pass_time(&mut self, now: Instant, time: Time) -> bool {
-        self.groups.each(|group| {
-            group.replica_mut().begin_turn(time);
-            group.report_refusals();
-        });
+        self.groups.each(|group| group.begin_turn(&mut self.network, time));
         let ticks = self.ticks.passed(now);
         if self.ticks.take_look(now, ticks) {
             self.network.transport_mut().tick(time);
@@ -207,11 +204,7 @@ impl EventLoop {
             return Vec::new();
         }
         let requests = self.handle.requests.take();
-        // A request sees everything that its caller did before it.
-        self.groups.each(|group| {
-            group.poll_host();
-            group.report_refusals();
-        });
+        self.groups.each(|group| group.prepare_request(&mut self.network));
         requests.into_iter().filter_map(|request| request(self)).collect()
     }
 
@@ -226,7 +219,7 @@ impl EventLoop {
     fn continue_drain(&mut self) {
         self.groups.each(|group| {
             if group.replica().drain_is_hopeless() {
-                group.abandon();
+                group.abandon(&mut self.network);
             }
         });
         if self.is_drained() {
@@ -258,7 +251,7 @@ impl EventLoop {
 
     /// Ends the logs that the drain has not decided.
     pub fn abandon(&mut self) {
-        self.groups.each(Group::abandon);
+        self.groups.each(|group| group.abandon(&mut self.network));
         self.phase = self.phase.max(Phase::Abandoning);
     }
 

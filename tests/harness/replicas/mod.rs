@@ -159,9 +159,6 @@ impl Cluster {
             host.replica.persisted(id);
         }
         host.call_back();
-        if host.gate == Gate::Hold {
-            host.replica.intakes_drained();
-        }
     }
 
     pub fn advance_all(&mut self) {
