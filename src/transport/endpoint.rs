@@ -478,8 +478,8 @@ impl Transport {
 
     fn on_handshake_failed(&mut self, failed: &FailedHandshake) {
         failed.log(&mut self.events, &self.local.context(&self.peers, &self.links));
-        if let Some(process) = failed.stranger(self.local.context(&self.peers, &self.links).policy)
-        {
+        let identity = self.local.context(&self.peers, &self.links).policy.identity;
+        if let Some(process) = super::handshake::stranger(&failed.failure, identity) {
             self.inquiries.stranger_refused(process);
         }
         if let Some(Dial { peer, purpose: Purpose::Link { .. }, .. }) = failed.dial {

@@ -5,10 +5,7 @@ use std::net::SocketAddr;
 use super::driver::Context;
 use super::explain::explain_failure;
 use super::failure::Failure;
-use super::greeting::{Refusal, ANYONE};
-use super::policy::{Dial, Policy, Purpose};
-use super::rules::compare_files;
-use crate::ids::{Files, ProcessId};
+use super::policy::{Dial, Purpose};
 use crate::transport::events::NoticeLevel::{Info, Warning};
 use crate::transport::events::{EventQueue, Topic};
 
@@ -21,21 +18,6 @@ pub struct FailedHandshake {
 }
 
 impl FailedHandshake {
-    /// The process that has dialled with this shard's files, if it was refused as unknown. It is
-    /// [`ANYONE`] for a process that may have a lineage of this shard under other files.
-    pub fn stranger(&self, policy: &Policy) -> Option<ProcessId> {
-        let Failure::Refused(refused, Some(hello)) = &self.failure else { return None };
-        match refused.reason {
-            Refusal::UnknownProcess => {
-                (compare_files(hello, policy.identity) == Some(Files::Same)).then_some(hello.sender)
-            }
-            Refusal::Fingerprint | Refusal::Name => {
-                (hello.claims.has_lineage != Some(false)).then_some(ANYONE)
-            }
-            _ => None,
-        }
-    }
-
     pub fn log(&self, events: &mut EventQueue, context: &Context) {
         let Some(cause) = explain_failure(&self.failure, context.policy) else { return };
         match self.dial {

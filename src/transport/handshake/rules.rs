@@ -1,6 +1,7 @@
 //! Which processes may have a link, as far as their greetings decide it.
 
-use super::greeting::{Claims, Greeting, Identity, Refusal, Refused, PROTOCOL_VERSION};
+use super::failure::Failure;
+use super::greeting::{Claims, Greeting, Identity, Refusal, Refused, ANYONE, PROTOCOL_VERSION};
 use crate::ids::{Files, Level, ProcessId};
 use crate::types::introduction::Presence;
 
@@ -36,6 +37,21 @@ pub fn presence_after_refusal(refusal: &Greeting, ours: Identity) -> Presence {
         _ if is_same_shard => Presence::EarlierRelease,
         (Some(Refusal::Fingerprint), None) => Presence::OtherFiles,
         _ => Presence::Absent,
+    }
+}
+
+/// The process that has dialled with this shard's files, if it was refused as unknown. It is
+/// [`ANYONE`] for a process that may have a lineage of this shard under other files.
+pub fn stranger(failure: &Failure, ours: Identity) -> Option<ProcessId> {
+    let Failure::Refused(refused, Some(hello)) = failure else { return None };
+    match refused.reason {
+        Refusal::UnknownProcess => {
+            (compare_files(hello, ours) == Some(Files::Same)).then_some(hello.sender)
+        }
+        Refusal::Fingerprint | Refusal::Name => {
+            (hello.claims.has_lineage != Some(false)).then_some(ANYONE)
+        }
+        _ => None,
     }
 }
 
