@@ -12,6 +12,7 @@
 // - `live_configuration.rs`: the configuration as membership changes leave it
 // - `report/`: the types of the full status
 // - `status/`: the status endpoint and the control socket
+// - `verdict/`: what the reports of all replicas say about the shard
 
 mod adapter;
 mod backup;
@@ -38,6 +39,8 @@ mod state;
 #[doc(hidden)]
 pub mod status;
 mod usable_memory;
+#[doc(hidden)]
+pub mod verdict;
 
 #[doc(inline)]
 pub use crate::runtime::Cancellation;

@@ -37,7 +37,7 @@ impl Topology {
     }
 
     /// The shard of `table` as its member `me` sees it.
-    pub(super) fn of_table(table: Arc<MemberTable>, me: ProcessId) -> Self {
+    pub(crate) fn of_table(table: Arc<MemberTable>, me: ProcessId) -> Self {
         let (mut processes, mut sites) = (Vec::new(), Vec::new());
         for member in &table.members {
             let Address { host, port } = &member.address;

@@ -34,8 +34,12 @@ pub use snapshot::{human_age, human_size};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::config::Configuration;
+use crate::config::topology::Topology;
+use crate::config::{Configuration, Settings};
+use crate::ids::ProcessId;
+use crate::replica::Replica;
 use crate::transport::{listen, own_addresses};
+use crate::types::members::MemberTable;
 use crate::types::tls::StatusTls;
 
 use super::backup::Backups;
@@ -112,6 +116,13 @@ pub(super) fn report(instance: &Instance) -> Report {
 /// The page `/status`.
 pub(super) fn json(instance: &Instance) -> String {
     serde_json::to_string_pretty(&report(instance)).expect("a report has only string keys") + "\n"
+}
+
+/// The report of a replica that runs without the runtime, as in the simulator. It has default
+/// settings, and no counters.
+pub fn report_of(replica: &Replica, table: &Arc<MemberTable>, me: ProcessId) -> Report {
+    let topology = Topology::of_table(table.clone(), me);
+    compose::report(&Sample::of_replica(replica, &topology), &Settings::default(), table)
 }
 
 /// A report, and the sample that it was made from.

@@ -3,6 +3,7 @@
 use crate::config::Topology;
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::{PeerView, Status};
+use crate::replica::Replica;
 use crate::runtime::{self, LoopReport, NoAnswer, Runtime};
 use crate::shard::report::{DiskLeft, Partition};
 use crate::transport::TransportCounters;
@@ -72,6 +73,33 @@ impl<'a> Sample<'a> {
             certificates: runtime.certificates.as_ref().map(|it| it.status()),
         };
         sample.peers = sample.current(peers);
+        sample
+    }
+
+    /// The same without a runtime.
+    pub fn of_replica(replica: &Replica, topology: &'a Topology) -> Self {
+        let (id, status) = (GroupId(0), replica.status());
+        let partition = PartitionSample {
+            counters: Partition::default(),
+            group: id,
+            leader: status.leader,
+            has_complete_database: replica.has_all_logs(),
+            lacks_callback: false,
+            delivered_logs: 0,
+            unreplayed_logs: 0,
+            delivery_times: Durations::default(),
+        };
+        let mut sample = Self {
+            topology,
+            failure: None,
+            groups: Ok(vec![GroupSample { id, status, unwritten: None }]),
+            peers: Vec::new(),
+            traffic: None,
+            partitions: vec![partition],
+            disk: None,
+            certificates: None,
+        };
+        sample.peers = sample.current(replica.peer_views());
         sample
     }
 

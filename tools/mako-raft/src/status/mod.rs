@@ -1,18 +1,19 @@
-//! `mako-raft status`: one table of all replicas. `discovery.rs` finds them, and `voters.rs` decides
-//! which voters count. `cluster.rs` makes one table of all shards.
+//! `mako-raft status`: one table of all replicas. `discovery.rs` finds them, and the library's
+//! [`verdict`] judges their answers. `cluster.rs` makes one table of all shards.
 
 mod cluster;
 mod discovery;
-mod voters;
 
-use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
-use mako_raft::shard::report::{Completeness, DatabaseState, Report, Role, TlsMode};
+use mako_raft::shard::report::{DatabaseState, Report, TlsMode};
+pub use mako_raft::shard::verdict::printable;
+use mako_raft::shard::verdict::{
+    self, accepts, check_stop, difference, health, leader, reached, split, voters, word, Problem,
+};
 use serde_json::json;
 
 use crate::arguments::Status;
@@ -21,7 +22,6 @@ use crate::replicas::Replicas;
 use crate::reported::Reported;
 use crate::Unfinished;
 use discovery::{discover, Survey};
-use voters::Voters;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
@@ -29,10 +29,19 @@ const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// `--can-stop` does not rely on an answer that is older than this.
 const ANSWER_AGE_MAX: Duration = Duration::from_millis(500);
-const SEE_MANUAL: &str = "See docs/recovery.md for troubleshooting.";
 
-/// The name of each process, with its status or the reason why it was not reached.
-type Answers<'a> = [(&'a str, Result<Reported, String>)];
+type Answers<'a> = verdict::Answers<'a, Reported>;
+
+impl From<Problem> for Unfinished {
+    fn from(problem: Problem) -> Self {
+        match problem {
+            Problem::Failed(text) => Self::Failed(text),
+            Problem::NotYet(text) => Self::NotYet(text),
+            Problem::Diverged(text) => Self::Diverged(text),
+            Problem::Split(text) => Self::Split(text),
+        }
+    }
+}
 
 /// What one round of questions has found.
 struct Findings {
@@ -65,7 +74,7 @@ impl Observed {
         names: &[String],
         timeout: Duration,
     ) -> Result<Option<String>, Unfinished> {
-        self.look(&|| timeout, true, |_, answers| check_stop(answers, names))
+        self.look(&|| timeout, true, |_, answers| Ok(check_stop(answers, names)?))
     }
 
     /// Asks the replicas, and passes their answers to `read`.
@@ -110,7 +119,7 @@ fn conclude(
 ) -> Result<String, Unfinished> {
     match &arguments.can_stop {
         Some(name) => can_stop(answers, &printable(&replicas.process(name)?.name)),
-        None => health(answers).map(|()| String::new()),
+        None => Ok(health(answers).map(|()| String::new())?),
     }
 }
 
@@ -169,128 +178,11 @@ fn ask(replicas: &Replicas, timeout: Duration, must_be_fresh: bool) -> Survey {
     answers.into_iter().map(|(process, answer)| (process.name.clone(), answer)).collect()
 }
 
-/// Fails if the shard is split or accepts no logs.
-fn check_service(answers: &Answers<'_>) -> Result<(), Unfinished> {
-    if let Some(groups) = split(answers) {
-        return Err(Unfinished::Split(format!(
-            "The shard is split into {groups}. These do not replicate to each other. Keep one, and \
-             restart the other processes with their data directories moved away."
-        )));
-    }
-    if !accepts(answers) {
-        return Err(Unfinished::Failed(format!("The shard accepts no logs. {SEE_MANUAL}")));
-    }
-    Ok(())
-}
-
-fn voters(answers: &Answers<'_>) -> Option<Voters> {
-    leader(answers).map(|leader| Voters::new(leader, answers))
-}
-
 /// The line that allows the operator to stop the process `name`.
 fn can_stop(answers: &Answers<'_>, name: &str) -> Result<String, Unfinished> {
     let leads = check_stop(answers, &[name.to_owned()])?.is_some();
     let advice = if leads { " It leads, so transfer leadership first." } else { "" };
     Ok(format!("{name} can be stopped.{advice}\n"))
-}
-
-/// Fails unless all of `names` can be stopped together. Returns the one that leads.
-fn check_stop(answers: &Answers<'_>, names: &[String]) -> Result<Option<String>, Unfinished> {
-    check_service(answers)?;
-    for name in names {
-        // The process may hold the only correct database, unless it is known to be the wrong one.
-        let is_diverged = |(it, answer): (String, &Report)| {
-            it == *name && answer.database_state == DatabaseState::Diverged
-        };
-        if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
-            return Err(Unfinished::NotYet(format!("Do not stop {name}. {problem}")));
-        }
-        if with_rejected_tls_files(answers).contains(name) {
-            return Err(Unfinished::NotYet(format!(
-                "Do not stop {name}: it could not start again with its TLS files. Correct them first."
-            )));
-        }
-    }
-    let unknown = || "the leader was not reached. Check its status port.".to_owned();
-    let checked = voters(answers).ok_or_else(unknown).and_then(|voters| voters.can_stop(names));
-    let subject = names.join(" and ");
-    checked.map_err(|reason| Unfinished::NotYet(format!("Do not stop {subject}: {reason}")))?;
-    Ok(leader(answers).map(|leader| word(&leader.process)).filter(|it| names.contains(it)))
-}
-
-/// The most serious problem, which decides the exit status.
-fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
-    let is_complete = |answer: &Report| answer.database == Completeness::Complete && answer.live;
-    let has_seat = |answer: &Report| {
-        matches!(answer.role(), Some(Role::Leader | Role::Follower | Role::Learner))
-    };
-    let is_well = |answer: &Result<Reported, String>| {
-        answer.as_ref().is_ok_and(|answer| is_complete(answer) && has_seat(answer))
-    };
-    let diverged =
-        reached(answers).filter(|(_, answer)| answer.database_state == DatabaseState::Diverged);
-    let diverged: Vec<String> = diverged.map(|(name, _)| name).collect();
-    check_service(answers)?;
-    if let Some(problem) = conflict(answers) {
-        return Err(Unfinished::Diverged(problem));
-    }
-    if !diverged.is_empty() {
-        return Err(Unfinished::Diverged(format!(
-            "The database has diverged from the log on {}. Restart the process unless it reloads \
-             by itself; see docs/recovery.md.",
-            diverged.join(", ")
-        )));
-    }
-    if let Some(problem) = difference(answers) {
-        return Err(Unfinished::Diverged(problem));
-    }
-    if let Some(problem) = leader(answers).and_then(|it| it.watermark.as_ref()?.problem.as_ref()) {
-        return Err(Unfinished::NotYet(format!("{}.", printable(problem))));
-    }
-    if let Some(problem) = reached(answers).find_map(cluster_problem) {
-        return Err(Unfinished::NotYet(problem));
-    }
-    if let Some(problem) = reached(answers).find_map(control_socket_problem) {
-        return Err(Unfinished::NotYet(problem));
-    }
-    let problem = match voters(answers) {
-        Some(voters) if !voters.is_healthy() => {
-            let problems: Vec<&str> = voters.problems().collect();
-            format!("Not every voter counts: {}", problems.join(" "))
-        }
-        Some(_) if answers.iter().all(|(_, answer)| is_well(answer)) => {
-            match with_rejected_tls_files(answers).join(", ").as_str() {
-                "" => return Ok(()),
-                names => format!("The TLS files of {names} were rejected. Correct them."),
-            }
-        }
-        _ => format!("Not every replica is running with a complete database. {SEE_MANUAL}"),
-    };
-    Err(Unfinished::NotYet(problem))
-}
-
-fn control_socket_problem((name, answer): (String, &Report)) -> Option<String> {
-    Some(format!("{name} has {}.", printable(answer.control_socket_error.as_ref()?)))
-}
-
-fn cluster_problem((name, answer): (String, &Report)) -> Option<String> {
-    Some(format!("{name}: {}.", printable(answer.cluster.as_ref()?.problem.as_ref()?)))
-}
-
-/// These replicas still trust their previous CA, and would not survive a restart.
-fn with_rejected_tls_files(answers: &Answers<'_>) -> Vec<String> {
-    let has_error = |it: &Report| it.tls.as_ref().is_some_and(|tls| tls.reload_error.is_some());
-    reached(answers).filter(|(_, answer)| has_error(answer)).map(|(name, _)| name).collect()
-}
-
-/// A replica whose committed entries contradict the leader's. A restart would not repair it.
-fn conflict(answers: &Answers<'_>) -> Option<String> {
-    let (name, index) = reached(answers)
-        .find_map(|(name, answer)| Some((name, answer.snapshot.as_ref()?.conflict_index?)))?;
-    Some(format!(
-        "The leader's log contradicts entry {index}, which {name} has committed, so acknowledged \
-         logs may be lost. Keep the data of {name}, and see docs/recovery.md."
-    ))
 }
 
 /// If the operator may have to adopt a database: the one that has the newest transactions.
@@ -303,69 +195,12 @@ fn last_executor(answers: &Answers<'_>) -> Option<String> {
     Some(format!("Of these databases, that of {name} executed last, in term {term}.\n"))
 }
 
-/// A difference that some replica reports, unless another already knows that it is resolved.
-fn difference(answers: &Answers<'_>) -> Option<String> {
-    let checks = || reached(answers).filter_map(|(_, answer)| answer.checks.as_ref());
-    let resolved = checks().map(|it| it.resolved_index).max();
-    checks().find(|it| it.difference_index > resolved || it.in_doubt)?.problem()
-}
-
-/// The processes of each lineage, if more than one lineage is active.
-fn split(answers: &Answers<'_>) -> Option<String> {
-    let mut lineages: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    // A superseded replica knows that the shard continues without it.
-    let active = || reached(answers).filter(|(_, it)| it.role() != Some(Role::Superseded));
-    for (name, answer) in active() {
-        if let Some(lineage) = answer.lineage() {
-            lineages.entry((lineage.generation, printable(&lineage.id))).or_default().push(name);
-        }
-    }
-    let group = |((generation, id), names): (&(u32, String), &Vec<String>)| {
-        format!("lineage {id} (generation {generation}: {})", names.join(", "))
-    };
-    let mut groups: Vec<String> = lineages.iter().map(group).collect();
-    // A replica may reach a lineage whose processes are not among those that were asked.
-    let mut rivals: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for (name, answer) in active() {
-        let rival = answer.replica.as_ref().and_then(|it| it.rival.as_deref()).map(printable);
-        if let Some(id) = rival.filter(|id| !lineages.keys().any(|(_, known)| known == id)) {
-            rivals.entry(id).or_default().push(name);
-        }
-    }
-    groups.extend(
-        rivals.iter().map(|(id, names)| format!("lineage {id} (reached by {})", names.join(", "))),
-    );
-    (groups.len() > 1).then(|| groups.join(" and "))
-}
-
-/// The replicas that answered, with their printable names.
-fn reached<'a>(answers: &'a Answers<'_>) -> impl Iterator<Item = (String, &'a Report)> {
-    answers
-        .iter()
-        .filter_map(|(process, answer)| Some((printable(process), answer.as_deref().ok()?)))
-}
-
 fn document(answers: &Answers<'_>) -> String {
     let each = answers.iter().map(|(process, answer)| match answer {
         Ok(answer) => answer.compact_json(),
         Err(why) => format!(r#"{{"process":{},"error":{}}}"#, json!(process), json!(why)),
     });
     format!("[{}]\n", each.collect::<Vec<_>>().join(","))
-}
-
-/// What the leader says of itself. A deposed one may not know of its successor yet.
-fn leader<'a>(answers: &'a Answers<'_>) -> Option<&'a Report> {
-    let reached = answers.iter().filter_map(|(_, answer)| answer.as_deref().ok());
-    let leaders = reached.filter(|answer| answer.role() == Some(Role::Leader));
-    leaders.max_by_key(|answer| answer.replica.as_ref().map(|it| it.term))
-}
-
-fn accepts(answers: &Answers<'_>) -> bool {
-    match leader(answers) {
-        Some(leader) => leader.shard_accepts_logs,
-        // It may be the one that can't be reached.
-        None => answers.iter().flat_map(|(_, answer)| answer).any(|it| it.shard_accepts_logs),
-    }
 }
 
 fn described(answers: &Answers<'_>) -> String {
@@ -467,10 +302,6 @@ fn stored_snapshot(answer: &Report) -> String {
     }
 }
 
-fn word(value: impl Display) -> String {
-    printable(&value.to_string())
-}
-
 fn row(process: &str, answer: &Result<Reported, String>, commit: Option<u64>) -> [String; 7] {
     let name = printable(process);
     let answer = match answer {
@@ -513,11 +344,6 @@ fn verdict(answers: &Answers<'_>) -> String {
         Some(sources @ 1..) => format!("{text} Snapshot sources: {sources}."),
         _ => text,
     }
-}
-
-/// Names come from files: a terminal must not obey them.
-pub fn printable(text: &str) -> String {
-    text.chars().map(|letter| if letter.is_control() { '\u{fffd}' } else { letter }).collect()
 }
 
 #[cfg(test)]

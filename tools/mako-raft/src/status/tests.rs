@@ -13,7 +13,7 @@ fn parsed<'a>(answers: &Answers<'a>) -> Box<super::Answers<'a>> {
 }
 
 fn health(answers: &Answers<'_>) -> Result<(), Unfinished> {
-    super::health(&parsed(answers))
+    Ok(super::health(&parsed(answers))?)
 }
 
 fn described(answers: &Answers<'_>) -> String {

@@ -3,15 +3,12 @@
 //! The leader notices a dead or wiped replica only after an election timeout, and a deposed leader
 //! may not know it yet. A voter therefore counts only if its own answer agrees.
 
-use mako_raft::helper::status::assessment::explanation;
-use mako_raft::ids::ProcessId;
-use mako_raft::shard::report::{self, Completeness, Report, Role};
-use mako_raft::types::assessment::{Assessment, Shortfall, Voter};
-use mako_raft::types::snapshot::DatabaseState;
-
-use crate::reported::Reported;
-
-use super::{printable, word, Answers};
+use super::{printable, word, Answer, Answers};
+use crate::ids::ProcessId;
+use crate::shard::report::{self, Completeness, Report, Role};
+use crate::shard::status::assessment::explanation;
+use crate::types::assessment::{Assessment, Shortfall, Voter};
+use crate::types::snapshot::DatabaseState;
 
 /// One process that votes or should vote.
 struct Entry {
@@ -32,7 +29,7 @@ pub struct Voters {
 }
 
 impl Voters {
-    pub fn new(leader: &Report, answers: &Answers<'_>) -> Self {
+    pub(super) fn new(leader: &Report, answers: &Answers<'_, impl Answer>) -> Self {
         let mut voters =
             leader.assessment.as_ref().map_or_else(|| Self::listed(leader), Self::reported);
         let answer_of = |name: &str| answers.iter().find(|(it, _)| printable(it) == name);
@@ -80,10 +77,12 @@ impl Voters {
         Self { quorum: entries.len() / 2 + 1, entries, spare_max: spare }
     }
 
+    /// Every configured voter counts.
     pub fn is_healthy(&self) -> bool {
         self.assessment().is_healthy()
     }
 
+    /// The number of replicas that may be lost.
     pub fn tolerance(&self) -> usize {
         self.assessment().tolerance().min(self.spare_max)
     }
@@ -133,14 +132,14 @@ impl Voters {
 
 /// Why a running process no longer takes part. The leader sees only that it is absent, and would
 /// advise starting it or waiting for it.
-fn exclusion(name: &str, answer: &Result<Reported, String>) -> Option<String> {
+fn exclusion(name: &str, answer: &Result<impl Answer, String>) -> Option<String> {
     let role = answer.as_ref().ok()?.role()?;
     matches!(role, Role::Halted | Role::Replaced | Role::Removed | Role::Superseded)
         .then(|| format!("{name} has been {role}."))
 }
 
 /// What speaks against counting on a voter, judging by its own answer.
-fn objection(name: &str, answer: &Result<Reported, String>, leader: &Report) -> Option<String> {
+fn objection(name: &str, answer: &Result<impl Answer, String>, leader: &Report) -> Option<String> {
     let live = answer.as_ref().ok().filter(|answer| answer.live);
     let Some((answer, replica)) = live.and_then(|it| Some((it, it.replica.as_ref()?))) else {
         return Some(format!(
