@@ -1,7 +1,7 @@
 //! Routes what other processes reveal about their lineages, and the commands that create a lineage
 //! or let a halted one continue.
 
-use super::Replica;
+use super::{shard_view, Replica};
 use crate::ids::ProcessId;
 use crate::replica::bootstrap::{self, evidence, notices, Seniority};
 use crate::replica::lineage::Kinship;
@@ -114,7 +114,7 @@ impl Replica {
         if ours.id == theirs.id {
             if let Some(creation) = details.creation.filter(|_| is_peer) {
                 // The last tick may be long ago, which would make the lineage seem older.
-                let moment = now.max(self.clock.moment());
+                let moment = self.clock.moment();
                 self.with_seniority(|seniority| seniority.merge(creation, moment));
             }
             return;
@@ -139,7 +139,7 @@ impl Replica {
 
     /// This process has just created its lineage.
     pub(super) fn record_creation(&mut self, mandate: Mandate) {
-        let now = self.now().max(self.clock.moment());
+        let now = self.clock.moment();
         if let Some(started_ms) = self.config.start.unix_ms {
             let unix_ms = started_ms.saturating_add(now.millis_since(self.config.now));
             self.seniority.merge(Creation { mandate, unix_ms, age_ms: 0 }, now);
@@ -149,12 +149,12 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn check_rivals(&mut self) {
         let was_halted = self.seniority.is_halted();
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
+        let view = shard_view!(self);
+        let Some(node) = self.phase.node() else { return };
         if !node.is_blank() {
-            parts.seniority.tick(node.lineage(), &view);
+            self.seniority.tick(node.lineage(), &view);
         }
-        if parts.hold.take_if(|hold| hold.tick(node, &view)).is_some() {
+        if self.hold.take_if(|hold| hold.tick(node, &view)).is_some() {
             // A lineage that was forced just before a crash has no record yet either.
             self.record_creation(Mandate::Commanded);
             self.election.bootstrapped();

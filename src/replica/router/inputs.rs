@@ -2,7 +2,7 @@
 
 use raft::eraftpb::{Entry, Message, MessageType};
 
-use super::Replica;
+use super::{shard_view, Replica};
 use crate::ids::{
     Files, Levels, LogIndex, MemberId, PartitionId, ProcessId, RunId, Slot, Term, Time,
 };
@@ -100,18 +100,11 @@ impl Replica {
         self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
         let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.gate().is_announced();
-        let (view, parts) = self.with_view();
-        if let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) {
+        let (view, now) = (shard_view!(self), self.now());
+        if let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) {
             leading.count_ticks(elapsed_ms, view.election_ms);
             leading.tick(node, logs_wait, &view);
-        }
-        if let (Some(node), Some(leading)) = (self.phase.node(), &self.leading) {
-            leading.observe_followers(
-                node,
-                &mut self.peers,
-                self.snapshots.sources(),
-                self.clock.last_tick(),
-            );
+            leading.observe_followers(node, &mut self.peers, self.snapshots.sources(), now);
         }
         self.observe_own_progress();
         self.election.tick();
@@ -151,9 +144,8 @@ impl Replica {
             accepts_logs: self.leads() && self.leader_accepts_logs(),
             is_drained: self.incarnation.is_drained,
         };
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        for (to, report) in parts.reporter.tick(node, parts.dispatcher, own, &view) {
+        let Some(node) = self.phase.node() else { return };
+        for (to, report) in self.reporter.tick(node, &self.dispatcher, own, &shard_view!(self)) {
             self.send(to, PeerMessage::Report(report));
         }
     }

@@ -2,7 +2,7 @@
 
 use raft::eraftpb::Message;
 
-use super::Replica;
+use super::{shard_view, Replica};
 use crate::ids::{LogIndex, ProcessId};
 use crate::replica::control::{Control, Preference};
 use crate::replica::election::{self, RaftState, Verdict};
@@ -123,8 +123,8 @@ impl Replica {
     }
 
     pub(super) fn report_absent_members(&mut self) {
-        let (view, parts) = self.with_view();
-        let (Some(node), Some(leading)) = (parts.phase.node(), parts.leading) else { return };
+        let view = shard_view!(self);
+        let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) else { return };
         for change in leading.absent.update(node, &view) {
             let Some(followers) = self.followers() else { return };
             let is_on_disk = followers.node.log().has_older();

@@ -2,7 +2,7 @@
 
 use rand::Rng as _;
 
-use super::Replica;
+use super::{shard_view, Replica};
 use crate::ids::{Level, MemberId, ProcessId};
 use crate::replica::bootstrap::{
     self, nodes, notices, Bootstrap, Hold, Progress, Seniority, Survivor,
@@ -66,7 +66,7 @@ impl Replica {
         // The record must be stored with the seat: without it, a restart accepts any lineage's table.
         let members = self.peers.connected().filter(|(_, it)| it.member_in(lineage.id).is_some());
         for creation in members.filter_map(|(_, it)| it.standing.as_ref()?.details?.creation) {
-            self.seniority.merge(creation, self.now().max(self.clock.moment()));
+            self.seniority.merge(creation, self.clock.moment());
         }
         self.incarnation.is_superseded = false;
         let last_write = self.phase.bootstrap().map_or(0, Bootstrap::last_write);
@@ -119,9 +119,9 @@ impl Replica {
 
     /// Called on each tick without a lineage.
     pub(super) fn tick_bootstrap(&mut self) {
-        let (view, parts) = self.with_view();
-        let Some(bootstrap) = parts.phase.bootstrap_mut() else { return };
-        let progress = bootstrap.tick(&view, parts.rng);
+        let view = shard_view!(self);
+        let Some(bootstrap) = self.phase.bootstrap_mut() else { return };
+        let progress = bootstrap.tick(&view, &mut self.rng);
         if bootstrap.look_for_voter(&view) {
             let me = self.config.me;
             for peer in bootstrap::unformed(&self.view()).into_keys().filter(|&peer| peer != me) {
@@ -136,8 +136,8 @@ impl Replica {
 
     /// A Paxos message. A member answers with its standing.
     pub(super) fn on_bootstrap_message(&mut self, from: ProcessId, message: PeerMessage) {
-        let (view, parts) = self.with_view();
-        let Some(bootstrap) = parts.phase.bootstrap_mut() else {
+        let view = shard_view!(self);
+        let Some(bootstrap) = self.phase.bootstrap_mut() else {
             return self.send(from, PeerMessage::Standing(self.standing()));
         };
         let progress = bootstrap.on_message(from, message, &view);
@@ -237,17 +237,14 @@ impl Replica {
 
     /// Called on each tick of a member.
     pub(super) fn check_quorum(&mut self) {
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        parts.quorum.tick(node, parts.identity, &view);
-        if parts.quorum.is_lost() && bootstrap::is_own_command(node, &view) {
+        let Some(node) = self.phase.node() else { return };
+        self.quorum.tick(node, &self.identity, &shard_view!(self));
+        if self.quorum.is_lost() && bootstrap::is_own_command(node, &self.view()) {
             self.obey_restore("its own setting raft.restore");
         }
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        if parts.identity.tick(node, &view) {
-            let text = notices::abandoned(node.lineage().id);
-            self.log(Severity::Warning, text);
+        let Some(node) = self.phase.node() else { return };
+        if self.identity.tick(node, &shard_view!(self)) {
+            self.log(Severity::Warning, notices::abandoned(node.lineage().id));
             self.leave_lineage();
             self.announce_standing();
         }
@@ -266,13 +263,11 @@ impl Replica {
         }
         match self.restore_alone() {
             Ok(()) => {
-                self.log(
-                    Severity::Warning,
-                    format!(
-                        "forced a new cluster because of {source}; remove the setting once the \
-                         other processes have joined"
-                    ),
+                let text = format!(
+                    "forced a new cluster because of {source}; remove the setting once the other \
+                     processes have joined"
                 );
+                self.log(Severity::Warning, text);
             }
             Err(why) => {
                 let text = format!("cannot force a new cluster despite {source}: {why}");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::Replica;
+use super::{shard_view, Replica};
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::bootstrap::Bootstrap;
 use crate::replica::control::Control;
@@ -224,8 +224,8 @@ impl Replica {
         self.contacts.members_changed();
         self.snapshots.set_alone(peers.is_empty());
 
-        let (view, parts) = self.with_view();
-        match parts.phase {
+        let view = shard_view!(self);
+        match &mut self.phase {
             Phase::Bootstrapping(bootstrap) => bootstrap.members_changed(&view),
             Phase::Member(node) if is_fenced && node.is_leader() => node.step_down(),
             Phase::Member(_) | Phase::Stopped => {}

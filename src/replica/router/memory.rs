@@ -1,6 +1,6 @@
 //! Decides which entries of the Raft log leave memory, and when.
 
-use super::Replica;
+use super::{shard_view, Replica};
 use crate::ids::LogIndex;
 use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::retention::Rule;
@@ -9,11 +9,9 @@ use crate::replica::output::Severity;
 impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_log(&mut self) {
-        let droppable = self.retention.droppable();
-        let (view, parts) = self.with_view();
-        let Some(node) = parts.phase.node() else { return };
-        let kept = parts.leading.and_then(|it| it.refused.update(node, droppable, &view));
+        let (view, droppable) = (shard_view!(self), self.retention.droppable());
         let Some(node) = self.phase.node_mut() else { return };
+        let kept = self.leading.as_mut().and_then(|it| it.refused.update(node, droppable, &view));
         node.keep_after(kept, || self.history.another_spill());
         self.trimmer.observe(node, &self.peers, self.snapshots.sources().all());
         if let Some(leading) = &mut self.leading {

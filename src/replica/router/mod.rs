@@ -89,18 +89,24 @@ struct Incarnation {
     init_until: Option<Time>,
 }
 
-/// The components that may be changed while a [`View`] is borrowed.
-struct Parts<'a> {
-    phase: &'a mut Phase,
-    identity: &'a mut Identity,
-    quorum: &'a mut QuorumWatch,
-    seniority: &'a mut Seniority,
-    hold: &'a mut Option<Hold>,
-    reporter: &'a mut Reporter,
-    rng: &'a mut SmallRng,
-    leading: Option<&'a mut Leading>,
-    dispatcher: &'a Dispatcher,
+/// Builds the [`View`] from single fields. Unlike [`Replica::view`], this leaves the other components
+/// free to change while the view is in use.
+macro_rules! shard_view {
+    ($replica:expr) => {
+        $crate::replica::membership::View {
+            config: &$replica.config,
+            peers: &$replica.peers,
+            contacts: &$replica.contacts,
+            registry: &$replica.registry,
+            now: $replica.now(),
+            election_ms: $replica.election_timeout.ms(),
+            is_leaving: $replica.incarnation.is_shutting_down,
+            exclusion: $replica.exclusion(),
+            has_database: $replica.has_database(),
+        }
+    };
 }
+use shard_view;
 
 /// One replica of a shard, without I/O.
 pub struct Replica {
@@ -211,6 +217,7 @@ impl Replica {
         let watermark = self.uses_watermark().then(|| self.watermark());
         Status {
             watermark,
+            check: self.check_status(),
             host_format: self.host_format(),
             cluster: self.cluster_status(),
             own_shortfall: self.own_shortfall(),
@@ -222,7 +229,7 @@ impl Replica {
                 .transfer_requests
                 .preferred()
                 .filter(|&it| self.cluster.is_none() && self.config.voters.contains(&it)),
-            ..Status { check: self.check_status(), ..status::report(&self.status_view()) }
+            ..status::report(&self.status_view())
         }
     }
 
@@ -259,39 +266,7 @@ impl Replica {
     // Views.
 
     fn view(&self) -> View<'_> {
-        View {
-            config: &self.config,
-            peers: &self.peers,
-            contacts: &self.contacts,
-            registry: &self.registry,
-            now: self.now(),
-            election_ms: self.election_timeout.ms(),
-            is_leaving: self.incarnation.is_shutting_down,
-            exclusion: self.exclusion(),
-            has_database: self.has_database(),
-        }
-    }
-
-    fn with_view(&mut self) -> (View<'_>, Parts<'_>) {
-        let View { now, election_ms, is_leaving, exclusion, has_database, .. } = self.view();
-        let Self { config, peers, registry, phase, identity, quorum, reporter, rng, .. } = self;
-        let (leading, dispatcher) = (self.leading.as_mut(), &self.dispatcher);
-        let view = View {
-            config,
-            peers,
-            contacts: &self.contacts,
-            registry,
-            now,
-            election_ms,
-            is_leaving,
-            exclusion,
-            has_database,
-        };
-        let (seniority, hold) = (&mut self.seniority, &mut self.hold);
-        (
-            view,
-            Parts { phase, identity, quorum, seniority, hold, reporter, rng, leading, dispatcher },
-        )
+        shard_view!(self)
     }
 
     fn policy(&self) -> Policy<'_> {
