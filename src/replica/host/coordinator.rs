@@ -20,7 +20,7 @@ use crate::replica::logs::outbox::Outbox;
 use crate::replica::milestone::Milestone;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
-use crate::types::snapshot::{HostProfile, RefusalKind, SnapshotId};
+use crate::types::snapshot::{HostProfile, RefusalKind, SaveMode, SnapshotId};
 
 const STALE_LOGS: &str = "committing logs that were submitted before this host was announced as \
     leader, although it has since received logs of others; if it had executed them, they may \
@@ -102,6 +102,11 @@ impl Host {
 
     pub fn pause(&self) -> &Pause {
         &self.pause
+    }
+
+    /// Its saves scan the database while logs are being delivered.
+    pub fn saves_by_scan(&self) -> bool {
+        self.database.has_snapshots() && self.database.save_mode() == SaveMode::LiveScan
     }
 
     pub fn set_profile(&mut self, profile: HostProfile) {

@@ -50,7 +50,7 @@ impl Replica {
 
     /// Whether the shard is at the level at which snapshots and log starts carry the findings.
     pub(super) fn records_origins(&self) -> bool {
-        self.node().is_some_and(|node| node.level() >= Level::ORIGINS)
+        self.has_level(Level::ORIGINS)
     }
 
     /// Call this after anything that may have changed the sum of the findings.

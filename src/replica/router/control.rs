@@ -5,7 +5,6 @@ use crate::ids::{Level, LogIndex};
 use crate::replica::control::Control;
 use crate::replica::logs::dispatcher::Pass;
 use crate::replica::membership::host_format;
-use crate::replica::node::Node;
 use crate::replica::output::{Event, Severity};
 use crate::replica::payload::encode_control;
 
@@ -16,39 +15,49 @@ impl Replica {
         self.incarnation.wants_compression = true;
     }
 
-    /// Called on each tick. Compression is optional, so it must not lock out a process of an earlier
-    /// release that is configured but not a member yet.
-    pub(super) fn raise_level_for_compression(&mut self) {
+    /// Whether the shard is at `level` or above.
+    pub(super) fn has_level(&self, level: Level) -> bool {
+        self.level() >= Some(level)
+    }
+
+    pub(super) fn leads_below(&self, level: Level) -> bool {
+        self.leads() && !self.has_level(level)
+    }
+
+    /// Called on each tick. A level prevents a rollback, so it is raised only once it has a use.
+    pub(super) fn raise_levels(&mut self) {
+        self.raise_level_for_scans();
+        self.raise_level_for_compression();
+        let (level, declared) = (Level::HOST_FORMATS, self.host.database().format());
+        if self.leads_below(level) && host_format::lowest(&self.view(), declared).0 > 0 {
+            self.propose_once(Control::Level(level));
+        }
+    }
+
+    /// Below that level a snapshot cannot record `complete_at`, so a scan has to hold delivery.
+    pub(super) fn raise_level_for_scans(&mut self) {
+        if self.host.saves_by_scan() && self.leads_below(Level::WATERMARK) {
+            self.propose_once(Control::Level(Level::WATERMARK));
+        }
+    }
+
+    /// Compression is optional, so it must not lock out a process of an earlier release that is
+    /// configured but not a member yet.
+    fn raise_level_for_compression(&mut self) {
         let level = Level::COMPRESSION;
-        let is_below = |node: &Node| node.is_leader() && node.level() < level;
         let is_wanted = self.incarnation.wants_compression && self.config.levels.know(level);
-        if !is_wanted || !self.node().is_some_and(is_below) {
+        if !is_wanted || !self.leads_below(level) {
             return;
         }
         let lacking = self.peers.all().find(|(_, peer)| !peer.knows(level));
         let Some((process, _)) = lacking else { return self.propose_once(Control::Level(level)) };
-        if self
-            .leading
-            .as_ref()
-            .is_some_and(|it| it.led_ms(self.now()) >= self.config.timing.absent_ms)
-        {
+        let led_ms = self.leading.as_ref().map(|it| it.led_ms(self.now()));
+        if led_ms >= Some(self.config.timing.absent_ms) {
             let text = format!(
                 "only the links compress entries until {process} supports {level}; start it, upgrade \
                  it, or remove its raft.level_max"
             );
             self.remind("compression", "", Severity::Info, text);
-        }
-    }
-
-    /// Called on each tick. The level prevents a rollback, so it waits until every host has a use for it.
-    pub(super) fn raise_level_for_host_formats(&mut self) {
-        let (level, declared) = (Level::HOST_FORMATS, self.host.database().format());
-        let is_below = |node: &Node| node.is_leader() && node.level() < level;
-        if declared > 0
-            && self.node().is_some_and(is_below)
-            && host_format::lowest(&self.view(), declared).0 > 0
-        {
-            self.propose_once(Control::Level(level));
         }
     }
 

@@ -301,7 +301,7 @@ impl Replica {
         for (process, welcome) in welcomes.unwrap_or_default() {
             self.send_at_most_every(WELCOME_REPEAT_MS, process, welcome);
         }
-        self.raise_level();
+        self.raise_level_for_log_starts();
         self.offer_log_starts();
         self.pace_for_learner();
         let table = self.leader_view_for_work().and_then(|view| self.registry.due_table(&view));
@@ -339,7 +339,7 @@ impl Replica {
         }
     }
 
-    fn raise_level(&mut self) {
+    fn raise_level_for_log_starts(&mut self) {
         let is_due = |(leader, admission): (Leader, &Admission)| {
             admission.is_level_due(&leader, self.will_compact())
         };

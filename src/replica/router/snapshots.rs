@@ -16,8 +16,7 @@ use crate::replica::replication::windows;
 use crate::replica::snapshot::{self, Action, EarlierReleases, Laggard, Snapshots, View};
 use crate::types::backup::Holdings;
 use crate::types::snapshot::{
-    DatabaseState, Epoch, Provenance, RefusalKind, SaveMode, SnapshotEvent, SnapshotId,
-    SnapshotMessage,
+    DatabaseState, Epoch, Provenance, RefusalKind, SnapshotEvent, SnapshotId, SnapshotMessage,
 };
 
 impl Replica {
@@ -85,8 +84,8 @@ impl Replica {
 
     /// Whether a backup may meet timestamps or takeovers.
     pub fn has_timed_entries(&self) -> bool {
-        let is_at_level = self.node().is_some_and(|node| node.level() >= Level::WATERMARK);
-        is_at_level && self.uses_watermark() || !self.dispatcher.head().timestamps().is_empty()
+        self.has_level(Level::WATERMARK) && self.uses_watermark()
+            || !self.dispatcher.head().timestamps().is_empty()
     }
 
     /// One batch of the committed entries of `lineage` that follow `after`.
@@ -273,13 +272,7 @@ impl Replica {
                 Action::SendGapEntries(to, entries) => self.send_gap_entries(to, entries),
                 Action::CloseOpenLogs => self.outbox.close_open_logs(),
                 Action::ProposeAdoption(id, holders) => self.propose_adoption(id, &holders),
-                Action::ProposeUnnamedAdoption(index)
-                    if index <= self.dispatcher.head().applied() =>
-                {
-                    self.propose_once(Control::Adopt(index))
-                }
-                Action::ProposeUnnamedAdoption(_) => {}
-                Action::RaiseLevel => self.propose_once(Control::Level(Level::EPOCHS)),
+                Action::Propose(control) => self.propose_once(control),
             }
         }
     }
@@ -338,14 +331,11 @@ impl Replica {
             Default::default()
         };
         self.dispatcher.allow_retry();
-        let is_below = |node: &Node| node.is_leader() && node.level() < Level::EPOCHS;
         let may_raise = self.host.database().has_snapshots()
-            && self.node().is_some_and(is_below)
+            && self.leads_below(Level::EPOCHS)
             && self.all_support(Level::EPOCHS);
         self.snapshots.set_may_raise_level(may_raise);
-        self.raise_level_for_scans();
-        self.raise_level_for_compression();
-        self.raise_level_for_host_formats();
+        self.raise_levels();
         let stalled = self.followers().map(|followers| {
             let laggards = followers.lacking(self.dispatcher.head().applied());
             laggards.iter().filter(|it| it.has_stopped).map(|it| it.process).collect()
@@ -383,17 +373,6 @@ impl Replica {
             }
             self.dispatcher.begin_backlog();
             self.with_snapshots(|snapshots, host, view| snapshots.start_save(host, start, view));
-        }
-    }
-
-    /// Below that level a snapshot cannot record `complete_at`, so a scan has to hold delivery.
-    pub(super) fn raise_level_for_scans(&mut self) {
-        let database = self.host.database();
-        if database.has_snapshots()
-            && database.save_mode() == SaveMode::LiveScan
-            && self.node().is_some_and(|node| node.is_leader() && node.level() < Level::WATERMARK)
-        {
-            self.propose_once(Control::Level(Level::WATERMARK));
         }
     }
 

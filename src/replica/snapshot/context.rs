@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use raft::eraftpb::Entry;
 
 use crate::ids::{LogIndex, ProcessId, Term, Time};
+use crate::replica::control::Control;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{PeerMessage, StateMessage};
 use crate::replica::milestone::Milestone;
@@ -129,10 +130,8 @@ pub enum Action {
     CloseOpenLogs,
     /// As leader, log this adoption if the processes that have stored its snapshot are a majority.
     ProposeAdoption(SnapshotId, Vec<ProcessId>),
-    /// As leader, log the adoption that a member of an earlier release has asked for.
-    ProposeUnnamedAdoption(LogIndex),
-    /// As leader, raise the shard to the level at which snapshots are marked.
-    RaiseLevel,
+    /// As leader, propose this entry unless it has just been proposed.
+    Propose(Control),
 }
 
 /// Collects actions and numbers jobs.

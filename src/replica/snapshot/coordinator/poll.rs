@@ -1,6 +1,7 @@
 //! Starts and ends the operations of the snapshot components, in each turn.
 
-use crate::ids::LogIndex;
+use crate::ids::{Level, LogIndex};
+use crate::replica::control::Control;
 use crate::replica::host::Host;
 use crate::replica::milestone::Milestone;
 use crate::replica::output::Severity;
@@ -257,7 +258,7 @@ impl Snapshots {
             // A trial save does not justify pausing the leader.
             Some((_, ability)) if is_trial && ability != SaveAbility::Now => {}
             Some((_, SaveAbility::LastResort)) if self.may_raise_level && view.is_leader() => {
-                self.out.push(Action::RaiseLevel)
+                self.out.push(Action::Propose(Control::Level(Level::EPOCHS)))
             }
             Some((to, ability)) if to == view.me => {
                 self.request_save(host, view.applied, ability, view)
@@ -276,9 +277,10 @@ impl Snapshots {
             if advert.saving.is_some_and(|save| save.index.is_none()) {
                 self.out.push(Action::CloseOpenLogs);
             }
-            if let Some(index) = advert.adopted.filter(|&index| index > self.catalog.epoch().entry)
-            {
-                self.out.push(Action::ProposeUnnamedAdoption(index));
+            // A member of an earlier release asks for an adoption that names no snapshot.
+            let is_due = |&it: &LogIndex| it > self.catalog.epoch().entry && it <= view.applied;
+            if let Some(index) = advert.adopted.filter(is_due) {
+                self.out.push(Action::Propose(Control::Adopt(index)));
             }
         }
         if let Some(id) = adoption.filter(|_| view.is_leader()) {
