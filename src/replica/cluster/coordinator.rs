@@ -37,7 +37,7 @@ pub struct View<'a> {
     pub silence_ms: u64,
 }
 
-/// What the replica should do.
+/// What the host should do.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action {
     /// Every shard executes this epoch, so the host may start.
@@ -121,20 +121,23 @@ impl Cluster {
         (self.stage, self.is_end_requested, self.can_open_since) = (Stage::Outside, false, None);
     }
 
-    /// The announced host must step down.
-    pub fn end_epoch(&mut self) {
-        self.stage = Stage::Ended;
+    /// An announced host must step down first.
+    pub fn end_epoch(&mut self, view: &View) {
+        if view.is_announced {
+            self.stage = Stage::Ended;
+        } else {
+            self.leave_epoch();
+        }
     }
 
     pub fn request_end(&mut self) {
         self.is_end_requested = true;
     }
 
-    /// Returns false unless an epoch runs.
-    pub fn advance_backup(&mut self, stage: BackupStage) -> bool {
-        let Stage::Running(running) = &mut self.stage else { return false };
-        running.backup = running.backup.max(stage);
-        true
+    pub fn advance_backup(&mut self, stage: BackupStage) {
+        if let Stage::Running(running) = &mut self.stage {
+            running.backup = running.backup.max(stage);
+        }
     }
 
     pub fn backup(&self) -> BackupStage {
@@ -314,7 +317,7 @@ impl Cluster {
         wait_ms: u64,
         should_hand_over: bool,
     ) -> Option<ClusterEntry> {
-        let opening = opening::next(&self.reports, view.now).ok()?;
+        let opening = view.leading.and(opening::next(&self.reports, view.now).ok())?;
         let waited_ms = view.now.millis_since(*self.can_open_since.get_or_insert(view.now));
         (!should_hand_over || waited_ms >= wait_ms).then_some(ClusterEntry::Open(opening))
     }
@@ -338,7 +341,8 @@ impl Cluster {
 
     /// `is_last`: a seal follows, which should record everything that was acknowledged.
     pub fn due_release(&self, view: &View, is_last: bool) -> Option<ClusterEntry> {
-        self.pending_release(view).filter(|&(_, due)| is_last || due <= view.now).map(|it| it.0)
+        let (entry, due) = view.leading.and(self.pending_release(view))?;
+        (is_last || due <= view.now).then_some(entry)
     }
 
     pub fn release_proposed(&mut self, released: u64, promised: u64, now: Time) {
@@ -349,12 +353,14 @@ impl Cluster {
     }
 
     pub fn take_report(&mut self, view: &View) -> Option<ShardReport> {
+        view.leading.and(self.reports.own())?;
         self.update_report(view);
         self.reports.take_due(view.now)
     }
 
     /// When a report or a release is due.
     pub fn due(&self, view: &View) -> Option<Time> {
+        view.leading.and(self.reports.own())?;
         let release = self.pending_release(view).map(|(_, due)| due);
         self.reports.due().into_iter().chain(release).min()
     }

@@ -1,12 +1,15 @@
-//! What the host's components read.
+//! The input and the output of the host's components.
 
 use std::collections::BTreeMap;
 
 use crate::ids::{LogIndex, MemberId, ProcessId, Time};
+use crate::replica::cluster::Cluster;
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::membership;
 use crate::replica::node::Node;
+use crate::replica::output::{Event, Severity};
+use crate::types::cluster::ClusterEpoch;
 use crate::types::snapshot::DatabaseState;
 
 /// What the peers have advertised about their databases.
@@ -28,6 +31,8 @@ pub struct OwnTerm {
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     pub shard: membership::View<'a>,
+    /// The time of this turn, which advances between ticks.
+    pub moment: Time,
     pub node: Option<&'a Node>,
     /// `None` unless this member is the Raft leader.
     pub leading: Option<OwnTerm>,
@@ -35,6 +40,8 @@ pub struct View<'a> {
     pub outbox: &'a Outbox,
     pub peer_databases: &'a dyn PeerDatabases,
     pub claims: Claims,
+    /// The digest callbacks read the database.
+    pub is_hashing: bool,
     /// How long the oldest running log callback has not returned.
     pub callback_stall_ms: u64,
     /// This replica has stepped down because its entries did not arrive.
@@ -45,18 +52,17 @@ pub struct View<'a> {
     pub is_transferring: bool,
     /// The members that have lost the election of a transfer, and until when that counts.
     pub unelected: &'a BTreeMap<MemberId, Time>,
-    pub cluster: ClusterFacts,
-}
-
-/// The default is that of a single shard.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ClusterFacts {
+    /// `None` without a cluster file.
+    pub cluster: Option<&'a Cluster>,
     /// The Raft log belongs to a cluster, and the cluster file is missing or says otherwise.
     pub is_misplaced: bool,
-    /// The entry with which this leader has opened an epoch that it has not begun to execute.
-    pub opening: Option<LogIndex>,
-    /// The epoch in which the host was announced is over.
-    pub has_ended: bool,
+}
+
+impl<'a> View<'a> {
+    /// `None` for a single shard, and during the initial load of a cluster.
+    pub fn epoch(&self) -> Option<&'a ClusterEpoch> {
+        self.dispatcher.committed().cluster()
+    }
 }
 
 /// What the operations on the whole database need from the host.
@@ -82,4 +88,21 @@ pub enum AdoptionClaim {
     HeldSubmitters,
     /// The host must not lead, even if Raft does.
     NoLeadership,
+}
+
+/// What the replica must do, in order.
+#[derive(Debug)]
+pub enum Action {
+    Emit(Event),
+    Log(Severity, String),
+    /// The database has become more or less fit to lead, so draw another election timeout.
+    DrawTimeout,
+    /// The logs that are accepted and not yet proposed are lost.
+    LoseQueued,
+    /// Forget the transfer and the cluster epoch of the leadership that has ended.
+    SteppedDown,
+    /// A pause should begin or has become complete, which may let a save or a transfer continue.
+    PollSnapshots,
+    /// Release what has been acknowledged, and end the cluster epoch.
+    InterruptEpoch,
 }

@@ -1,116 +1,78 @@
 //! Routes events to the host's components, and makes the decisions that depend on several of them.
 
-use super::clean_stop::CleanStop;
-use super::context::{AdoptionClaim, View};
-use super::database::Database;
+use std::sync::Arc;
+
+use super::context::{Action, AdoptionClaim, View};
+use super::database::{Database, DatabaseChange};
 use super::gate::{Conditions, RaftView, SubmissionGate};
 use super::held_logs::{self, Overflow};
-use super::impediments::{Impediment, Impediments};
+use super::impediments::Impediments;
 use super::notifier::{Changes, Directive, HostReport};
 use super::pause::Pause;
+use super::stop::{self, Retirement, Stop, Stops};
 use super::tenure::Tenures;
-use super::trust::Trust;
-use super::undo::Undo;
-use crate::ids::{Level, LogIndex, PartitionId, ProcessId, Term, Time};
+use super::undo::{self, Undo};
+use crate::ids::{LogIndex, PartitionId, Term, Time};
+use crate::replica::cluster;
 use crate::replica::config::ReplicaConfig;
-use crate::replica::control::Control;
-use crate::replica::log_start::{LogStart, Timestamps};
+use crate::replica::log_start::Timestamps;
 use crate::replica::logs::dispatcher::{Dispatcher, Release};
 use crate::replica::logs::outbox::Outbox;
 use crate::replica::milestone::Milestone;
+use crate::replica::node::Node;
 use crate::replica::output::{Event, Leadership, Severity};
 use crate::replica::payload::Chunk;
-use crate::types::snapshot::{HostProfile, RefusalKind, SaveMode, SnapshotId};
+use crate::types::cluster::ClusterEpoch;
+use crate::types::snapshot::{HostProfile, OnStepDown, RefusalKind, SaveMode, TimestampLimits};
 
 const STALE_LOGS: &str = "committing logs that were submitted before this host was announced as \
     leader, although it has since received logs of others; if it had executed them, they may \
     overwrite newer data. Submit only after the election callback, or set raft.on_step_down so \
     that such logs are refused";
 
-/// What the replica knows about its host.
-#[derive(Debug)]
+/// What the replica knows about its host. After each input, the caller carries out the result of
+/// [`Host::take_actions`]. Inputs that the snapshot components give never add any.
+#[derive(Debug, Default)]
 pub struct Host {
-    me: ProcessId,
     database: Database,
     gate: SubmissionGate,
     pause: Pause,
     tenures: Tenures,
-    clean_stop: CleanStop,
-    /// The takeover that precedes the next announcement in this term.
-    takeover: Option<LogIndex>,
+    stops: Stops,
     /// When a host with an undo callback last stepped down, or its cluster last opened an epoch. It
     /// may be announced again in that term.
     stepped_down_at: Option<Time>,
     /// The cluster epoch of this leadership, unless the other shards do not execute it yet.
     epoch: Option<u64>,
-    /// The planned seal that ends this leadership.
-    seal: Option<LogIndex>,
     changes: Changes,
     is_first_leader: bool,
     /// What the notifier has been told.
     directive: Directive,
-}
-
-/// The input of [`Host::update_gate`].
-pub struct GateInput {
-    now: Time,
-    conditions: Conditions,
-    /// An undeclared host may have executed its queued logs before its database changed.
-    has_stale_logs: bool,
-    holds_pause: bool,
-}
-
-/// What an update of the gate means for the other components.
-pub struct GateOutcome {
-    /// The logs that are accepted and not yet proposed are lost.
-    pub loses_queued: bool,
-    pub has_stepped_down: bool,
-    pub is_newly_announced: bool,
+    out: Vec<Action>,
 }
 
 impl Host {
     pub fn new(config: &ReplicaConfig) -> Self {
         Self {
-            me: config.me,
             database: Database::new(config.run),
             gate: SubmissionGate::new(config.designated == Some(config.me)),
             pause: Pause::new(config.timing.pause_timeout_ms),
-            tenures: Tenures::default(),
-            clean_stop: CleanStop::default(),
-            takeover: None,
-            stepped_down_at: None,
             epoch: Some(0),
-            seal: None,
-            changes: Changes::default(),
-            is_first_leader: false,
-            directive: Directive::default(),
+            ..Self::default()
         }
     }
 
-    /// An empty process has taken another id.
-    pub fn set_me(&mut self, me: ProcessId) {
-        self.me = me;
+    pub fn take_actions(&mut self) -> Vec<Action> {
+        std::mem::take(&mut self.out)
     }
 
+    /// For the components that save, load or judge the database.
     pub fn database(&self) -> &Database {
         &self.database
     }
 
-    pub fn gate(&self) -> &SubmissionGate {
-        &self.gate
-    }
-
     pub fn pause(&self) -> &Pause {
         &self.pause
-    }
-
-    /// Its saves scan the database while logs are being delivered.
-    pub fn saves_by_scan(&self) -> bool {
-        self.database.has_snapshots() && self.database.save_mode() == SaveMode::LiveScan
-    }
-
-    pub fn set_profile(&mut self, profile: HostProfile) {
-        self.database.set_host(profile);
     }
 
     /// Panics if the state of the host contradicts that of its database, at the end of a turn.
@@ -122,7 +84,7 @@ impl Host {
             database.uses_watermark()
                 || !self.tenures.is_current() && !self.pause.awaits_clean_stop()
         );
-        self.tenures.validate(self.changes, view.dispatcher.head().timestamps());
+        self.tenures.validate(self.changes, view.dispatcher.committed());
         if is_announced && !self.gate.is_deposed() {
             assert!(view.shard.has_database, "a host leads without a database");
             assert!(!database.must_not_execute(), "a host with a watermark leads after a loss");
@@ -139,7 +101,51 @@ impl Host {
         assert!(self.overflow(&view, || false) != Some(Overflow::DropTransactions));
     }
 
+    // What the host has declared.
+
+    pub fn set_profile(&mut self, profile: HostProfile) {
+        self.database.set_host(profile);
+    }
+
+    pub fn uses_watermark(&self) -> bool {
+        self.database.uses_watermark()
+    }
+
+    pub fn has_snapshots(&self) -> bool {
+        self.database.has_snapshots()
+    }
+
+    pub fn has_digest(&self) -> bool {
+        self.database.has_digest()
+    }
+
+    pub fn uses_backlog(&self) -> bool {
+        self.database.uses_backlog()
+    }
+
+    pub fn saves_by_scan(&self) -> bool {
+        self.has_snapshots() && self.database.save_mode() == SaveMode::LiveScan
+    }
+
+    pub fn format(&self) -> u32 {
+        self.database.format()
+    }
+
+    pub fn timestamp_limits(&self) -> Option<TimestampLimits> {
+        self.database.timestamp_limits()
+    }
+
     // Leadership.
+
+    /// The host has been announced as leader, and has not stepped down since.
+    pub fn is_announced(&self) -> bool {
+        self.gate.is_announced()
+    }
+
+    /// The same, although Raft knows no leader.
+    pub fn is_suspended(&self) -> bool {
+        self.gate.is_suspended()
+    }
 
     /// The host has asked for leadership, so its logs are kept for a while.
     pub fn seek_leadership(&mut self, now: Time) {
@@ -148,105 +154,103 @@ impl Host {
 
     /// This member has become the Raft leader of a new term.
     pub fn elected(&mut self) {
-        self.takeover = None;
+        self.stops.forget_takeover();
     }
 
-    /// The host of a leader may have to step down, also while that leader is suspended.
-    pub fn permitted_role<'a>(&self, role: RaftView, view: impl FnOnce() -> View<'a>) -> RaftView {
+    /// Follows the Raft role. The host of a leader may have to step down nevertheless, also while
+    /// that leader is suspended.
+    pub fn observe_role(&mut self, role: RaftView, view: &View) {
         let may_execute = match role {
             RaftView::Leading { .. } => true,
-            RaftView::Leaderless => self.gate.is_announced(),
+            RaftView::Leaderless => self.is_announced(),
             RaftView::Following { .. } => false,
         };
-        if may_execute && Impediments::new(self, view()).withdraws_announcement() {
-            RaftView::Following { leader: None }
-        } else {
-            role
-        }
-    }
-
-    /// See [`SubmissionGate::observe`].
-    pub fn observe_role(&mut self, role: RaftView, now: Time) {
-        self.gate.observe(role, now);
-    }
-
-    pub fn gate_input(&self, view: View) -> GateInput {
-        let (database, is_stale) = (&self.database, view.dispatcher.streams().has_foreign_data());
-        let is_ready = self.gate.awaits_announcement().is_some_and(|since| {
-            view.dispatcher.delivered_index() >= since
-                && !Impediments::new(self, view).delays_announcement()
-        });
-        let is_undeclared = !database.executes_first() && !database.applies_after_commit();
-        GateInput {
-            now: view.shard.now,
-            conditions: Conditions {
-                is_ready,
-                holds_submitters: view.is_transferring
-                    || view.claims.adoption == Some(AdoptionClaim::HeldSubmitters),
-                // A host with a watermark has no early queue.
-                may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
-                follows_at_once: database.follows_at_once(),
-            },
-            has_stale_logs: is_ready
-                && is_stale
-                && is_undeclared
-                && view.outbox.has_queued_transactions(),
-            holds_pause: view.claims.holds_pause,
-        }
+        let is_withdrawn = may_execute && Impediments::new(self, *view).withdraws_announcement();
+        let role = if is_withdrawn { RaftView::Following { leader: None } } else { role };
+        self.gate.observe(role, view.shard.now);
     }
 
     /// Announces changes of leadership, and opens or closes the gate for the host's logs.
-    pub fn update_gate(
-        &mut self,
-        input: GateInput,
-        term: Term,
-        committed: &Timestamps,
-        events: &mut Vec<Event>,
-    ) -> GateOutcome {
-        let first_event = events.len();
-        let loses_queued = self.gate.update(input.now, term, self.me, input.conditions, events);
-        let has_stepped_down = events[first_event..].contains(&Event::Leadership(Leadership::Lost));
-        let gain = events[first_event..].iter().find_map(|event| match event {
+    pub fn update_gate(&mut self, view: &View) {
+        let (database, is_stale) = (&self.database, view.dispatcher.streams().has_foreign_data());
+        let is_ready = self.gate.awaits_announcement().is_some_and(|since| {
+            view.dispatcher.delivered_index() >= since
+                && !Impediments::new(self, *view).delays_announcement()
+        });
+        let conditions = Conditions {
+            is_ready,
+            holds_submitters: view.is_transferring
+                || view.claims.adoption == Some(AdoptionClaim::HeldSubmitters),
+            // A host with a watermark has no early queue.
+            may_be_stale: is_stale && database.executes_first() || database.uses_watermark(),
+            follows_at_once: database.follows_at_once(),
+        };
+        // An undeclared host may have executed its queued logs before its database changed.
+        let is_undeclared = !database.executes_first() && !database.applies_after_commit();
+        let has_stale_logs =
+            is_ready && is_stale && is_undeclared && view.outbox.has_queued_transactions();
+
+        let (shard, term) = (&view.shard, view.node.map_or(Term(0), Node::term));
+        let mut events = Vec::new();
+        let is_lost = self.gate.update(shard.now, term, shard.config.me, conditions, &mut events);
+        let has_stepped_down = events.contains(&Event::Leadership(Leadership::Lost));
+        let gain = events.iter().find_map(|event| match event {
             Event::Leadership(Leadership::Gained { first }) => Some(*first),
             _ => None,
         });
+        self.out.extend(events.into_iter().map(Action::Emit));
         if has_stepped_down {
-            self.changes.0 += 1;
-            // A stop callback submits the last batches, whose refusal then shows what is missing.
-            // A host that can undo is not relied on for that, and nor is one that others call.
-            let shows_losses = self.database.uses_watermark()
-                && !self.database.undo().is_promising()
-                && committed.cluster().is_none()
-                || self.seal.is_some();
-            self.database.lost_leadership(self.pause.is_paused() || shows_losses);
-            self.stepped_down_at = self.database.has_undo().then_some(input.now);
-            if !input.holds_pause {
-                self.pause.end();
-            }
+            self.end_leadership(view);
         }
         if let Some(is_first) = gain {
-            self.changes.0 += 1;
-            self.is_first_leader |= is_first;
-            if input.has_stale_logs && !loses_queued {
+            if has_stale_logs && !is_lost {
                 self.database.stale_log_kept();
-                events.push(Event::Notice(Severity::Warning, STALE_LOGS.to_owned()));
-                events.push(Event::Milestone(Milestone::StaleLogsKept));
+                self.out.push(Action::Log(Severity::Warning, STALE_LOGS.to_owned()));
+                self.out.push(Action::Emit(Event::Milestone(Milestone::StaleLogsKept)));
             }
-            self.begin_leadership(committed);
-            self.database.set_executed_in(Some(term));
+            self.is_first_leader |= is_first;
+            self.begin_leadership(term, view);
         }
-        GateOutcome { loses_queued, has_stepped_down, is_newly_announced: gain.is_some() }
+        if is_lost && !view.outbox.is_queue_empty() && !self.keeps_queued(view.outbox) {
+            self.out.push(Action::LoseQueued);
+        }
     }
 
-    fn begin_leadership(&mut self, committed: &Timestamps) {
-        self.database.became_leader();
-        if self.database.uses_watermark() {
-            self.tenures.begin(self.changes, committed);
-            self.database.allow_undo(self.changes);
-            self.clean_stop.invalidate();
+    fn begin_leadership(&mut self, term: Term, view: &View) {
+        self.changes.0 += 1;
+        self.database.announced(term, self.changes);
+        if self.uses_watermark() {
+            self.tenures.begin(self.changes, view.dispatcher.committed());
+            self.stops.host_executed();
         }
-        (self.takeover, self.seal) = (None, None);
-        self.epoch = committed.cluster().is_none().then_some(0);
+        self.stops.host_announced();
+        // In epoch 0 the host starts at once.
+        self.epoch = view.epoch().is_none().then_some(0);
+        if view.cluster.is_some() && self.epoch.is_some() {
+            self.out.push(Action::Emit(Event::Epoch(Some(Arc::default()))));
+        }
+    }
+
+    fn end_leadership(&mut self, view: &View) {
+        self.changes.0 += 1;
+        // A stop callback submits the last batches, whose refusal then shows what is missing.
+        // A host that can undo is not relied on for that, and nor is one that others call.
+        let shows_losses =
+            self.uses_watermark() && !self.database.undo().is_promising() && view.epoch().is_none();
+        let is_orderly = self.pause.is_paused() || self.stops.is_sealed();
+        self.database.lost_leadership(is_orderly || shows_losses);
+        self.stepped_down_at = self.database.has_undo().then_some(view.shard.now);
+        if !view.claims.holds_pause {
+            self.pause.end();
+        }
+        self.out.push(Action::SteppedDown);
+        if view.cluster.is_some() {
+            self.out.push(Action::Emit(Event::Epoch(None)));
+        }
+    }
+
+    pub(super) fn stepped_down_at(&self) -> Option<Time> {
+        self.stepped_down_at
     }
 
     // The notifier.
@@ -274,26 +278,43 @@ impl Host {
         })
     }
 
-    pub fn reported(&mut self, report: HostReport, committed: &Timestamps, now: Time) {
+    pub fn reported(&mut self, report: HostReport, view: &View) {
         match report {
             HostReport::Started(changes) => {
                 self.tenures.started(changes);
-                self.tenures.committed(committed.released());
+                self.tenures.committed(view.dispatcher.committed().released());
             }
             HostReport::Paused(id) => self.pause.returned(id, self.database.uses_watermark()),
-            HostReport::NotPaused(id) => self.pause.failed(id, now),
+            HostReport::NotPaused(id) => self.pause.failed(id, view.moment),
             HostReport::SteppedDown => self.database.step_down_returned(),
-            HostReport::Undone => self.database.undo_returned(true),
-            HostReport::NotUndone => self.database.undo_returned(false),
+            HostReport::Undone | HostReport::NotUndone => {
+                if self.database.undo_returned(report == HostReport::Undone) {
+                    let cause = "its undo callback has failed";
+                    undo::report_end(&self.database, cause, view, &mut self.out);
+                }
+            }
         }
     }
 
     // The host's logs.
 
+    pub fn refuses_logs(&self) -> bool {
+        self.gate.is_closed()
+    }
+
+    pub fn refuses_transactions(&self) -> bool {
+        self.gate.is_closed() || self.gate.keeps_no_ops()
+    }
+
+    /// Queued logs outlast a closed gate if they are all no-ops for a leadership that is still sought.
+    pub fn keeps_queued(&self, outbox: &Outbox) -> bool {
+        self.gate.keeps_no_ops() && !outbox.has_queued_transactions()
+    }
+
     /// Returns the message for a host whose timestamps do not rise.
     pub fn chunk_accepted(&mut self, chunk: &Chunk) -> Option<String> {
         if !chunk.is_promise() && self.tenures.is_current() {
-            self.clean_stop.invalidate();
+            self.stops.host_executed();
         }
         self.tenures.accepted(chunk)
     }
@@ -308,17 +329,43 @@ impl Host {
         self.database.log_refused(kind)
     }
 
-    /// Accepted logs have been lost. Returns whether the database has only now diverged by that.
-    pub fn logs_lost(&mut self) -> bool {
+    /// Accepted logs have been lost.
+    pub fn logs_lost(&mut self, view: &View) {
         if self.database.applies_after_commit() {
-            return false;
+            return;
         }
         let is_first = !self.database.has_lost_logs();
         self.database.log_lost();
-        is_first && self.database.has_lost_logs()
+        if is_first && self.database.has_lost_logs() && !view.shard.is_leaving {
+            self.out.push(Action::DrawTimeout);
+            self.out.push(Action::Log(Severity::Warning, self.database.loss_notice().to_owned()));
+        }
     }
 
     // The database.
+
+    pub fn can_save_as_leader(&self) -> bool {
+        self.database.can_save_as_leader()
+    }
+
+    /// A restart may load a snapshot instead of replaying. One early log of an undeclared host would
+    /// invalidate the load, and rule out another.
+    pub fn may_skip_replay(&self) -> bool {
+        self.database.may_load() && self.database.policy() != OnStepDown::Unknown
+    }
+
+    pub fn database_changed(&mut self, change: DatabaseChange) {
+        let was_outvoted = self.database.is_outvoted();
+        self.database.change(change);
+        if self.database.is_outvoted() && !was_outvoted {
+            let text = format!(
+                "the database has diverged: its digest differs from that of the leader and a \
+                 majority; {}",
+                self.database.remedy()
+            );
+            self.out.push(Action::Log(Severity::Error, text));
+        }
+    }
 
     /// Delivery has stopped until the host has loaded a snapshot.
     pub fn database_dropped(&mut self) {
@@ -326,38 +373,42 @@ impl Host {
         self.tenures.end();
     }
 
-    pub fn database_loaded(&mut self, snapshot: SnapshotId, start: &LogStart) {
-        self.database.loaded(start.provenance);
-        self.database.set_executed_in(None);
-        self.trust_mut().loaded(snapshot, start.database_origin());
+    /// The Raft log continues after a log start, which may have skipped a takeover.
+    pub fn log_restarted(&mut self) {
+        self.tenures.end();
+        self.database.set_conflict(None);
     }
 
-    /// The database has been declared the truth, as it is in this snapshot.
-    pub fn database_adopted(&mut self, snapshot: SnapshotId) {
-        self.database.adopted();
-        let origin = self.database.trust().origin();
-        self.trust_mut().loaded(snapshot, origin);
+    /// The leader's log contradicts the committed entry `index`. Returns whether that is news.
+    pub fn record_conflict(&mut self, index: LogIndex) -> bool {
+        let known = self.database.conflict();
+        self.database.set_conflict(Some(known.map_or(index, |known| known.min(index))));
+        known.is_none()
     }
 
-    /// The snapshot from which the database descends has been declared the truth.
-    pub fn base_adopted(&mut self) {
-        self.database.base_adopted();
-    }
-
-    pub fn trust_mut(&mut self) -> &mut Trust {
-        self.database.trust_mut()
-    }
-
-    /// The leader's log contradicts the committed entry `conflict`, or no longer does.
-    pub fn set_conflict(&mut self, conflict: Option<LogIndex>) {
-        self.database.set_conflict(conflict);
+    /// Ends the conflict if the leader's log has the entry now.
+    pub fn resolve_conflict(&mut self, is_confirmed: impl FnOnce(LogIndex) -> bool) {
+        self.database.set_conflict(self.database.conflict().filter(|&it| !is_confirmed(it)));
     }
 
     // Pauses.
 
-    /// Whether the host should be paused. `is_requested`: a transfer, an adoption or a check is ready
-    /// to continue once it is.
-    pub fn wants_pause(&self, view: &View, is_requested: bool) -> bool {
+    pub fn is_pausing(&self) -> bool {
+        self.pause.is_active()
+    }
+
+    /// The host does not lead, cannot be paused, or has returned from its pause callback.
+    pub fn is_ready_for_transfer(&self) -> bool {
+        !self.database.can_pause() || !self.database.is_leading() || self.pause.has_returned()
+    }
+
+    pub fn completes_pause(&self, report: HostReport) -> bool {
+        matches!(report, HostReport::Paused(id) if self.pause.awaits(id))
+    }
+
+    /// Begins or ends a pause, and returns a warning if it has timed out. `is_requested`: a transfer,
+    /// an adoption, a check or a seal is ready to continue once the host is paused.
+    pub fn poll_pause(&mut self, is_requested: bool, view: &View) -> Option<String> {
         let takes_part = !view.shard.is_leaving && view.shard.exclusion.is_none();
         // A transfer ends before the host is told that it has stepped down.
         let may_step_down =
@@ -365,13 +416,19 @@ impl Host {
         let is_useful = is_requested
             || view.dispatcher.needs_watermark()
             || may_step_down && self.pause.has_returned();
-        view.claims.holds_pause
-            || is_useful && self.database.can_pause() && self.database.is_leading()
+        let is_wanted = view.claims.holds_pause
+            || is_useful && self.database.can_pause() && self.database.is_leading();
+        self.pause.poll(is_wanted, view.moment)
     }
 
-    /// Begins or ends a pause. Returns a warning if it has timed out.
-    pub fn poll_pause(&mut self, is_wanted: bool, now: Time) -> Option<String> {
-        self.pause.poll(is_wanted, now)
+    /// Completes a pause once its stop is committed. A host that has stepped down does not wait.
+    pub fn complete_pause(&mut self, view: &View) {
+        if self.pause.awaits_clean_stop()
+            && (!self.is_announced() || self.stops.is_committed(self, view))
+        {
+            self.pause.complete();
+            self.out.push(Action::PollSnapshots);
+        }
     }
 
     /// The host has executed a transaction. Returns a warning if it should have been paused.
@@ -379,47 +436,68 @@ impl Host {
         self.pause.log_submitted()
     }
 
-    // The takeover and the watermark.
+    // Stops.
 
-    pub(super) fn takeover(&self) -> Option<LogIndex> {
-        self.takeover
+    pub fn retire(&mut self, stage: Retirement) {
+        self.stops.retire(stage);
     }
 
-    /// The entries with which a leader decides what its predecessor has left. Every leader proposes
-    /// them, even if its own host cannot execute.
-    pub fn due_takeover<'a>(&self, view: impl FnOnce() -> View<'a>) -> Option<&'static [Control]> {
-        const KEEPING_ALL: &[Control] = &[Control::CleanStop, Control::Takeover];
-        let view = (self.takeover.is_none() && !self.gate.is_announced()).then(view)?;
-        let leading = view.leading?;
-        let (head, impediments) = (view.dispatcher.head(), Impediments::new(self, view));
-        let has_earlier_terms = head.applied() >= leading.first_index;
-        let is_needed = self.database.uses_watermark()
-            || has_earlier_terms && head.timestamps().slowest().is_some();
-        // If this host was the last to execute and has lost nothing, nothing has to be dropped.
-        let keeps_all = self.tenures.is_current() && !self.database.must_not_execute();
-        let is_known = has_earlier_terms
-            && view.outbox.is_settled()
-            && !impediments.has(Impediment::SteppingDown);
-        let is_due = is_needed
-            && !impediments.has(Impediment::Excluded)
-            // It would raise the level, which prevents a rollback.
-            && !impediments.has(Impediment::MixedHosts)
-            && (is_known || !keeps_all)
-            && view.shard.can_use(view.node?, Level::WATERMARK);
-        is_due.then(|| &KEEPING_ALL[usize::from(!keeps_all)..])
+    /// The host is being stopped, so all its logs must be committed whatever memory they need.
+    pub fn is_stopping(&self, is_shutting_down: bool) -> bool {
+        let is_retiring = self.stops.retirement() != Retirement::None;
+        self.uses_watermark() && (self.pause.is_active() || is_retiring || is_shutting_down)
     }
 
-    pub fn takeover_proposed(&mut self, index: LogIndex) {
-        self.takeover = Some(index);
+    /// The announced host has stopped in an orderly way, and all its logs have been proposed.
+    pub fn has_stopped(&self, outbox: &Outbox) -> bool {
+        let has_paused = self.pause.awaits_clean_stop() || self.pause.is_paused();
+        (has_paused || self.stops.retirement() == Retirement::Complete)
+            && self.is_announced()
+            && !self.database.must_not_execute()
+            && outbox.is_queue_empty()
     }
 
-    /// A takeover has been committed, or a log start may have skipped one.
-    pub fn end_tenure(&mut self) {
+    /// Every transaction above the watermark was executed on this database.
+    pub(super) fn was_last_to_execute(&self) -> bool {
+        self.tenures.is_current()
+    }
+
+    /// See [`Stops::due`]. Ask after the gate has been updated, so that an announced host has lost no
+    /// log.
+    pub fn due_stop(&self, view: &View, wants_seal: bool) -> Option<Stop> {
+        self.stops.due(self, view, wants_seal)
+    }
+
+    pub fn stop_proposed(&mut self, stop: &Stop, index: LogIndex) {
+        self.stops.proposed(stop, index);
+    }
+
+    /// The takeover or the seal that this leader has proposed for the next announcement.
+    pub fn takeover(&self) -> Option<LogIndex> {
+        self.stops.takeover()
+    }
+
+    /// The takeover or the opening at `index` has been committed, and keeps the transactions up to
+    /// `cut`.
+    pub fn cut_committed(&mut self, cut: u64, index: LogIndex, view: &View) {
+        if view.epoch().is_some() {
+            // The host may acknowledge what an opening keeps.
+            self.tenures.committed(cut);
+            self.stepped_down_at = Some(view.shard.now);
+        }
         self.tenures.end();
+        stop::report_cut(cut, index, view, &mut self.out);
     }
+
+    // The watermark.
 
     pub fn watermark_committed(&mut self, watermark: u64) {
         self.tenures.committed(watermark);
+    }
+
+    /// The replica has promised this timestamp while the host was stopped.
+    pub fn promised(&mut self, timestamp: u64) {
+        self.tenures.promised(timestamp);
     }
 
     /// The timestamp up to which the host may acknowledge its transactions.
@@ -435,145 +513,90 @@ impl Host {
     /// The replay floor must not pass the `after` of a start callback that may be on its way, nor
     /// the cut of an undo, which the opening of a cluster epoch leaves below the released timestamp.
     pub fn holds_replay_floor(&self) -> bool {
-        let database = &self.database;
-        database.is_leading() && !self.tenures.has_started()
-            || database.is_stepping_down()
-            || database.undo().holds_delivery()
+        self.database.is_leading() && !self.tenures.has_started()
+            || self.database.is_stepping_down()
+            || self.is_undoing()
     }
 
-    // A cluster, in which a takeover only seals the epoch.
+    // The epochs of a cluster.
 
-    pub fn has_proposed_takeover(&self) -> bool {
-        self.takeover.is_some()
+    /// Follows a decision of the cluster's components.
+    pub fn follow_cluster(&mut self, action: cluster::Action, view: &View) {
+        match action {
+            cluster::Action::Start(epoch) => {
+                let names: Vec<_> = epoch.leaders.iter().map(|it| it.name.as_str()).collect();
+                let text =
+                    format!("cluster epoch {} runs, led by {}", epoch.number, names.join(", "));
+                self.out.push(Action::Log(Severity::Info, text));
+                self.epoch = Some(epoch.number);
+                self.out.push(Action::Emit(Event::Epoch(Some(Arc::new(epoch)))));
+            }
+            cluster::Action::Interrupt(reason) => self.interrupt_epoch(&reason, view),
+            cluster::Action::Acknowledge(watermark) => self.tenures.committed(watermark),
+        }
     }
 
-    /// The epoch that this leader has opened must be sealed, although its host was never announced.
-    pub fn forget_takeover(&mut self) {
-        self.takeover = None;
+    /// The epoch should end with a seal, for which the host must pause.
+    pub fn prepare_seal(&mut self, view: &View) {
+        if view.epoch().is_some() && self.pause.has_failed(view.moment) {
+            self.interrupt_epoch("the host has not stopped within raft.pause_timeout_ms", view);
+        } else if !self.pause.is_active() {
+            self.out.push(Action::PollSnapshots);
+        }
     }
 
-    /// The planned seal has been proposed, so no takeover is needed.
-    pub fn sealed(&mut self, index: LogIndex) {
-        (self.seal, self.takeover) = (Some(index), Some(index));
+    /// A call of the host to another shard has failed in `epoch`.
+    pub fn call_failed(&mut self, epoch: u64, view: &View) {
+        let is_current = |it: &ClusterEpoch| it.opening.epoch == epoch && it.seal.is_none();
+        if self.is_announced() && view.epoch().is_some_and(is_current) {
+            self.database.distrust_stop();
+            self.interrupt_epoch("a call to another shard has failed", view);
+        }
     }
 
-    /// An opening has been committed. The host may acknowledge what that keeps.
-    pub fn epoch_opened(&mut self, cut: u64, now: Time) {
-        self.tenures.committed(cut);
-        self.tenures.end();
-        self.stepped_down_at = Some(now);
-    }
-
-    /// Every shard executes this epoch.
-    pub fn start_epoch(&mut self, epoch: u64) {
-        self.epoch = Some(epoch);
-    }
-
-    pub fn distrust_stop(&mut self) {
-        self.database.distrust_stop();
-    }
-
-    pub fn promised_for_host(&mut self, timestamp: u64) {
-        self.tenures.promised(timestamp);
-    }
-
-    /// The announced host has stopped in an orderly way, and all its logs have been proposed.
-    pub fn has_stopped(&self, outbox: &Outbox) -> bool {
-        let has_paused = self.pause.awaits_clean_stop() || self.pause.is_paused();
-        (has_paused || self.has_retired())
-            && self.gate.is_announced()
-            && !self.database.must_not_execute()
-            && outbox.is_queue_empty()
-    }
-
-    pub fn has_retired(&self) -> bool {
-        self.clean_stop.has_retired()
+    /// Ends the epoch with a takeover, after the host has stepped down.
+    fn interrupt_epoch(&mut self, reason: &str, view: &View) {
+        if view.cluster.is_some_and(|it| !it.has_ended()) {
+            let epoch = view.epoch().map_or(0, |it| it.opening.epoch);
+            let text = format!("ending cluster epoch {epoch}, because {reason}");
+            self.out.push(Action::Log(Severity::Info, text));
+        }
+        // The epoch that this leader has opened must be sealed even if its host never executed it.
+        if !self.is_announced() {
+            self.stops.forget_takeover();
+        }
+        self.out.push(Action::InterruptEpoch);
     }
 
     // Undo.
 
-    /// The host has led since the last takeover, and could remove what the next one drops.
-    pub fn can_undo(&self) -> bool {
-        matches!(self.database.undo(), Undo::Possible(_))
+    /// An undo is due or running, so the host gets no logs.
+    pub fn is_undoing(&self) -> bool {
+        self.database.undo().holds_delivery()
     }
 
-    pub(super) fn stepped_down_at(&self) -> Option<Time> {
-        self.stepped_down_at
-    }
-
-    /// A takeover has decided the held logs. With a backlog, that is later than its commit.
-    pub fn logs_cut(&mut self, cut: u64) {
+    /// A cut has decided the held logs. With a backlog, that is later than its commit.
+    pub fn logs_cut(&mut self, cut: u64, view: &View) {
+        let can_undo = matches!(self.database.undo(), Undo::Possible(_));
+        if can_undo && cut < self.acknowledged() && view.cluster.is_some() {
+            self.give_up_undo("the cluster has lost transactions that it had acknowledged", view);
+        }
         self.database.take_over(cut);
     }
 
-    /// An undo waits until no other callback uses the database. Returns the cut of one that begins.
-    pub fn poll_undo(&mut self, is_unused: bool) -> Option<u64> {
-        let before = self.database.undo().running();
-        self.database.poll_undo(is_unused);
-        Some(self.database.undo().running().filter(|_| before.is_none())?.cut)
+    pub fn poll_undo(&mut self, view: &View) {
+        undo::poll(&mut self.database, view, &mut self.out);
     }
 
-    /// A leader without a watermark commits no takeover, and its logs cannot wait for one for ever.
-    pub fn is_undo_overtaken(&self, dispatcher: &Dispatcher) -> bool {
-        self.database.awaits_undo()
-            && !self.database.undo().holds_delivery()
-            && dispatcher.can_release(Release::Everything)
-            && !dispatcher.can_release(Release::OwnLogs)
-    }
-
-    /// Returns whether the database has only now diverged by that.
-    pub fn give_up_undo(&mut self) -> bool {
-        let was_awaited = self.database.awaits_undo();
-        self.database.give_up_undo();
-        was_awaited
-    }
-
-    // The clean stop.
-
-    /// A shutdown waits for the stop callback.
-    pub fn retires(&mut self) {
-        self.clean_stop.host_retires();
-    }
-
-    pub fn retired(&mut self) {
-        self.clean_stop.host_retired();
-    }
-
-    pub fn is_clean_stop_applied(&self, applied: LogIndex) -> bool {
-        self.clean_stop.is_applied(applied)
-    }
-
-    /// Returns whether a pause has just become complete. `is_committed`: nothing that the host has
-    /// executed can be dropped. A host that has stepped down does not wait for that.
-    pub fn poll_clean_stop(&mut self, is_committed: bool) -> bool {
-        let is_complete =
-            self.pause.awaits_clean_stop() && (is_committed || !self.gate.is_announced());
-        if is_complete {
-            self.pause.complete();
+    pub fn give_up_undo(&mut self, cause: &str, view: &View) {
+        if self.database.give_up_undo() {
+            undo::report_end(&self.database, cause, view, &mut self.out);
         }
-        is_complete
-    }
-
-    /// Ask after the gate has been updated, so that an announced host has lost no log.
-    pub fn needs_clean_stop(&self, outbox: &Outbox) -> bool {
-        self.gate.is_announced()
-            && self.clean_stop.is_due(self.pause.awaits_clean_stop())
-            && outbox.is_queue_empty()
-    }
-
-    pub fn clean_stop_proposed(&mut self, index: LogIndex) {
-        self.clean_stop.was_proposed(index);
-    }
-
-    /// The host is being stopped, so all its logs must be committed whatever memory they need.
-    pub fn is_stopping(&self, is_shutting_down: bool) -> bool {
-        self.database.uses_watermark()
-            && (self.pause.is_active() || self.clean_stop.is_retiring() || is_shutting_down)
     }
 
     // Held logs.
 
-    /// `is_occupied`: a save, a load or a digest has the database to itself.
+    /// `is_occupied`: a save, a load, a digest or an undo has the database to itself.
     pub fn release_rule(&self, is_occupied: bool) -> Release {
         held_logs::release_rule(&self.database, is_occupied)
     }
@@ -585,17 +608,15 @@ impl Host {
         dispatcher: &'a Dispatcher,
         is_shutting_down: bool,
     ) -> Option<impl Fn(PartitionId) -> bool + 'a> {
-        let is_exempt = self.is_stopping(is_shutting_down)
-            || dispatcher.head().timestamps().cluster().is_some();
+        let is_exempt =
+            self.is_stopping(is_shutting_down) || dispatcher.committed().cluster().is_some();
         let is_throttled = move |it| !is_exempt && held_logs::is_throttled(dispatcher, it);
-        self.database.uses_watermark().then_some(is_throttled)
+        self.uses_watermark().then_some(is_throttled)
     }
 
     /// `has_clean_peer`: another replica could supply a snapshot.
     pub fn overflow(&self, view: &View, has_clean_peer: impl FnOnce() -> bool) -> Option<Overflow> {
-        let is_executing = self.gate.is_announced() && !self.pause.awaits_clean_stop();
-        held_logs::overflow(view, is_executing, || {
-            has_clean_peer() || !self.database.has_snapshots()
-        })
+        let is_executing = self.is_announced() && !self.pause.awaits_clean_stop();
+        held_logs::overflow(view, is_executing, || has_clean_peer() || !self.has_snapshots())
     }
 }

@@ -3,13 +3,15 @@
 //! Events are recorded as facts and interpreted by the host's declaration only when the state is
 //! read, because the host may register its callbacks at any time.
 
-use super::trust::Trust;
+use super::trust::{Participation, Trust};
 use super::undo::Undo;
 use crate::ids::{LogIndex, PartitionId, RunId, Term};
 use crate::replica::directive::Changes;
+use crate::replica::log_start::LogStart;
+use crate::types::digest::{CheckHistory, Finding};
 use crate::types::snapshot::{
     DatabaseState, HostKind, HostProfile, OnStepDown, Provenance, RefusalKind, SaveAbility,
-    SaveMode, TimestampLimits,
+    SaveMode, SnapshotId, TimestampLimits,
 };
 
 /// The worst thing that has happened since the database was last known to be clean.
@@ -29,6 +31,24 @@ enum Taint {
     Dropped,
     /// An accepted log was lost.
     Lost,
+}
+
+/// What restarts, snapshots and checks do to the database.
+#[derive(Clone, Copy, Debug)]
+pub enum DatabaseChange<'a> {
+    /// The host continues with its own files, which have the entries up to this index.
+    Resumed(LogIndex, CheckHistory),
+    Loaded(SnapshotId, &'a LogStart),
+    /// The database has been declared the truth, as it is in this snapshot.
+    Adopted(SnapshotId),
+    /// The loaded snapshot is the adopted one, so it no longer matters how it was marked.
+    BaseAdopted,
+    /// The finding that is recorded at this index.
+    Finding(Finding, LogIndex, Participation),
+    /// The sum of the findings so far.
+    History(CheckHistory),
+    /// Whether a confirmed snapshot is stored, and could be loaded now.
+    Replacement(bool),
 }
 
 /// What is known about the contents of a database that has all delivered logs.
@@ -57,6 +77,9 @@ impl Database {
     }
 
     pub fn set_host(&mut self, host: HostProfile) {
+        if host.has_digest && host.partitions.is_empty() {
+            self.trust.rule_out_copies();
+        }
         self.host = host;
     }
 
@@ -196,10 +219,6 @@ impl Database {
         &self.trust
     }
 
-    pub fn trust_mut(&mut self) -> &mut Trust {
-        &mut self.trust
-    }
-
     /// Because of a check, a confirmed snapshot must replace the database.
     pub fn needs_repair(&self) -> bool {
         self.trust.needs_repair()
@@ -221,10 +240,6 @@ impl Database {
         self.executed_in
     }
 
-    pub fn set_executed_in(&mut self, term: Option<Term>) {
-        self.executed_in = term;
-    }
-
     pub fn log_lost(&mut self) {
         if self.undo.running().is_some() {
             self.undo.give_up();
@@ -241,9 +256,11 @@ impl Database {
         self.taint != Taint::None && self.undo.is_promising()
     }
 
-    /// The host has been announced with this gain of leadership.
-    pub fn allow_undo(&mut self, leadership: Changes) {
-        if self.has_undo() {
+    /// The host has been announced in `term`, with this gain of leadership.
+    pub fn announced(&mut self, term: Term, leadership: Changes) {
+        self.became_leader();
+        self.executed_in = Some(term);
+        if self.uses_watermark() && self.has_undo() {
             self.undo = Undo::Possible(leadership);
         }
     }
@@ -253,32 +270,41 @@ impl Database {
         self.undo.take_over(cut);
     }
 
-    /// Begins a due undo once the host has stepped down. `is_unused`: no callback reads the database.
-    pub fn poll_undo(&mut self, is_unused: bool) {
+    /// Begins a due undo once the host has stepped down. Returns its cut. `is_unused`: no callback
+    /// reads the database.
+    pub fn poll_undo(&mut self, is_unused: impl FnOnce() -> bool) -> Option<u64> {
         let has_stepped_down = !self.is_leading && !self.is_stepping_down();
         match self.undo {
             // After a clean stop nothing is above the cut, and a live scan may already be running.
             Undo::Due(_) if has_stepped_down && self.taint == Taint::None => {
                 self.undo = Undo::Impossible;
             }
-            Undo::Due(request) if has_stepped_down && is_unused => {
+            Undo::Due(request) if has_stepped_down && is_unused() => {
                 self.undo = Undo::Running { request, is_sufficient: true };
+                return Some(request.cut);
             }
             _ => {}
         }
+        None
     }
 
-    pub fn undo_returned(&mut self, has_succeeded: bool) {
+    /// Returns whether the undo was awaited.
+    pub fn undo_returned(&mut self, has_succeeded: bool) -> bool {
+        let was_awaited = self.awaits_undo();
         if std::mem::take(&mut self.undo).is_promising() {
             self.taint = if has_succeeded { Taint::None } else { Taint::Lost };
         }
+        was_awaited
     }
 
-    pub fn give_up_undo(&mut self) {
-        if self.awaits_undo() {
+    /// Returns whether the undo was awaited.
+    pub fn give_up_undo(&mut self) -> bool {
+        let was_awaited = self.awaits_undo();
+        if was_awaited {
             self.taint = Taint::Lost;
         }
         self.undo.give_up();
+        was_awaited
     }
 
     /// A snapshot has replaced the database. The workers of an undeclared host may still run.
@@ -289,14 +315,23 @@ impl Database {
         self.taint = if is_undeclared { self.taint.min(Taint::SteppedDown) } else { Taint::None };
     }
 
-    /// The database has been declared the truth, so it equals the snapshot as after a load.
-    pub fn adopted(&mut self) {
-        self.loaded(Provenance::Candidate);
-    }
-
-    /// The loaded snapshot is the adopted one, so it no longer matters how it was marked.
-    pub fn base_adopted(&mut self) {
-        self.is_inherited_speculative = false;
+    pub fn change(&mut self, change: DatabaseChange) {
+        match change {
+            DatabaseChange::Resumed(start, history) => self.trust.resumed(start, history),
+            DatabaseChange::Loaded(snapshot, start) => {
+                self.loaded(start.provenance);
+                self.executed_in = None;
+                self.trust.loaded(snapshot, start.database_origin());
+            }
+            DatabaseChange::Adopted(snapshot) => {
+                self.loaded(Provenance::Candidate);
+                self.trust.loaded(snapshot, self.trust.origin());
+            }
+            DatabaseChange::BaseAdopted => self.is_inherited_speculative = false,
+            DatabaseChange::Finding(finding, entry, part) => self.trust.apply(finding, entry, part),
+            DatabaseChange::History(history) => self.trust.set_history(history),
+            DatabaseChange::Replacement(is_stored) => self.trust.set_replacement(is_stored),
+        }
     }
 
     /// The state once the host has stopped executing and every log has its outcome.
@@ -363,6 +398,17 @@ impl Database {
             "delete the host's own files, if it has any, and restart this process"
         } else {
             "restart this process"
+        }
+    }
+
+    /// The message for the first loss of an accepted log.
+    pub fn loss_notice(&self) -> &'static str {
+        if self.needs_reload() {
+            "the database has diverged because accepted logs were lost; it will be reloaded from a \
+             snapshot"
+        } else {
+            "the database may have diverged: the host has executed logs that were accepted and \
+             then lost; this process is not preferred as leader until it restarts"
         }
     }
 

@@ -12,25 +12,14 @@ const EARLY_QUEUE_MS: u64 = 10_000;
 const SEEK_QUEUE_MS: u64 = 5_000;
 
 /// The Raft role, as far as it matters to the host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RaftView {
     /// This member leads, in a term that began with the entry `since`.
-    Leading {
-        since: LogIndex,
-    },
+    Leading { since: LogIndex },
     /// Another member leads, or this one's host must not.
-    Following {
-        leader: Option<ProcessId>,
-    },
+    Following { leader: Option<ProcessId> },
+    #[default]
     Leaderless,
-}
-
-/// Whether logs are kept for the first leadership.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Early {
-    /// This is the designated process, and it has not led yet.
-    Kept,
-    Over,
 }
 
 /// What the other components contribute to the gate.
@@ -46,10 +35,11 @@ pub struct Conditions {
     pub follows_at_once: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SubmissionGate {
     announced: bool,
-    early: Early,
+    /// This is the designated process, and it keeps logs for its first leadership.
+    keeps_early_logs: bool,
     /// Since when another leader has been known.
     other_since: Option<Time>,
     seek_until: Option<Time>,
@@ -66,18 +56,7 @@ pub struct SubmissionGate {
 impl SubmissionGate {
     /// `designated`: this process keeps early logs.
     pub fn new(designated: bool) -> Self {
-        Self {
-            announced: false,
-            early: if designated { Early::Kept } else { Early::Over },
-            other_since: None,
-            seek_until: None,
-            gate: None,
-            view: RaftView::Leaderless,
-            told_leader: None,
-            is_deposed: false,
-            has_led: false,
-            queues_transactions: false,
-        }
+        Self { keeps_early_logs: designated, ..Self::default() }
     }
 
     /// The host has been announced as leader, and has not stepped down since.
@@ -107,7 +86,7 @@ impl SubmissionGate {
 
     /// This process has no database to lead with, so no logs are kept for a later leadership.
     pub fn end_early_logs(&mut self) {
-        (self.early, self.seek_until) = (Early::Over, None);
+        (self.keeps_early_logs, self.seek_until) = (false, None);
     }
 
     /// Call this after every message to raft-rs. Another leader ends the announced leadership, even
@@ -150,7 +129,7 @@ impl SubmissionGate {
         // The queued logs were executed before the database changed. Closing the gate also ends those in the intakes.
         let is_outdated = may_be_stale && self.queues_transactions && !is_lost;
         if may_be_stale {
-            (self.early, self.queues_transactions) = (Early::Over, false);
+            (self.keeps_early_logs, self.queues_transactions) = (false, false);
         }
         if is_outdated {
             self.set_gate(Gate::Closed { leader: self.leader() }, events);
@@ -158,7 +137,7 @@ impl SubmissionGate {
         if let RaftView::Leading { since } = self.view {
             if !self.announced && is_ready {
                 self.announced = true;
-                self.early = Early::Over;
+                self.keeps_early_logs = false;
                 self.seek_until = None;
                 self.queues_transactions = false;
                 let has_led = std::mem::replace(&mut self.has_led, true);
@@ -171,7 +150,7 @@ impl SubmissionGate {
             .other_since
             .is_some_and(|since| follows_at_once || now.millis_since(since) >= EARLY_QUEUE_MS)
         {
-            self.early = Early::Over;
+            self.keeps_early_logs = false;
         }
         let gate = self.wanted_gate(now, holds_submitters, may_be_stale);
         self.queues_transactions |= gate == Gate::Queue;
@@ -181,7 +160,7 @@ impl SubmissionGate {
 
     fn wanted_gate(&self, now: Time, holds_submitters: bool, may_be_stale: bool) -> Gate {
         let leading = matches!(self.view, RaftView::Leading { .. });
-        let keeps = self.early == Early::Kept || self.seek_until.is_some_and(|until| now < until);
+        let keeps = self.keeps_early_logs || self.seek_until.is_some_and(|until| now < until);
         match (self.announced, leading) {
             // This lasts while the target campaigns, because its victory would lose further logs.
             (true, _) if holds_submitters => Gate::Hold,
@@ -220,11 +199,8 @@ impl SubmissionGate {
     }
 
     fn tell_leader(&mut self, term: Term, me: ProcessId, events: &mut Vec<Event>) {
-        let leader = match self.view {
-            RaftView::Leading { .. } => Some(me),
-            RaftView::Following { leader } => leader,
-            RaftView::Leaderless => None,
-        };
+        let leads = matches!(self.view, RaftView::Leading { .. });
+        let leader = if leads { Some(me) } else { self.leader() };
         let now = (term, leader);
         let changed = self.told_leader.map_or(leader.is_some(), |told| {
             told.1 != leader || (leader.is_some() && told.0 != term)

@@ -6,6 +6,7 @@
 use super::context::{AdoptionClaim, View};
 use super::coordinator::Host;
 use crate::ids::{Level, ProcessId};
+use crate::replica::cluster::Cluster;
 use crate::replica::membership::peers::Peer;
 use crate::replica::message::Report;
 use crate::replica::node::Node;
@@ -278,6 +279,7 @@ impl<'a> Impediments<'a> {
     pub fn has(&self, impediment: Impediment) -> bool {
         use Impediment::*;
         let (view, shard, database) = (&self.view, &self.view.shard, self.host.database());
+        let is_pending = |at| view.dispatcher.delivered_index() < at;
         match impediment {
             Removed => shard.is_removed(),
             BeingRemoved => shard.registry.is_leaving(shard.config.me),
@@ -291,12 +293,11 @@ impl<'a> Impediments<'a> {
                 let can_use = |node| shard.can_use(node, Level::WATERMARK);
                 database.uses_watermark() && !view.node.is_some_and(can_use)
             }
-            WrongCluster => view.cluster.is_misplaced,
-            EpochEnded => view.cluster.has_ended,
+            WrongCluster => view.is_misplaced,
+            EpochEnded => view.cluster.is_some_and(Cluster::has_ended),
             AwaitsOpening => {
-                let is_pending = |at| view.dispatcher.delivered_index() < at;
-                view.dispatcher.head().timestamps().cluster().is_some()
-                    && (view.cluster.opening.is_none_or(is_pending) || view.is_transferring)
+                let opening = view.cluster.and_then(Cluster::opening_index);
+                view.epoch().is_some() && (opening.is_none_or(is_pending) || view.is_transferring)
             }
             AwaitsUndo => database.awaits_undo(),
             AheadOfLog => database.must_not_execute() && !self.has(AwaitsUndo),
@@ -318,7 +319,6 @@ impl<'a> Impediments<'a> {
             Backlog => view.dispatcher.backlog().is_active(),
             SteppingDown => database.is_stepping_down() && database.executes_first(),
             AwaitsTakeover => {
-                let is_pending = |at| view.dispatcher.delivered_index() < at;
                 database.uses_watermark() && self.host.takeover().is_none_or(is_pending)
             }
             AbandonedLog => view.node.is_some_and(|it| view.outbox.has_abandoned_log(it.term())),
@@ -335,9 +335,9 @@ impl<'a> Impediments<'a> {
     /// would no longer protect it. A voter that is about to leave may come back with another host.
     pub fn voter_without_watermark(&self) -> Option<ProcessId> {
         let shard = &self.view.shard;
-        let would_be_first = self.host.database().uses_watermark()
-            && !self.host.gate().is_announced()
-            && self.view.dispatcher.head().timestamps().is_empty();
+        let would_be_first = self.host.uses_watermark()
+            && !self.host.is_announced()
+            && self.view.dispatcher.committed().is_empty();
         let mut voters = shard.config.voters.iter().copied().filter(|_| would_be_first);
         voters.find(|&voter| {
             shard.has_watermark(voter) == Some(false)
@@ -347,13 +347,13 @@ impl<'a> Impediments<'a> {
     }
 
     fn is_sealed(&self) -> bool {
-        self.view.dispatcher.head().timestamps().cluster().is_some_and(|it| it.seal.is_some())
+        self.view.epoch().is_some_and(|it| it.seal.is_some())
     }
 
     /// How long this replica has been the Raft leader without its host being told. The time that a
     /// shard waits for the others of its cluster does not count.
     pub fn unannounced_ms(&self) -> Option<u64> {
-        let leading = self.view.leading.filter(|_| !self.host.gate().is_announced())?;
+        let leading = self.view.leading.filter(|_| !self.host.is_announced())?;
         if self.is_sealed() {
             return Some(0);
         }
@@ -361,8 +361,13 @@ impl<'a> Impediments<'a> {
         Some(stopped_ms.into_iter().fold(leading.led_ms, u64::min))
     }
 
+    /// The host must not execute on this database, and no other voter could lead instead.
+    pub fn is_only_candidate(&self) -> bool {
+        self.host.database().must_not_execute() && !self.has_substitute()
+    }
+
     /// Another voter may have a clean database, and could take this replica's place as the leader.
-    pub fn has_substitute(&self) -> bool {
+    fn has_substitute(&self) -> bool {
         let (view, shard) = (&self.view, &self.view.shard);
         let is_substitute = |(process, peer): (ProcessId, &Peer)| {
             // Only a leader gets reports, and a new one has none yet.
@@ -372,7 +377,7 @@ impl<'a> Impediments<'a> {
             let is_clean = match view.peer_databases.database_of(process) {
                 Some(database) => database == DatabaseState::Clean,
                 None => {
-                    !self.host.database().has_snapshots()
+                    !self.host.has_snapshots()
                         && peer.heard.is_some_and(|at| shard.ms_since(at) < shard.election_ms)
                         && !report.is_some_and(is_unfit)
                 }

@@ -12,12 +12,12 @@
 //! - `impediments.rs`: every reason not to lead, with a table of its effects
 //! - `gate.rs`: whether the host is the announced leader, and whether its logs are accepted
 //! - `pause.rs`: stops a leader's host for a transfer, a save or a digest
+//! - `stop.rs`: the clean stop, seal or takeover that follows when a host has stopped
 //! - `notifier.rs`: turns what the host should be doing into the calls that it gets
 //! - `database.rs`: whether the database is clean, speculative or diverged
 //! - `trust.rs`: its origin, and whether a check has cast doubt on it
-//! - `tenure.rs`, `clean_stop.rs`, `held_logs.rs`, `undo.rs`: the rules for a host with a watermark
+//! - `tenure.rs`, `held_logs.rs`, `undo.rs`: the other rules for a host with a watermark
 
-mod clean_stop;
 mod context;
 mod coordinator;
 mod database;
@@ -26,18 +26,20 @@ mod held_logs;
 mod impediments;
 pub mod notifier;
 mod pause;
+mod stop;
 mod tenure;
 #[cfg(test)]
 mod tests;
 mod trust;
 mod undo;
 
-pub(super) use context::{AdoptionClaim, Claims, ClusterFacts, OwnTerm, PeerDatabases, View};
+pub(super) use context::{Action, AdoptionClaim, Claims, OwnTerm, PeerDatabases, View};
 pub(super) use coordinator::Host;
-pub(super) use database::Database;
-pub(super) use gate::{RaftView, SubmissionGate};
+pub(super) use database::{Database, DatabaseChange};
+pub(super) use gate::RaftView;
 pub(super) use held_logs::Overflow;
 pub use impediments::NeverLeads;
 pub(super) use impediments::{Candidacy, Impediment, Impediments};
 pub(super) use pause::Pause;
+pub(super) use stop::{Retirement, Stop};
 pub(super) use trust::Participation;

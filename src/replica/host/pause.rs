@@ -4,8 +4,9 @@ use super::notifier::PauseId;
 use crate::ids::Time;
 use crate::replica::timing::backoff::{Backoff, Cost};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
+    #[default]
     Running,
     /// The callback has been due since this time.
     Requested(Time),
@@ -20,7 +21,7 @@ enum Stage {
 }
 
 /// One pause at a time.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Pause {
     timeout_ms: u64,
     id: PauseId,
@@ -30,8 +31,7 @@ pub struct Pause {
 
 impl Pause {
     pub fn new(timeout_ms: u64) -> Self {
-        let (id, backoff) = Default::default();
-        Self { timeout_ms, id, stage: Stage::Running, backoff }
+        Self { timeout_ms, ..Self::default() }
     }
 
     /// The host has submitted everything that it executed, and executes nothing more.

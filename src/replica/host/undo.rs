@@ -4,7 +4,11 @@
 //! An undo restores the log's state only if the transactions above the cut are the whole difference.
 //! Whatever else changes the database first makes it impossible, and the database is then reloaded.
 
+use super::context::{Action, View};
+use super::database::Database;
 use crate::replica::directive::{Changes, UndoRequest};
+use crate::replica::logs::dispatcher::Release;
+use crate::replica::output::Severity;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Undo {
@@ -54,5 +58,38 @@ impl Undo {
             Some(request) => Self::Running { request, is_sufficient: false },
             None => Self::Impossible,
         };
+    }
+}
+
+/// Begins a due undo once no other callback uses the database. Call it at the end of a turn.
+pub fn poll(database: &mut Database, view: &View, out: &mut Vec<Action>) {
+    let dispatcher = view.dispatcher;
+    // A leader without a watermark commits no takeover, and its logs cannot wait for one for ever.
+    let is_overtaken = database.awaits_undo()
+        && !database.undo().holds_delivery()
+        && dispatcher.can_release(Release::Everything)
+        && !dispatcher.can_release(Release::OwnLogs);
+    if is_overtaken && database.give_up_undo() {
+        report_end(database, "another leader has committed logs without a takeover", view, out);
+    }
+    let is_unused = || !view.claims.is_saving && !view.is_hashing && dispatcher.streams().is_idle();
+    if let Some(cut) = database.poll_undo(is_unused) {
+        let text = format!("undoing the transactions above timestamp {cut}");
+        out.push(Action::Log(Severity::Info, text));
+    }
+}
+
+/// The undo is no longer awaited. `cause` explains why the database has diverged, if it has.
+pub fn report_end(database: &Database, cause: &str, view: &View, out: &mut Vec<Action>) {
+    out.push(Action::DrawTimeout);
+    if !database.has_lost_logs() {
+        let text = "the host has undone its dropped transactions";
+        out.push(Action::Log(Severity::Info, text.to_owned()));
+    } else if !view.shard.is_leaving {
+        let text = format!(
+            "the database has diverged, and the host cannot undo that, because {cause}; {}",
+            database.remedy()
+        );
+        out.push(Action::Log(Severity::Warning, text));
     }
 }

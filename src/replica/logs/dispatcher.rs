@@ -10,19 +10,18 @@ use raft::eraftpb::{Entry, EntryType};
 use crate::ids::{LogIndex, PartitionId, Slot, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
-use crate::replica::log_start::LogStart;
+use crate::replica::log_start::{LogStart, Timestamps};
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Delivery, Event, Outputs, WorkItem};
 use crate::replica::payload::{Origin, Payload};
 use crate::storage::disk::DiskError;
 use crate::storage::memory::MemoryLog;
-use crate::types::cluster::ClusterEntry;
 
 use super::backlog::Backlog;
 use super::held::{HeldLogs, Item, Marker};
 use super::history::History;
 use super::memory::Usage;
-use super::outbox::{Decided, Fate};
+use super::outbox::{Decided, Fate, Outbox};
 use super::replay_floor::ReplayFloor;
 use super::streams::Streams;
 
@@ -121,6 +120,16 @@ impl Dispatcher {
     /// The streams at the last entry that Raft has applied.
     pub fn head(&self) -> &Streams {
         self.backlog.head().unwrap_or(&self.streams)
+    }
+
+    /// The timestamps at that entry.
+    pub fn committed(&self) -> &Timestamps {
+        self.head().timestamps()
+    }
+
+    /// The logs that were accepted here and have no outcome yet.
+    pub fn undecided_logs(&self, outbox: &Outbox) -> u64 {
+        outbox.undecided_logs() + self.backlog.undelivered_logs() + self.held.own_logs()
     }
 
     pub fn backlog(&self) -> &Backlog {
@@ -321,14 +330,16 @@ impl Dispatcher {
         self.held.push(LogIndex(self.streams.applied().0 + 1), Item::Marker(marker));
     }
 
-    /// Returns the cut, unless the takeover only seals an epoch.
-    pub fn take_over(&mut self, pass: Pass) -> Option<u64> {
-        self.streams_for(pass).timestamps_mut().take_over()
-    }
-
-    /// Returns the cut if the entry opens an epoch.
-    pub fn apply_cluster_entry(&mut self, entry: &ClusterEntry, pass: Pass) -> Option<u64> {
-        self.streams_for(pass).used_timestamps().apply(entry)
+    /// Applies an entry that changes the timestamps. Returns the cut of a takeover or an opening.
+    pub fn apply_to_timestamps(&mut self, control: &Control, pass: Pass) -> Option<u64> {
+        let streams = if pass == Pass::Commit { self.head_mut() } else { &mut self.streams };
+        match control {
+            Control::Takeover => return streams.timestamps_mut().take_over(),
+            Control::Cluster(entry) => return streams.used_timestamps().apply(entry),
+            Control::CleanStop => streams.timestamps_mut().stop_cleanly(),
+            _ => {}
+        }
+        None
     }
 
     /// Decides the held logs, and returns whether that drops own logs. With a backlog, they wait
@@ -336,17 +347,6 @@ impl Dispatcher {
     #[must_use]
     pub fn cut_held_logs(&mut self, cut: u64, pass: Pass) -> Option<bool> {
         (pass == Pass::Replay || !self.backlog.is_active()).then(|| self.held.cut(cut))
-    }
-
-    pub fn stop_cleanly(&mut self, pass: Pass) {
-        self.streams_for(pass).timestamps_mut().stop_cleanly();
-    }
-
-    fn streams_for(&mut self, pass: Pass) -> &mut Streams {
-        match pass {
-            Pass::Commit => self.head_mut(),
-            Pass::Replay => &mut self.streams,
-        }
     }
 
     fn pass_or_hold(&mut self, logs: Delivery, shared: bool, release: Release) -> Option<Delivery> {

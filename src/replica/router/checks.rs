@@ -4,13 +4,13 @@ use super::Replica;
 use crate::ids::{Level, LogIndex, ProcessId};
 use crate::replica::control::Control;
 use crate::replica::digest::{self, Action, Checks, Local, View};
-use crate::replica::host::Participation;
+use crate::replica::host::{DatabaseChange, Participation};
 use crate::replica::logs::dispatcher::Pass;
 use crate::replica::logs::held::Marker;
 use crate::replica::message::PeerMessage;
 use crate::replica::milestone::Milestone;
 use crate::replica::node::Node;
-use crate::replica::output::{Event, Severity, WorkItem};
+use crate::replica::output::{Event, WorkItem};
 use crate::replica::snapshot::CheckView;
 use crate::types::digest::{
     CheckMessage, CheckProgress, CheckStatus, DigestResult, DigestTask, Finding, RoundId,
@@ -32,7 +32,7 @@ impl Replica {
 
     /// `None` for a host without digests, unless other replicas have found a difference.
     pub(super) fn check_status(&self) -> Option<CheckStatus> {
-        let is_relevant = self.host.database().has_digest() || self.checks.has_difference();
+        let is_relevant = self.host.has_digest() || self.checks.has_difference();
         is_relevant.then(|| self.checks.status(self.is_database_in_doubt(), self.clock.moment()))
     }
 
@@ -45,7 +45,7 @@ impl Replica {
     }
 
     fn is_database_in_doubt(&self) -> bool {
-        self.host.database().trust().is_in_doubt() && self.has_database()
+        self.policy().doubt().has_database_in_doubt() && self.has_database()
     }
 
     /// Whether the shard is at the level at which snapshots and log starts carry the findings.
@@ -55,7 +55,7 @@ impl Replica {
 
     /// Call this after anything that may have changed the sum of the findings.
     pub(super) fn follow_findings(&mut self) {
-        self.host.trust_mut().set_history(self.checks.history());
+        self.host.database_changed(DatabaseChange::History(self.checks.history()));
     }
 
     fn check_view(&self) -> View {
@@ -68,7 +68,7 @@ impl Replica {
             term: self.node().map(Node::term).unwrap_or_default(),
             leader,
             is_established: leader == Some(self.config.me)
-                && self.host.gate().is_announced()
+                && self.host.is_announced()
                 && !self.transfer.is_active()
                 && !is_adopting,
             refusal: self.check_refusal(leader),
@@ -89,7 +89,7 @@ impl Replica {
             None => leader.and_then(|it| self.peers.get(it)).is_none_or(|it| it.knows(level)),
         };
         Some(match () {
-            _ if !self.host.database().has_digest() => "the host has no digest callback",
+            _ if !self.host.has_digest() => "the host has no digest callback",
             _ if !self.takes_part() => "the process is shutting down or has left the shard",
             _ if !is_supported || !self.config.levels.know(level) => {
                 "a check needs level 7 on every member; start and upgrade all replicas, and remove \
@@ -215,7 +215,6 @@ impl Replica {
             self.checks.finding_applied(finding, self.clock.moment());
             self.follow_findings();
         }
-        let was_outvoted = self.host.database().is_outvoted();
         if self.dispatcher.streams().is_complete() {
             let me = self.config.me;
             let part = Participation {
@@ -224,15 +223,8 @@ impl Replica {
                 has_hashed,
                 names_confirmed: self.records_origins(),
             };
-            self.host.trust_mut().apply(finding, entry, part);
-        }
-        if self.host.database().is_outvoted() && !was_outvoted {
-            let text = format!(
-                "the database has diverged: its digest differs from that of the leader and a \
-                 majority; {}",
-                self.host.database().remedy()
-            );
-            self.log(Severity::Error, text);
+            let change = DatabaseChange::Finding(finding, entry, part);
+            self.with_host(|host, _| host.database_changed(change));
         }
         if self.checks.history().differed() > differed {
             self.reach(Milestone::DifferenceRecorded);

@@ -1,18 +1,12 @@
 //! Routes events to the components in `cluster/`, and carries out their decisions.
 
-use std::sync::Arc;
-
 use super::Replica;
-use crate::ids::{LogIndex, ProcessId, Time};
-use crate::replica::cluster::{Action, Cluster, View};
+use crate::ids::{ProcessId, Time};
+use crate::replica::cluster::{Cluster, View};
 use crate::replica::control::Control;
-use crate::replica::host::ClusterFacts;
-use crate::replica::logs::dispatcher::Pass;
-use crate::replica::milestone::Milestone;
-use crate::replica::output::{Event, Severity};
+use crate::replica::host::Host;
 use crate::types::cluster::{
-    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, RunningEpoch,
-    ShardMember, ShardReport,
+    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, ShardMember, ShardReport,
 };
 
 /// A leader that should hand over delays the next opening by at most this many election timeouts.
@@ -25,7 +19,7 @@ impl Replica {
 
     /// Whether the other shards should send their reports here.
     pub fn wants_cluster_reports(&self) -> bool {
-        self.cluster.is_some() && (self.leads() || self.host.gate().is_announced())
+        self.cluster.is_some() && (self.leads() || self.host.is_announced())
     }
 
     /// Takes a report of the leader of `shard`.
@@ -40,18 +34,14 @@ impl Replica {
     /// A call of the host to another shard has failed in `epoch`. Report it like a refusal: before
     /// any later promise, and before the return of the stop callback.
     pub fn cluster_call_failed(&mut self, epoch: u64) {
-        let is_current = |it: &ClusterEpoch| it.opening.epoch == epoch && it.seal.is_none();
-        if self.host.gate().is_announced() && self.cluster_epoch().is_some_and(is_current) {
-            self.host.distrust_stop();
-            self.interrupt_epoch("a call to another shard has failed");
-        }
+        self.with_host(|host, view| host.call_failed(epoch, view));
     }
 
     /// Asks for a planned end of `epoch`, if this host executes it. For epoch 0, that means that the
     /// initial load is complete. Returns whether the request was taken.
     pub fn end_cluster_epoch(&mut self, epoch: u64) -> bool {
         let current = self.cluster_epoch().map_or(0, |it| it.opening.epoch);
-        let executes = self.host.gate().is_announced() && current == epoch;
+        let executes = self.host.is_announced() && current == epoch;
         let Some(cluster) = self.cluster.as_mut().filter(|_| executes) else { return false };
         cluster.request_end();
         self.clock.mark_active();
@@ -101,30 +91,19 @@ impl Replica {
 
     /// When a turn should begin for a report or a release.
     pub fn cluster_due(&self) -> Option<Time> {
-        let cluster = self.cluster.as_deref().filter(|it| it.has_report())?;
-        let view = self.cluster_view();
         // raft-rs drops proposals during a transfer.
-        cluster.due(&view).filter(|_| view.leading.is_some() && !self.transfer.has_called())
+        self.cluster.as_deref()?.due(&self.cluster_view()).filter(|_| !self.transfer.has_called())
     }
 
     // Views.
 
     pub(super) fn cluster_epoch(&self) -> Option<&ClusterEpoch> {
-        self.dispatcher.head().timestamps().cluster()
+        self.dispatcher.committed().cluster()
     }
 
-    fn is_misplaced(&self) -> bool {
+    pub(super) fn is_misplaced(&self) -> bool {
         let configured = self.cluster.as_deref().map(Cluster::place);
         self.cluster_epoch().is_some_and(|it| configured != Some(&it.place))
-    }
-
-    pub(super) fn cluster_facts(&self) -> ClusterFacts {
-        let cluster = self.cluster.as_deref();
-        ClusterFacts {
-            is_misplaced: self.is_misplaced(),
-            opening: cluster.and_then(Cluster::opening_index),
-            has_ended: cluster.is_some_and(Cluster::has_ended),
-        }
     }
 
     fn cluster_view(&self) -> View<'_> {
@@ -135,14 +114,17 @@ impl Replica {
             committed: head.timestamps(),
             applied: head.applied(),
             leading: self.lineage_id().zip(leading.map(|it| it.term())).filter(|_| self.leads()),
-            is_announced: self.host.gate().is_announced(),
+            is_announced: self.host.is_announced(),
             has_stopped: self.host.has_stopped(&self.outbox),
             highest: self.host.highest_timestamp(head.timestamps()),
             silence_ms: self.config.timing.stuck_ms().max(4 * self.election_timeout.ms()),
         }
     }
 
-    fn with_cluster<T>(&mut self, act: impl FnOnce(&mut Cluster, &View) -> T) -> Option<T> {
+    pub(super) fn with_cluster<T>(
+        &mut self,
+        act: impl FnOnce(&mut Cluster, &View) -> T,
+    ) -> Option<T> {
         let mut cluster = self.cluster.take()?;
         let result = act(&mut cluster, &self.cluster_view());
         self.cluster = Some(cluster);
@@ -184,22 +166,6 @@ impl Replica {
         })
     }
 
-    // Changes of the host.
-
-    /// In epoch 0 the host starts at once.
-    pub(super) fn cluster_host_announced(&mut self) {
-        if self.cluster.is_some() && self.cluster_epoch().is_none() {
-            self.out.events.push(Event::Epoch(Some(Arc::default())));
-        }
-    }
-
-    pub(super) fn cluster_host_stepped_down(&mut self) {
-        if let Some(cluster) = &mut self.cluster {
-            cluster.leave_epoch();
-            self.out.events.push(Event::Epoch(None));
-        }
-    }
-
     /// The host should pause, so that the epoch can end without dropping anything.
     pub(super) fn wants_planned_seal(&self) -> bool {
         let hands_over = || {
@@ -221,20 +187,13 @@ impl Replica {
         if !has_report && !self.describe_members() {
             return;
         }
-        match self.with_cluster(Cluster::poll).flatten() {
-            Some(Action::Start(epoch)) => self.start_epoch(epoch),
-            Some(Action::Interrupt(reason)) => self.interrupt_epoch(&reason),
-            Some(Action::Acknowledge(watermark)) => self.host.watermark_committed(watermark),
-            None => {}
+        if let Some(action) = self.with_cluster(Cluster::poll).flatten() {
+            self.with_host(|host, view| host.follow_cluster(action, view));
         }
         if self.cluster.as_deref().is_some_and(Cluster::is_sealed) {
             self.open_if_due();
-        } else if self.host.gate().is_announced() && self.wants_planned_seal() {
-            if self.cluster_epoch().is_some() && self.host.pause().has_failed(self.clock.moment()) {
-                self.interrupt_epoch("the host has not stopped within raft.pause_timeout_ms");
-            } else if !self.host.pause().is_active() {
-                self.poll_snapshots();
-            }
+        } else if self.host.is_announced() && self.wants_planned_seal() {
+            self.with_host(Host::prepare_seal);
         }
     }
 
@@ -251,32 +210,9 @@ impl Replica {
         self.with_cluster(|cluster, view| cluster.set_members(me, regions, view)).is_some()
     }
 
-    fn start_epoch(&mut self, epoch: RunningEpoch) {
-        let leaders: Vec<_> = epoch.leaders.iter().map(|it| it.name.as_str()).collect();
-        let text = format!("cluster epoch {} runs, led by {}", epoch.number, leaders.join(", "));
-        self.log(Severity::Info, text);
-        self.host.start_epoch(epoch.number);
-        self.out.events.push(Event::Epoch(Some(Arc::new(epoch))));
-    }
-
-    /// The host steps down, and the takeover that follows is an ordinary seal.
-    fn interrupt_epoch(&mut self, reason: &str) {
-        let epoch = self.cluster_epoch().map_or(0, |it| it.opening.epoch);
-        if self.cluster.as_deref().is_some_and(|it| !it.has_ended()) {
-            self.log(Severity::Info, format!("ending cluster epoch {epoch}, because {reason}"));
-        }
-        self.release_if_due(true);
-        if self.host.gate().is_announced() {
-            self.with_cluster(|cluster, _| cluster.end_epoch());
-        } else {
-            self.with_cluster(|cluster, _| cluster.leave_epoch());
-            self.host.forget_takeover();
-        }
-    }
-
     fn open_if_due(&mut self) {
         // The takeover must precede the opening, or it would seal the new epoch.
-        if self.transfer.is_active() || !self.host.has_proposed_takeover() {
+        if self.transfer.is_active() || self.host.takeover().is_none() {
             return;
         }
         let impediments = self.impediments();
@@ -285,9 +221,7 @@ impl Replica {
             && (self.gathering_target().is_some()
                 || impediments.reason_to_yield().or(impediments.reason_to_resign()).is_some());
         let wait_ms = HANDOVER_TIMEOUTS * self.election_timeout.ms();
-        let due = |cluster: &mut Cluster, view: &View| {
-            view.leading.and_then(|_| cluster.due_opening(view, wait_ms, should_hand_over))
-        };
+        let due = |it: &mut Cluster, view: &View| it.due_opening(view, wait_ms, should_hand_over);
         if let Some(entry) = self.with_cluster(due).flatten() {
             self.propose_opening(entry);
         }
@@ -298,48 +232,19 @@ impl Replica {
         self.with_cluster(|cluster, _| cluster.opened(index))
     }
 
-    fn release_if_due(&mut self, is_last: bool) {
-        let view = self.cluster_view();
-        let cluster = self.cluster.as_deref().filter(|_| view.leading.is_some());
-        let entry = cluster.and_then(|it| it.due_release(&view, is_last));
+    /// `is_last`: a seal follows.
+    pub(super) fn release_if_due(&mut self, is_last: bool) {
+        let entry = self.with_cluster(|it, view| it.due_release(view, is_last)).flatten();
         let Some(entry @ ClusterEntry::Release { released, promised, .. }) = entry else { return };
         if self.propose_controls(&[Control::Cluster(entry)]).is_some() {
-            self.host.promised_for_host(promised);
+            self.host.promised(promised);
             self.with_cluster(|it, view| it.release_proposed(released, promised, view.now));
-        }
-    }
-
-    /// Proposes what follows the stop of the host. Call it after the gate has been updated.
-    pub(super) fn continue_cluster_stop(&mut self) {
-        let Some(place) = self.cluster.as_deref().filter(|it| !it.has_ended()).map(Cluster::place)
-        else {
-            return;
-        };
-        let is_planned = || self.wants_planned_seal();
-        let seal = match self.cluster_epoch() {
-            _ if !self.host.has_stopped(&self.outbox) || !self.leads() => None,
-            Some(_) if self.host.has_retired() || is_planned() => Some(Control::CleanStop),
-            None if self.host.pause().is_paused() && is_planned() => {
-                Some(Control::Cluster(ClusterEntry::Join(place.clone())))
-            }
-            _ => None,
-        };
-        self.release_if_due(seal.is_some());
-        if let Some(index) = seal.and_then(|it| self.propose_controls(&[it])) {
-            // Nothing may be executed after it, whatever becomes of the pause.
-            self.host.sealed(index);
-            self.with_cluster(|cluster, _| cluster.end_epoch());
-            self.update_gate();
         }
     }
 
     /// Called at the end of a turn.
     pub(super) fn report_to_cluster(&mut self) {
-        if self.cluster.as_deref().is_some_and(Cluster::has_report) {
-            let take =
-                |it: &mut Cluster, view: &View| view.leading.and_then(|_| it.take_report(view));
-            self.out.cluster_report = self.with_cluster(take).flatten();
-        }
+        self.out.cluster_report = self.with_cluster(Cluster::take_report).flatten();
     }
 
     /// Called on each tick of a member.
@@ -359,35 +264,6 @@ impl Replica {
         if let Some(text) = problem.filter(|_| self.cluster_waits_since.is_some_and(has_lasted)) {
             self.warn("cluster", text);
         }
-    }
-
-    // Committed entries.
-
-    pub(super) fn apply_cluster_entry(
-        &mut self,
-        entry: &ClusterEntry,
-        index: LogIndex,
-        pass: Pass,
-    ) {
-        let cut = self.dispatcher.apply_cluster_entry(entry, pass);
-        let (Some(cut), ClusterEntry::Open(opening)) = (cut, entry) else { return };
-        if pass == Pass::Commit {
-            self.host.epoch_opened(cut, self.now());
-            let text = format!(
-                "cluster epoch {} opens at entry {index}: transactions up to timestamp {cut} are \
-                 kept, and the next ones lie above {}",
-                opening.epoch, opening.floor
-            );
-            self.log(Severity::Info, text);
-            self.reach(Milestone::Takeover(index));
-            if opening.cut < cut {
-                let text =
-                    "an operator has accepted a loss of data in the cluster, so transactions \
-                            across shards may be partial";
-                self.log(Severity::Warning, text);
-            }
-        }
-        self.cut_held_logs(cut, pass);
     }
 
     /// In a cluster, a request for a preferred leader moves all leaders once.

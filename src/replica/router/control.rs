@@ -28,7 +28,7 @@ impl Replica {
     pub(super) fn raise_levels(&mut self) {
         self.raise_level_for_scans();
         self.raise_level_for_compression();
-        let (level, declared) = (Level::HOST_FORMATS, self.host.database().format());
+        let (level, declared) = (Level::HOST_FORMATS, self.host.format());
         if self.leads_below(level) && host_format::lowest(&self.view(), declared).0 > 0 {
             self.propose_once(Control::Level(level));
         }
@@ -92,9 +92,9 @@ impl Replica {
     pub(super) fn apply_control(&mut self, control: Control, index: LogIndex, pass: Pass) {
         use Control::*;
         match (&control, pass) {
-            (Takeover, _) => self.apply_takeover(index, pass),
-            (CleanStop, _) => self.dispatcher.stop_cleanly(pass),
-            (Cluster(entry), _) => self.apply_cluster_entry(entry, index, pass),
+            (Takeover | CleanStop | Cluster(_), _) => {
+                self.apply_to_watermark(&control, index, pass)
+            }
             (Adopt(_) | AdoptSnapshot(_), _) => self.apply_adoption(&control, index),
             (Finding(finding), _) => self.apply_finding(*finding, index, pass),
             (Prefer(request), Pass::Commit) => self.apply_transfer_request(*request),

@@ -1,9 +1,12 @@
 //! Routes events to the components in `host/`, and carries out their decisions.
 
-use super::Replica;
-use crate::ids::{LogIndex, Term};
+use super::{shard_view, Replica};
+use crate::ids::LogIndex;
+use crate::replica::cluster::Cluster;
 use crate::replica::control::Control;
-use crate::replica::host::{Claims, Impediments, Overflow, OwnTerm, View};
+use crate::replica::host::{
+    Action, Claims, Host, Impediments, Overflow, OwnTerm, Retirement, Stop, View,
+};
 use crate::replica::logs::dispatcher::{Pass, Release};
 use crate::replica::logs::held::Marker;
 use crate::replica::membership::host_format;
@@ -17,13 +20,40 @@ use crate::types::status::{HostFormatStatus, WatermarkStatus};
 /// A new leader gets this long to start its host.
 const WARN_AFTER_MS: u64 = 5_000;
 
+/// Builds the [`View`] without keeping the host borrowed.
+macro_rules! host_view {
+    ($replica:expr) => {{
+        let (claims, check) = ($replica.policy().claims(), $replica.checks.participant());
+        View {
+            shard: shard_view!($replica),
+            moment: $replica.clock.moment(),
+            node: $replica.phase.node(),
+            leading: $replica.leading.as_ref().map(|it| OwnTerm {
+                first_index: it.first_index(),
+                led_ms: it.led_ms($replica.now()),
+                processed_at_election: it.processed_at_election(),
+            }),
+            dispatcher: &$replica.dispatcher,
+            outbox: &$replica.outbox,
+            peer_databases: $replica.snapshots.sources(),
+            claims: Claims { holds_pause: claims.holds_pause || check.wants_pause(), ..claims },
+            is_hashing: check.is_in_callbacks(),
+            callback_stall_ms: $replica.callbacks.stalled_ms(),
+            has_faulty_link: $replica.links.is_suspected(),
+            is_on_hold: $replica.hold.is_some(),
+            is_drained: $replica.incarnation.is_drained,
+            is_transferring: $replica.transfer.is_active(),
+            unelected: $replica.transfer.unelected(),
+            cluster: $replica.cluster.as_deref(),
+            is_misplaced: $replica.is_misplaced(),
+        }
+    }};
+}
+
 impl Replica {
     /// Sets the host's callbacks and declarations.
     pub fn set_host_profile(&mut self, profile: HostProfile) {
-        if profile.has_digest && profile.partitions.is_empty() {
-            self.host.trust_mut().rule_out_copies();
-        }
-        let has_new_format = profile.format != self.host.database().format();
+        let has_new_format = profile.format != self.host.format();
         self.host.set_profile(profile);
         if has_new_format {
             self.announce_standing();
@@ -32,29 +62,25 @@ impl Replica {
 
     /// Which format the host may write. `None` if it has declared none.
     pub fn host_format(&self) -> Option<HostFormatStatus> {
-        let declared = self.host.database().format();
+        let declared = self.host.format();
         (declared > 0).then(|| host_format::status(&self.view(), declared, self.level()))
     }
 
     /// Takes a result of the notifier.
     pub fn host_reported(&mut self, report: HostReport) {
-        let awaited_undo = self.host.database().awaits_undo();
-        self.host.reported(report, self.dispatcher.head().timestamps(), self.clock.moment());
-        if awaited_undo && !self.host.database().awaits_undo() {
-            self.undo_ended("its undo callback has failed");
-        }
+        self.with_host(|host, view| host.reported(report, view));
         self.poll_snapshots();
     }
 
     /// Whether `report` would complete a pause, so that the host's last logs must arrive first.
     pub fn completes_pause(&self, report: HostReport) -> bool {
-        matches!(report, HostReport::Paused(id) if self.host.pause().awaits(id))
+        self.host.completes_pause(report)
     }
 
     /// The watermark, and the logs that wait for it.
     pub fn watermark(&self) -> WatermarkStatus {
-        let (timestamps, held) = (self.dispatcher.head().timestamps(), self.dispatcher.held());
-        let (impediments, limits) = (self.impediments(), self.host.database().timestamp_limits());
+        let (timestamps, held) = (self.dispatcher.committed(), self.dispatcher.held());
+        let (impediments, limits) = (self.impediments(), self.host.timestamp_limits());
         WatermarkStatus {
             watermark: timestamps.watermark(),
             acknowledged: self.acknowledged(),
@@ -87,47 +113,27 @@ impl Replica {
             return;
         }
         let is_saving = self.dispatcher.held().has_save() || self.policy().saver.has_begun();
-        let may_rise = self.uses_watermark() && !is_saving && !self.host.holds_replay_floor();
+        let may_rise = self.host.uses_watermark() && !is_saving && !self.host.holds_replay_floor();
         self.dispatcher.update_floor(may_rise);
     }
 
     /// A shutdown waits for the stop callback, so no partition may be throttled any more.
     pub fn host_retires(&mut self) {
-        self.host.retires();
+        self.host.retire(Retirement::Requested);
     }
 
     /// The host has stopped executing for good, and all its logs and refusals have been reported.
     pub fn host_retired(&mut self) {
-        self.host.retired();
+        self.host.retire(Retirement::Complete);
     }
 
-    pub(super) fn uses_watermark(&self) -> bool {
-        self.host.database().uses_watermark()
+    /// Reports that a log without a timestamp was not accepted, before [`Replica::log_refused`].
+    pub fn untimed_log_refused(&mut self) {
+        self.give_up_undo("a log without a timestamp was refused");
     }
 
     pub(super) fn host_view(&self) -> View<'_> {
-        let claims = self.policy().claims();
-        let holds_pause = claims.holds_pause || self.checks.participant().wants_pause();
-        View {
-            shard: self.view(),
-            node: self.node(),
-            leading: self.leading.as_ref().map(|it| OwnTerm {
-                first_index: it.first_index(),
-                led_ms: it.led_ms(self.now()),
-                processed_at_election: it.processed_at_election(),
-            }),
-            dispatcher: &self.dispatcher,
-            outbox: &self.outbox,
-            peer_databases: self.snapshots.sources(),
-            claims: Claims { holds_pause, ..claims },
-            callback_stall_ms: self.callbacks.stalled_ms(),
-            has_faulty_link: self.links.is_suspected(),
-            is_on_hold: self.hold.is_some(),
-            is_drained: self.incarnation.is_drained,
-            is_transferring: self.transfer.is_active(),
-            unelected: self.transfer.unelected(),
-            cluster: self.cluster_facts(),
-        }
+        host_view!(self)
     }
 
     /// Why this replica should not lead.
@@ -135,35 +141,55 @@ impl Replica {
         Impediments::new(&self.host, self.host_view())
     }
 
-    // The gate.
+    /// Gives the host's components an input and carries out the actions that follow from it.
+    pub(super) fn with_host<T>(&mut self, input: impl FnOnce(&mut Host, &View) -> T) -> T {
+        let view = host_view!(self);
+        let result = input(&mut self.host, &view);
+        for action in self.host.take_actions() {
+            match action {
+                Action::Emit(event) => self.out.events.push(event),
+                Action::Log(severity, text) => self.log(severity, text),
+                Action::DrawTimeout => self.draw_timeout(),
+                Action::LoseQueued => self.lose_queued(),
+                Action::SteppedDown => {
+                    self.snapshots.lost_leadership();
+                    self.with_cluster(|cluster, _| cluster.leave_epoch());
+                }
+                Action::PollSnapshots => self.poll_snapshots(),
+                Action::InterruptEpoch => {
+                    self.release_if_due(true);
+                    self.with_cluster(Cluster::end_epoch);
+                }
+            }
+        }
+        result
+    }
+
+    /// If accepted logs have been lost, the database has diverged.
+    pub(super) fn note_loss(&mut self, has_lost: bool) {
+        if has_lost {
+            self.with_host(Host::logs_lost);
+        }
+    }
+
+    pub(super) fn give_up_undo(&mut self, cause: &str) {
+        self.with_host(|host, view| host.give_up_undo(cause, view));
+    }
 
     /// Tells the host of changes of leadership, and opens or closes the gate for its logs.
     pub(super) fn update_gate(&mut self) {
         self.check_host_files();
         self.observe_role();
-        let term = match &self.phase {
-            Phase::Bootstrapping(_) => Term(0),
-            Phase::Member(node) => node.term(),
-            Phase::Stopped => return,
-        };
-        let input = self.host.gate_input(self.host_view());
-        let (committed, events) = (self.dispatcher.head().timestamps(), &mut self.out.events);
-        let outcome = self.host.update_gate(input, term, committed, events);
-        if outcome.has_stepped_down {
-            self.snapshots.lost_leadership();
-            self.cluster_host_stepped_down();
+        if matches!(self.phase, Phase::Stopped) {
+            return;
         }
-        if outcome.is_newly_announced {
-            self.cluster_host_announced();
-        }
-        if outcome.loses_queued && !self.outbox.is_queue_empty() {
-            self.lose_early_logs();
-        }
-        if self.leads() {
-            self.propose_takeover();
+        self.with_host(Host::update_gate);
+        // The stop of an announced host has to follow its queued logs, so it is proposed later.
+        if !self.host.is_announced() {
+            self.propose_stop();
         }
         // A takeover raises the level itself. Any other host could be saved before the next tick.
-        if !self.uses_watermark() {
+        if !self.host.uses_watermark() {
             self.raise_level_for_scans();
         }
         let is_shutting_down = self.incarnation.is_shutting_down;
@@ -172,124 +198,55 @@ impl Replica {
         }
     }
 
-    /// The queued logs are lost, unless they are all no-ops for a leadership that is still sought.
-    pub(super) fn lose_early_logs(&mut self) {
-        if !self.host.gate().keeps_no_ops() || self.outbox.has_queued_transactions() {
-            self.lose_queued();
-        }
-    }
-
     /// Called at the end of a turn, when the gate reflects every loss that is known.
     pub(super) fn direct_host(&mut self) {
         if !matches!(self.phase, Phase::Stopped) {
-            let directive = self.host.take_directive(self.dispatcher.head().timestamps());
+            let directive = self.host.take_directive(self.dispatcher.committed());
             self.out.events.extend(directive.map(Event::Direct));
         }
     }
 
-    // Pauses, takeovers and clean stops.
+    // Pauses and stops.
 
     /// `is_requested`: by the snapshot components.
     pub(super) fn poll_pause(&mut self, is_requested: bool) {
         let is_requested = is_requested || self.checks.stops_leader() || self.wants_planned_seal();
-        let is_wanted = self.host.wants_pause(&self.host_view(), is_requested);
-        if let Some(text) = self.host.poll_pause(is_wanted, self.clock.moment()) {
+        if let Some(text) = self.with_host(|host, view| host.poll_pause(is_requested, view)) {
             self.warn("pause", text);
         }
     }
 
-    fn propose_takeover(&mut self) {
-        let Some(controls) = self.host.due_takeover(|| self.host_view()) else { return };
-        if let Some(index) = self.propose_controls(controls) {
-            self.host.takeover_proposed(index);
-        }
-    }
-
-    pub(super) fn apply_takeover(&mut self, index: LogIndex, pass: Pass) {
-        let Some(cut) = self.dispatcher.take_over(pass) else { return };
-        if pass == Pass::Commit {
-            self.host.end_tenure();
-            let highest = self.dispatcher.head().timestamps().highest();
-            let text = format!(
-                "takeover at entry {index}: transactions up to timestamp {cut} are kept, and the \
-                 highest timestamp so far is {highest}"
-            );
-            self.log(Severity::Info, text);
-            self.reach(Milestone::Takeover(index));
-        }
-        self.cut_held_logs(cut, pass);
-    }
-
-    pub(super) fn cut_held_logs(&mut self, cut: u64, pass: Pass) {
-        let Some(has_lost) = self.dispatcher.cut_held_logs(cut, pass) else { return };
-        if cut < self.acknowledged() && self.cluster.is_some() && self.host.can_undo() {
-            self.give_up_undo("the cluster has lost transactions that it had acknowledged");
-        }
-        self.host.logs_cut(cut);
-        self.note_loss(has_lost);
-    }
-
     /// Call this after the gate has been updated.
-    pub(super) fn continue_clean_stop(&mut self) {
-        let is_in_cluster = self.cluster_epoch().is_some();
-        // In a cluster a clean stop would end the epoch, so a pause waits for a release instead.
-        let is_committed = if is_in_cluster {
-            self.host.has_stopped(&self.outbox) && self.undecided_logs() == 0
-        } else {
-            self.host.is_clean_stop_applied(self.dispatcher.head().applied())
-        };
-        if self.host.poll_clean_stop(is_committed) {
-            self.poll_snapshots();
-        }
-        if !is_in_cluster && self.host.needs_clean_stop(&self.outbox) {
-            if let Some(index) = self.propose_controls(&[Control::CleanStop]) {
-                self.host.clean_stop_proposed(index);
-            }
-        }
-        self.continue_cluster_stop();
+    pub(super) fn continue_stop(&mut self) {
+        self.with_host(Host::complete_pause);
+        self.propose_stop();
     }
 
-    // Undo.
-
-    /// Reports that a log without a timestamp was not accepted, before [`Replica::log_refused`].
-    pub fn untimed_log_refused(&mut self) {
-        self.give_up_undo("a log without a timestamp was refused");
-    }
-
-    pub(super) fn give_up_undo(&mut self, cause: &str) {
-        if self.host.give_up_undo() {
-            self.undo_ended(cause);
-        }
-    }
-
-    /// `cause` explains why the database has diverged, if it has.
-    fn undo_ended(&mut self, cause: &str) {
-        self.draw_timeout();
-        let database = self.host.database();
-        if !database.has_lost_logs() {
-            self.log(Severity::Info, "the host has undone its dropped transactions".to_owned());
-        } else if !self.incarnation.is_shutting_down {
-            let text = format!(
-                "the database has diverged, and the host cannot undo that, because {cause}; {}",
-                database.remedy()
-            );
-            self.log(Severity::Warning, text);
-        }
-    }
-
-    /// Called at the end of a turn.
-    pub(super) fn poll_undo(&mut self) {
-        if !self.host.database().undo().is_promising() {
+    fn propose_stop(&mut self) {
+        if !self.leads() {
             return;
         }
-        if self.host.is_undo_overtaken(&self.dispatcher) {
-            return self.give_up_undo("another leader has committed logs without a takeover");
+        let stop = self.host.due_stop(&self.host_view(), self.wants_planned_seal());
+        self.release_if_due(stop.is_some());
+        let Some(stop) = stop else { return };
+        let Some(index) = self.propose_controls(stop.entries()) else { return };
+        self.host.stop_proposed(&stop, index);
+        if matches!(stop, Stop::Seal(_)) {
+            // Nothing may be executed after it, whatever becomes of the pause.
+            self.with_cluster(Cluster::end_epoch);
+            self.update_gate();
         }
-        let is_unused = self.dispatcher.streams().is_idle()
-            && !self.policy().claims().is_saving
-            && !self.checks.participant().is_in_callbacks();
-        if let Some(cut) = self.host.poll_undo(is_unused) {
-            self.log(Severity::Info, format!("undoing the transactions above timestamp {cut}"));
+    }
+
+    /// Applies a stop, or an entry of the cluster. A takeover or an opening decides the held logs.
+    pub(super) fn apply_to_watermark(&mut self, control: &Control, index: LogIndex, pass: Pass) {
+        let Some(cut) = self.dispatcher.apply_to_timestamps(control, pass) else { return };
+        if pass == Pass::Commit {
+            self.with_host(|host, view| host.cut_committed(cut, index, view));
+        }
+        if let Some(has_lost) = self.dispatcher.cut_held_logs(cut, pass) {
+            self.with_host(|host, view| host.logs_cut(cut, view));
+            self.note_loss(has_lost);
         }
     }
 
@@ -297,7 +254,7 @@ impl Replica {
 
     /// The host is busy with its whole database, and gets no logs.
     pub(super) fn holds_delivery(&self) -> bool {
-        self.host.database().undo().holds_delivery()
+        self.host.is_undoing()
             || self.policy().holds_delivery()
             || self.checks.participant().is_in_callbacks()
     }
@@ -310,17 +267,11 @@ impl Replica {
     pub(super) fn release_held(&mut self) {
         while !self.dispatcher.held().is_empty() && self.node().is_some() {
             match self.dispatcher.release(self.release_rule(), &mut self.out) {
-                Ok(Some(marker)) => self.marker_reached(marker),
+                Ok(Some(Marker::Check(index))) => self.start_hashing(index),
+                Ok(Some(Marker::Save(lineage, start))) => self.start_held_save(lineage, *start),
                 Ok(None) => return,
                 Err(error) => self.stop(format!("cannot read the held logs: {error}")),
             }
-        }
-    }
-
-    fn marker_reached(&mut self, marker: Marker) {
-        match marker {
-            Marker::Check(index) => self.start_hashing(index),
-            Marker::Save(lineage, start) => self.start_held_save(lineage, *start),
         }
     }
 
@@ -351,7 +302,7 @@ impl Replica {
         let led_ms = self.leading.as_ref().map_or(0, |leading| leading.led_ms(self.now()));
         // After an undo, and in each cluster epoch, the host is announced again in the same term.
         let waited_ms = || self.impediments().unannounced_ms().unwrap_or(led_ms);
-        if !self.uses_watermark() || waited_ms() < WARN_AFTER_MS {
+        if !self.host.uses_watermark() || waited_ms() < WARN_AFTER_MS {
             return;
         }
         let status = self.watermark();

@@ -53,7 +53,7 @@ impl Replica {
                 (0..ticks).for_each(|_| node.tick(self.election_timeout.tick()));
                 self.out.writes.extend(node.commit_write());
                 self.observe_role();
-                if led && self.host.gate().is_suspended() {
+                if led && self.host.is_suspended() {
                     self.election.quorum_lost(term, now);
                 }
                 self.tick_member(u64::from(ticks) * self.config.timing.tick_ms);
@@ -99,7 +99,7 @@ impl Replica {
     fn tick_member(&mut self, elapsed_ms: u64) {
         self.callbacks.tick(self.dispatcher.streams().oldest_held(), elapsed_ms);
         self.transfer.set_round_trip_ms(self.peers.round_trip_ms());
-        let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.gate().is_announced();
+        let logs_wait = self.outbox.undecided_logs() > 0 || !self.host.is_announced();
         let (view, now) = (shard_view!(self), self.now());
         if let (Some(node), Some(leading)) = (self.phase.node(), &mut self.leading) {
             leading.count_ticks(elapsed_ms, view.election_ms);
@@ -123,7 +123,7 @@ impl Replica {
             self.report_absent_members();
             self.explain_watermark();
             self.tick_transfer();
-        } else if self.host.gate().is_suspended() {
+        } else if self.host.is_suspended() {
             self.transfer.await_leader(self.now(), self.election_timeout.ms());
         } else {
             self.transfer.end(self.node().and_then(Node::leader), self.now());
@@ -314,16 +314,12 @@ impl Replica {
     /// Notices a leader whose log lacks entries that are committed here. This replica has then
     /// delivered logs that the others never will.
     fn is_contradicted_by(&mut self, leader: ProcessId, message: &Message) -> bool {
-        let Some(node) = self.node() else { return false };
-        let known = self.host.database().conflict();
+        let Some(node) = self.phase.node() else { return false };
         let Some(index) = node.contradiction(message) else {
-            if known.is_some_and(|index| node.is_confirmed_through(index, message)) {
-                self.host.set_conflict(None);
-            }
+            self.host.resolve_conflict(|index| node.is_confirmed_through(index, message));
             return false;
         };
-        self.host.set_conflict(Some(known.map_or(index, |known| known.min(index))));
-        if known.is_none() {
+        if self.host.record_conflict(index) {
             let text = format!(
                 "the database has diverged: the log of the leader {leader} contradicts entry \
                  {index}, which is committed here. A replica was started from an old copy of its \
@@ -381,17 +377,15 @@ impl Replica {
         );
         self.remind("cut off", "", Severity::Error, text);
         // This ends a suspended leadership.
-        self.host.observe_role(RaftView::Following { leader: Some(by) }, self.now());
+        self.with_host(|host, view| {
+            host.observe_role(RaftView::Following { leader: Some(by) }, view)
+        });
     }
 
     pub(super) fn refuse_message(&mut self, from: ProcessId, why: &str) {
         self.peers.refused_messages += 1;
-        self.remind(
-            "refused",
-            "",
-            Severity::Warning,
-            format!("refused a message from {from}: {why}"),
-        );
+        let text = format!("refused a message from {from}: {why}");
+        self.remind("refused", "", Severity::Warning, text);
     }
 
     // The host's logs.
@@ -400,7 +394,7 @@ impl Replica {
     pub fn submit(&mut self, chunk: Chunk) {
         self.clock.logs_submitted();
         self.accept(chunk);
-        if self.host.gate().is_closed() {
+        if self.host.refuses_logs() {
             self.lose_queued();
         }
     }
@@ -410,7 +404,9 @@ impl Replica {
     pub fn surrender(&mut self, chunk: Chunk) {
         self.clock.mark_active();
         self.accept(chunk);
-        self.lose_early_logs();
+        if !self.host.keeps_queued(&self.outbox) {
+            self.lose_queued();
+        }
     }
 
     fn accept(&mut self, chunk: Chunk) {
@@ -419,7 +415,7 @@ impl Replica {
             self.reach(Milestone::TimestampDidNotRise);
         }
         let is_promise = chunk.is_promise();
-        let committed = || self.dispatcher.head().timestamps().of(chunk.partition);
+        let committed = || self.dispatcher.committed().of(chunk.partition);
         // An idle host repeats its promises, which must not fill the log.
         if is_promise && chunk.timestamp() <= Some(committed()) {
             return;
@@ -438,9 +434,7 @@ impl Replica {
 
     /// The logs that were accepted here and have no outcome yet.
     pub fn undecided_logs(&self) -> u64 {
-        self.outbox.undecided_logs()
-            + self.dispatcher.backlog().undelivered_logs()
-            + self.dispatcher.held().own_logs()
+        self.dispatcher.undecided_logs(&self.outbox)
     }
 
     /// The XXH3 of an undecided entry's payload, if its submitter has computed it.

@@ -75,7 +75,7 @@ impl Replica {
     /// Follows the role of the Raft node. Called after everything that may have changed it.
     pub(super) fn observe_role(&mut self) {
         let now = self.now();
-        let view = match &self.phase {
+        let role = match &self.phase {
             Phase::Stopped => return,
             _ if self.is_excluded() => RaftView::Following { leader: None },
             Phase::Member(node) if node.is_leader() => {
@@ -85,7 +85,7 @@ impl Replica {
                     self.peers.forget_reports();
                     self.retention.begin_leadership();
                     self.host.elected();
-                    let is_announced = self.host.gate().is_announced();
+                    let is_announced = self.host.is_announced();
                     if let Some(cluster) = self.cluster.as_mut().filter(|_| !is_announced) {
                         cluster.follow();
                     }
@@ -107,19 +107,18 @@ impl Replica {
         let leader = self.node().and_then(Node::leader);
         if let Some(node) = self.phase.node() {
             leader.into_iter().for_each(|leader| self.peers.note_leader(node.term(), leader));
-            if view != RaftView::Leaderless {
+            if role != RaftView::Leaderless {
                 self.election.leader_known();
             }
         }
         if !self.leads() {
             self.leading = None;
             // This cannot wait for the next tick, by which this process may lead again.
-            if matches!(view, RaftView::Following { .. }) {
+            if matches!(role, RaftView::Following { .. }) {
                 self.transfer.end(leader, now);
             }
         }
-        let role = self.host.permitted_role(view, || self.host_view());
-        self.host.observe_role(role, now);
+        self.with_host(|host, view| host.observe_role(role, view));
     }
 
     pub(super) fn report_absent_members(&mut self) {
@@ -146,8 +145,7 @@ impl Replica {
     }
 
     fn election_view(&self) -> election::View {
-        let (config, database, node) = (&self.config, self.host.database(), self.node());
-        let impediments = self.impediments();
+        let (config, node, impediments) = (&self.config, self.node(), self.impediments());
         election::View {
             now: self.now(),
             moment: self.clock.moment(),
@@ -157,7 +155,7 @@ impl Replica {
                 abstains: impediments.abstains(),
                 candidacy: impediments.candidacy(),
                 is_loading: self.is_loading(),
-                has_snapshots: database.has_snapshots(),
+                has_snapshots: self.host.has_snapshots(),
             },
             sees_majority: self.sees_a_majority(),
             is_designated: config.designated == Some(config.me) && config.campaign_at_start,
@@ -223,7 +221,7 @@ impl Replica {
     }
 
     pub(super) fn on_link_restored(&mut self) {
-        if self.leads() || self.host.gate().is_suspended() {
+        if self.leads() || self.host.is_suspended() {
             return;
         }
         let (voters, now) = (&self.config.voters, self.now());
@@ -260,9 +258,9 @@ impl Replica {
     // Leadership transfer.
 
     fn transfer_view(&self) -> Option<transfer::View> {
-        let (node, database, view) = (self.node()?, self.host.database(), self.view());
+        let (node, view) = (self.node()?, self.view());
         let keeps_up = |index| self.leading.as_ref().is_some_and(|it| it.keeps_up(index));
-        let paused_for = self.snapshots.successor().filter(|_| self.host.pause().is_active());
+        let paused_for = self.snapshots.successor().filter(|_| self.host.is_pausing());
         let (impediments, sources) = (self.impediments(), self.snapshots.sources());
         Some(transfer::View {
             now: view.now,
@@ -274,17 +272,17 @@ impl Replica {
             commit: node.commit_index(),
             last_index: node.last_index(),
             is_idle: self.leading.as_ref().and_then(Leading::recent_end) == Some(node.last_index()),
-            is_announced: self.host.gate().is_announced(),
+            is_announced: self.host.is_announced(),
             is_sealed: self.cluster_epoch().is_some_and(|it| it.seal.is_some()),
             reason_to_resign: impediments.reason_to_resign(),
             reason_to_yield: impediments.reason_to_yield(),
             is_shutting_down: view.is_leaving,
             is_being_removed: self.registry.is_leaving(self.config.me),
             has_database: view.has_database,
-            has_snapshots: database.has_snapshots(),
+            has_snapshots: self.host.has_snapshots(),
             is_held_up_by_host: impediments.has(Impediment::HeldUpByHost),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),
-            has_takeovers: database.uses_watermark(),
+            has_takeovers: self.host.uses_watermark(),
             is_settled: self.outbox.is_settled(),
             is_drained: self.outbox.is_queue_empty() && self.outbox.is_settled(),
             followers: transfer::followers(
@@ -318,7 +316,7 @@ impl Replica {
         let resignation = self.leading.as_mut().map(|leading| &mut leading.resignation);
         let actions = self.transfer.plan(&view, resignation);
         self.run_transfer_actions(actions);
-        if self.host.gate().is_closed() || self.host.gate().keeps_no_ops() {
+        if self.host.refuses_transactions() {
             // No transaction can be in an intake queue.
             self.transfer.intakes_drained();
         }

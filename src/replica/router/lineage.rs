@@ -8,6 +8,7 @@ use crate::replica::bootstrap::{
     self, nodes, notices, Bootstrap, Hold, Progress, Seniority, Survivor,
 };
 use crate::replica::config::{NotResumed, Recovered};
+use crate::replica::host::DatabaseChange;
 use crate::replica::lineage::Lineage;
 use crate::replica::membership::peers::Declarations;
 use crate::replica::message::{PeerMessage, Standing};
@@ -38,7 +39,7 @@ impl Replica {
         if !host_has.is_empty() {
             let (index, checks) =
                 start.as_ref().map(|it| (it.index, it.checks)).unwrap_or_default();
-            self.host.trust_mut().resumed(index, checks);
+            self.host.database_changed(DatabaseChange::Resumed(index, checks));
         }
         self.compactor.set_host_claim(host_has);
         if let Some(start) = &start {

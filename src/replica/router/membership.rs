@@ -125,7 +125,6 @@ impl Replica {
         (self.peers, self.contacts) = (Peers::new(std::iter::empty()), Contacts::default());
         self.registry = Registry::default();
         self.registry.learn(&table);
-        self.host.set_me(me);
         self.transfer_requests =
             TransferRequests::new(self.config.preferred, self.config.voters.clone());
         self.out.events.push(Event::Renumbered(table, me));
@@ -277,11 +276,10 @@ impl Replica {
 
     fn leader_view(&self) -> Option<LeaderView> {
         let ((leader, _), leading) = (self.as_leader()?, self.leading.as_ref()?);
-        let database = self.host.database();
         let own = health::Own {
             needs_follower: !self.config.durable
-                && database.has_snapshots()
-                && !database.can_save_as_leader(),
+                && self.host.has_snapshots()
+                && !self.host.can_save_as_leader(),
             applied: self.dispatcher.head().applied(),
             first_index: leading.first_index(),
             led_ms: leading.led_ms(self.now()),

@@ -57,9 +57,8 @@ impl Replica {
     /// Drops the oldest entries from memory once it is nearly full.
     pub(super) fn evict_entries(&mut self) {
         let (memory, has_snapshots) =
-            (self.dispatcher.memory(self.node()), self.host.database().has_snapshots());
-        let uses_backlog =
-            self.host.database().uses_backlog() || self.dispatcher.backlog().is_active();
+            (self.dispatcher.memory(self.node()), self.host.has_snapshots());
+        let uses_backlog = self.host.uses_backlog() || self.dispatcher.backlog().is_active();
         let may_spill = uses_backlog && !self.config.durable;
         let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
             self.policy().retained(&self.snapshot_view())
@@ -93,7 +92,7 @@ impl Replica {
             return false;
         };
         let limits = &self.config.limits;
-        let can_trim = self.host.database().can_save_as_leader();
+        let can_trim = self.host.can_save_as_leader();
         log.first_in_memory() > 1
             || log.bytes() >= limits.log_memory_bytes / 2
             || can_trim && log.bytes() >= limits.log_tail_bytes

@@ -6,8 +6,8 @@
 //! - `control.rs`: proposes and applies the control entries
 //! - `memory.rs`: which entries leave memory, and when
 //! - `leadership.rs`: elections, leadership transfer and changes of role
-//! - `host.rs`: the gate for the host's logs, takeovers, clean stops and held logs
-//! - `cluster.rs`: the seals, openings and releases of a shard in a cluster
+//! - `host.rs`: the gate for the host's logs, its pauses and stops, and held logs
+//! - `cluster.rs`: the reports, openings and releases of a shard in a cluster
 //! - `health.rs`: this replica's own disk, callbacks and links
 //! - `readiness.rs`: whether it would count, by its own judgement
 //! - `lineage.rs`: how this process joins and leaves a lineage
@@ -214,7 +214,7 @@ impl Replica {
 
     /// The current state, for the operator.
     pub fn status(&self) -> Status {
-        let watermark = self.uses_watermark().then(|| self.watermark());
+        let watermark = self.host.uses_watermark().then(|| self.watermark());
         Status {
             watermark,
             check: self.check_status(),
@@ -222,7 +222,7 @@ impl Replica {
             cluster: self.cluster_status(),
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
-            is_announced: self.host.gate().is_announced(),
+            is_announced: self.host.is_announced(),
             is_drained: self.incarnation.is_drained,
             level: self.level(),
             preferred: self
@@ -235,7 +235,7 @@ impl Replica {
 
     /// The role in [`Replica::status`]. This does not allocate.
     pub fn role(&self) -> Role {
-        status::role(&self.phase, self.exclusion(), self.host.gate(), self.has_database())
+        status::role(&self.phase, self.exclusion(), self.host.is_suspended(), self.has_database())
     }
 
     /// The shard's level, as far as this replica knows it.
@@ -304,7 +304,7 @@ impl Replica {
             shard: self.view(),
             phase: &self.phase,
             followers: self.followers(),
-            gate: self.host.gate(),
+            role: self.role(),
             dispatcher: &self.dispatcher,
             history: &self.history,
             retention: &self.retention,
@@ -387,9 +387,9 @@ impl Replica {
             is_witness: self.node().is_some() && !self.has_database(),
             log_end: self.node().map_or_else(Default::default, Node::log_end),
             details: Some(self.details()),
-            has_watermark: self.uses_watermark(),
-            timestamp_limit: self.host.database().timestamp_limits().map(|it| it.own),
-            host_format: if reports_format { self.host.database().format() } else { 0 },
+            has_watermark: self.host.uses_watermark(),
+            timestamp_limit: self.host.timestamp_limits().map(|it| it.own),
+            host_format: if reports_format { self.host.format() } else { 0 },
         }
     }
 

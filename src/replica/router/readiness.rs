@@ -2,6 +2,7 @@
 
 use super::Replica;
 use crate::replica::config::majority_of;
+use crate::replica::host::Impediment;
 use crate::replica::membership::peers::Peer;
 use crate::replica::node::Node;
 use crate::replica::timing::own_progress::Position;
@@ -49,7 +50,7 @@ impl Replica {
         };
         if let Some(followers) = self.followers() {
             let own = followers.assessment().voters.into_iter().find(|it| it.process == me);
-            let is_replaying = !self.host.gate().is_announced()
+            let is_replaying = !self.host.is_announced()
                 && self.dispatcher.processed_index() < followers.leading.first_index();
             return own?.shortfall.or(is_replaying.then_some(Shortfall::Replaying));
         }
@@ -68,8 +69,8 @@ impl Replica {
                 replication => replication,
             },
             is_replaying: !progress.has_replayed() || lag.is_lagging() && !lag.is_excused(view.now),
-            awaits_reload: self.host.database().needs_reload(),
-            lacks_watermark: !self.uses_watermark()
+            awaits_reload: self.impediments().has(Impediment::AwaitsReload),
+            lacks_watermark: !self.host.uses_watermark()
                 && self.leader_process().and_then(|it| view.has_watermark(it)) == Some(true),
             cannot_save: self.policy().saver.has_failed() && self.has_too_few_sources(),
             health,
@@ -89,7 +90,7 @@ impl Replica {
     /// A leader of an earlier release reports only whether it has a database.
     pub(super) fn leader_accepts_logs(&self) -> bool {
         if self.leads() {
-            return self.host.gate().is_announced() && !self.waits.is_waiting();
+            return self.host.is_announced() && !self.waits.is_waiting();
         }
         let report = self.leader_peer().and_then(|leader| leader.report);
         !report.is_some_and(|it| it.accepts_no_logs || it.is_witness)

@@ -84,8 +84,8 @@ impl Replica {
 
     /// Whether a backup may meet timestamps or takeovers.
     pub fn has_timed_entries(&self) -> bool {
-        self.has_level(Level::WATERMARK) && self.uses_watermark()
-            || !self.dispatcher.head().timestamps().is_empty()
+        self.has_level(Level::WATERMARK) && self.host.uses_watermark()
+            || !self.dispatcher.committed().is_empty()
     }
 
     /// One batch of the committed entries of `lineage` that follow `after`.
@@ -118,14 +118,6 @@ impl Replica {
     /// The state of the host's database.
     pub fn database_state(&self) -> DatabaseState {
         self.policy().database_state(&self.snapshot_view())
-    }
-
-    /// If accepted logs have been lost, the database has diverged.
-    pub(super) fn note_loss(&mut self, has_lost: bool) {
-        if has_lost && self.host.logs_lost() && !self.incarnation.is_shutting_down {
-            self.draw_timeout();
-            self.log(Severity::Warning, snapshot::loss_notice(self.policy()));
-        }
     }
 
     /// Stops delivering until the host has loaded a snapshot.
@@ -165,7 +157,8 @@ impl Replica {
     // Snapshots.
 
     pub(super) fn snapshot_view(&self) -> View {
-        let (node, entries_after) = (self.node(), self.entries_after());
+        let (node, entries_after, impediments) =
+            (self.node(), self.entries_after(), self.impediments());
         let (policy, streams) = (self.policy(), self.dispatcher.streams());
         let leader = if self.leads() { Some(self.config.me) } else { self.leader_process() };
         View {
@@ -175,12 +168,11 @@ impl Replica {
             term: node.map(Node::term).unwrap_or_default(),
             round_trip_ms: self.peers.round_trip_ms(),
             leader,
-            is_about_to_lead: self.leads() && self.impediments().is_about_to_lead(),
+            is_about_to_lead: self.leads() && impediments.is_about_to_lead(),
             is_leader_witness: leader
                 .and_then(|it| self.peers.get(it)?.standing.as_ref())
                 .is_some_and(|it| it.is_witness),
-            is_only_candidate: self.host.database().must_not_execute()
-                && !self.impediments().has_substitute(),
+            is_only_candidate: impediments.is_only_candidate(),
             earlier_releases: policy
                 .catalog
                 .candidate()
@@ -325,13 +317,13 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_snapshots(&mut self) {
         let Some(lineage) = self.lineage_id() else { return };
-        let (current, level2) = if self.host.database().uses_backlog() {
+        let (current, level2) = if self.host.uses_backlog() {
             snapshot::partners(&self.peers, lineage, self.config.levels)
         } else {
             Default::default()
         };
         self.dispatcher.allow_retry();
-        let may_raise = self.host.database().has_snapshots()
+        let may_raise = self.host.has_snapshots()
             && self.leads_below(Level::EPOCHS)
             && self.all_support(Level::EPOCHS);
         self.snapshots.set_may_raise_level(may_raise);
@@ -499,7 +491,7 @@ impl Replica {
             return;
         };
         let laggards = self.followers().map(|it| it.lacking(furthest)).unwrap_or_default();
-        let can_rebuild = policy.database.has_snapshots() && policy.source_count(&view) > 0;
+        let can_rebuild = self.host.has_snapshots() && policy.source_count(&view) > 0;
         let (awaited, dropped): (Vec<Laggard>, Vec<Laggard>) =
             laggards.into_iter().partition(|it| self.compactor.waits_for(it, can_rebuild));
         let limit = awaited.iter().map(|it| it.matched).fold(furthest, Ord::min);

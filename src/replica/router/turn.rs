@@ -5,6 +5,7 @@ use raft::eraftpb::{Entry, EntryType, Message};
 
 use super::Replica;
 use crate::ids::{LogIndex, MemberId, Term};
+use crate::replica::host::{Host, Impediment};
 use crate::replica::log_start::LogStart;
 use crate::replica::logs::dispatcher::{Content, Pass};
 use crate::replica::logs::outbox::{Decided, Outbox};
@@ -16,7 +17,7 @@ use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
-use crate::types::snapshot::{DatabaseState, OnStepDown};
+use crate::types::snapshot::DatabaseState;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
 const PASSES_PER_TURN: u32 = 8;
@@ -53,7 +54,7 @@ impl Replica {
             self.poll_cluster();
             self.update_gate();
             self.propose_queued();
-            self.continue_clean_stop();
+            self.continue_stop();
             let replays = self.node().is_some_and(Node::applies_from_disk);
             if !self.run_raft() {
                 break;
@@ -61,12 +62,12 @@ impl Replica {
             if replays || pass == PASSES_PER_TURN {
                 self.poll_cluster();
                 self.update_gate();
-                self.continue_clean_stop();
+                self.continue_stop();
                 break;
             }
         }
         self.limit_held_logs();
-        self.poll_undo();
+        self.with_host(Host::poll_undo);
         self.save_if_due();
         self.poll_checks();
         self.checkpoint_if_due();
@@ -91,7 +92,7 @@ impl Replica {
         self.applying() == Applying::Waits
             || self.replays_locally()
             || self.dispatcher.lags()
-            || self.host.database().undo().holds_delivery()
+            || self.host.is_undoing()
     }
 
     fn flush(&mut self, out: &mut Outputs) {
@@ -134,7 +135,7 @@ impl Replica {
         node.is_leader()
             && has_space
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
-            && self.host.gate().is_announced()
+            && self.host.is_announced()
             && !self.transfer.has_called()
             && !self.dispatcher.backlog().is_outpaced()
             && self.outbox.in_flight_bytes() < window.max(self.config.limits.window_min_bytes)
@@ -272,7 +273,7 @@ impl Replica {
             }
         }
         self.settle(|outbox, decided| outbox.decide(index, Term(entry.term), decided));
-        self.host.watermark_committed(self.dispatcher.head().timestamps().released());
+        self.host.watermark_committed(self.dispatcher.committed().released());
         self.release_held();
         self.check_host_files();
         self.save_if_due();
@@ -299,12 +300,11 @@ impl Replica {
         self.give_up_undo("the leader has compacted entries that this replica needs");
         let has_lost = self.dispatcher.restart(start, &mut self.out);
         self.note_loss(has_lost);
-        self.host.end_tenure();
+        self.host.log_restarted();
         self.own_progress = Default::default();
         self.history.keep_after(None);
         self.checks.log_restarted(start.checks);
         self.follow_findings();
-        self.host.set_conflict(None);
         self.compactor.restart(start, self.node().map_or(0, Node::last_write));
         self.transfer_requests.restart(start);
         self.prefer_designated();
@@ -329,10 +329,7 @@ impl Replica {
     /// In the first turn after a restart, when the host has said whether it can load a snapshot.
     fn postpone_replay(&mut self) {
         let Some(restart) = self.incarnation.restart.take() else { return };
-        let database = self.host.database();
-        // One early log of an undeclared host would invalidate the load, and rule out another.
-        if database.may_load()
-            && database.policy() != OnStepDown::Unknown
+        if self.host.may_skip_replay()
             && self.has_database()
             && !self.dispatcher.backlog().is_active()
         {
@@ -432,7 +429,7 @@ impl Replica {
     fn read_obstacle(&self) -> Option<Obstacle> {
         let (policy, view) = (self.policy(), self.snapshot_view());
         let (database, expects_load) = (policy.database_state(&view), policy.expects_load(&view));
-        if self.host.database().awaits_undo() {
+        if self.impediments().has(Impediment::AwaitsUndo) {
             // A read would see transactions that are about to be removed.
             return reads::obstacle(self.node(), DatabaseState::Diverged, true, &self.view());
         }

@@ -69,5 +69,5 @@ pub(super) use coordinator::Snapshots;
 pub(super) use policy::Policy;
 pub(super) use restart::Restart;
 pub(super) use sources::{partners, serves_snapshot, Sources};
-pub(super) use status::{gap_notice, loss_notice, report};
+pub(super) use status::{gap_notice, report};
 pub use transfer::entry_fetcher::batches_per_answer;

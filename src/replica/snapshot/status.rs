@@ -113,17 +113,6 @@ impl StateTransfer {
     }
 }
 
-/// The message for the first loss of an accepted log.
-pub fn loss_notice(policy: Policy<'_>) -> &'static str {
-    if policy.database.needs_reload() {
-        "the database has diverged because accepted logs were lost; it will be reloaded from a \
-         snapshot"
-    } else {
-        "the database may have diverged: the host has executed logs that were accepted and then \
-         lost; this process is not preferred as leader until it restarts"
-    }
-}
-
 /// The message for a log that now starts at `index`, after entries that the host was not given.
 pub fn gap_notice(policy: Policy<'_>, index: LogIndex) -> (Severity, String) {
     if policy.catalog.is_verifying() {

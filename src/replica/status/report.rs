@@ -4,7 +4,6 @@ use raft::StateRole;
 
 use crate::ids::{LogIndex, MemberId, ProcessId};
 use crate::replica::bootstrap::evidence;
-use crate::replica::host::SubmissionGate;
 use crate::replica::membership::peers::Peer;
 use crate::replica::membership::Exclusion;
 use crate::replica::node::Node;
@@ -21,11 +20,10 @@ pub fn report(view: &View) -> Status {
     let (snapshot, transfer) =
         snapshot::report(view.snapshots, view.history.spilled_bytes(), &view.snapshot_view);
     let assessment = followers.map(|it| it.assessment());
-    let role = role(view.phase, shard.exclusion, view.gate, shard.has_database);
     let mut status = Status {
         election_ms: shard.election_ms,
-        role_kind: role,
-        role: role.as_str(),
+        role_kind: view.role,
+        role: view.role.as_str(),
         delivered: view.dispatcher.delivered_index(),
         lost_accepted: view.snapshots.database.has_lost_logs(),
         waits_for: waits_for(view),
@@ -54,7 +52,7 @@ pub fn report(view: &View) -> Status {
 pub fn role(
     phase: &Phase,
     exclusion: Option<Exclusion>,
-    gate: &SubmissionGate,
+    is_suspended: bool,
     has_database: bool,
 ) -> Role {
     let node = match phase {
@@ -68,7 +66,7 @@ pub fn role(
         _ if exclusion == Some(Exclusion::Superseded) => Role::Superseded,
         _ if exclusion == Some(Exclusion::Halted) => Role::Halted,
         StateRole::Leader => Role::Leader,
-        _ if gate.is_suspended() => Role::Suspended,
+        _ if is_suspended => Role::Suspended,
         StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
         StateRole::Follower if !node.is_voter() => Role::Learner,
         StateRole::Follower if !has_database => Role::Witness,

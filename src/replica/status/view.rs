@@ -1,10 +1,11 @@
 //! Read-only access to the components whose state the operator sees.
 
-use crate::replica::host::{Impediments, SubmissionGate};
+use crate::replica::host::Impediments;
 use crate::replica::leader::Followers;
 use crate::replica::logs::dispatcher::Dispatcher;
 use crate::replica::logs::history::History;
 use crate::replica::logs::retention::Retention;
+use crate::replica::output::Role;
 use crate::replica::phase::Phase;
 use crate::replica::{membership, snapshot};
 
@@ -13,7 +14,7 @@ pub struct View<'a> {
     pub phase: &'a Phase,
     /// `None` unless the replica leads.
     pub followers: Option<Followers<'a>>,
-    pub gate: &'a SubmissionGate,
+    pub role: Role,
     pub impediments: Impediments<'a>,
     pub dispatcher: &'a Dispatcher,
     pub history: &'a History,

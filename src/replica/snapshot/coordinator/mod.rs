@@ -6,7 +6,7 @@ use raft::eraftpb::Entry;
 
 use crate::ids::{Level, LogIndex, ProcessId, Time};
 use crate::replica::config::{Limits, Timing};
-use crate::replica::host::Host;
+use crate::replica::host::{DatabaseChange, Host};
 use crate::replica::lineage::Lineage;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::StateMessage;
@@ -136,7 +136,7 @@ impl Snapshots {
             self.invalidate(host, view);
         }
         let is_news = !was_diverged && host.database().state(false) == DatabaseState::Diverged;
-        if is_news && host.database().has_snapshots() && !view.is_retired {
+        if is_news && host.has_snapshots() && !view.is_retired {
             let remedy = host.database().remedy();
             let text = format!("the database has diverged because a log was refused; {remedy}");
             self.out.push(Action::Log(Severity::Warning, text));
@@ -231,7 +231,7 @@ impl Snapshots {
     /// This replica's database has become the shard's state.
     fn complete_adoption(&mut self, host: &mut Host, id: SnapshotId) {
         if self.adoption.take().is_some_and(|adoption| adoption.is_undisturbed()) {
-            host.database_adopted(id);
+            host.database_changed(DatabaseChange::Adopted(id));
         }
         self.recovery.set_base(id);
         self.request.complete(&self.catalog);
@@ -485,9 +485,8 @@ impl Snapshots {
         if to.is_some_and(|to| self.policy(host).is_last_source(to, view)) {
             self.recovery.reserve(view);
         }
-        let needs_pause = host.database().can_pause() && host.database().is_leading();
         to.is_some_and(|to| self.policy(host).is_successor_ready(to, view))
-            && (!needs_pause || host.pause().has_returned())
+            && host.is_ready_for_transfer()
     }
 
     /// Whether the shard has no other process.
@@ -538,8 +537,7 @@ impl Snapshots {
         }
         let others_need_a_snapshot =
             view.entries_after > LogIndex(0) || self.catalog.epoch() != Epoch::default();
-        let database = host.database();
-        if others_need_a_snapshot && database.has_snapshots() && !database.can_save_as_leader() {
+        if others_need_a_snapshot && host.has_snapshots() && !host.can_save_as_leader() {
             self.catalog.verify();
             self.adoption = Some(Adoption::after_force_new_cluster(view));
         }

@@ -2,7 +2,7 @@
 
 use crate::ids::{Level, LogIndex};
 use crate::replica::control::Control;
-use crate::replica::host::Host;
+use crate::replica::host::{DatabaseChange, Host};
 use crate::replica::milestone::Milestone;
 use crate::replica::output::Severity;
 use crate::replica::snapshot::adoption::{Adoption, Step};
@@ -32,7 +32,7 @@ impl Snapshots {
         self.poll_restart(host, view);
         if view.is_retired {
             self.retire();
-        } else if host.database().has_snapshots() {
+        } else if host.has_snapshots() {
             self.poll_candidate(host, view);
             self.poll_adoption(host, view);
             self.poll_load(host, view);
@@ -50,7 +50,7 @@ impl Snapshots {
 
     /// Tells the peers what has changed. The view must reflect the actions of the last poll.
     pub fn advertise(&mut self, host: &Host, view: &View) {
-        if host.database().uses_backlog() {
+        if host.uses_backlog() {
             self.sources.advertise(self.policy(host).advert(view), view, &mut self.out);
         }
     }
@@ -162,7 +162,7 @@ impl Snapshots {
         self.recovery.note_time(view);
         // A database in doubt is never given up while it leads.
         let has_replacement = self.policy(host).doubt().has_replacement() && !view.is_leader();
-        host.trust_mut().set_replacement(has_replacement);
+        host.database_changed(DatabaseChange::Replacement(has_replacement));
         if self.policy(host).may_start_load(view) {
             if !view.has_gap && self.catalog.ms_since_verified(view) > RELOAD_VERIFIED_MS {
                 self.catalog.verify();
@@ -179,11 +179,11 @@ impl Snapshots {
             self.loader.cancel("an adopted snapshot supersedes it", &mut self.out);
         }
         if let Some((id, start)) = self.loader.poll(view, &mut self.out) {
-            host.database_loaded(id, &start);
+            host.database_changed(DatabaseChange::Loaded(id, &start));
             self.recovery.set_base(id);
         }
         if self.recovery.base().is_some_and(|base| self.catalog.epoch().adopted == Some(base)) {
-            host.base_adopted();
+            host.database_changed(DatabaseChange::BaseAdopted);
         }
         let savers = self.sources.reliable().filter(|(_, advert)| can_save(advert)).count();
         if savers > 1 || !(host.database().is_leading() || host.database().needs_reload()) {
@@ -251,8 +251,7 @@ impl Snapshots {
         let shard = Shard { adverts: &adverts, has_level2_source };
         // A save would replace the candidate of an adoption.
         let adoption = self.policy(host).pending_adoption();
-        let is_transferring =
-            view.is_transferring || host.pause().is_active() || adoption.is_some();
+        let is_transferring = view.is_transferring || host.is_pausing() || adoption.is_some();
         let view = &View { is_transferring, ..*view };
         match self.scheduler.poll(needs.into_iter(), &shard, view) {
             // A trial save does not justify pausing the leader.
