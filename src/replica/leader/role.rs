@@ -47,9 +47,11 @@ pub struct Leading {
 }
 
 impl Leading {
-    pub fn new(term: Term, first_index: LogIndex, processed: LogIndex, elected_at: Time) -> Self {
+    pub fn new(node: &Node, processed: LogIndex, elected_at: Time) -> Self {
+        // Nothing has been proposed yet, so the last entry is the first of the term.
+        let first_index = node.last_index();
         Self {
-            term,
+            term: node.term(),
             first_index,
             elected_at,
             processed_at_election: processed,

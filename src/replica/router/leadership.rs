@@ -13,7 +13,7 @@ use crate::replica::node::Node;
 use crate::replica::output::Severity;
 use crate::replica::phase::Phase;
 use crate::replica::timing::round_trips;
-use crate::replica::transfer::{self, Applied, Target};
+use crate::replica::transfer::{self, Action, Applied, Target};
 
 impl Replica {
     // The host's requests.
@@ -89,13 +89,7 @@ impl Replica {
                     if let Some(cluster) = self.cluster.as_mut().filter(|_| !is_announced) {
                         cluster.follow();
                     }
-                    // Nothing has been proposed yet, so the last entry is the first of the term.
-                    Leading::new(
-                        node.term(),
-                        node.last_index(),
-                        self.dispatcher.processed_index(),
-                        now,
-                    )
+                    Leading::new(node, self.dispatcher.processed_index(), now)
                 });
                 RaftView::Leading { since: leading.first_index() }
             }
@@ -295,9 +289,10 @@ impl Replica {
         })
     }
 
-    fn run_transfer_actions(&mut self, actions: Vec<transfer::Action>) {
-        use transfer::Action;
-        for action in actions {
+    /// Gives the transfer component an input and carries out the actions that follow from it.
+    fn with_transfer(&mut self, input: impl FnOnce(&mut Self, &transfer::View) -> Vec<Action>) {
+        let Some(view) = self.transfer_view() else { return };
+        for action in input(self, &view) {
             match action {
                 Action::Prepare(target) => self.prepare_transfer(target),
                 Action::Transfer(member) => self.with_node(|node| node.transfer_to(member)),
@@ -312,17 +307,14 @@ impl Replica {
 
     /// Called on each tick of a leader.
     pub(super) fn tick_transfer(&mut self) {
-        let Some(view) = self.transfer_view() else { return };
-        let resignation = self.leading.as_mut().map(|leading| &mut leading.resignation);
-        let actions = self.transfer.plan(&view, resignation);
-        self.run_transfer_actions(actions);
+        self.with_transfer(|it, view| {
+            it.transfer.plan(view, it.leading.as_mut().map(|leading| &mut leading.resignation))
+        });
         if self.host.refuses_transactions() {
             // No transaction can be in an intake queue.
             self.transfer.intakes_drained();
         }
-        let Some(view) = self.transfer_view() else { return };
-        let actions = self.transfer.advance(&view);
-        self.run_transfer_actions(actions);
+        self.with_transfer(|it, view| it.transfer.advance(view));
         self.observe_role();
     }
 
@@ -334,9 +326,7 @@ impl Replica {
         let is_ready =
             self.with_snapshots(|snapshots, host, view| snapshots.prepare_transfer(host, to, view));
         let Some(target) = target.filter(|_| is_ready) else { return };
-        let Some(view) = self.transfer_view() else { return };
-        let actions = self.transfer.prepared(target, &view);
-        self.run_transfer_actions(actions);
+        self.with_transfer(|it, view| it.transfer.prepared(target, view));
     }
 
     pub(super) fn send_transfer_request(&mut self) {
@@ -367,10 +357,8 @@ impl Replica {
         if applied == Applied::Changes && self.cluster_epoch().is_none() {
             let leader = request.preferred.map_or("nobody".to_owned(), |it| it.to_string());
             let by = request.origin.process;
-            self.log(
-                Severity::Info,
-                format!("the preferred leader is now {leader}, as {by} asked"),
-            );
+            let text = format!("the preferred leader is now {leader}, as {by} asked");
+            self.log(Severity::Info, text);
         }
     }
 }
