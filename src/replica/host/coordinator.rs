@@ -30,8 +30,8 @@ const STALE_LOGS: &str = "committing logs that were submitted before this host w
     overwrite newer data. Submit only after the election callback, or set raft.on_step_down so \
     that such logs are refused";
 
-/// What the replica knows about its host. After each input, the caller carries out the result of
-/// [`Host::take_actions`]. Inputs that the snapshot components give never add any.
+/// What the replica knows about its host. An input with a [`View`], or with the finding of a check,
+/// may add actions, which the caller must get from [`Host::take_actions`] at once.
 #[derive(Debug, Default)]
 pub struct Host {
     database: Database,
@@ -66,7 +66,7 @@ impl Host {
         std::mem::take(&mut self.out)
     }
 
-    /// For the components that save, load or judge the database.
+    /// Read-only, for the contexts of the components that save, load or judge the database.
     pub fn database(&self) -> &Database {
         &self.database
     }
@@ -79,7 +79,7 @@ impl Host {
     pub fn validate(&self, view: View) {
         let (database, is_announced) = (&self.database, self.gate.is_announced());
         assert_eq!((database.is_leading(), self.changes.leads()), (is_announced, is_announced));
-        assert!(!self.has_new_directive());
+        assert!(!self.has_new_directive() && self.out.is_empty());
         assert!(
             database.uses_watermark()
                 || !self.tenures.is_current() && !self.pause.awaits_clean_stop()
@@ -306,7 +306,7 @@ impl Host {
         self.gate.is_closed() || self.gate.keeps_no_ops()
     }
 
-    /// Queued logs outlast a closed gate if they are all no-ops for a leadership that is still sought.
+    /// The queued logs are all no-ops for a leadership that is still sought, so they are not lost.
     pub fn keeps_queued(&self, outbox: &Outbox) -> bool {
         self.gate.keeps_no_ops() && !outbox.has_queued_transactions()
     }
@@ -462,8 +462,7 @@ impl Host {
         self.tenures.is_current()
     }
 
-    /// See [`Stops::due`]. Ask after the gate has been updated, so that an announced host has lost no
-    /// log.
+    /// Ask after the gate has been updated, so that an announced host has lost no log.
     pub fn due_stop(&self, view: &View, wants_seal: bool) -> Option<Stop> {
         self.stops.due(self, view, wants_seal)
     }
