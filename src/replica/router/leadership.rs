@@ -275,6 +275,8 @@ impl Replica {
             has_database: view.has_database,
             has_snapshots: self.host.has_snapshots(),
             is_held_up_by_host: impediments.has(Impediment::HeldUpByHost),
+            is_stuck_without_memory: !self.dispatcher.memory(Some(node)).has_reserve()
+                && self.is_stuck(),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),
             has_takeovers: self.host.uses_watermark(),
             is_settled: self.outbox.is_settled(),

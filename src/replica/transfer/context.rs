@@ -34,6 +34,8 @@ pub struct View {
     /// The log callbacks keep this replica from serving: one does not return, or they are so far
     /// behind that the host has not been announced for `raft.slow_member_ms`.
     pub is_held_up_by_host: bool,
+    /// A callback does not return, and the Raft log has also used the reserve for a transfer.
+    pub is_stuck_without_memory: bool,
     /// The first entry of the term. A follower that has delivered it could be announced at once.
     pub first_index: LogIndex,
     /// The hosts use a watermark, so a takeover follows that entry.

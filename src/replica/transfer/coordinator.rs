@@ -109,8 +109,10 @@ impl Transfer {
             self.stages.drained_through(view.commit.min(matched), view.now);
         }
         // A witness has accepted no logs, and inherited entries may not commit while it leads.
-        // Nor can a leader propose its host's early logs before that host is announced.
-        let is_stranded = view.is_held_up_by_host && !view.is_announced && view.is_settled;
+        // Nor can a leader propose its host's early logs before that host is announced, or any log
+        // once a stuck callback has used up the memory.
+        let cannot_propose = !view.is_announced || view.is_stuck_without_memory;
+        let is_stranded = view.is_held_up_by_host && cannot_propose && view.is_settled;
         let is_decided = !view.has_database
             || view.commit == view.last_index && (view.is_drained || is_stranded);
         let is_settled = matched == Some(view.last_index) && is_decided;

@@ -49,6 +49,7 @@ fn view() -> View {
         is_drained: true,
         is_settled: true,
         is_held_up_by_host: false,
+        is_stuck_without_memory: false,
         first_index: LogIndex(60),
         has_takeovers: false,
         followers: vec![follower(target(1)), follower(target(2))],
