@@ -5,14 +5,15 @@
 //! counts, also one that Raft has not admitted yet, because it will have to read the logs.
 
 use super::peers::Peer;
-use super::view::View;
+use super::view::{member_processes, View};
 use crate::ids::{Level, ProcessId};
+use crate::replica::node::Node;
 use crate::types::status::{FormatObstacle, HostFormatStatus};
 
 const LEVEL: Level = Level::HOST_FORMATS;
 
 /// The lowest format among the members, and what keeps it below `declared`.
-pub fn lowest(view: &View, declared: u32) -> (u32, Option<FormatObstacle>) {
+pub fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<FormatObstacle>) {
     if !view.config.levels.know(LEVEL) {
         return (0, Some(FormatObstacle::OwnLevel));
     }
@@ -24,7 +25,12 @@ pub fn lowest(view: &View, declared: u32) -> (u32, Option<FormatObstacle>) {
             (format, FormatObstacle::Format(process, format))
         }
     };
-    let oldest = view.peers.all().map(of_peer).min_by_key(|&(format, _)| format);
+    // A process that only `raft.moved_from` lists counts until Raft has removed it.
+    let counts = |&(process, _): &(ProcessId, &Peer)| {
+        view.config.belongs(process)
+            || node.is_none_or(|node| member_processes(node).contains(&process))
+    };
+    let oldest = view.peers.all().filter(counts).map(of_peer).min_by_key(|&(format, _)| format);
     match oldest {
         Some((format, obstacle)) if format < declared => (format, Some(obstacle)),
         _ => (declared, None),
@@ -32,8 +38,13 @@ pub fn lowest(view: &View, declared: u32) -> (u32, Option<FormatObstacle>) {
 }
 
 /// `level` is the one that the shard has committed.
-pub fn status(view: &View, declared: u32, level: Option<Level>) -> HostFormatStatus {
-    let (writable, obstacle) = match lowest(view, declared) {
+pub fn status(
+    view: &View,
+    node: Option<&Node>,
+    declared: u32,
+    level: Option<Level>,
+) -> HostFormatStatus {
+    let (writable, obstacle) = match lowest(view, node, declared) {
         (1.., _) if level < Some(LEVEL) => (0, Some(FormatObstacle::Uncommitted)),
         lowest => lowest,
     };

@@ -29,7 +29,8 @@ impl Replica {
         self.raise_level_for_scans();
         self.raise_level_for_compression();
         let (level, declared) = (Level::HOST_FORMATS, self.host.format());
-        if self.leads_below(level) && host_format::lowest(&self.view(), declared).0 > 0 {
+        if self.leads_below(level) && host_format::lowest(&self.view(), self.node(), declared).0 > 0
+        {
             self.propose_once(Control::Level(level));
         }
     }

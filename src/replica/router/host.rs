@@ -63,7 +63,8 @@ impl Replica {
     /// Which format the host may write. `None` if it has declared none.
     pub fn host_format(&self) -> Option<HostFormatStatus> {
         let declared = self.host.format();
-        (declared > 0).then(|| host_format::status(&self.view(), declared, self.level()))
+        (declared > 0)
+            .then(|| host_format::status(&self.view(), self.node(), declared, self.level()))
     }
 
     /// Takes a result of the notifier.
