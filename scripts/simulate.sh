@@ -4,10 +4,11 @@
 #   scripts/simulate.sh --seeds N            N seeds, from --first S on
 #   scripts/simulate.sh --minutes M          as many seeds as fit
 #   scripts/simulate.sh --seed S             one seed again, with its transcript when it fails
-#   scripts/simulate.sh --profile bank       failovers of a host that uses the watermark
+#   scripts/simulate.sh --profile bank       favours the features and faults of one profile
+#   scripts/simulate.sh --coverage FILE      lists what the seeds have not reached
 #   scripts/simulate.sh --hashes FILE        writes a hash of each seed's trace, to compare two versions
-#   ... [--profile P] [--without FAULT,..] [--only FAULT,..] [--transcript FILE]
-# Ends with 1 when an invariant did not hold; each failure is one line with the command that repeats it.
+#   scripts/simulate.sh --help               lists the other options, and all profiles, features and faults
+# Exits with 1 if a check has failed. Each failure is one line, with the command that repeats it.
 set -eu
 cd "$(dirname "$0")/.."
 # With --workspace, which cargo run lacks, this reuses the build of the tests.

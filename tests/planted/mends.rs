@@ -3,8 +3,8 @@
 
 use mako_raft::replica::planted::{plant, Bug};
 
-use crate::regressions::{newcomer_has_a_seat, worst_fail_over_ms};
-use crate::sim::plan::{FaultSet, Profile, Request};
+use crate::regressions::{failovers, newcomer_has_a_seat};
+use crate::sim::plan::{Profile, Request};
 use crate::sim::run::run;
 use crate::sim::trace::Detail;
 use crate::sim::transcript::play;
@@ -90,19 +90,21 @@ fn caught_up_by_a_number_of_entries() {
 
 #[test]
 fn submitters_let_in_during_a_campaign_lose_logs() {
-    plant(Some(Bug::LetInDuringCampaign));
-    let found = (5_000..5_020).find_map(|seed| {
+    let violation = |seed| {
         let request =
-            Request { allowed: FaultSet::orderly(), ..Request::new(seed, Profile::Memory) };
+            Request::new(seed, Profile::Calm).tuned("prefer,seek,distance", "watermark,cluster");
         run(request, Detail::Nothing).violation.map(|violation| violation.check)
-    });
+    };
+    plant(Some(Bug::LetInDuringCampaign));
+    let seed = (0..50).find(|&seed| violation(seed).is_some()).expect("a seed finds it");
+    let found = violation(seed);
     plant(None);
-    assert_eq!(found, Some("a hand-over loses nothing"));
+    assert_eq!((found, violation(seed)), (Some("a hand-over loses nothing"), None), "seed {seed}");
 }
 
 #[test]
 fn campaigns_that_cross() {
-    let worst_ms = || [3, 5].map(|voters| worst_fail_over_ms(voters, 5_000, 100));
+    let worst_ms = || [3, 5].map(|voters| failovers(voters, 5_000, 100).0);
     let usual = worst_ms();
     plant(Some(Bug::LetCampaignsCross));
     let crossing = worst_ms();

@@ -69,6 +69,14 @@ bugs! {
     LogsAdvanceCluster,
     SealBeforeCommit,
     IgnoreFailedCall,
+    StartBeforeOpening,
+    ContinueOpenEpoch,
+    HandOverAfterOpening,
+    SaveAtOwnWatermark,
+    // The order of a turn is broken.
+    RefusalAfterLogs,
+    PauseBeforeLogs,
+    RetireBeforeLogs,
     // The host is started, or relied on, too early.
     PublishBeforeStart,
     ResumeBeforeLastBatch,

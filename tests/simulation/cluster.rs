@@ -1,70 +1,52 @@
 //! Several shards of the bank, with transfers between them.
 
-use crate::all_hold;
-use crate::sim::bank::coverage::Situation::*;
-use crate::sim::invariants::checks::{Checked, Violation};
-use crate::sim::plan::{Profile, Request};
-use crate::sim::shards::faults::{self, SERVES_AGAIN};
-use crate::sim::shards::run_with;
-use crate::sim::shards::teller::Mistake;
-use crate::sim::shards::world::{plans, World};
+use crate::script::{bank, serving, status};
+use crate::sim::checks::recovery::bank::{await_service, have_gathered};
+use crate::sim::checks::recovery::finish;
+use crate::sim::checks::{ensure, Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::faults::links::{block, unblock};
+use crate::sim::host::Mistake;
+use crate::sim::operator;
+use crate::sim::plan::{Feature, Plan, Profile, Request};
+use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
-
-#[test]
-fn a_cluster_keeps_its_transfers_whole_and_serves_again() {
-    let coverage = all_hold(Profile::Cluster, 200..250).bank;
-    let situations = [
-        CrossShardTransfer,
-        FailedCall,
-        FencedCall,
-        WorkerWoken,
-        StopAwaitsHelper,
-        PlannedSeal,
-        FaultInEpochChange,
-        RegionLost,
-        ClusterRestored,
-        LossAccepted,
-        UndoneTransfers,
-        Load,
-    ];
-    for situation in situations {
-        assert!(coverage.of(situation) > 0, "{situation:?}: {coverage}");
-    }
-}
+use crate::sim::world::World;
 
 #[test]
 fn a_host_that_breaks_a_rule_is_found() {
     let mistakes = [
-        Mistake::IgnoresHelpers,
-        Mistake::Ties,
-        Mistake::NoFence,
-        Mistake::GoesOnAfterFailure,
-        Mistake::HastyStop,
-        Mistake::KeepsOwnClock,
-        Mistake::NoUndo,
+        (Mistake::IgnoresHelpers, "", 0..100),
+        (Mistake::Ties, "", 0..100),
+        (Mistake::NoFence, "late-calls", 0..100),
+        (Mistake::GoesOnAfterFailure, "late-calls", 0..100),
+        (Mistake::HastyStop, "planned,prefer", 0..100),
+        (Mistake::KeepsOwnClock, "", 0..100),
+        (Mistake::NoUndo, "", 0..100),
     ];
-    for mistake in mistakes {
-        let found = (0..300).find_map(|seed| {
-            let request = Request::new(seed, Profile::Cluster);
-            Some((seed, run_with(request, Detail::Nothing, Some(mistake)).violation?))
-        });
-        let (seed, violation) = found.unwrap_or_else(|| panic!("{mistake:?} is not found"));
-        println!("{mistake:?}: seed {seed}: {violation}");
+    for (mistake, with, mut seeds) in mistakes {
+        let violation = |seed, mistake| {
+            let request =
+                Request::new(seed, Profile::Cluster).tuned(with, "lasting-faults,take-away");
+            run_world(World::new(Plan { mistake, ..Plan::new(request) }, Detail::Nothing)).violation
+        };
+        let seed = seeds.find(|&seed| violation(seed, Some(mistake)).is_some());
+        println!("{mistake:?}: seed {seed:?}");
+        assert_eq!(
+            seed.map(|seed| violation(seed, None)),
+            Some(None),
+            "{mistake:?} at seed {seed:?}"
+        );
     }
 }
 
-/// The regions are 50 ms apart, and all leaders are in one of them.
+/// Two shards, whose regions are 50 ms apart, and whose leaders are in the first.
 fn gathered(seed: u64) -> Result<World, Violation> {
-    let mut plans = plans(seed, None);
-    for plan in &mut plans {
-        (plan.voters, plan.latency_us, plan.apply_us) = (3, 25_000, 1_000);
-    }
-    let mut world = World::new(plans, Detail::Nothing);
-    faults::start(&mut world)?;
-    world.run_us(10_000_000)?;
-    world.expect(SERVES_AGAIN, |it| {
-        it.leaders().is_some_and(|all| all.iter().all(|&id| id == all[0]))
-    })?;
+    let plan = bank(seed, &[Feature::Cluster, Feature::Undo]);
+    let mut world =
+        serving(Plan { shards: 2, cross_permille: 500, latency_us: (12_500, 25_000), ..plan })?;
+    world.run_ms(3_000)?;
+    assert!(have_gathered(&world) && world.executing(0) == Some(0));
     Ok(world)
 }
 
@@ -72,13 +54,10 @@ fn gathered(seed: u64) -> Result<World, Violation> {
 fn no_surviving_replica_loads_a_snapshot_after_the_loss_of_a_leader() -> Checked {
     for seed in 0..4 {
         let mut world = gathered(seed)?;
-        let (leader, loads) = (world.leaders().unwrap()[0], world.count(Load));
-        world.shards[0].kill(leader);
-        assert!(faults::await_service(&mut world, 5_000)?, "seed {seed}");
-        world.run_us(5_000_000)?;
-        assert_eq!(world.count(Load), loads, "seed {seed}");
-        let leaders = world.leaders().unwrap();
-        assert!(leaders.iter().all(|&id| id == leaders[0]), "seed {seed}: {leaders:?}");
+        world.kill(0, "crash");
+        assert!(await_service(&mut world, 5_000)?, "seed {seed}");
+        world.run_ms(5_000)?;
+        assert!(world.count(Count::Load) == 0 && have_gathered(&world), "seed {seed}");
     }
     Ok(())
 }
@@ -86,15 +65,51 @@ fn no_surviving_replica_loads_a_snapshot_after_the_loss_of_a_leader() -> Checked
 #[test]
 fn every_leader_names_the_shard_without_a_majority() -> Checked {
     let mut world = gathered(0)?;
-    let leaders = world.leaders().unwrap();
-    world.shards[1].kill(leaders[1]);
-    world.shards[1].kill((leaders[1] + 1) % 3);
-    world.run_us(10_000_000)?;
-    assert_eq!(world.shards[0].executing(), None);
-    let statuses = world.shards[0].running().filter_map(|it| it.replica.status().cluster);
-    let named: Vec<_> = statuses.filter_map(|it| it.waits_for).collect();
+    world.members(1)[..2].iter().for_each(|&it| world.kill(it, "crash"));
+    world.run_ms(10_000)?;
+    assert_eq!(world.executing(0), None);
+    let named: Vec<_> =
+        world.running(0).filter_map(|it| it.replica.status().cluster?.waits_for).collect();
     assert_eq!(named, [1]);
     Ok(())
+}
+
+#[test]
+fn a_change_of_region_ends_one_epoch() -> Checked {
+    (0..4).try_for_each(change_of_region)
+}
+
+/// A leader that opened the next epoch before it handed over would make its successor end that too.
+pub fn change_of_region(seed: u64) -> Checked {
+    let mut world = gathered(seed)?;
+    let epoch = |world: &World| status(world, 0).cluster.map(|it| it.epoch);
+    let before = epoch(&world);
+    operator::prefer(&mut world, 0, Some(1));
+    world.run_ms(8_000)?;
+    let has_moved = have_gathered(&world) && world.executing(0) == Some(1);
+    ensure(
+        has_moved && epoch(&world) == before.map(|it| it + 1),
+        "a change of region ends one epoch",
+        || format!("{before:?}, then {:?}", epoch(&world)),
+    )
+}
+
+#[test]
+fn a_leader_saves_only_what_every_shard_keeps() -> Checked {
+    (0..4).try_for_each(save_ahead_of_another_shard)
+}
+
+/// Only the leader can save, and the other shard loses its leader at the moment of the pause.
+pub fn save_ahead_of_another_shard(seed: u64) -> Checked {
+    let mut world = gathered(seed)?;
+    world.kill(2, "crash");
+    world.machines[1].defects.saves_fail = true;
+    world.ask(0, |it| it.request_snapshot(false));
+    assert!(world.run_to(Count::Pause, 20_000)?.is_some());
+    world.kill(3, "crash");
+    world.expect("the leader saves", |it| status(it, 0).snapshot.counters.saves > 0)?;
+    world.machines[1].defects.saves_fail = false;
+    finish(&mut world)
 }
 
 #[test]
@@ -105,13 +120,12 @@ fn a_seal_that_never_commits_is_not_used() -> Checked {
 /// A leader ends the epoch when it hears the other shards, but none of its followers. They have more
 /// promises than it knows, so the seal of its successor differs from its own.
 pub fn seal_without_a_majority(seed: u64) -> Checked {
-    let mut world = gathered(seed)?;
-    let (leader, shard) = (world.leaders().unwrap()[0], &mut world.shards[0]);
-    for follower in [(leader + 1) % 3, (leader + 2) % 3] {
-        shard.block(follower, leader, 5_000);
-    }
-    world.run_us(150_000)?;
-    world.shards[0].ask(leader, |it| it.cluster_call_failed(it.status().cluster.unwrap().epoch));
-    world.run_us(6_000_000)?;
-    faults::finish(&mut world, false)
+    let (mut world, paths) = (gathered(seed)?, [(1, 0), (2, 0)]);
+    block(&mut world, &paths);
+    world.run_ms(150)?;
+    world.ask(0, |it| it.cluster_call_failed(it.status().cluster.unwrap().epoch));
+    world.run_ms(5_000)?;
+    unblock(&mut world, &paths);
+    world.run_ms(1_000)?;
+    finish(&mut world)
 }

@@ -1,56 +1,61 @@
 //! Links with a capacity and a queue, under more load than they carry.
 
-use mako_raft::ids::ProcessId;
-use mako_raft::replica::{Limits, Timing};
+use mako_raft::ids::{Level, ProcessId};
+use mako_raft::replica::Limits;
+use mako_raft::types::read::ReadError;
 
-use crate::regressions::step_until;
-use crate::sim::life::Ask;
-use crate::sim::plan::{Plan, Profile, Request};
+use crate::script::{process, started, status, step_until};
+use crate::sim::checks::reads;
+use crate::sim::coverage::Count;
+use crate::sim::operator;
+use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
-use crate::sim::world::World;
+use crate::sim::world::{Software, World};
 
-const SECOND_US: u64 = 1_000_000;
 /// The links carry 1 MB/s, so all sizes are scaled down from those of a real shard.
 const BYTES_PER_S: u64 = 1_000_000;
 
-/// Three voters with a leader, whose load exceeds the capacity of the links.
+/// Three voters under process 0, whose load exceeds the capacity of the links.
 fn overloaded(round_trip_ms: u64, adapts_election: bool, limits: Limits) -> World {
-    let mut plan = Plan::new(Request::new(1, Profile::Calm));
-    (plan.voters, plan.learners, plan.partitions, plan.durable) = (3, 0, 2, false);
-    (plan.designated, plan.preferred) = (Some(ProcessId(0)), Some(ProcessId(0)));
-    plan.timing = Timing { adapts_election, ..Timing::default() };
-    plan.limits = limits;
-    plan.latency_us = (round_trip_ms * 500, round_trip_ms * 500 + 500);
-    (plan.load.gap_us, plan.load.burst, plan.load.long_permille) = (4_000, 16, 0);
-    (plan.load.log_bytes, plan.load.intake_bytes) = (4_000, 1 << 20);
-    let mut world = World::new(plan, Detail::Nothing);
-    let nanos_per_byte = 1_000_000_000 / BYTES_PER_S;
-    world.network.lines.iter_mut().for_each(|line| line.nanos_per_byte = nanos_per_byte);
+    let latency_us = (round_trip_ms * 500, round_trip_ms * 500 + 500);
+    let mut plan =
+        Plan { partitions: 2, preferred: Some(ProcessId(0)), latency_us, ..Plan::fixed(1, &[]) };
+    (plan.timing.adapts_election, plan.limits) =
+        (adapts_election, Limits { queue_bytes: 2 << 20, ..limits });
+    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (4_400, 16, 4_000);
+    let mut world = started(plan);
+    world
+        .network
+        .lines
+        .iter_mut()
+        .for_each(|line| line.nanos_per_byte = 1_000_000_000 / BYTES_PER_S);
     // A router's queue of one round trip.
-    world.network.shared_queue_bytes = round_trip_ms * BYTES_PER_S / 1_000;
-    (0..3).for_each(|process| world.start(process).unwrap());
-    step_until(&mut world, 20_000, |world| world.leader().is_some());
+    (world.network.shared_queue_bytes, world.network.has_timeouts) =
+        (round_trip_ms * BYTES_PER_S / 1_000, false);
+    step_until(&mut world, 20_000, |it| it.leader(0).is_some_and(|it| it.machine == 0));
     world
 }
 
 fn keeps_its_leader(world: &mut World, seconds: u64) -> bool {
-    let (leader, end) = (world.leader().unwrap(), world.now() + seconds * SECOND_US);
-    let term = world.status(leader).term;
-    world.run_until(end).unwrap();
-    world.leader() == Some(leader) && world.status(leader).term == term
+    let term = status(world, 0).term;
+    world.run_ms(1_000 * seconds).unwrap();
+    world.leader(0).is_some_and(|it| it.machine == 0 && it.status.term == term)
 }
 
 /// The leader's links are in full use, and more logs are waiting.
 fn is_saturated(world: &World) -> bool {
-    let leader = &world.lives[world.leader().unwrap()];
-    let peers = leader.replica.peer_views();
-    leader.account.undecided_in_all() > 0
-        && peers.iter().all(|peer| peer.flow.bytes_per_s >= BYTES_PER_S * 8 / 10)
+    let (leader, is_full) = (process(world, 0), |bytes_per_s| bytes_per_s >= BYTES_PER_S * 8 / 10);
+    leader.account().undecided() > 0
+        && leader.replica.peer_views().iter().all(|it| is_full(it.flow.bytes_per_s))
 }
 
 /// One message takes a second, as it does on a real link with 1 % loss.
 fn large_messages() -> Limits {
     Limits { window_min_bytes: 2 << 20, ..Limits::default() }
+}
+
+fn small_messages() -> Limits {
+    Limits { window_min_bytes: 32 << 10, message_bytes: 16 << 10, ..Limits::default() }
 }
 
 /// As in earlier releases: one connection, and a fixed election timeout.
@@ -69,13 +74,10 @@ fn the_same_load_is_harmless_with_a_control_connection() {
 #[test]
 fn overload_fills_the_link_and_causes_no_election() {
     for round_trip_ms in [50, 150, 300] {
-        let (window_min_bytes, message_bytes) = (32 << 10, 16 << 10);
-        let limits = Limits { window_min_bytes, message_bytes, ..Limits::default() };
-        let mut world = overloaded(round_trip_ms, true, limits);
+        let mut world = overloaded(round_trip_ms, true, small_messages());
         assert!(keeps_its_leader(&mut world, 15), "{round_trip_ms} ms");
-        let replica = &world.lives[world.leader().unwrap()].replica;
-        assert_eq!(replica.status().election_ms, 10 * round_trip_ms);
-        for peer in replica.peer_views() {
+        assert_eq!(status(&world, 0).election_ms, 10 * round_trip_ms);
+        for peer in process(&world, 0).replica.peer_views() {
             let limit = peer.flow.limit.map(|limit| limit.to_string());
             assert_eq!(limit.as_deref(), Some("network"), "{round_trip_ms} ms: {peer:?}");
             assert!(peer.flow.bytes_per_s >= BYTES_PER_S * 9 / 10, "{round_trip_ms} ms: {peer:?}");
@@ -86,48 +88,40 @@ fn overload_fills_the_link_and_causes_no_election() {
 /// A lone voter commits without the network, so nothing else would slow its submitters down.
 #[test]
 fn learners_become_voters_although_the_load_of_a_lone_voter_exceeds_their_links() {
-    let limits =
-        Limits { window_min_bytes: 32 << 10, message_bytes: 16 << 10, ..Limits::default() };
-    let mut world = overloaded(50, true, limits);
-    world.plan.load.burst = 4;
-    let leader = world.leader().unwrap();
-    (1..3).for_each(|life| world.kill(life, "crash"));
-    world.run_until(world.now() + 3 * SECOND_US).unwrap();
-    world.ask(leader, Ask::RestoreAlone);
-    step_until(&mut world, 20_000, |world| world.leader().is_some());
-    let before = world.status(leader).log_bytes;
+    let mut world = overloaded(50, true, small_messages());
+    world.cx.plan.load.burst = 4;
+    (1..3).for_each(|machine| world.kill(machine, "crash"));
+    world.run_ms(3_000).unwrap();
+    assert!(operator::force(&mut world, 0));
+    step_until(&mut world, 20_000, |it| it.leader(0).is_some());
+    let before = status(&world, 0).log_bytes;
     assert!(keeps_its_leader(&mut world, 2));
-    let bytes_per_s = (world.status(leader).log_bytes - before) as u64 / 2;
+    let bytes_per_s = (status(&world, 0).log_bytes - before) as u64 / 2;
     assert!(bytes_per_s > BYTES_PER_S, "the load of {bytes_per_s} bytes/s fits the links");
-    (1..3).for_each(|process| world.start(process).unwrap());
+    (1..3).for_each(|machine| world.start(machine));
     assert!(keeps_its_leader(&mut world, 60));
-    assert_eq!(world.status(leader).voters.len(), 3, "{:?}", world.status(leader));
+    assert_eq!(status(&world, 0).voters.len(), 3, "{:?}", status(&world, 0));
 }
 
 #[test]
 fn read_barriers_complete_on_a_saturated_link() {
-    let limits =
-        Limits { window_min_bytes: 32 << 10, message_bytes: 16 << 10, ..Limits::default() };
-    let mut world = overloaded(50, true, limits);
+    let mut world = overloaded(50, true, small_messages());
     assert!(keeps_its_leader(&mut world, 3));
     for _ in 0..20 {
-        (0..3).for_each(|life| world.start_read(life));
+        (0..3).for_each(|machine| reads::start(&mut world, machine));
         assert!(keeps_its_leader(&mut world, 1));
         assert!(is_saturated(&world));
     }
-    assert_eq!((world.reads.succeeded, &world.reads.errors[..]), (60, &[][..]));
+    assert_eq!(world.count(Count::Read), 60);
 }
 
 #[test]
 fn a_read_barrier_fails_if_the_leader_is_of_an_earlier_release() {
-    let mut plan = Plan::new(Request::new(1, Profile::Calm));
-    (plan.voters, plan.learners, plan.designated, plan.preferred) =
-        (3, 0, Some(ProcessId(0)), Some(ProcessId(0)));
-    let mut world = World::new(plan, Detail::Nothing);
-    world.processes[0].is_at_level_2 = true;
-    (0..3).for_each(|process| world.start(process).unwrap());
-    world.run_until(2 * SECOND_US).unwrap();
-    world.start_read(1);
-    world.run_until(3 * SECOND_US).unwrap();
-    assert_eq!(world.reads.errors, [mako_raft::types::read::ReadError::OldLeader]);
+    let mut world = World::new(Plan::fixed(1, &[]), Detail::Nothing);
+    world.machines[0].software = Software::at(Level::HOST_STATE);
+    (0..3).for_each(|machine| world.start(machine));
+    world.run_ms(2_000).unwrap();
+    reads::start(&mut world, 1);
+    world.run_ms(1_000).unwrap();
+    assert_eq!(process(&world, 1).seen.reads.errors, [ReadError::OldLeader]);
 }

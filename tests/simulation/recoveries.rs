@@ -1,127 +1,86 @@
 //! Scripted losses and recoveries, for situations that random faults rarely reach.
 
-use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::Gate;
-use mako_raft::replica::{Limits, Timing};
-use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
+use mako_raft::types::snapshot::DatabaseState;
 
-use crate::regressions::step_until;
-use crate::sim::invariants::settle::SETTLE_TICKS_MAX;
-use crate::sim::plan::{Fault, FaultSet, Load, Plan, Profile, Request};
-use crate::sim::schedule::LifeId;
-use crate::sim::snapshot::plan::HostPlan;
-use crate::sim::trace::Detail;
-use crate::sim::world::World;
-
-const SECOND_US: u64 = 1_000_000;
+use crate::script::{process, started, status, step_until};
+use crate::sim::checks::completeness::has_complete_database;
+use crate::sim::checks::recovery::ledger::SETTLE_MS;
+use crate::sim::faults::links::{around, block, unblock};
+use crate::sim::operator;
+use crate::sim::plan::{Feature, Plan};
+use crate::sim::trace::{Detail, Trace};
+use crate::sim::world::{MachineId, World};
 
 /// Three voters in memory, whose hosts have snapshots and reload after they have stepped down.
 fn plan() -> Plan {
-    let base = Plan::new(Request::new(1, Profile::Calm));
-    Plan {
-        voters: 3,
-        learners: 0,
-        partitions: 1,
-        durable: false,
-        hosts_save: true,
-        hosts_persist: false,
-        host: HostPlan { on_step_down: OnStepDown::Reload, ..HostPlan::SCRIPTED },
-        sleeps: false,
-        timing: Timing::default(),
-        limits: Limits::default(),
-        designated: Some(ProcessId(0)),
-        preferred: None,
-        leaders_change_in_order: false,
-        latency_us: (200, 300),
-        load: Load { gap_us: 50_000, burst: 2, log_bytes: 800, long_permille: 0, ..base.load },
-        single_input_permille: 0,
-        ..base
-    }
+    let mut plan = Plan::fixed(1, &[Feature::Snapshots, Feature::Reload]);
+    plan.load.log_bytes = 800;
+    plan
 }
 
-/// Returns when the shard has served for `seconds`.
 fn serving(plan: Plan, seconds: u64) -> World {
-    let mut world = World::new(plan, Detail::Story);
-    (0..3).for_each(|process| world.start(process).unwrap());
-    step_until(&mut world, 10_000, |world| world.lives[0].account.announced);
-    world.run_until(world.now() + seconds * SECOND_US).unwrap();
+    let mut world = started(plan);
+    step_until(&mut world, 10_000, |it| it.executing(0) == Some(0));
+    world.run_ms(1_000 * seconds).unwrap();
     world
 }
 
-fn restart(world: &mut World, process: u16) -> LifeId {
-    world.kill(world.processes[usize::from(process)].current.unwrap(), "crash");
-    world.run_until(world.now() + SECOND_US).unwrap();
-    world.start(process).unwrap();
-    world.lives.len() - 1
+fn restart(world: &mut World, machine: MachineId) {
+    world.kill(machine, "crash");
+    world.run_ms(1_000).unwrap();
+    world.start(machine);
 }
 
-/// After every turn, the simulator compares a database that is reported as clean with a replay.
+/// The simulator compares a database that is reported as clean with a replay.
 #[test]
 fn a_database_is_not_clean_after_the_first_fragments_of_an_early_log_are_lost() {
-    const FRAGMENT_BYTES: usize = 1_000;
     let mut plan = plan();
-    plan.limits.outbox_bytes = 2 * FRAGMENT_BYTES;
+    let fragment_bytes = plan.load.fragment_bytes;
+    plan.limits.outbox_bytes = 2 * fragment_bytes;
     let mut world = serving(plan, 1);
-    world.load_on = false;
-    let id = restart(&mut world, 0);
-    world.isolate(0, true);
-    step_until(&mut world, 1_000, |world| world.lives[id].gate == Gate::Queue);
+    world.cx.has_load = false;
+    restart(&mut world, 0);
+    let paths = around(&world, &[0]);
+    block(&mut world, &paths);
+    step_until(&mut world, 1_000, |it| process(it, 0).gate() == Gate::Queue);
 
-    assert_eq!(world.lives[id].accept_lengths(0, FRAGMENT_BYTES, &[20 * FRAGMENT_BYTES]), 1);
-    let fragments = world.lives[id].intakes[0].chunks.len();
-    world.run_until(world.now() + 50_000).unwrap();
-    let waiting = world.lives[id].intakes[0].chunks.len();
+    assert!(operator::submit(&mut world, 0, 0, &[20 * fragment_bytes]));
+    let fragments = process(&world, 0).intakes.chunks(0);
+    world.run_ms(50).unwrap();
+    let waiting = process(&world, 0).intakes.chunks(0);
     assert!((1..fragments).contains(&waiting), "{waiting} of {fragments} are in the intake");
 
-    world.isolate(0, false);
-    step_until(&mut world, 100, |world| matches!(world.lives[id].account.totals(), [.., 1]));
-    assert_eq!(world.status(id).snapshot.database, DatabaseState::Diverged);
-    step_until(&mut world, 10_000, |world| {
-        world.status(id).snapshot.database == DatabaseState::Clean
-    });
+    unblock(&mut world, &paths);
+    step_until(&mut world, 100, |it| process(it, 0).account().totals.lost == 1);
+    assert_eq!(status(&world, 0).snapshot.database, DatabaseState::Diverged);
+    step_until(&mut world, 10_000, |it| status(it, 0).snapshot.database == DatabaseState::Clean);
 }
 
 #[test]
 fn a_replica_whose_backlog_kept_overflowing_recovers_when_the_load_stops() {
     // The delay starts at `slow_member_ms` and doubles, so it then exceeds the time to settle.
     const OVERFLOWS: u64 = 4;
-    let mut plan = plan();
+    let mut plan = Plan { part_bytes: 400_000, spill_bytes: 0, ..plan() };
     (plan.timing.slow_member_ms, plan.limits.log_memory_bytes) = (5_000, 16 << 10);
-    (plan.host.part_bytes, plan.host.spill_bytes) = (400_000, 0);
     let mut world = serving(plan, 5);
     // The backlog fills faster than this link can carry a snapshot.
     world.network.lines[2].nanos_per_byte = 20_000;
-    let id = restart(&mut world, 2);
-    let end_us = world.now() + 120 * SECOND_US;
-    while world.status(id).snapshot.counters.failed_loads < OVERFLOWS {
-        assert!(world.now() < end_us, "{:?}", world.status(id).snapshot);
-        world.run_until(world.now() + 100_000).unwrap();
-    }
-    let failures = world.trace.text().lines().filter(|it| it.contains("snapshot load failed"));
-    let failures: Vec<&str> = failures.collect();
+    world.cx.trace = Trace::new(Detail::Story);
+    restart(&mut world, 2);
+    assert!(world
+        .poll(120_000, |it| status(it, 2).snapshot.counters.failed_loads >= OVERFLOWS)
+        .unwrap());
+    let failures: Vec<&str> =
+        world.cx.trace.text().lines().filter(|it| it.contains("snapshot load failed")).collect();
     assert!(
         !failures.is_empty() && failures.iter().all(|it| it.contains("backlog")),
         "{failures:?}"
     );
-    assert!(!world.has_complete_database(&world.lives[id]));
+    assert!(!has_complete_database(&world, process(&world, 2)));
 
-    world.load_on = false;
-    world.run_until(world.now() + SETTLE_TICKS_MAX * 10_000).unwrap();
-    assert!(world.has_complete_database(&world.lives[id]));
-    assert_eq!(world.status(id).snapshot.database, DatabaseState::Clean);
-}
-
-#[test]
-fn a_rescue_that_begins_just_before_the_faults_stop_is_completed() {
-    let has_late_rescue = |seed| {
-        let allowed = FaultSet::default().with(Fault::Restore);
-        let request = Request { seed, profile: Profile::Rescue, allowed };
-        let mut plan = Plan { request, faults: allowed, durable: true, ..plan() };
-        (plan.start_ms, plan.faults_ms, plan.fault_gap_ms) = (vec![0; 3], 1_000, 1_500);
-        plan.load.gap_us = 500_000;
-        let mut world = World::new(plan, Detail::Nothing);
-        world.run().unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-        world.has_had_late_rescue
-    };
-    assert!((0..200).any(has_late_rescue), "no rescue has outlasted the wait for a restart");
+    world.cx.has_load = false;
+    world.run_ms(SETTLE_MS).unwrap();
+    assert!(has_complete_database(&world, process(&world, 2)));
+    assert_eq!(status(&world, 2).snapshot.database, DatabaseState::Clean);
 }

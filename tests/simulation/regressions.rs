@@ -2,60 +2,55 @@
 
 use std::cell::Cell;
 
-use mako_raft::ids::ProcessId;
-use mako_raft::replica::{Limits, Timing};
+use mako_raft::replica::output::Role;
+use mako_raft::types::snapshot::DatabaseState;
 
-use crate::sim::network::Line;
-use crate::sim::plan::{Plan, Profile, Request};
+use crate::script::{bank, process, serving, started, status, step_until};
+use crate::sim::checks::recovery::finish;
+use crate::sim::checks::{ensure, Checked};
+use crate::sim::faults::{strike, Fault};
+use crate::sim::operator;
+use crate::sim::plan::{Feature, Plan};
+use crate::sim::process::Process;
+use crate::sim::situations::Situation;
+use crate::sim::table::Set;
 use crate::sim::trace::Detail;
-use crate::sim::world::World;
+use crate::sim::world::network::Line;
+use crate::sim::world::{MachineId, World};
 
-/// The log grows by some thousand entries a second, so followers are always further behind than a number of entries that means
-/// "keeps up" while nothing happens.
+/// The log grows by thousands of entries a second, so a follower is always many entries behind.
 #[test]
 fn a_learner_that_keeps_up_with_a_fast_log_becomes_a_voter() {
     assert!(newcomer_has_a_seat());
 }
 
-/// Whether the third process votes two seconds after its start, where both followers are on slow lines.
+/// Whether the third process votes two seconds after its start, with both followers on slow lines.
 pub fn newcomer_has_a_seat() -> bool {
     let mut world = fast_log_and_a_newcomer(6, 60_000);
     world.network.lines[1] = world.network.lines[2];
-    let leader = world.leader().expect("it leads");
-    world.run_until(1_500_000).unwrap();
-    let far = world.status(leader).last.0;
-    world.run_until(1_620_000).unwrap();
-    assert!(world.status(leader).last.0 - far > 200, "the log does not grow fast enough to mean anything");
-    world.run_until(3_000_000).unwrap();
-    let newcomer = world.processes[2].current.expect("it runs");
-    world.has_seat(newcomer)
+    world.run_ms(500).unwrap();
+    let before = status(&world, 0).last.0;
+    world.run_ms(120).unwrap();
+    assert!(status(&world, 0).last.0 - before > 200, "the log does not grow fast enough");
+    world.run_ms(1_380).unwrap();
+    process(&world, 2).has_seat()
 }
 
-/// Two of three under load, and the third, whose messages take `way_us`, just started.
-pub fn fast_log_and_a_newcomer(partitions: u32, way_us: u64) -> World {
-    let mut plan = Plan::new(Request::new(1, Profile::Calm));
-    (plan.voters, plan.learners, plan.partitions, plan.durable) = (3, 0, partitions, false);
-    (plan.designated, plan.preferred) = (Some(ProcessId(0)), None);
-    (plan.timing, plan.limits) = (Timing::default(), Limits::default());
-    plan.latency_us = (200, 300);
-    plan.load.gap_us = 1_000;
-    plan.load.burst = 1;
-    plan.load.log_bytes = 40;
-    plan.load.long_permille = 0;
-    plan.callback_us = 1;
-    plan.single_input_permille = 0;
+/// Two of three are under load, and the third, whose messages take `way_us`, has just started.
+pub fn fast_log_and_a_newcomer(partitions: usize, way_us: u64) -> World {
+    let mut plan = Plan { partitions, apply_us: 1, ..Plan::fixed(1, &[]) };
+    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (1_200, 1, 40);
     let mut world = World::new(plan, Detail::Nothing);
-    world.network.lines[2] = Line { latency_low_us: way_us, latency_high_us: way_us + 1_000, nanos_per_byte: 1 };
-    world.start(0).unwrap();
-    world.start(1).unwrap();
-    world.run_until(1_000_000).unwrap();
-    assert!(world.leader().is_some(), "two of three form and elect");
-    world.start(2).unwrap();
+    world.network.lines[2] = Line { low_us: way_us, high_us: way_us + 1_000, nanos_per_byte: 1 };
+    (0..2).for_each(|machine| world.start(machine));
+    world.run_ms(1_000).unwrap();
+    assert_eq!(world.executing(0), Some(0));
+    world.start(2);
     world
 }
 
-/// No message was in the way and nobody was slow: a leader is there after one timeout, whoever asked at the same time.
-pub const FAIL_OVER_MS_MAX: u64 = 600;
+/// Without delays or losses there is a leader after one timeout, whoever has campaigned at once.
+const FAILOVER_MS_MAX: u64 = 600;
 
 #[test]
 fn two_of_three_that_campaign_at_once_elect_one_of_them() {
@@ -68,62 +63,147 @@ fn some_of_five_that_campaign_at_once_elect_one_of_them() {
 }
 
 fn simultaneous_campaigns_elect_one(voters: u16) {
-    let results = [1_000, 5_000, 20_000].map(|way_us| fail_overs(voters, way_us, 100));
-    println!("the longest failover in ms, and the contested elections: {results:?}");
-    assert!(results.iter().all(|&(ms, _)| ms < FAIL_OVER_MS_MAX), "{results:?}");
+    let results = [1_000, 5_000, 20_000].map(|way_us| failovers(voters, way_us, 100));
+    assert!(results.iter().all(|&(ms, _)| ms < FAILOVER_MS_MAX), "{results:?}");
     assert!(results.iter().any(|&(_, contested)| contested > 0), "no campaigns were simultaneous");
 }
 
-/// The longest time without a leader, when leaders die one after the other in a shard whose clocks tick at the same moments
-/// and whose messages are `way_us` on their way.
-#[allow(dead_code, reason = "the tests of the planted bugs call it")]
-pub fn worst_fail_over_ms(voters: u16, way_us: u64, deaths: u64) -> u64 {
-    fail_overs(voters, way_us, deaths).0
-}
-
-/// Also returns the number of elections that had several candidates at once.
-fn fail_overs(voters: u16, way_us: u64, deaths: u64) -> (u64, u64) {
-    let mut plan = Plan::new(Request::new(1, Profile::Calm));
-    (plan.voters, plan.learners, plan.partitions, plan.durable) = (voters, 0, 1, false);
-    (plan.designated, plan.preferred) = (Some(ProcessId(0)), None);
-    (plan.timing, plan.limits) = (Timing { adapts_election: false, ..Timing::default() }, Limits::default());
-    plan.latency_us = (way_us, way_us);
-    plan.single_input_permille = 0;
-    plan.sleeps = false;
+/// Leaders die one after the other in a shard whose clocks tick at the same moments. Returns the
+/// longest time without a leader, and the number of elections with several candidates at once.
+pub fn failovers(voters: u16, way_us: u64, deaths: u64) -> (u64, u64) {
+    let mut plan =
+        Plan { voters, latency_us: (way_us, way_us), ..Plan::fixed(1, &[Feature::Wakeful]) };
+    plan.timing.adapts_election = false;
     let tick_us = plan.timing.tick_ms * 1_000;
-    let mut world = World::new(plan, Detail::Nothing);
-    world.load_on = false;
-    (0..voters).for_each(|process| world.start(process).unwrap());
-    let (mut worst_us, mut contested) = (0, 0);
+    let mut world = started(plan);
+    (world.cx.has_load, world.network.has_timeouts) = (false, false);
+    let (mut worst_ms, mut contested) = (0, 0);
     for death in 0..deaths {
-        let everybody_votes = |world: &World| {
-            let mut lives = world.processes.iter().map(|process| process.current);
-            world.leader().is_some() && lives.all(|life| life.is_some_and(|life| world.has_seat(life)))
-        };
-        step_until(&mut world, tick_us, everybody_votes);
+        step_until(&mut world, tick_us, |it| {
+            it.leader(0).is_some() && it.all_running().all(Process::has_seat)
+        });
         // Between two heartbeats, at another moment each time.
-        world.run_until(world.now() + 100_000 + death * 7_001).unwrap();
-        let (leader, died_us) = (world.leader().expect("it leads"), world.now());
-        let process = world.lives[leader].process;
+        world.run_us(100_000 + death * 7_001 % 150_000).unwrap();
+        let leader = world.leader(0).unwrap().machine;
         world.kill(leader, "crash");
         let is_contested = Cell::new(false);
-        step_until(&mut world, 1_000, |world| {
-            let candidates = world.current_lives().filter(|life| life.replica.status().role == "candidate");
+        worst_ms = worst_ms.max(step_until(&mut world, 1_000, |world| {
+            let candidates = world.all_running().filter(|it| it.replica.role() == Role::Candidate);
             is_contested.set(is_contested.get() || candidates.count() > 1);
-            world.leader().is_some()
-        });
+            world.leader(0).is_some()
+        }));
         contested += u64::from(is_contested.get());
-        worst_us = worst_us.max(world.now() - died_us);
-        world.run_until(world.now().next_multiple_of(tick_us)).unwrap();
-        world.start(process).unwrap();
+        world.run_us(world.now().next_multiple_of(tick_us) - world.now()).unwrap();
+        world.start(leader);
     }
-    (worst_us / 1_000, contested)
+    (worst_ms, contested)
 }
 
-pub fn step_until(world: &mut World, step_us: u64, done: impl Fn(&World) -> bool) {
-    let until_us = world.now() + 20_000_000;
-    while !done(world) {
-        assert!(world.now() < until_us, "in vain");
-        world.run_until(world.now() + step_us).unwrap();
+#[test]
+fn a_follower_that_returns_under_a_new_leader_continues_from_its_own_log() -> Checked {
+    (0..4).try_for_each(restart_under_a_new_leader)
+}
+
+/// The leader's Raft log is compacted, and the follower has acknowledged nothing to it.
+pub fn restart_under_a_new_leader(seed: u64) -> Checked {
+    let mut plan = Plan::fixed(seed, &[Feature::Disks, Feature::Snapshots, Feature::Pause]);
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (16 << 10, 8 << 10);
+    let mut world = serving(plan)?;
+    step_until(&mut world, 10_000, |it| it.all_running().all(|it| it.holdings.start > 0));
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    let log_start =
+        |it: &World| it.cx.shards[0].log.milestones.last_log_start(process(it, 0).lineage);
+    let before = log_start(&world);
+    world.freeze(process(&world, 2).id);
+    operator::prefer(&mut world, 0, Some(1));
+    step_until(&mut world, 10_000, |it| it.executing(0) == Some(1));
+    world.kill(2, "crash");
+    world.start(2);
+    world.run_ms(5_000)?;
+    ensure(log_start(&world) == before, "a follower that has the log gets no log start", || {
+        world.summary()
+    })?;
+    world.cx.has_load = true;
+    finish(&mut world)
+}
+
+/// The logs that wait in its queues need more memory than a transfer may add to the Raft log.
+#[test]
+fn a_leader_whose_callback_hangs_hands_over_although_its_queues_are_full() {
+    let mut plan = Plan::fixed(1, &[]);
+    (plan.limits.log_memory_bytes, plan.limits.queue_bytes) = (16 << 10, 32 << 10);
+    (plan.timing.slow_member_ms, plan.load.gap_us, plan.load.log_bytes) = (1_000, 10_000, 800);
+    let mut world = started(plan);
+    step_until(&mut world, 10_000, |it| it.executing(0) == Some(0));
+    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+    step_until(&mut world, 10_000, |it| {
+        process(it, 1).is_executing() || process(it, 2).is_executing()
+    });
+    assert!(process(&world, 0).account().totals.accepted > 0);
+}
+
+/// Plays `script` on three undeclared hosts with small Raft logs on disk. It returns a machine whose
+/// disk then hangs for good. That must lead to `situation`, and the others must still compact.
+fn compacts_beside_a_hung_disk(
+    situation: Situation,
+    script: fn(&mut World) -> MachineId,
+) -> Checked {
+    let mut plan = Plan::fixed(1, &[Feature::Disks, Feature::Snapshots]);
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (16 << 10, 64 << 10);
+    plan.timing.slow_member_ms = 1_000;
+    let mut world = serving(plan)?;
+    let hung = script(&mut world);
+    world.awaited = Set::of(&[situation]);
+    assert!(world.for_good(|world| strike(world, Fault::HungDisk, hung))?);
+    let end = status(&world, hung).last.0;
+    world.expect("the others compact", |it| {
+        it.all_running().all(|it| it.machine == hung || it.holdings.start > end)
+    })?;
+    assert!(!world.awaited.has(situation));
+    finish(&mut world)
+}
+
+#[test]
+fn the_only_snapshot_on_a_hung_disk_does_not_hold_back_compaction() -> Checked {
+    compacts_beside_a_hung_disk(Situation::SnapshotOnHungDisk, |world| {
+        let saver = |world: &World| {
+            world.all_running().find(|it| it.status.snapshot.stored.is_some()).map(|it| it.machine)
+        };
+        world.ask(0, |it| it.request_snapshot(false));
+        step_until(world, 50, |it| saver(it).is_some());
+        saver(world).unwrap()
+    })
+}
+
+#[test]
+fn a_former_leader_saves_in_place_of_a_clean_replica_with_a_hung_disk() -> Checked {
+    compacts_beside_a_hung_disk(Situation::SaverOnHungDisk, |world| {
+        world.cx.has_load = false;
+        world.run_ms(2_000).unwrap();
+        operator::prefer(world, 0, Some(1));
+        step_until(world, 10_000, |it| it.executing(0) == Some(1));
+        world.run_ms(3_000).unwrap();
+        assert_eq!(process(world, 0).replica.database_state(), DatabaseState::Speculative);
+        world.cx.has_load = true;
+        2
+    })
+}
+
+/// The new files of the other processes still name the removed ones in `raft.moved_from`.
+#[test]
+fn a_process_that_the_files_have_removed_does_not_hold_back_the_host_format() -> Checked {
+    let mut reached = 0;
+    for seed in 0..6 {
+        let mut world =
+            serving(Plan { voters: 5, ..bank(seed, &[Feature::Formats, Feature::Disks]) })?;
+        assert!(strike(&mut world, Fault::Move, 0)?);
+        world.expect("the files change", |it| !it.cx.shards[0].is_moving)?;
+        reached += usize::from(world.members(0).len() < 5);
+        world.kill(0, "crash");
+        world.start(0);
+        finish(&mut world)?;
     }
+    assert!(reached > 0, "no shard has shrunk");
+    Ok(())
 }

@@ -6,107 +6,52 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use sim::plan::{FaultSet, Profile, Request, FAULTS, PROFILES};
-use sim::run::{run, Figures, Outcome, SNAPSHOT_FIGURES};
+use sim::coverage::{Count, Coverage, Pairs};
+use sim::faults::Fault;
+use sim::plan::{Choice, Feature, Known, Plan, Profile, Request};
+use sim::run::{run, run_world, Outcome};
+use sim::situations::Situation;
+use sim::table::{Listed, Set};
 use sim::trace::Detail;
+use sim::world::World;
 
 /// What the command line asks for.
-struct Wish {
-    seed: Option<u64>,
-    first: u64,
-    seeds: u64,
+struct Options {
+    /// With the first seed.
+    request: Request,
+    is_single: bool,
+    seeds: Option<u64>,
     limit: Option<Duration>,
-    profile: Profile,
-    allowed: FaultSet,
     transcript: Option<String>,
-    /// A file for one hash of each seed's trace, to compare two versions.
     hashes: Option<String>,
-    /// A scenario's file.
+    /// The file for what the seeds have not reached.
+    coverage: Option<String>,
     play: Option<String>,
 }
 
 fn main() -> ExitCode {
-    let wish = match parse(std::env::args().skip(1)) {
-        Ok(wish) => wish,
+    if std::env::args().any(|it| it == "--help") {
+        println!("{}", usage());
+        return ExitCode::SUCCESS;
+    }
+    let options = match parse(std::env::args().skip(1)) {
+        Ok(options) => options,
         Err(text) => {
             eprintln!("{text}\n\n{}", usage());
             return ExitCode::from(2);
         }
     };
-    // A panic of the code under test is reported with its seed; its own message would only tear the progress line.
+    // A panic of the code under test is reported with its seed.
     std::panic::set_hook(Box::new(|_| {}));
-    match (&wish.play, wish.seed) {
+    let result = match (&options.play, &options.hashes) {
         (Some(path), _) => play(path),
-        (None, Some(seed)) => one(&wish, seed),
-        (None, None) => wish.hashes.as_ref().map_or_else(|| many(&wish), |path| hash_traces(&wish, path)),
-    }
-}
-
-fn usage() -> String {
-    let profiles: Vec<_> = PROFILES.iter().map(|&(_, name)| name).collect();
-    let faults: Vec<_> = FAULTS.iter().map(|&(_, name)| name).collect();
-    format!(
-        "simulate [--seeds N] [--first S] [--minutes M] [--seed S] [--profile P] [--without F,F] [--only F,F] [--transcript FILE]\n\
-         simulate [--seeds N] [--first S] [--profile P] --hashes FILE\n\
-         simulate --play SCENARIO\n\
-         profiles: {}\nfaults: {}",
-        profiles.join(", "),
-        faults.join(", ")
-    )
-}
-
-fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Wish, String> {
-    let mut wish = Wish {
-        seed: None,
-        first: 0,
-        seeds: 200,
-        limit: None,
-        profile: Profile::Default,
-        allowed: FaultSet::all(),
-        transcript: None,
-        hashes: None,
-        play: None,
+        (_, Some(path)) => hash_traces(&options, path),
+        _ if options.is_single => run_one(&options),
+        _ => run_many(&options),
     };
-    let mut seeds_given = false;
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().ok_or(format!("{name} needs a value"))?;
-        let number = || value.parse::<u64>().map_err(|_| format!("{name}: {value} is not a number"));
-        match name.as_str() {
-            "--seed" => wish.seed = Some(number()?),
-            "--first" => wish.first = number()?,
-            "--seeds" => (wish.seeds, seeds_given) = (number()?, true),
-            "--minutes" => wish.limit = Some(Duration::from_secs(60 * number()?)),
-            "--profile" => wish.profile = Profile::named(&value).ok_or(format!("no profile is called {value}"))?,
-            "--without" => {
-                wish.allowed = faults(&value)?.into_iter().fold(wish.allowed, FaultSet::without);
-            }
-            "--only" => {
-                wish.allowed = faults(&value)?.into_iter().fold(FaultSet::default(), FaultSet::with);
-            }
-            "--transcript" => wish.transcript = Some(value),
-            "--hashes" => wish.hashes = Some(value),
-            "--play" => wish.play = Some(value),
-            _ => return Err(format!("{name} is unknown")),
-        }
-    }
-    if wish.limit.is_some() && !seeds_given {
-        wish.seeds = u64::MAX;
-    }
-    Ok(wish)
-}
-
-fn faults(names: &str) -> Result<Vec<sim::plan::Fault>, String> {
-    names.split(',').map(|name| FaultSet::named(name).ok_or(format!("no fault is called {name}"))).collect()
-}
-
-/// Prints what the commands of a scenario lead to now.
-fn play(path: &str) -> ExitCode {
-    let played = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"));
-    match played.and_then(|text| sim::transcript::play(&text)) {
-        Ok(text) => {
-            print!("{text}");
-            ExitCode::SUCCESS
-        }
+    match result {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
         Err(text) => {
             eprintln!("{text}");
             ExitCode::FAILURE
@@ -114,108 +59,177 @@ fn play(path: &str) -> ExitCode {
     }
 }
 
-fn one(wish: &Wish, seed: u64) -> ExitCode {
-    let request = Request { seed, profile: wish.profile, allowed: wish.allowed };
-    let outcome = run(request, Detail::Everything);
-    report(&outcome, wish.transcript.as_deref());
-    if outcome.violation.is_some() {
-        return ExitCode::FAILURE;
-    }
-    println!("seed {seed}: all invariants hold; {}", describe(&outcome.figures));
-    ExitCode::SUCCESS
+fn names<T: Listed>() -> String {
+    T::ALL.iter().map(|it| it.name()).collect::<Vec<_>>().join(", ")
 }
 
-fn many(wish: &Wish) -> ExitCode {
-    let started = Instant::now();
-    let terminal = std::io::stderr().is_terminal();
-    let mut total = Figures::default();
-    let mut failed = 0;
-    let mut done = 0;
-    for seed in (wish.first..).take(usize::try_from(wish.seeds).unwrap_or(usize::MAX)) {
-        if wish.limit.is_some_and(|limit| started.elapsed() > limit) {
-            break;
-        }
-        let request = Request { seed, profile: wish.profile, allowed: wish.allowed };
-        let outcome = run(request, Detail::Nothing);
-        total.add(&outcome.figures);
-        done += 1;
-        if outcome.violation.is_some() {
-            failed += 1;
-            if terminal {
-                eprint!("\r\x1b[K");
+fn usage() -> String {
+    format!(
+        "simulate [--seeds N] [--first S] [--minutes M] [--coverage FILE] [--hashes FILE] [CHOICE]\n\
+         simulate --seed S [--transcript FILE] [CHOICE]\n\
+         simulate --play SCENARIO\n\
+         CHOICE: [--profile P] [--with NAME,NAME] [--without NAME,NAME] [--only FAULT,FAULT]\n\n\
+         profiles: {}\n\nfeatures: {}\n\nfaults: {}\n\nknown failures: {}",
+        names::<Profile>(),
+        names::<Feature>(),
+        names::<Fault>(),
+        names::<Known>(),
+    )
+}
+
+fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
+    let mut options = Options {
+        request: Request::new(0, Profile::Default),
+        is_single: false,
+        seeds: None,
+        limit: None,
+        transcript: None,
+        hashes: None,
+        coverage: None,
+        play: None,
+    };
+    while let Some(name) = arguments.next() {
+        let value = arguments.next().ok_or(format!("{name} needs a value"))?;
+        let number =
+            || value.parse::<u64>().map_err(|_| format!("{name}: {value} is not a number"));
+        let request = &mut options.request;
+        match name.as_str() {
+            "--seed" => (request.seed, options.is_single) = (number()?, true),
+            "--first" => request.seed = number()?,
+            "--seeds" => options.seeds = Some(number()?),
+            "--minutes" => options.limit = Some(Duration::from_secs(number()?.saturating_mul(60))),
+            "--profile" => {
+                request.profile =
+                    Profile::named(&value).ok_or(format!("no profile is called {value}"))?
             }
-            // Once more, with everything written down.
-            report(&run(request, Detail::Everything), None);
-        }
-        if terminal {
-            eprint!("\r\x1b[K{done} seeds, {failed} failed, {} s", started.elapsed().as_secs());
-            let _ = std::io::stderr().flush();
+            "--with" => request.with = request.with.and(&value)?,
+            "--without" => request.without = request.without.and(&value)?,
+            "--only" => {
+                let only = Choice::default().and(&value)?.faults;
+                request.without.faults = Fault::ALL
+                    .iter()
+                    .copied()
+                    .filter(|&it| !only.has(it))
+                    .fold(request.without.faults, Set::with);
+            }
+            "--transcript" => options.transcript = Some(value),
+            "--hashes" => options.hashes = Some(value),
+            "--coverage" => options.coverage = Some(value),
+            "--play" => options.play = Some(value),
+            _ => return Err(format!("{name} is unknown")),
         }
     }
-    if terminal {
+    Ok(options)
+}
+
+impl Options {
+    fn requests(&self) -> impl Iterator<Item = Request> + '_ {
+        let count = self.seeds.unwrap_or(if self.limit.is_some() { u64::MAX } else { 200 });
+        let started = Instant::now();
+        (self.request.seed..self.request.seed.saturating_add(count))
+            .take_while(move |_| self.limit.is_none_or(|limit| started.elapsed() < limit))
+            .map(|seed| Request { seed, ..self.request })
+    }
+}
+
+fn write(path: &str, text: &str) -> Result<(), String> {
+    std::fs::write(path, text).map_err(|error| format!("{path}: {error}"))
+}
+
+/// Prints what the commands of a scenario lead to now.
+fn play(path: &str) -> Result<bool, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    print!("{}", sim::transcript::play(&text)?);
+    Ok(true)
+}
+
+fn run_one(options: &Options) -> Result<bool, String> {
+    let outcome = run(options.request, Detail::Everything);
+    let name =
+        format!("simulation-{}-{}.txt", outcome.request.profile.name(), outcome.request.seed);
+    let temporary =
+        outcome.violation.as_ref().map(|_| std::env::temp_dir().join(name).display().to_string());
+    report(&outcome);
+    if let Some(path) = options.transcript.clone().or(temporary) {
+        write(&path, &outcome.trace)?;
+        println!("transcript: {path}");
+    }
+    println!("features: {:?}\nfaults: {:?}", outcome.features, outcome.faults);
+    if outcome.violation.is_none() {
+        println!("seed {}: all invariants hold; {}", outcome.request.seed, outcome.coverage);
+    }
+    Ok(outcome.violation.is_none())
+}
+
+/// The command repeats the failure and writes its transcript.
+fn report(outcome: &Outcome) {
+    if let Some(violation) = &outcome.violation {
+        println!("{} | {:.600}", outcome.request.command(), violation.to_string());
+    }
+}
+
+fn run_many(options: &Options) -> Result<bool, String> {
+    let (started, is_terminal) = (Instant::now(), std::io::stderr().is_terminal());
+    let (mut total, mut pairs, mut done, mut failed) =
+        (Coverage::default(), Pairs::default(), 0, 0);
+    let mut awaited = options.coverage.as_ref().map_or(Set::default(), |_| Set::of(Situation::ALL));
+    let mut lines = String::new();
+    for request in options.requests() {
+        let mut world = World::new(Plan::new(request), Detail::Nothing);
+        world.awaited = awaited;
+        let outcome = run_world(world);
+        total.add(&outcome.coverage);
+        pairs.add(outcome.features, outcome.faults);
+        for situation in awaited.iter().filter(|&it| !outcome.awaited.has(it)) {
+            lines +=
+                &format!("seed {} reaches {situation:?}: {}\n", request.seed, situation.name());
+        }
+        (done, failed, awaited) =
+            (done + 1, failed + u64::from(outcome.violation.is_some()), outcome.awaited);
+        if is_terminal {
+            eprint!("\r\x1b[K");
+        }
+        report(&outcome);
+        if is_terminal {
+            eprint!("{done} seeds, {failed} failed, {} s", started.elapsed().as_secs());
+            _ = std::io::stderr().flush();
+        }
+    }
+    if is_terminal {
         eprintln!();
     }
-    let rate = total.ticks as f64 / started.elapsed().as_secs_f64();
-    println!("{done} seeds, {failed} failed; {}; {rate:.0} ticks/s", describe(&total));
-    if failed > 0 {
-        return ExitCode::FAILURE;
+    let rate = total.simulated_ms as f64 / 1_000.0 / started.elapsed().as_secs_f64();
+    println!("{done} seeds, {failed} failed; {total}; {rate:.0} simulated seconds per second");
+    let possible = Pairs::possible();
+    let missing: Vec<String> = possible
+        .all()
+        .filter(|&it| !pairs.has(it))
+        .map(|(one, other)| format!("no seed has {one} with {other}\n"))
+        .collect();
+    let count = possible.all().count();
+    println!("{} of {count} possible pairs of features and faults have met; --coverage FILE lists the others", count - missing.len());
+    if let Some(path) = &options.coverage {
+        lines.extend(awaited.iter().map(|it| format!("no seed reaches {it:?}: {}\n", it.name())));
+        lines.extend(
+            Count::ALL
+                .iter()
+                .filter(|&&it| total.of(it) == 0)
+                .map(|it| format!("no {}\n", it.name())),
+        );
+        write(path, &(lines + &missing.concat()))?;
     }
-    ExitCode::SUCCESS
+    Ok(failed == 0)
 }
 
-/// Writes a line for each seed. It changes if any event, delivery or fault differs, or occurs at another microsecond.
-fn hash_traces(wish: &Wish, path: &str) -> ExitCode {
-    let line = |seed| {
-        let outcome = run(Request { seed, profile: wish.profile, allowed: wish.allowed }, Detail::Story);
-        let text = format!("{}{:?}", outcome.trace, outcome.figures);
-        format!("{} {seed} {:016x}\n", wish.profile.name(), twox_hash::XxHash3_64::oneshot(text.as_bytes()))
+/// Writes a line for each seed. It changes if any event, delivery or fault differs, or occurs at
+/// another microsecond.
+fn hash_traces(options: &Options, path: &str) -> Result<bool, String> {
+    let line = |request: Request| {
+        let outcome = run(request, Detail::Story);
+        let hash = twox_hash::XxHash3_64::oneshot(
+            format!("{}{:?}", outcome.trace, outcome.coverage).as_bytes(),
+        );
+        format!("{} {} {hash:016x}\n", request.profile.name(), request.seed)
     };
-    let lines: String = (wish.first..wish.first + wish.seeds).map(line).collect();
-    if let Err(error) = std::fs::write(path, lines) {
-        eprintln!("{path}: {error}");
-        return ExitCode::FAILURE;
-    }
-    ExitCode::SUCCESS
-}
-
-/// The line that repeats a failure, and its transcript in a file.
-fn report(outcome: &Outcome, transcript: Option<&str>) {
-    let name = format!("simulation-{}-{}.txt", outcome.request.profile.name(), outcome.request.seed);
-    let path = match (transcript, &outcome.violation) {
-        (Some(path), _) => path.into(),
-        (None, Some(_)) => std::env::temp_dir().join(name),
-        (None, None) => return,
-    };
-    let written = match std::fs::write(&path, &outcome.trace) {
-        Ok(()) => format!("transcript: {}", path.display()),
-        Err(error) => format!("no transcript: {}: {error}", path.display()),
-    };
-    if let Some(violation) = &outcome.violation {
-        println!("{} | {violation} | {written}", outcome.request.command());
-    } else {
-        println!("{written}");
-    }
-}
-
-fn describe(figures: &Figures) -> String {
-    let snapshots: Vec<String> =
-        figures.snapshots.iter().zip(SNAPSHOT_FIGURES).map(|(count, name)| format!("{count} {name}")).collect();
-    format!(
-        "{} ticks, {} lives, {} faults, {} leaderships, {} logs accepted, {} delivered, {} lost, {} simulated seconds; {}",
-        figures.ticks,
-        figures.lives,
-        figures.faults,
-        figures.leaderships,
-        figures.accepted,
-        figures.delivered,
-        figures.lost,
-        figures.simulated_ms / 1_000,
-        if figures.bank != Default::default() {
-            figures.bank.to_string()
-        } else if figures.situations != Default::default() {
-            figures.situations.to_string()
-        } else {
-            snapshots.join(", ")
-        }
-    )
+    write(path, &options.requests().map(line).collect::<String>()).map(|()| true)
 }

@@ -1,37 +1,33 @@
-//! The deterministic simulator: a whole shard in one thread, from one seed, on the real `replica/`.
+//! The deterministic simulator: one to four shards in one thread, from one seed.
 //!
-//! Open `world.rs` first (the loop over events), then `plan.rs` (what a seed stands for), `faults.rs`
-//! and `invariants/`.
+//! - `run.rs`: the course of a run. Read this first
+//! - `plan/`: the features and faults that a seed draws, and the profiles that weight them
+//! - `world/`: the machines, the network and the loop over events
+//! - `process/`: one incarnation: the real replica and driver, and the threads around them
+//! - `host/`: the applications
+//! - `faults/`, `operator/`: what happens to them
+//! - `checks/`: what must hold
+//! - `coverage.rs`, `situations.rs`: what the runs have reached
+//! - `transcript.rs`: scripted runs
 
-// Two programs share this module, the tests and the command: each uses its part of it.
+// The tests and the command each use only a part of this module.
 #![allow(dead_code)]
 
-pub mod bank;
-pub mod bridge;
-pub mod careless;
+#[macro_use]
+pub mod table;
+
+pub mod checks;
 pub mod condense;
+pub mod coverage;
 pub mod describe;
-pub mod disk;
 pub mod faults;
-pub mod features;
-pub mod figure8;
-pub mod invariants;
-pub mod life;
-pub mod load;
-pub mod membership;
-pub mod moving;
-pub mod network;
+pub mod host;
 pub mod operator;
 pub mod plan;
-pub mod profiles;
+pub mod process;
 pub mod random;
-pub mod reads;
-pub mod replacing;
 pub mod run;
-pub mod schedule;
-pub mod shards;
-pub mod snapshot;
+pub mod situations;
 pub mod trace;
 pub mod transcript;
-pub mod turn;
 pub mod world;

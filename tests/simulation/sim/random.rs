@@ -50,6 +50,18 @@ impl Random {
         items[self.below(items.len())]
     }
 
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.below(last + 1));
+        }
+    }
+
+    /// One of `items`, if there is any.
+    pub fn choose<T>(&mut self, items: impl IntoIterator<Item = T>) -> Option<T> {
+        let mut items: Vec<T> = items.into_iter().collect();
+        (!items.is_empty()).then(|| items.swap_remove(self.below(items.len())))
+    }
+
     /// A number in `low..=high` whose logarithm is about even: small ones are as likely as large ones.
     pub fn scale(&mut self, low: u64, high: u64) -> u64 {
         let steps = (high / low.max(1)).max(1).ilog2() as u64;

@@ -1,28 +1,30 @@
-//! Scenarios a person can read: a text file of commands, each followed by everything that happened.
+//! Scenarios that a person can read: a file of commands, each followed by everything that happened.
 //!
-//! A line that begins with `> ` is a command, `#` a comment; what stands between is what the shard did,
-//! in order, without times; deliveries in a row are one line. A test plays the commands again and compares the whole text.
+//! A line that begins with `> ` is a command, and one with `#` is a comment. The others are what the
+//! shard did, in order and without times. A test plays the commands again and compares the whole text.
 
 use mako_raft::ids::ProcessId;
 use mako_raft::replica::output::{Gate, WaitsFor};
 use mako_raft::replica::RestoreOrder;
-use mako_raft::types::snapshot::{Activity, OnStepDown, Progress};
+use mako_raft::types::snapshot::{Activity, Progress};
 
-use super::invariants::checks::Violation;
+use super::checks::account::Totals;
+use super::checks::snapshots::describe_database;
+use super::checks::Violation;
 use super::condense::condense;
-use super::life::Ask;
-use super::plan::{Plan, Profile, Request};
-use super::schedule::{Event, LifeId};
-use super::snapshot::faults::Damage;
-use super::snapshot::plan::HostPlan;
+use super::faults::{disks, links, processes};
+use super::operator;
+use super::plan::{Feature, Plan};
+use super::process::Process;
+use super::table::Set;
 use super::trace::Detail;
-use super::world::{World, FOREVER_US};
+use super::world::disk::Damage;
+use super::world::{self, LifeId, MachineId, Software, World};
+
+type Answer = Result<Vec<String>, String>;
 
 /// A command must show its effect within this time, simulated.
 const WAIT_MS_MAX: u64 = 20_000;
-
-/// Shorter than a message's way, so that what was just sent has not arrived.
-const ACCEPTANCE_STEP_US: u64 = 20;
 
 /// Plays the commands of a scenario; returns its whole text as it should be.
 pub fn play(text: &str) -> Result<String, String> {
@@ -45,9 +47,11 @@ pub fn play(text: &str) -> Result<String, String> {
             continue;
         }
         let world = player.as_mut().ok_or_else(|| place("the first command is `shard`".into()))?;
-        let before = world.trace.text().len();
-        let answer = obey(world, &words).map_err(place)?;
-        let happened: Vec<String> = world.trace.text()[before..].lines().map(plain).collect();
+        let before = world.cx.trace.text().len();
+        let answer = obey(world, &words)
+            .and_then(|it| world.violation().map_or(Ok(it), |it| Err(told(it))))
+            .map_err(place)?;
+        let happened: Vec<String> = world.cx.trace.text()[before..].lines().map(plain).collect();
         for line in condense(happened.iter().map(String::as_str)) {
             out.push_str(&line);
             out.push('\n');
@@ -91,305 +95,303 @@ fn name_numbers(text: &str) -> String {
     out
 }
 
-/// `shard voters=3 learners=0 partitions=1 designated=p0 preferred=p0 durable`, or `os` for logs on disk with that durability;
-/// `quick-ends` where all learn within a millisecond that a process has ended; `reckless` where more is lost than a shard tolerates, so that it may form twice.
+/// `shard voters=3 learners=0 partitions=1 designated=p0 preferred=p0 durable`, or `os` for logs on disk
+/// with that durability. With `quick-ends`, all learn within a millisecond that a process has ended.
+/// `reckless` allows a second lineage, and `seed` changes the delays.
 fn shard(words: &[&str]) -> Result<World, String> {
-    let mut plan = Plan::new(Request::new(1, Profile::Calm));
-    plan.voters = 3;
-    plan.learners = 0;
-    plan.partitions = 1;
-    (plan.durable, plan.os, plan.sleeps, plan.hosts_save) = (false, false, false, false);
-    plan.hosts_persist = false;
-    plan.host = HostPlan::SCRIPTED;
-    plan.leaders_change_in_order = false;
-    plan.designated = Some(ProcessId(0));
-    plan.preferred = Some(ProcessId(0));
-    plan.timing = mako_raft::replica::Timing { commit_wait_us: 0, ..mako_raft::replica::Timing::default() };
-    plan.limits = mako_raft::replica::Limits::default();
-    plan.latency_us = (200, 300);
-    plan.load.fragment_bytes = 1_000;
-    plan.load.intake_bytes = 1 << 20;
-    plan.callback_us = 50;
-    plan.disk_us = 500;
-    plan.single_input_permille = 0;
-    let mut quick_ends = false;
+    use Feature::*;
+    let mut plan =
+        Plan { preferred: Some(ProcessId(0)), apply_us: 50, ..Plan::fixed(1, &[Wakeful]) };
+    plan.timing.commit_wait_us = 0;
+    let mut features = vec![Wakeful];
     for word in words {
         let (key, value) = word.split_once('=').unwrap_or((word, ""));
-        let number = || value.parse::<u64>().map_err(|_| format!("{word}: not a number"));
         match key {
-            "voters" => plan.voters = number()? as u16,
-            "learners" => plan.learners = number()? as u16,
-            "partitions" => plan.partitions = number()? as u32,
-            "designated" => plan.designated = some_process(value)?,
-            "preferred" => plan.preferred = some_process(value)?,
-            "log-memory" => plan.limits.log_memory_bytes = number()? as usize,
-            "log-disk" => plan.limits.log_disk_bytes = number()?,
-            "recovered-tail" => plan.tail_bytes = Some(number()?),
-            "absent-ms" => plan.timing.absent_ms = number()?,
-            "slow-member-ms" => plan.timing.slow_member_ms = number()?,
-            "commit-wait-ms" => plan.timing.commit_wait_us = number()? * 1_000,
-            "quick-ends" => quick_ends = true,
-            "saving-hosts" => plan.hosts_save = true,
-            "reload" => plan.host.on_step_down = OnStepDown::Reload,
-            "pause" => plan.host.can_pause = true,
-            "part-bytes" => plan.host.part_bytes = number()?,
-            "durable" => plan.durable = true,
-            "os" => (plan.durable, plan.os) = (true, true),
-            "reckless" => plan.request.profile = Profile::Reckless,
+            "seed" => plan.request.seed = number(value)?,
+            "voters" => plan.voters = number(value)? as u16,
+            "learners" => plan.learners = number(value)? as u16,
+            "partitions" => plan.partitions = number(value)? as usize,
+            "designated" => plan.designated = some_machine(value)?.map(|it| ProcessId(it as u16)),
+            "preferred" => plan.preferred = some_machine(value)?.map(|it| ProcessId(it as u16)),
+            "log-memory" => plan.limits.log_memory_bytes = number(value)? as usize,
+            "log-disk" => plan.limits.log_disk_bytes = number(value)?,
+            "recovered-tail" => plan.tail_bytes = Some(number(value)?),
+            "absent-ms" => plan.timing.absent_ms = number(value)?,
+            "slow-member-ms" => plan.timing.slow_member_ms = number(value)?,
+            "commit-wait-ms" => plan.timing.commit_wait_us = number(value)? * 1_000,
+            "part-bytes" => plan.part_bytes = number(value)?,
+            "quick-ends" => {}
+            "saving-hosts" => features.push(Snapshots),
+            "reload" => features.push(Reload),
+            "pause" => features.push(Pause),
+            "durable" => features.push(Disks),
+            "os" => features.extend([Disks, Unsynced]),
+            "reckless" => features.push(Reckless),
             _ => return Err(format!("shard does not know {word}")),
         }
     }
-    let mut world = World::new(plan, Detail::Story);
-    world.load_on = false;
-    world.network.tells_late = !quick_ends;
+    let mut world = World::new(Plan { features: Set::of(&features), ..plan }, Detail::Story);
+    world.cx.has_load = false;
+    (world.network.tells_late, world.network.has_timeouts) =
+        (!words.contains(&"quick-ends"), false);
     Ok(world)
 }
 
-fn some_process(word: &str) -> Result<Option<ProcessId>, String> {
-    if word == "none" {
-        return Ok(None);
-    }
-    process(word).map(|process| Some(ProcessId(process)))
+fn number(word: &str) -> Result<u64, String> {
+    word.parse().map_err(|_| format!("{word} is no number"))
 }
 
-fn process(word: &str) -> Result<u16, String> {
-    word.strip_prefix('p').and_then(|number| number.parse().ok()).ok_or(format!("{word} is no process"))
+fn some_machine(word: &str) -> Result<Option<MachineId>, String> {
+    (word != "none").then(|| machine(word)).transpose()
 }
 
-fn obey(world: &mut World, words: &[&str]) -> Result<Vec<String>, String> {
-    match *words {
-        ["start", "a", "twin", "of", who] => {
-            let process = process(who)?;
-            let older = life(world, who)?;
-            let place = &mut world.processes[process as usize];
-            (place.twin, place.current) = (Some(older), None);
-            world.start(process).map_err(told)?;
-        }
-        ["start", "an", "earlier", "version", "of", ref who @ ..] => start(world, who, true)?,
-        ["start", ref who @ ..] => start(world, who, false)?,
-        ["end", "the", "older", "twin", "of", who] => {
-            let older = world.processes[process(who)? as usize].twin.ok_or(format!("{who} has no twin"))?;
-            world.kill(older, "the older twin is stopped");
-        }
-        ["end", "the", "newer", "twin", "of", who] => {
-            let newer = life(world, who)?;
-            world.end_newer_twin(newer);
-        }
-        ["continue", "the", "older", "twin", "of", who] => {
-            let older = world.processes[process(who)? as usize].twin.ok_or(format!("{who} has no twin"))?;
-            world.resume(older);
-        }
-        ["run", ms, "ms"] => run(world, ms.parse().map_err(|_| format!("{ms} is no number"))?)?,
-        ["wait", "until", who, "leads"] => wait(world, process(who)?, |world, life| world.lives[life].account.announced)?,
-        ["wait", "until", who, "has", slots, "logs"] => {
-            let slots: u64 = slots.parse().map_err(|_| format!("{slots} is no number"))?;
-            wait(world, process(who)?, move |world, life| world.lives[life].workers[0].told.0 >= slots)?;
-        }
-        ["wait", "until", who, "accepts", "a", "lineage"] => {
-            let process = process(who)?;
-            wait_in_steps(world, process, ACCEPTANCE_STEP_US, |world, life| world.lives[life].accepted_a_lineage)?;
-        }
-        ["wait", "until", who, "votes"] => {
-            wait(world, process(who)?, |world, life| world.has_seat(life))?;
-        }
-        ["wait", "until", who, "is", "connected", "to", other] => {
-            let other = ProcessId(process(other)?);
-            wait(world, process(who)?, |world, life| world.status(life).connected.contains(&other))?;
-        }
-        ["wait", "until", who, "hands", "over"] => {
-            wait(world, process(who)?, |world, life| world.lives[life].gate == Gate::Hold)?;
-        }
-        ["submit", who, count, "logs"] => return submit(world, who, count, 40),
-        ["submit", who, count, "logs", "of", bytes, "bytes"] => {
-            return submit(world, who, count, bytes.parse().map_err(|_| format!("{bytes} is no number"))?);
-        }
-        ["submit", who, count, "logs", "of", bytes, "bytes", "one", "by", "one"] => {
-            let bytes = bytes.parse().map_err(|_| format!("{bytes} is no number"))?;
-            for _ in 0..count.parse().map_err(|_| format!("{count} is no number"))? {
-                submit(world, who, "1", bytes)?;
-                run(world, 1)?;
-            }
-        }
-        ["crash", who] => world.kill(life(world, who)?, "crash"),
-        ["crash", who, "before", "it", "writes"] => {
-            world.processes[process(who)? as usize].disk.drop_pending();
-            world.kill(life(world, who)?, "crash");
-        }
-        ["wipe", "the", "disk", "of", who] => world.processes[process(who)? as usize].disk.wipe(),
-        ["damage", "the", "log", "of", who] => world.processes[process(who)? as usize].disk.damage(),
-        ["save", "the", "disk", "of", who] => world.processes[process(who)? as usize].disk.save(),
-        ["put", "the", "disk", "of", who, "back"] => {
-            let place = &mut world.processes[process(who)? as usize];
-            if place.current.is_some() {
-                return Err(format!("{who} runs"));
-            }
-            place.disk.put_back()?;
-        }
-        ["cut", "the", "power", "of", who] => {
-            let place = &mut world.processes[process(who)? as usize];
-            if place.current.is_some() {
-                return Err(format!("{who} runs"));
-            }
-            place.disk.cut_power(&mut world.random);
-        }
-        ["slow", "the", "disk", "of", who, "by", ms, "ms"] => {
-            let ms: u64 = ms.parse().map_err(|_| format!("{ms} is no number"))?;
-            world.processes[process(who)? as usize].disk_delay_us = ms * 1_000;
-        }
-        ["slow", "the", "clock", "of", who, times, "times"] => {
-            let times: u64 = times.parse().map_err(|_| format!("{times} is no number"))?;
-            let now = world.now();
-            world.lives_mut(life(world, who)?).clock.set_pace(now, 1_000_000 / times.max(1));
-        }
-        ["stop", who] => {
-            let target = life(world, who)?;
-            world.pause(target, FOREVER_US);
-        }
-        ["continue", who] => {
-            let target = life(world, who)?;
-            world.resume(target);
-        }
-        ["cut", from, "->", to] => world.network.block(process(from)?, process(to)?),
-        ["mend", from, "->", to] => {
-            let (from, to) = (process(from)?, process(to)?);
-            world.network.unblock(from, to, &mut world.schedule);
-        }
-        ["isolate", who] => world.isolate(process(who)?, true),
-        ["join", who] => world.isolate(process(who)?, false),
-        ["break", "connections", "of", who] => {
-            let target = life(world, who)?;
-            for conn in world.network.open_conns(|conn| conn.ends.contains(&target)) {
-                world.network.close(conn, &mut world.schedule);
-            }
-        }
-        ["block", "callback", "of", who] => world.lives_mut(life(world, who)?).workers[0].blocked = true,
-        ["free", "callback", "of", who] => {
-            let target = life(world, who)?;
-            world.lives[target].workers[0].blocked = false;
-            world.schedule.after(0, Event::ApplyWorker(target, 0));
-        }
-        ["prefer", whom, "by", who] => {
-            let whom = some_process(whom)?.map(|process| process.0);
-            ask(world, who, Ask::Prefer(whom))?;
-        }
-        ["upgrade", who] => ask(world, who, Ask::Seek)?,
-        ["goodbye", who] => ask(world, who, Ask::Goodbye)?,
-        ["end", "drain", "of", who] => ask(world, who, Ask::Abandon)?,
-        ["drain", "of", who] => {
-            let life = &world.lives[life(world, who)?];
-            let word = if life.replica.drain_is_hopeless() { "is over" } else { "goes on" };
-            return Ok(vec![format!("{who}  the drain {word}, with {} logs undecided", life.account.undecided_in_all())]);
-        }
-        ["restore", "alone", who] => ask(world, who, Ask::RestoreAlone)?,
-        ["order", who, "to", "restore", survivor] => {
-            let target = life(world, survivor)?;
-            let lineage = world.lives[target].lineage.ok_or(format!("{survivor} belongs to no lineage"))?;
-            let order = RestoreOrder { survivor: ProcessId(process(survivor)?), lineages: vec![lineage] };
-            world.processes[process(who)? as usize].restore = Some(order);
-        }
-        ["adopt", who] => ask(world, who, Ask::Adopt)?,
-        ["execute", "a", "transaction", "on", who] => world.lives_mut(life(world, who)?).execute(0, 40),
-        ["zero", "the", "snapshot", "of", who] => {
-            let disk = &mut world.processes[process(who)? as usize].disk;
-            disk.damage_snapshot(Damage::Zeroed, &mut world.host_random).ok_or(format!("{who} has no snapshot"))?;
-        }
-        ["wait", "until", who, "has", "fetched", "half"] => wait(world, process(who)?, |world, life| {
-            let is_half = |it: &Progress| it.activity == Activity::Fetching && it.total_bytes.is_some_and(|all| 2 * it.bytes >= all);
-            world.status(life).snapshot.progress.iter().any(is_half)
-        })?,
-        ["databases"] => return Ok(world.current_lives().map(|life| world.describe_database(life.id)).collect()),
-        ["status"] => return Ok(status(world)),
-        _ => return Err(format!("no command is called {words:?}")),
-    }
-    Ok(Vec::new())
+fn machine(word: &str) -> Result<MachineId, String> {
+    word.strip_prefix('p')
+        .and_then(|number| number.parse().ok())
+        .ok_or(format!("{word} is no process"))
 }
 
-fn start(world: &mut World, who: &[&str], is_old: bool) -> Result<(), String> {
-    for word in who {
-        let process = process(word)?;
-        world.processes[process as usize].is_old = is_old;
-        world.start(process).map_err(told)?;
-    }
-    Ok(())
+fn life(world: &World, who: &str) -> Result<LifeId, String> {
+    world.machines.get(machine(who)?).and_then(|it| it.process).ok_or(format!("{who} does not run"))
+}
+
+fn twin(world: &World, who: &str) -> Result<LifeId, String> {
+    world.machines[machine(who)?].twin.ok_or(format!("{who} has no twin"))
 }
 
 fn told(violation: Violation) -> String {
     violation.to_string()
 }
 
-fn life(world: &World, who: &str) -> Result<LifeId, String> {
-    let process = process(who)?;
-    world.processes.get(process as usize).and_then(|place| place.current).ok_or(format!("{who} does not run"))
-}
-
-fn ask(world: &mut World, who: &str, ask: Ask) -> Result<(), String> {
-    let target = life(world, who)?;
-    world.ask(target, ask);
-    run(world, 1)
-}
-
-fn run(world: &mut World, ms: u64) -> Result<(), String> {
-    world.run_until(world.now() + ms * 1_000).map_err(told)
-}
-
-fn wait(world: &mut World, process: u16, done: impl Fn(&World, LifeId) -> bool) -> Result<(), String> {
-    wait_in_steps(world, process, 1_000, done)
-}
-
-fn wait_in_steps(
-    world: &mut World,
-    process: u16,
-    step_us: u64,
-    done: impl Fn(&World, LifeId) -> bool,
-) -> Result<(), String> {
-    for _ in 0..WAIT_MS_MAX * 1_000 / step_us {
-        if world.processes[process as usize].current.is_some_and(|life| done(world, life)) {
-            return Ok(());
+fn obey(world: &mut World, words: &[&str]) -> Answer {
+    match *words {
+        ["run", ms, "ms"] => world.run_ms(number(ms)?).map_err(told)?,
+        ["wait", "until", who, ref condition @ ..] => wait(world, machine(who)?, condition)?,
+        ["submit", who, count, "logs"] => return submit(world, who, number(count)?, 40),
+        ["submit", who, count, "logs", "of", bytes, "bytes"] => {
+            return submit(world, who, number(count)?, number(bytes)?)
         }
-        world.run_until(world.now() + step_us).map_err(told)?;
+        ["submit", who, count, "logs", "of", bytes, "bytes", "one", "by", "one"] => {
+            for _ in 0..number(count)? {
+                submit(world, who, 1, number(bytes)?)?;
+                world.run_ms(1).map_err(told)?;
+            }
+        }
+        ["execute", "a", "transaction", "on", who] => {
+            world.with(machine(who)?, |threads, _| {
+                threads.host.ledger_mut().map(|it| it.execute(0, 40))
+            });
+        }
+        ["drain", "of", who] => {
+            let life = &world.lives[life(world, who)?];
+            let word = if life.replica.drain_is_hopeless() { "is over" } else { "goes on" };
+            return Ok(vec![format!(
+                "{who}  the drain {word}, with {} logs undecided",
+                life.account().undecided()
+            )]);
+        }
+        ["databases"] => {
+            return Ok(world.all_running().map(|it| describe_database(world, it)).collect())
+        }
+        ["status"] => return Ok(world.all_running().map(status).collect()),
+        _ if control_process(world, words)? || inject(world, words)? => {}
+        _ => {
+            give_command(world, words)?;
+            world.run_ms(1).map_err(told)?;
+        }
     }
-    Err(format!("in vain; so far:\n{}", world.trace.text()))
+    Ok(Vec::new())
 }
 
-fn submit(world: &mut World, who: &str, count: &str, bytes: usize) -> Result<Vec<String>, String> {
-    let count: usize = count.parse().map_err(|_| format!("{count} is no number"))?;
-    let target = life(world, who)?;
-    let fragment = world.plan.load.fragment_bytes;
-    let accepted = world.lives[target].accept_lengths(0, fragment, &vec![bytes; count]);
-    world.plan_turn(target);
-    if accepted == count as u64 {
-        return Ok(Vec::new());
+/// Returns whether the command is one of these.
+fn control_process(world: &mut World, words: &[&str]) -> Result<bool, String> {
+    match *words {
+        ["start", "a", "twin", "of", who] => {
+            let place = &mut world.machines[machine(who)?];
+            place.twin = place.process.take();
+            world.start(machine(who)?);
+        }
+        ["start", "an", "earlier", "version", "of", ref all @ ..] => {
+            start(world, all, Software::FIRST)?
+        }
+        ["start", ref all @ ..] => start(world, all, Software::CURRENT)?,
+        ["end", "the", "older", "twin", "of", who] => {
+            world.end(twin(world, who)?, "the older twin is stopped")
+        }
+        ["end", "the", "newer", "twin", "of", who] => {
+            processes::end_newer_twin(world, machine(who)?)
+        }
+        ["continue", "the", "older", "twin", "of", who] => world.thaw(twin(world, who)?),
+        ["crash", who] => world.end(life(world, who)?, "crash"),
+        ["crash", who, "before", "it", "writes"] => {
+            world.machines[machine(who)?].storage.disk.drop_pending();
+            world.end(life(world, who)?, "crash");
+        }
+        ["stop", who] => world.freeze(life(world, who)?),
+        ["continue", who] => world.thaw(life(world, who)?),
+        ["order", who, "to", "restore", survivor] => {
+            let life = &world.lives[life(world, survivor)?];
+            let lineage = life.lineage.ok_or(format!("{survivor} belongs to no lineage"))?;
+            world.machines[machine(who)?].restore =
+                Some(RestoreOrder { survivor: life.me, lineages: vec![lineage] });
+        }
+        _ => return Ok(false),
     }
-    Ok(vec![format!("{who}  refuses: {:?}", world.lives[target].gate)])
+    Ok(true)
 }
 
-fn status(world: &World) -> Vec<String> {
-    let line = |life: &super::life::Life| {
-        let status = life.replica.status();
-        let names = |list: &[ProcessId]| list.iter().map(|p| format!("p{}", p.0)).collect::<Vec<_>>().join(" ");
-        let [accepted, own, foreign, lost] = life.account.totals();
-        let waits = match status.waits_for {
-            WaitsFor::Nothing => String::new(),
-            what => format!("; waits for {what}"),
-        };
-        let counters = [
-            ("leaving", u64::from(status.leaving)),
-            ("lost accepted", u64::from(status.lost_accepted)),
-            ("restored", u64::from(status.restored)),
-            ("refused messages", status.refused_messages),
-            ("absent", status.absent.len() as u64),
-            ("foreign", status.foreign as u64),
-            ("first in memory", if status.first_in_memory.0 > 1 { status.first_in_memory.0 } else { 0 }),
-        ];
-        let counted = counters.iter().filter(|(_, count)| *count > 0).map(|(name, count)| format!("; {name} {count}"));
-        let waits = waits + &counted.collect::<String>();
-        format!(
-            "p{}  {}, voters [{}], learners [{}]; accepted {accepted}, delivered {own} own and {foreign} others', lost {lost}{waits}",
-            life.process,
-            status.role,
-            names(&status.voters),
-            names(&status.learners),
-        )
+/// Returns whether the command is a fault, or the end of one.
+fn inject(world: &mut World, words: &[&str]) -> Result<bool, String> {
+    match *words {
+        ["wipe", "the", "disk", "of", who] => drop(world.wipe(machine(who)?)),
+        ["damage", "the", "log", "of", who] => world.machines[machine(who)?].storage.disk.damage(),
+        ["save", "the", "disk", "of", who] => {
+            let place = &mut world.machines[machine(who)?];
+            place.copy = Some(place.disk().copy());
+        }
+        ["put", "the", "disk", "of", who, "back"] => {
+            let place = &mut world.machines[machine(who)?];
+            let copy = place.copy.as_ref().filter(|_| place.process.is_none());
+            place.storage.disk = copy.ok_or(format!("{who} runs, or has no copy"))?.copy();
+        }
+        ["cut", "the", "power", "of", who] if life(world, who).is_err() => {
+            world.machines[machine(who)?].storage.disk.cut_power(&mut world.cx.random);
+        }
+        ["zero", "the", "snapshot", "of", who] => {
+            disks::damage_file(world, machine(who)?, Damage::Zeroed)
+                .then_some(())
+                .ok_or(format!("{who} has no snapshot"))?;
+        }
+        ["slow", "the", "disk", "of", who, "by", ms, "ms"] => {
+            world.machines[machine(who)?].defects.disk_delay_us = 1_000 * number(ms)?;
+        }
+        ["slow", "the", "clock", "of", who, times, "times"] => {
+            let (id, now) = (life(world, who)?, world.now());
+            world.lives[id].clock.set_pace(now, 1_000_000 / number(times)?.max(1));
+        }
+        ["cut", from, "->", to] => links::block(world, &[(machine(from)?, machine(to)?)]),
+        ["mend", from, "->", to] => links::unblock(world, &[(machine(from)?, machine(to)?)]),
+        ["isolate", who] => links::block(world, &links::around(world, &[machine(who)?])),
+        ["join", who] => links::unblock(world, &links::around(world, &[machine(who)?])),
+        ["break", "connections", "of", who] => {
+            let id = life(world, who)?;
+            world::links::reset(world, |it| it.lives.contains(&id));
+        }
+        [verb @ ("block" | "free"), "callback", "of", who] => {
+            let id = life(world, who)?;
+            world.lives[id].applier.set_blocked(0, verb == "block");
+            world.wake(id);
+        }
+        _ => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn give_command(world: &mut World, words: &[&str]) -> Result<(), String> {
+    let at = machine(words.last().unwrap_or(&""))?;
+    match *words {
+        ["prefer", whom, "by", _] => _ = operator::prefer(world, at, some_machine(whom)?),
+        ["upgrade", _] => _ = operator::seek_leadership(world, at),
+        ["restore", "alone", _] => _ = operator::force(world, at),
+        ["adopt", _] => _ = operator::adopt(world, at),
+        ["goodbye", _] => {
+            world.cx.tell(at, || "is asked: Goodbye".into());
+            world.with(at, |threads, _| threads.shut_down());
+        }
+        ["end", "drain", "of", _] => {
+            world.cx.tell(at, || "is asked: Abandon".into());
+            world.with(at, |threads, _| threads.end_drain());
+        }
+        _ => return Err(format!("no command is called {words:?}")),
+    }
+    Ok(())
+}
+
+fn start(world: &mut World, all: &[&str], software: Software) -> Result<(), String> {
+    for who in all {
+        world.machines[machine(who)?].software = software;
+        world.start_as_it_is(machine(who)?);
+    }
+    Ok(())
+}
+
+fn wait(world: &mut World, who: MachineId, condition: &[&str]) -> Result<(), String> {
+    let holds: Box<dyn Fn(&Process) -> bool> = match *condition {
+        ["leads"] => Box::new(Process::is_announced),
+        ["votes"] => Box::new(Process::has_seat),
+        ["hands", "over"] => Box::new(|it| it.gate() == Gate::Hold),
+        ["accepts", "a", "lineage"] => Box::new(|it| it.seen.has_accepted_lineage),
+        ["has", slots, "logs"] => {
+            let slots = number(slots)?;
+            Box::new(move |it| it.applier.told(0).0 >= slots)
+        }
+        ["is", "connected", "to", other] => {
+            let other = ProcessId(machine(other)? as u16);
+            Box::new(move |it| it.status.connected.contains(&other))
+        }
+        ["has", "fetched", "half"] => {
+            let is_half = |it: &Progress| {
+                it.activity == Activity::Fetching
+                    && it.total_bytes.is_some_and(|all| 2 * it.bytes >= all)
+            };
+            Box::new(move |it| it.status.snapshot.progress.iter().any(is_half))
+        }
+        _ => return Err(format!("no condition is called {condition:?}")),
     };
-    world.current_lives().map(line).collect()
+    // An acceptance must not have arrived yet when the next command follows.
+    let step_us = if condition[0] == "accepts" { 20 } else { 1_000 };
+    for _ in 0..WAIT_MS_MAX * 1_000 / step_us {
+        if let Some(id) = world.machines[who].process {
+            world.lives[id].refresh_status(true, world.cx.schedule.now);
+            if holds(&world.lives[id]) {
+                return Ok(());
+            }
+        }
+        world.run_us(step_us).map_err(told)?;
+    }
+    Err(format!("in vain; so far:\n{}", world.cx.trace.text()))
+}
+
+fn submit(world: &mut World, who: &str, count: u64, bytes: u64) -> Answer {
+    let id = life(world, who)?;
+    let is_accepted =
+        operator::submit(world, machine(who)?, 0, &vec![bytes as usize; count as usize]);
+    Ok((!is_accepted)
+        .then(|| format!("{who}  refuses: {:?}", world.lives[id].gate()))
+        .into_iter()
+        .collect())
+}
+
+fn status(life: &Process) -> String {
+    let (status, Totals { accepted, own, foreign, lost }) =
+        (life.replica.status(), life.account().totals);
+    let names = |list: &[ProcessId]| {
+        list.iter().map(|it| format!("p{}", it.0)).collect::<Vec<_>>().join(" ")
+    };
+    let waits = (status.waits_for != WaitsFor::Nothing)
+        .then(|| format!("; waits for {}", status.waits_for));
+    let counters = [
+        ("leaving", u64::from(status.leaving)),
+        ("lost accepted", u64::from(status.lost_accepted)),
+        ("restored", u64::from(status.restored)),
+        ("refused messages", status.refused_messages),
+        ("absent", status.absent.len() as u64),
+        ("foreign", status.foreign as u64),
+        (
+            "first in memory",
+            if status.first_in_memory.0 > 1 { status.first_in_memory.0 } else { 0 },
+        ),
+    ];
+    let counted = counters
+        .iter()
+        .filter(|(_, count)| *count > 0)
+        .map(|(name, count)| format!("; {name} {count}"));
+    format!(
+        "p{}  {}, voters [{}], learners [{}]; accepted {accepted}, delivered {own} own and {foreign} others', lost {lost}{}",
+        life.machine,
+        status.role,
+        names(&status.voters),
+        names(&status.learners),
+        waits.into_iter().chain(counted).collect::<String>(),
+    )
 }

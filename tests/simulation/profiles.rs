@@ -1,0 +1,174 @@
+//! Ranges of seeds: every check holds in them, and they reach what their profiles are for.
+
+use std::ops::Range;
+
+use crate::sim::coverage::{Count, Coverage, Pairs};
+use crate::sim::faults::Fault;
+use crate::sim::plan::{Feature, Plan, Profile, Request};
+use crate::sim::run::{run, run_world, Outcome};
+use crate::sim::situations::Situation;
+use crate::sim::table::{Listed, Set};
+use crate::sim::trace::Detail;
+use crate::sim::world::World;
+
+fn passed(outcome: Outcome) -> Outcome {
+    if let Some(violation) = &outcome.violation {
+        panic!("{} | {violation}", outcome.request.command());
+    }
+    outcome
+}
+
+fn holds(profile: Profile, seeds: Range<u64>, counts: &[Count]) -> Coverage {
+    let mut total = Coverage::default();
+    for seed in seeds {
+        total.add(&passed(run(Request::new(seed, profile), Detail::Nothing)).coverage);
+    }
+    let missing: Vec<_> = counts.iter().filter(|&&it| total.of(it) == 0).collect();
+    assert!(missing.is_empty(), "no {missing:?} in {total}");
+    total
+}
+
+macro_rules! profiles {
+    ($($name:ident: $profile:ident, $seeds:expr, $($count:ident),*;)*) => {
+        $(#[test]
+        fn $name() {
+            holds(Profile::$profile, $seeds, &[$(Count::$count),*]);
+        })*
+    };
+}
+
+// A seed draws the same features in every profile that allows them, so the ranges differ.
+profiles! {
+    anything_together: Default, 0..40, Takeover, Load, Compaction, CoreTested, PromiseTested;
+    logs_in_memory: Memory, 40..70, Lost, Load, Read, Compressed;
+    logs_on_disk: Durable, 70..95, Compaction, ReplaySkipped, DamageFound;
+    more_is_lost_than_a_shard_tolerates: Reckless, 100..140, ForcedCluster, Lost;
+    a_survivor_forces_a_new_cluster: Rescue, 140..165, ForcedCluster;
+    members_return_from_old_copies: OldCopy, 170..195, Forgotten, LossWatched;
+    every_voter_is_replaced: Replaced, 200..220, Load;
+    the_files_change: Moving, 220..240, Election;
+    hosts_save_and_load: Snapshots, 240..290, Save, Reload, Pause, LastResort, FailedCallback, DamageFound;
+    members_change: Members, 290..325, Addition, Move, Removal;
+    only_some_replicas_have_a_disk: Mixed, 330..355, Compaction, Load;
+    faults_stay_outside_a_working_core: Sick, 360..380, CoreTested;
+    the_last_database_is_adopted: Adoption, 0..20, Candidate, Adoption;
+    the_operator_is_careless: Careless, 0..150, Init, TwoLeaders, Renumbering, RestoredLeader, NameGained;
+    the_bank_fails_over: Bank, 400..460, DroppedLog, SplitLog, Spilled, DependentSnapshot, OldHostLeads, HostFormat;
+    a_database_replays_wrongly: Doubt, 460..480, EqualCheck, Outvoting;
+    a_replica_is_taken_away_with_permission: Promise, 480..510, PromiseTested;
+    the_bank_undoes: Undo, 510..545, UndoneTransfers, FailedUndo, StartAfterUndo, CrashInUndo;
+    shards_form_a_cluster: Cluster, 550..580, CrossShardTransfer, Seal, PlannedSeal, FencedCall, FaultInEpochChange;
+}
+
+#[test]
+fn a_calm_shard_loses_nothing() {
+    let total = holds(Profile::Calm, 0..25, &[Count::Strike, Count::Delivered]);
+    assert_eq!(total.of(Count::Lost), 0);
+}
+
+#[test]
+fn a_seed_always_has_the_same_trace() {
+    for (seed, profile) in
+        [(1, Profile::Default), (2, Profile::Careless), (3, Profile::Bank), (4, Profile::Cluster)]
+    {
+        let [one, again, other] =
+            [seed, seed, seed + 1].map(|it| run(Request::new(it, profile), Detail::Story));
+        assert!(one.trace == again.trace && one.trace != other.trace, "{}", one.request.command());
+        // A trace changes nothing.
+        assert_eq!(run(one.request, Detail::Nothing).coverage, one.coverage);
+    }
+}
+
+/// A pair that no profile ever draws could only be run by hand.
+#[test]
+fn the_profiles_draw_nearly_every_possible_pair() {
+    let mut drawn = Pairs::default();
+    for seed in 0..40_000 {
+        let (features, faults) =
+            Request::new(seed, Profile::ALL[seed as usize % Profile::ALL.len()]).draw();
+        drawn.add(features, faults);
+    }
+    assert!(Feature::ALL
+        .iter()
+        .all(|it| drawn.all().any(|(one, other)| [one, other].contains(&it.name()))));
+    assert!(Fault::ALL
+        .iter()
+        .all(|it| drawn.all().any(|(one, other)| [one, other].contains(&it.name()))));
+    let possible = Pairs::possible();
+    let missing: Vec<_> = possible.all().filter(|&it| !drawn.has(it)).collect();
+    assert!(
+        100 * missing.len() < possible.all().count(),
+        "{} are missing: {missing:?}",
+        missing.len()
+    );
+}
+
+/// To save time, each range begins at a seed that has reached its situation before. `--coverage`
+/// names such seeds. The situations that are missing here have scripts.
+#[test]
+fn every_rare_situation_is_reached() {
+    use Profile::*;
+    use Situation::*;
+    let ranges = [
+        (Failover, Bank, 0..100, "", ""),
+        (AllReplaced, Members, 0..100, "", ""),
+        (MovedTwice, Moving, 1..400, "", ""),
+        (LoneSurvivor, Rescue, 0..100, "", ""),
+        (BlankMajority, Reckless, 0..100, "", ""),
+        (SmallMixedShard, Mixed, 1..100, "", ""),
+        (LeavingElected, Careless, 12..400, "", ""),
+        (UnreportedWitness, Bank, 0..100, "", ""),
+        (FarAheadOfLearners, Mixed, 0..100, "", ""),
+        (EarlierLearner, Moving, 0..100, "", ""),
+        (OnlyDatabaseLeads, Replaced, 6..100, "", ""),
+        (OnlyDatabaseCompetes, Replaced, 14..400, "", ""),
+        (CleanFollowerCutOff, Members, 6..400, "", ""),
+        (ReloadBesideLevel0, Durable, 20..400, "", ""),
+        (ReloadUnderWitness, Adoption, 25..400, "", ""),
+        (LastBacklog, Mixed, 0..100, "", ""),
+        (StaleLogIsLast, Moving, 14..400, "", ""),
+        (LastResortAtLevel2, Moving, 8..400, "", ""),
+        (LateWorkers, Replaced, 3..100, "", ""),
+        (LostAdopter, Rescue, 0..400, "", ""),
+        (WithdrawnAdoption, Adoption, 17..400, "", ""),
+        (SkippedReplayLeads, Cluster, 5..100, "", ""),
+        (SecondAttempt, Durable, 0..100, "", ""),
+        (SnapshotAhead, Adoption, 10..400, "", ""),
+        (GapAtRestart, Mixed, 3..100, "", ""),
+        (GapOnLeader, Memory, 0..100, "", ""),
+        (OutrunUnderWitness, Bank, 13..100, "", ""),
+        (UnreportedLoad, Adoption, 8..100, "", ""),
+        (TrimmedElected, Bank, 2..100, "", ""),
+        (LoadDuringTrim, Undo, 0..100, "", ""),
+        (TrimmedAndNeeded, Mixed, 0..100, "", ""),
+        (LossyLeader, Sick, 5..100, "", ""),
+        (TwoLossyLeaders, Sick, 5..400, "", ""),
+        (LossySuccessor, Sick, 7..100, "", ""),
+        (OutrunSuccessor, Bank, 0..100, "", ""),
+        (LossySource, Sick, 5..400, "", ""),
+        (
+            LossyRecovery,
+            Sick,
+            3..100,
+            "large-frames,snapshots,small-log,long-logs",
+            "take-away,cluster,heavy-load",
+        ),
+        (RebuildWhenIdle, Adoption, 4..100, "", ""),
+        (ReloadBesideStalledLog, Memory, 3..100, "", ""),
+        (StalledSaver, Rescue, 0..100, "", ""),
+        (HungCleanSave, OldCopy, 4..400, "", ""),
+    ];
+    let mut awaited = Set::of(&ranges.clone().map(|it| it.0));
+    for (situation, profile, seeds, with, without) in ranges {
+        for seed in seeds {
+            if !awaited.has(situation) {
+                break;
+            }
+            let plan = Plan::new(Request::new(seed, profile).tuned(with, without));
+            let mut world = World::new(plan, Detail::Nothing);
+            world.awaited = awaited;
+            awaited = passed(run_world(world)).awaited;
+        }
+        assert!(!awaited.has(situation), "no seed reaches {situation:?}: {}", situation.name());
+    }
+}

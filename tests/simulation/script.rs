@@ -1,0 +1,67 @@
+//! What the scripts share. Each begins with a fixed plan, and the usual checks run throughout.
+
+use mako_raft::replica::output::Status;
+
+use crate::sim::checks::Violation;
+use crate::sim::operator;
+use crate::sim::plan::{Feature, Plan};
+use crate::sim::process::Process;
+use crate::sim::trace::Detail;
+use crate::sim::world::{MachineId, World};
+
+/// Three banks with snapshots and digests, and these further features.
+pub fn bank(seed: u64, features: &[Feature]) -> Plan {
+    use Feature::*;
+    let mut plan =
+        Plan::fixed(seed, &[&[Watermark, Snapshots, Digests, Discovery], features].concat());
+    (plan.partitions, plan.apply_us, plan.timing.tick_ms) = (2, 1_000, 20);
+    (plan.timing.slow_member_ms, plan.timing.pause_timeout_ms) = (1_000, 1_000);
+    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 800);
+    let limits = &mut plan.limits;
+    (limits.log_memory_bytes, limits.log_tail_bytes, limits.log_disk_bytes) =
+        (1 << 20, 1 << 20, 1 << 20);
+    (limits.window_min_bytes, limits.queue_bytes, limits.outbox_bytes) =
+        (8 << 10, 2 << 10, 1 << 10);
+    plan
+}
+
+/// Starts every process, without an operator.
+pub fn started(plan: Plan) -> World {
+    let mut world = World::new(plan, Detail::Nothing);
+    (0..world.machines.len()).for_each(|machine| world.start(machine));
+    world
+}
+
+/// Returns once every shard serves with all its members.
+pub fn serving(plan: Plan) -> Result<World, Violation> {
+    let mut world = World::new(plan, Detail::Nothing);
+    operator::deploy(&mut world)?;
+    world.expect("every shard serves", |it| {
+        it.is_serving() && it.all_running().all(Process::has_seat)
+    })?;
+    world.run_ms(1_000)?;
+    Ok(world)
+}
+
+pub fn process(world: &World, machine: MachineId) -> &Process {
+    world.process(machine).expect("it runs")
+}
+
+pub fn status(world: &World, machine: MachineId) -> Status {
+    process(world, machine).replica.status()
+}
+
+pub fn refuse_next_log(world: &mut World, machine: MachineId) {
+    world.with(machine, |threads, _| threads.intakes.refuse_next());
+}
+
+/// Returns the milliseconds that it took.
+#[track_caller]
+pub fn step_until(world: &mut World, step_us: u64, is_done: impl Fn(&World) -> bool) -> u64 {
+    let began_us = world.now();
+    while !is_done(world) {
+        assert!(world.now() < began_us + 20_000_000, "in vain: {}", world.summary());
+        world.run_us(step_us).unwrap();
+    }
+    (world.now() - began_us) / 1_000
+}

@@ -1,0 +1,269 @@
+//! A working core is enough.
+//!
+//! The core is a majority of each shard with a usable database, in which all machines and links
+//! work. Every other fault stays, or comes and goes. Without an operator, every shard must settle,
+//! and then acknowledge in nine seconds of ten, with bounded memory, disk space and traffic.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use mako_raft::types::snapshot::{Activity, DatabaseState};
+
+use super::recovery::ledger::can_save;
+use super::{ensure, reads, tolerance, Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::faults::{self, Fault, Scope};
+use crate::sim::operator;
+use crate::sim::plan::{Feature, Known};
+use crate::sim::process::Process;
+use crate::sim::world::network::Loss;
+use crate::sim::world::{MachineId, World, LIVENESS_MS};
+
+pub const CORE_SERVES: &str = "a working core acknowledges in nine seconds of ten";
+pub const MEMORY_IS_BOUNDED: &str = "a faulty member does not fill the others' memory";
+
+const WINDOW_SECONDS: usize = 20;
+const COMPACTION_MS: u64 = 90_000;
+/// A hung save cannot be told from a slow one, so the leader waits this long for it.
+const HUNG_SAVE_MS: u64 = 250_000;
+
+type Core = Rc<[MachineId]>;
+
+pub fn check(world: &mut World) -> Checked {
+    if !operator::leave(world)? {
+        return Ok(());
+    }
+    // The sizes of the Raft logs are scaled down, so the hosts of a working core are fast.
+    let plan = &mut world.cx.plan;
+    (plan.table_us, plan.apply_us) = (plan.table_us.min(20_000), plan.apply_us.min(1_000));
+    let Some(core) = await_core(world)? else { return Ok(()) };
+    world.cx.note(|| format!("the core is {core:?}"));
+    let is_on = Rc::new(Cell::new(true));
+    infect(world, &core, &is_on)?;
+    await_service(world, &core)?;
+    if world.cx.random.chance(500) && unseat_leader(world, &core)? {
+        await_service(world, &core)?;
+    }
+    check_compaction(world, &core)?;
+    world.cx.count(Count::CoreTested);
+    is_on.set(false);
+    Ok(())
+}
+
+/// Half of the cores are chosen amid the earlier faults.
+fn await_core(world: &mut World) -> Result<Option<Core>, Violation> {
+    let mut core = world.cx.random.chance(500).then(|| choose(world)).flatten();
+    if core.is_none() {
+        world.repair_all();
+        world.poll(10_000, |world| {
+            core = choose(world);
+            core.is_some()
+        })?;
+    }
+    Ok(core)
+}
+
+fn choose(world: &mut World) -> Option<Core> {
+    let mut core = Vec::new();
+    for shard in world.shards() {
+        let mut voters = world.voters(shard);
+        world.cx.random.shuffle(&mut voters);
+        if world.cx.random.chance(600) {
+            voters.sort_by_key(|&it| attracts_leadership(world, it));
+        }
+        let leader = world.leader(shard).filter(|it| it.votes())?;
+        let (all, needed) =
+            (&leader.status.voter_members, leader.status.voter_members.len() / 2 + 1);
+        let is_settled = |it: &Process| {
+            it.votes() && it.lineage == leader.lineage && it.status.voter_members == *all
+        };
+        voters.retain(|&it| world.process(it).is_some_and(is_settled));
+        let clean =
+            voters.iter().copied().filter(|&it| voters.len() >= needed && is_clean(world, it));
+        let first = tolerance::usable_databases(world, leader, clean.collect()).next()?;
+        voters.sort_by_key(|&it| it != first);
+        core.extend(&voters[..needed]);
+    }
+    Some(core.into())
+}
+
+fn is_clean(world: &World, machine: MachineId) -> bool {
+    world.process(machine).is_some_and(|it| it.replica.database_state() == DatabaseState::Clean)
+}
+
+/// Whether leadership returns to this machine of its own accord.
+fn attracts_leadership(world: &World, machine: MachineId) -> bool {
+    let is_preferred =
+        |it: &Process| it.status.preferred.and_then(|id| it.peer_machine(id)) == Some(machine);
+    world.cx.plan.shards > 1 || world.running(world.machines[machine].shard).any(is_preferred)
+}
+
+/// Whether a fault may stay beside this core.
+fn may_stay(world: &World, core: &[MachineId], scope: &Scope) -> bool {
+    let plan = &world.cx.plan;
+    match *scope {
+        Scope::Shard => false,
+        Scope::Drain(machine) => {
+            !core.contains(&machine) || plan.has(Feature::Snapshots) || plan.allows(Known::T8)
+        }
+        Scope::Process(machine) | Scope::Inside(machine) | Scope::Line(machine) => {
+            !core.contains(&machine)
+        }
+        Scope::Paths(ref paths) => paths.iter().all(|&(a, b)| {
+            let is_between_shards = world.machines[a].shard != world.machines[b].shard;
+            let loses_large_frames = world.network.loses(a, b, Loss::LargeFrames);
+            !(core.contains(&a) && core.contains(&b))
+                && (!is_between_shards || plan.allows(Known::T4))
+                && (!(loses_large_frames && attracts_leadership(world, a))
+                    || plan.allows(Known::T6))
+        }),
+    }
+}
+
+fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Checked {
+    let keep = |world: &mut World, core: &Core| {
+        world.keep_faults(|world, scope| may_stay(world, core, scope))
+    };
+    keep(world, core);
+    if world.cx.plan.faults.has(Fault::Drain) {
+        let machine = world.cx.random.pick(core);
+        world.for_good(|world| faults::strike(world, Fault::Drain, machine))?;
+    }
+    let all = world.shards().flat_map(|shard| world.members(shard));
+    for machine in all.filter(|it| !core.contains(it)).collect::<Vec<_>>() {
+        let may_recur = !attracts_leadership(world, machine) || world.cx.plan.allows(Known::T5);
+        if !may_recur || world.cx.random.chance(700) {
+            faults::strike_for_good(world, machine)?;
+            continue;
+        }
+        let (fault, core, is_on) = (faults::choose_lasting(world), core.clone(), is_on.clone());
+        let period_us = world.cx.random.within(2_000_000, 6_000_000);
+        world.every(period_us, move |world| {
+            if is_on.get() && !world.repairs.values().any(|it| it.scope.is_on(machine)) {
+                world.verify(|world| faults::strike(world, fault, machine).map(drop));
+                world.repair_where(|world, scope| !may_stay(world, &core, scope));
+            }
+            is_on.get()
+        });
+    }
+    keep(world, core);
+    Ok(())
+}
+
+/// A leader within the core restarts, hands over, or loses a log while another database is clean.
+fn unseat_leader(world: &mut World, core: &[MachineId]) -> Result<bool, Violation> {
+    let shard = world.cx.random.below(world.cx.shards.len());
+    let Some(leader) = world.executing(shard) else { return Ok(false) };
+    let has_spare = core
+        .iter()
+        .any(|&it| it != leader && world.machines[it].shard == shard && is_clean(world, it));
+    let fault = match world.cx.random.below(3) {
+        0 if world.cx.plan.is_durable() && core.contains(&leader) => Fault::Crash,
+        0 | 1 if has_spare && world.cx.plan.has(Feature::Watermark) => Fault::Refusal,
+        _ => {
+            let successor = world.cx.random.pick(
+                &core
+                    .iter()
+                    .copied()
+                    .filter(|&it| world.machines[it].shard == shard)
+                    .collect::<Vec<_>>(),
+            );
+            return Ok(operator::prefer(world, leader, Some(successor)));
+        }
+    };
+    faults::strike(world, fault, leader)
+}
+
+/// Runs until the last [`WINDOW_SECONDS`] were good enough.
+fn await_service(world: &mut World, core: &[MachineId]) -> Checked {
+    let mut window = VecDeque::new();
+    for _ in 0..LIVENESS_MS / 1_000 {
+        let served =
+            |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
+        let (before, sent) = (served(world), world.network.sent_bytes.clone());
+        for _ in 0..4 {
+            let reader = world.cx.random.pick(core);
+            reads::start(world, reader);
+            world.run_ms(250)?;
+            check_memory(world, core)?;
+        }
+        window
+            .push_back((before.iter().zip(served(world)).all(|(&before, now)| now > before), sent));
+        if window.len() == WINDOW_SECONDS {
+            if 10 * window.iter().filter(|it| it.0).count() >= 9 * WINDOW_SECONDS {
+                return check_traffic(world, core, &window[0].1);
+            }
+            window.pop_front();
+        }
+    }
+    let seconds: String = window.iter().map(|it| if it.0 { '+' } else { '-' }).collect();
+    Violation::new(
+        CORE_SERVES,
+        format!("the core {core:?} ends with {seconds}: {}", world.summary()),
+    )
+}
+
+fn check_memory(world: &World, core: &[MachineId]) -> Checked {
+    let plan = &world.cx.plan;
+    let in_flight = plan.partitions * (plan.limits.queue_bytes + 8 * plan.load.fragment_bytes);
+    let is_bounded = |it: &Process| {
+        world.machines[it.machine].has_disk
+            || !plan.has(Feature::MixedDisks)
+            || plan.allows(Known::M1)
+    };
+    let is_full = |it: &&Process| {
+        is_bounded(it) && it.status.log_bytes > 2 * (plan.limits.log_memory_bytes + in_flight)
+    };
+    let full = core
+        .iter()
+        .filter_map(|&it| world.process(it))
+        .find(is_full)
+        .map(|it| (it.machine, it.status.log_bytes));
+    ensure(full.is_none(), MEMORY_IS_BOUNDED, || format!("{full:?}"))
+}
+
+/// A message is repeated once a second and after each new connection, and so may a snapshot be.
+fn check_traffic(world: &World, core: &[MachineId], before: &[u64]) -> Checked {
+    let (plan, sent) = (&world.cx.plan, |it: MachineId| world.network.sent_bytes[it] - before[it]);
+    let usual = core.iter().map(|&it| sent(it)).max().unwrap_or(0);
+    let repeated =
+        4 * plan.limits.message_bytes.max(16 << 10) + plan.partitions as u64 * plan.part_bytes;
+    let flooded =
+        (0..before.len()).find(|&it| sent(it) > 3 * usual + WINDOW_SECONDS as u64 * repeated);
+    ensure(flooded.is_none(), "a faulty member is sent little", || {
+        format!("{flooded:?}: {:?} bytes", flooded.map(sent))
+    })
+}
+
+/// Every Raft log on a disk of the core is compacted past its present end, if one of them may save.
+fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
+    let plan = &world.cx.plan;
+    if !plan.is_durable() || !plan.has(Feature::Snapshots) || !plan.has(Feature::SmallLog) {
+        return Ok(());
+    }
+    let is_saving =
+        |it: &Process| it.status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
+    let may_hang = world.all_running().any(|it| !core.contains(&it.machine) && is_saving(it));
+    let ends: Vec<u64> =
+        core.iter().map(|&it| world.process(it).map_or(0, |it| it.status.commit.0)).collect();
+    let ms = COMPACTION_MS + u64::from(may_hang) * HUNG_SAVE_MS;
+    world.await_within("a faulty member does not fill the others' disks", ms, |world| {
+        let lives = || core.iter().filter_map(|&it| world.process(it));
+        let has_source = |shard| lives().any(|it| it.shard == shard && can_save(world, it));
+        let is_late = |&(&it, &end): &(&MachineId, &u64)| {
+            // A leader outside the core may send nothing to one of its members.
+            let grows = |it: &Process| {
+                it.status.commit.0 + 100 > world.shard_of(it).log.commit_index(it.lineage)
+                    && it.status.leader.is_some()
+            };
+            world
+                .process(it)
+                .is_some_and(|it| it.holdings.start <= end && has_source(it.shard) && grows(it))
+        };
+        core.iter()
+            .zip(&ends)
+            .find(is_late)
+            .map_or(Ok(()), |(it, end)| Err(format!("p{it} still has entry {end}")))
+    })
+}

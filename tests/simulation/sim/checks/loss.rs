@@ -1,0 +1,50 @@
+//! Lost data is never hidden: while a connected replica knows a committed entry that contradicts its
+//! leader, or a shard lacks what the others have relied on, the status does not exit with 0.
+
+use super::{ensure, Checked};
+use crate::sim::coverage::Count;
+use crate::sim::operator::status;
+use crate::sim::world::World;
+
+pub const LOSS_IS_NOT_HIDDEN: &str = "lost data is never hidden";
+
+/// Two replicas have compared their logs once they have been connected for this long.
+const DETECTION_US: u64 = 3_000_000;
+
+/// Runs for every shard at every poll. Only the operator ends a contradiction, by replacing a disk.
+pub(super) fn check(world: &mut World, shard: usize) -> Checked {
+    let has_lost_acknowledged = world.cx.shards[shard].has_lost_acknowledged;
+    if world.cx.shards[shard].log.must_agree() && !has_lost_acknowledged {
+        return Ok(());
+    }
+    let Some((leader, at)) = world.leader(shard).map(|it| (it.id, it.machine)) else {
+        return Ok(());
+    };
+    let mut witness = None;
+    for id in world.members(shard).into_iter().filter(|&it| it != at) {
+        let entry = world.machines[id].disk().contradicts(world.machines[at].disk());
+        if entry.is_some()
+            && !std::mem::replace(&mut world.machines[id].storage.disk.has_contradicted, true)
+        {
+            world.cx.tell(id, || format!("has committed entry {entry:?}, which contradicts p{at}"));
+        }
+        let Some(life) = world.awake(id).filter(|_| world.machines[id].disk().has_contradicted)
+        else {
+            continue;
+        };
+        let since = world.network.free_since(id, at).map(|it| it.max(life.seen.started_us));
+        let is_connected = world.network.peer(leader, life.me) == Some(life.id);
+        witness = witness
+            .or(since.filter(|it| is_connected && world.now() - it > DETECTION_US).map(|_| id));
+    }
+    if witness.is_none() && !has_lost_acknowledged {
+        return Ok(());
+    }
+    world.cx.count(Count::LossWatched);
+    ensure(!status::is_zero(world, shard), LOSS_IS_NOT_HIDDEN, || match witness {
+        Some(id) => format!("the status is 0 although p{id} has contradicted its leader"),
+        None => {
+            format!("the status is 0 although shard {shard} has lost acknowledged transactions")
+        }
+    })
+}

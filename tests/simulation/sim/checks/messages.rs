@@ -1,0 +1,154 @@
+//! The messages that a replica sends and receives.
+
+use bytes::Bytes;
+use mako_raft::ids::{Level, Levels, ProcessId};
+use mako_raft::replica::message::{PeerMessage, Standing};
+use mako_raft::replica::wire;
+use mako_raft::types::snapshot::SnapshotMessage;
+use raft::eraftpb::{Message, MessageType};
+
+use super::{ensure, Checked};
+use crate::sim::host::logs::digest;
+use crate::sim::process::Process;
+use crate::sim::world::disk::Disk;
+use crate::sim::world::{Context, LifeId, Software, World};
+
+/// A leadership may come and go within one turn, so the replica's events do not show all of them.
+pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, cx: &Context) {
+    life.holdings.hears(from, message, cx.now());
+    let account = &mut life.threads.intakes.account;
+    match message {
+        PeerMessage::Raft(_, message) => {
+            let leads = matches!(
+                message.get_msg_type(),
+                MessageType::MsgAppend | MessageType::MsgHeartbeat
+            );
+            account.knew_other_leader |= leads && message.term >= account.term;
+        }
+        PeerMessage::Standing(standing) => {
+            let mut ancestors = standing.member.iter().flat_map(|(it, _)| &it.ancestors);
+            life.seen.met_descendant |= ancestors.any(|&it| life.lineage == Some(it));
+            account.knew_other_leader |= life.seen.met_descendant;
+            life.seen.old_hosts.remove(&from);
+            let votes = life.table.get(from).is_some_and(|it| it.is_voter()) && !standing.leaving;
+            if votes && life.seen.peers.get(&from) == Some(&Software::OLD_HOST) {
+                life.seen.old_hosts.insert(from);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// `id` sends `message`, which is encoded as `frame`.
+pub fn check(
+    world: &mut World,
+    id: LifeId,
+    to: ProcessId,
+    message: &PeerMessage,
+    frame: &Bytes,
+) -> Checked {
+    let life = &mut world.lives[id];
+    note_departure(life, message);
+    let decoded = wire::decode(frame.clone());
+    let is_same = decoded.as_ref().is_ok_and(|(_, it)| it == message);
+    ensure(is_same, "every frame decodes to its message", || format!("{message:?}, {decoded:?}"))?;
+    let machine = &mut world.machines[life.machine];
+    if machine.has_disk {
+        check_is_on_disk(&mut machine.storage.disk, message)?;
+    }
+    let (life, receiver) =
+        (&world.lives[id], world.network.peer(id, to).map(|it| &world.lives[it]));
+    if let PeerMessage::Raft(lineage, message) = message {
+        world.cx.shards[life.shard].log.sent(*lineage, message)?;
+        check_raft_message(life, receiver, message)?;
+    }
+    let Some(receiver) = receiver.filter(|it| it.software.max_level < Level::EPOCHS) else {
+        return Ok(());
+    };
+    ensure(
+        is_understood(message, receiver.software.levels()),
+        "an earlier version gets what it knows",
+        || format!("p{}: {message:?}", receiver.machine),
+    )
+}
+
+fn note_departure(life: &mut Process, message: &PeerMessage) {
+    use PeerMessage::{Accept, Accepted, Prepare, Promise};
+    let seen = &mut life.seen;
+    seen.took_part |= matches!(message, Promise(..) | Accept(..) | Accepted(_));
+    seen.has_backed_bootstrap |= matches!(message, Prepare(_) | Promise(..) | Accepted(_));
+    seen.has_proposed_lineage |= matches!(message, Accept(..));
+    seen.has_accepted_lineage |= matches!(message, Accepted(_));
+    life.holdings.says(message);
+}
+
+fn check_raft_message(life: &Process, receiver: Option<&Process>, message: &Message) -> Checked {
+    for entry in message.entries.iter() {
+        let is_right = life.replica.checksum_of(entry).is_none_or(|it| it == digest(&entry.data));
+        ensure(is_right, "a checksum that is known is the payload's", || {
+            format!("entry {}", entry.index)
+        })?;
+    }
+    let Some(receiver) = receiver.filter(|_| message.get_msg_type() == MessageType::MsgSnapshot)
+    else {
+        return Ok(());
+    };
+    let has_database = receiver.account().logs() > 0 && !receiver.replica.status().is_witness;
+    ensure(
+        !(has_database && life.replica.status().is_witness),
+        "a witness that leads throws no database away",
+        || format!("p{}, a witness, to p{}", life.machine, receiver.machine),
+    )
+}
+
+/// An earlier release closes the connection to a peer that sends what it does not know.
+fn is_understood(message: &PeerMessage, levels: Levels) -> bool {
+    let is_above_level_0 = match message {
+        PeerMessage::AskFitness(_) | PeerMessage::Fitness(_) | PeerMessage::State(..) => true,
+        PeerMessage::Standing(standing) => standing.is_witness,
+        PeerMessage::Report(report) => report.is_witness || report.start.0 > 0,
+        PeerMessage::Raft(_, message) => message.get_msg_type() == MessageType::MsgSnapshot,
+        _ => false,
+    };
+    let needed = match message {
+        PeerMessage::Standing(standing) if standing.details.is_some() => Level::EPOCHS,
+        PeerMessage::Report(report) if report.health.is_some() => Level::EPOCHS,
+        PeerMessage::Report(report) if report.credit.is_some() => Level::SNAPSHOTS,
+        PeerMessage::Snapshot(_, message) => match **message {
+            SnapshotMessage::Advert(it) if it.candidate.is_some() || it.is_snapshot_speculative => {
+                Level::EPOCHS
+            }
+            _ => Level::SNAPSHOTS,
+        },
+        PeerMessage::Entries(..) => Level::SNAPSHOTS,
+        _ => Level(is_above_level_0.into()),
+    };
+    needed <= levels.max
+}
+
+fn check_is_on_disk(disk: &mut Disk, message: &PeerMessage) -> Checked {
+    use MessageType::*;
+    if let PeerMessage::Standing(Standing { member: Some((lineage, member)), .. }) = message {
+        return ensure(
+            disk.tells(lineage.id, *member),
+            "a membership is on disk before it is told",
+            || format!("{member} of lineage {:016x}", lineage.id),
+        );
+    }
+    let PeerMessage::Raft(_, it) = message else { return Ok(()) };
+    let (holds, check) = match it.get_msg_type() {
+        MsgAppendResponse if !it.reject => {
+            (disk.has_synced(it.term, it.index), "only what is on disk is acknowledged")
+        }
+        MsgRequestVoteResponse if !it.reject => {
+            (disk.remembers_vote(it.term, it.to), "a vote is on disk before it is given")
+        }
+        MsgAppend | MsgHeartbeat | MsgHeartbeatResponse | MsgRequestVote => {
+            (disk.remembers_term(it.term), "a term is on disk before anything is said in it")
+        }
+        _ => return Ok(()),
+    };
+    ensure(holds, check, || {
+        format!("{:?} in term {} at entry {}", it.get_msg_type(), it.term, it.index)
+    })
+}

@@ -1,0 +1,123 @@
+//! The promise of exit status 0, and of the guard that lets a replica stop.
+//!
+//! Once every fault is older than [`DETECTION_MS`], a replica that the status covers is taken away.
+//! Every shard must then serve within the usual failover time plus three seconds.
+
+use mako_raft::types::snapshot::DatabaseState;
+
+use super::{ensure, Checked};
+use crate::sim::coverage::Count;
+use crate::sim::faults::{self, Fault, Scope};
+use crate::sim::operator::{self, status};
+use crate::sim::plan::{Feature, Known};
+use crate::sim::world::{MachineId, World};
+
+pub const FAILS_OVER: &str = "every shard serves in time after a loss that the status has allowed";
+pub const IS_REBUILT: &str = "a lost replica is rebuilt without an operator";
+
+/// The longest of the library's timeouts for a silent link and for a slow member, and a margin.
+const DETECTION_MS: u64 = 7_000;
+const PATIENCE_MS: u64 = 8_000;
+/// A leader pauses its own host for a save only after another save has hung for 250 seconds.
+const REBUILD_MS: u64 = 400_000;
+
+pub fn check(world: &mut World) -> Checked {
+    if !operator::leave(world)? {
+        return Ok(());
+    }
+    let keeps_faults = world.cx.random.chance(500);
+    world.keep_faults(|_, scope| keeps_faults && *scope != Scope::Shard);
+    for _ in 0..world.cx.random.within(0, 2) {
+        let shard = world.cx.random.below(world.cx.shards.len());
+        let target = world.any_member(shard);
+        faults::strike_for_good(world, target)?;
+    }
+    world.keep_faults(|world, scope| !is_known_to_fail(world, scope));
+    world.run_ms(DETECTION_MS)?;
+    let shard = world.cx.random.below(world.cx.shards.len());
+    let any = world.any_member(shard);
+    let may_burst =
+        world.cx.plan.allows(Known::T3) && Fault::Burst.is_possible(world.cx.plan.features);
+    if may_burst && world.cx.random.chance(300) {
+        world.for_good(|world| faults::strike(world, Fault::Burst, any))?;
+    }
+    let aims_at_leader = world.cx.random.chance(750);
+    let victim = |world: &World| world.executing(shard).filter(|_| aims_at_leader).unwrap_or(any);
+    let is_allowed =
+        |world: &mut World| world.is_serving() && status::allows_loss(world, victim(world));
+    if world.poll(PATIENCE_MS, is_allowed)? {
+        take_away(world, victim(world))?;
+    }
+    Ok(())
+}
+
+fn is_known_to_fail(world: &World, scope: &Scope) -> bool {
+    let Scope::Paths(paths) = scope else { return false };
+    let known = |&(a, b): &(MachineId, MachineId)| match world.machines[a].shard
+        == world.machines[b].shard
+    {
+        true => Known::T1,
+        false => Known::T2,
+    };
+    paths.iter().any(|path| !world.cx.plan.allows(known(path)))
+}
+
+/// The replica is lost with its disk. If the status was 0, it must also be rebuilt.
+pub fn take_away(world: &mut World, victim: MachineId) -> Checked {
+    let shard = world.machines[victim].shard;
+    let is_promised = status::is_zero(world, shard) && can_be_rebuilt(world, shard);
+    world.cx.count(Count::PromiseTested);
+    world.wipe(victim);
+    await_failover(world)?;
+    if !is_promised {
+        return Ok(());
+    }
+    // A replay that is barely faster than the load would take very long.
+    world.cx.has_load = false;
+    world.keep_faults(|_, scope| !scope.is_on(victim));
+    operator::reinstall(world, victim);
+    let is_rebuilt = |world: &mut World| {
+        let is_usable = |state| matches!(state, DatabaseState::Clean | DatabaseState::Speculative);
+        world
+            .process(victim)
+            .is_some_and(|it| it.has_seat() && is_usable(it.status.snapshot.database))
+    };
+    let is_whole = world.poll(REBUILD_MS, is_rebuilt)?;
+    world.cx.has_load = true;
+    ensure(is_whole, IS_REBUILT, || world.summary())
+}
+
+/// The manual promises nothing if the Raft log may be compacted without a snapshot, and the status
+/// cannot know that a replica's next save would fail.
+fn can_be_rebuilt(world: &World, shard: usize) -> bool {
+    let plan = &world.cx.plan;
+    let members = world.members(shard).into_iter().map(|it| &world.machines[it]);
+    let has_sources = members.clone().all(|it| it.software.knows_inquiries())
+        && members
+            .filter(|it| it.defects.saves_fail || it.defects.saves_hang || it.defects.is_disk_hung)
+            .count()
+            == 0;
+    let saves = plan.has(Feature::Snapshots)
+        && plan.features.has_any(&[Feature::Watermark, Feature::Pause]);
+    !plan.may_compact() || saves && has_sources
+}
+
+/// The usual failover is one election with a few round trips and writes, the cancellation of a
+/// save, and the time until each worker's next transaction.
+pub fn await_failover(world: &mut World) -> Checked {
+    let (plan, began_us) = (&world.cx.plan, world.now());
+    let election_us =
+        world.all_running().map(|it| 1_000 * it.status.election_ms).max().unwrap_or(0);
+    let way_us =
+        world.network.lines.iter().map(|it| it.high_us + 5 * it.nanos_per_byte).max().unwrap_or(0);
+    let disk_us =
+        plan.disk_us + world.machines.iter().map(|it| it.defects.disk_delay_us).max().unwrap_or(0);
+    let steps = if plan.shards > 1 { 24 } else { 12 };
+    let usual_us =
+        election_us + steps * (way_us + disk_us / 2) + plan.table_us + 2 * plan.load.gap_us;
+    let has_served = |world: &mut World| world.has_served_since(began_us);
+    let is_in_time = world.poll(usual_us / 1_000 + 3_000, has_served)?;
+    ensure(is_in_time, FAILS_OVER, || {
+        format!("after {} ms: {}", (world.now() - began_us) / 1_000, world.summary())
+    })
+}

@@ -1,0 +1,231 @@
+//! A shard of ledgers heals. Its databases recover and its logs compact if a source exists.
+
+use mako_raft::ids::Level;
+use mako_raft::replica::output::Gate;
+use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
+
+use super::has_all_members;
+use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
+use crate::sim::checks::excuses::{has_cause_for_reports, promise_of};
+use crate::sim::checks::{ensure, Checked};
+use crate::sim::coverage::Count;
+use crate::sim::operator;
+use crate::sim::plan::Feature;
+use crate::sim::process::Process;
+use crate::sim::world::{World, LIVENESS_MS};
+
+/// A cluster needs a watermark.
+const SHARD: usize = 0;
+/// From the last fault to one leader, all seats filled, and nothing undecided.
+pub const SETTLE_MS: u64 = 30_000;
+/// From a submission to a healthy shard to its delivery everywhere.
+const PROBE_MS: u64 = 5_000;
+
+pub(super) fn finish(world: &mut World) -> Checked {
+    await_health(world)?;
+    await_compaction(world)?;
+    world.cx.has_load = false;
+    world
+        .await_within("streams are equal when submissions stop", SETTLE_MS, |it| is_settled(it))?;
+    probe(world)?;
+    adopt_if_needed(world)
+}
+
+pub fn await_health(world: &mut World) -> Checked {
+    // With one entry in a message, a replica catches up slowly.
+    let patience = if world.cx.plan.has(Feature::SmallBuffers) { 4 } else { 1 };
+    world
+        .await_within("the shard heals when faults stop", patience * SETTLE_MS, |it| is_healthy(it))
+}
+
+pub fn is_healthy(world: &World) -> Result<(), String> {
+    has_all_members(world, SHARD)?;
+    world.running(SHARD).try_for_each(|it| has_cause_for_reports(world, it))?;
+    let leader = world.leader(SHARD).expect("all follow it");
+    if !leader.is_announced() || leader.gate() != Gate::Open {
+        return Err(format!("the leader's gate is {:?}", leader.gate()));
+    }
+    let shard = &world.cx.shards[SHARD];
+    let is_unchanged =
+        !shard.has_new_preference && shard.table.is_seed() && !shard.has_lost_majority;
+    let preferred =
+        world.running(SHARD).find(|it| is_unchanged && world.cx.plan.preferred == Some(it.me));
+    // Each of these reports has a cause.
+    let is_excused = |it: &Process| {
+        let is_diverged = it.host.saving_ledger().is_some() && state(it) == DatabaseState::Diverged;
+        it.status.lost_accepted || it.status.is_witness || should_load(it) || is_diverged
+    };
+    match preferred.filter(|it| it.id != leader.id && !is_excused(it)) {
+        Some(preferred) => {
+            Err(format!("p{} leads instead of p{}", leader.machine, preferred.machine))
+        }
+        None => Ok(()),
+    }
+}
+
+fn is_equal(world: &World) -> Result<(), String> {
+    is_healthy(world)?;
+    for life in world.running(SHARD) {
+        if !life.account().is_empty() {
+            return Err(format!("p{} has undecided logs or queued bytes", life.machine));
+        }
+        // `is_settled` decides whether it may remain a witness.
+        let all = world.shard_of(life).log.logs(life.lineage);
+        let returned: u64 = life.applier.slots().map(|it| it.0).sum();
+        let has_all = life.account().logs() == all && life.applier.longest_queue() == 0;
+        if !has_all && !(life.status.is_witness && may_be_witness(world, life)) {
+            return Err(format!("p{} has {returned} of {all} logs", life.machine));
+        }
+    }
+    Ok(())
+}
+
+fn is_settled(world: &World) -> Result<(), String> {
+    is_equal(world)?;
+    for life in world.running(SHARD) {
+        if life
+            .host
+            .ledger()
+            .is_some_and(|it| !it.is_idle() || life.is_announced() && it.holds_batch())
+        {
+            return Err(format!("p{} is paused or holds a batch", life.machine));
+        }
+        if should_load(life) && has_source(world) {
+            return Err(format!("p{} is {} although a source exists", life.machine, state(life)));
+        }
+    }
+    Ok(())
+}
+
+fn state(life: &Process) -> DatabaseState {
+    life.replica.database_state()
+}
+
+/// Whether the design lets this replica save. The replicas' own count of sources is not used.
+pub fn can_save(world: &World, life: &Process) -> bool {
+    let Some(ledger) = life.host.saving_ledger() else {
+        return life.host.bank().is_some() && state(life) == DatabaseState::Clean;
+    };
+    match state(life) {
+        DatabaseState::Clean => true,
+        DatabaseState::Speculative if life.seen.has_stale_log => false,
+        DatabaseState::Speculative if life.is_announced() => {
+            world.cx.plan.has(Feature::Pause) && !ledger.has_stepped_down_unpaused()
+        }
+        DatabaseState::Speculative => ledger.on_step_down() == OnStepDown::Unknown,
+        _ => false,
+    }
+}
+
+fn all_know(world: &World, level: Level) -> bool {
+    world.running(SHARD).all(|it| it.software.max_level >= level)
+}
+
+fn has_source(world: &World) -> bool {
+    // A host that must not see a slot twice may be ahead of every stored snapshot.
+    let takes_any =
+        world.cx.plan.on_step_down() == OnStepDown::Reload && all_know(world, Level::SNAPSHOTS);
+    let serves = |life: &Process| {
+        let stored = life.status.snapshot.stored.map(|it| it.index.0);
+        takes_any
+            && stored == world.machines[life.machine].disk().snapshot()
+            && stored >= Some(life.holdings.start)
+    };
+    world.running(SHARD).any(|it| can_save(world, it) || serves(it))
+}
+
+/// Whether a follower's database is not clean, and its host allows a load.
+fn should_load(life: &Process) -> bool {
+    // The replica's report can add to this demand, but cannot remove it.
+    let is_witness = life.holdings.database.needs_load() || life.status.is_witness;
+    let (is_unclean, totals) =
+        (is_witness || state(life) != DatabaseState::Clean, life.account().totals);
+    let should = match promise_of(life) {
+        OnStepDown::Unknown => is_witness && totals.accepted == 0,
+        OnStepDown::Undo => is_unclean && totals.lost == 0,
+        OnStepDown::Reload | OnStepDown::SavesAsLeader => is_unclean,
+    };
+    should && life.host.saving_ledger().is_some() && !life.is_announced()
+}
+
+/// Under load, every Raft log on disk is compacted once more, unless its limit is too large for that.
+fn await_compaction(world: &mut World) -> Checked {
+    let plan = &world.cx.plan;
+    if !plan.is_durable() || !plan.has(Feature::Snapshots) || plan.limits.log_disk_bytes > 16 << 10
+    {
+        return Ok(());
+    }
+    let compactions = |world: &World, id: usize| world.machines[id].disk().compactions();
+    let before: Vec<_> =
+        world.members(SHARD).into_iter().map(|it| (it, compactions(world, it))).collect();
+    world.await_within("logs on disk are compacted", LIVENESS_MS, |world| {
+        let has_source = world.running(SHARD).any(|it| can_save(world, it));
+        let late =
+            before.iter().find(|&&(id, count)| has_source && compactions(world, id) == count);
+        late.map_or(Ok(()), |(id, _)| {
+            Err(format!("p{id} has not compacted although a source exists"))
+        })
+    })
+}
+
+/// New logs are committed and delivered everywhere.
+fn probe(world: &mut World) -> Checked {
+    let leader = world.leader(SHARD).expect("the shard is healthy").machine;
+    let before = [Count::Accepted, Count::Delivered].map(|it| world.count(it));
+    for partition in 0..world.cx.plan.partitions {
+        let lengths = [40, 3 * world.cx.plan.load.fragment_bytes, 0];
+        let is_accepted = operator::submit(world, leader, partition, &lengths);
+        ensure(is_accepted, "a healthy shard accepts logs", || world.summary())?;
+    }
+    world.await_within("a healthy shard commits new logs", PROBE_MS, |it| is_equal(it))?;
+    let (accepted, delivered) =
+        (world.count(Count::Accepted) - before[0], world.count(Count::Delivered) - before[1]);
+    ensure(accepted == delivered, "a healthy shard loses nothing", || {
+        format!("{delivered} of {accepted} logs")
+    })
+}
+
+/// If no source remains, the operator adopts the leader's database, and the others load it.
+fn adopt_if_needed(world: &mut World) -> Checked {
+    // A recovery can be followed by a leadership transfer, and that by a reload.
+    world.await_within("databases recover", SETTLE_MS, |it| is_settled(it))?;
+    let is_needed = |world: &World| {
+        world.running(SHARD).any(should_load)
+            && !has_source(world)
+            && all_know(world, Level::EPOCHS)
+    };
+    // The leader refuses the command while an outdated advert still offers the last entries.
+    if is_needed(world) {
+        world.run_ms(300)?;
+    }
+    let Some(leader) = world.leader(SHARD).filter(|_| is_needed(world)).map(|it| it.id) else {
+        return Ok(());
+    };
+    let is_repaired = |world: &mut World| match world.running(SHARD).find(|it| should_load(it)) {
+        Some(life) => Err(format!("p{} is {}", life.machine, state(life))),
+        None => is_settled(world),
+    };
+    if operator::adopt(world, world.lives[leader].machine)
+        || world.lives[leader].status.snapshot.sources == 0
+    {
+        return world.await_within("an adoption repairs the databases", SETTLE_MS, is_repaired);
+    }
+    // It was refused because a snapshot exists, which is too old for a host that must not see a slot
+    // twice. The status then advises a restart.
+    const CHECK: &str = "a restart repairs the database";
+    for id in world.members(SHARD) {
+        if world.process(id).is_some_and(should_load) {
+            world.wipe(id);
+            operator::reinstall(world, id);
+            world.await_within(CHECK, SETTLE_MS, |world| {
+                let is_back = |it: &Process| {
+                    has_complete_database(world, it)
+                        && state(it) == DatabaseState::Clean
+                        && it.has_seat()
+                };
+                world.process(id).is_some_and(is_back).then_some(()).ok_or_else(|| world.summary())
+            })?;
+        }
+    }
+    world.await_within(CHECK, SETTLE_MS, is_repaired)
+}

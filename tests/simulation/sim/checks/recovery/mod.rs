@@ -1,0 +1,52 @@
+//! The end of every run. Once the faults stop, every shard must heal, reach equal databases, and
+//! serve.
+//!
+//! - `ledger.rs`, `bank.rs`: what that means for each host
+//! - `shutdown.rs`: the ledgers are then shut down under load
+//! - `cleanup.rs`: the end of a run that has lost more than it tolerates
+
+pub mod bank;
+pub mod cleanup;
+pub mod ledger;
+mod shutdown;
+
+use super::Checked;
+use crate::sim::plan::Feature;
+use crate::sim::world::World;
+use crate::sim::{faults, operator};
+
+pub fn finish(world: &mut World) -> Checked {
+    faults::stop(world);
+    if world.cx.shards.iter().any(|it| !it.is_tolerated) {
+        return cleanup::run(world);
+    }
+    if !operator::complete(world)? {
+        return Ok(());
+    }
+    if world.cx.plan.has(Feature::Watermark) {
+        return bank::finish(world);
+    }
+    ledger::finish(world)?;
+    shutdown::check(world)
+}
+
+/// Names a process that does not follow the shard's only leader in its proper seat.
+fn has_all_members(world: &World, shard: usize) -> Result<(), String> {
+    let leader = world.leader(shard).ok_or("nobody leads")?;
+    for id in world.members(shard) {
+        let life = world.awake(id).ok_or_else(|| format!("p{id} is not running"))?;
+        let status = &life.status;
+        if world.machines[id].twin.is_some() || life.is_leaving() {
+            return Err(format!("p{id} runs twice, or is leaving"));
+        }
+        if (status.lineage, status.leader) != (leader.status.lineage, Some(leader.me))
+            || !life.has_seat()
+        {
+            return Err(format!(
+                "p{id} is {} under {:?}, and {:?} vote",
+                status.role, status.leader, status.voters
+            ));
+        }
+    }
+    Ok(())
+}

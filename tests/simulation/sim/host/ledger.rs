@@ -1,0 +1,316 @@
+//! The host without a watermark. It keeps the promise that it has declared, and does nothing more.
+//!
+//! Without snapshots it is like an unchanged Mako, and submits whenever the library accepts logs.
+//! With them it collects its transactions in batches, and works only once it has been announced.
+
+use std::collections::HashMap;
+
+use mako_raft::ids::RunId;
+use mako_raft::replica::notifier::{Call, Outcome};
+use mako_raft::replica::output::{Delivery, Gate, Leadership};
+use mako_raft::types::snapshot::{HostKind, HostProfile, OnStepDown, RefusalKind};
+
+use super::logs::{choose_length, Author, LogName, LogPrint};
+use super::table::{Effect, Table};
+use crate::sim::checks::{ensure, Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::plan::{position, Feature, Plan};
+use crate::sim::process::intake::Intakes;
+use crate::sim::world::Context;
+
+#[derive(Clone, Default)]
+struct Partition {
+    table: Table,
+    /// Executed and not yet submitted. Its logs have no timestamp.
+    batch: Vec<(Vec<u8>, u64)>,
+    /// Executed here and committed, but still queued for the leader callback.
+    queued: Effect,
+}
+
+pub struct Ledger {
+    has_snapshots: bool,
+    on_step_down: OnStepDown,
+    partitions: Vec<Partition>,
+    author: Author,
+    /// The last slot that each undecided transaction has seen.
+    reads: HashMap<LogName, u64>,
+    leads: bool,
+    is_paused: bool,
+    is_in_callback: bool,
+    is_retired: bool,
+    /// It submits at its start, without waiting for leadership.
+    is_eager: bool,
+    has_stepped_down_unpaused: bool,
+    /// The bursts that its workers still run after it has stepped down.
+    late_bursts: u64,
+}
+
+impl Ledger {
+    pub fn new(may_have_snapshots: bool, run: RunId, cx: &mut Context) -> Self {
+        let has_snapshots = may_have_snapshots && cx.plan.has(Feature::Snapshots);
+        Self {
+            has_snapshots,
+            on_step_down: if has_snapshots { cx.plan.on_step_down() } else { OnStepDown::Unknown },
+            partitions: vec![Partition::default(); cx.plan.partitions],
+            author: Author::new(run, cx.plan.partitions),
+            reads: HashMap::new(),
+            leads: false,
+            is_paused: false,
+            is_in_callback: false,
+            is_retired: false,
+            is_eager: cx.random.chance(200),
+            has_stepped_down_unpaused: false,
+            late_bursts: 0,
+        }
+    }
+
+    pub fn profile(&self, common: HostProfile, plan: &Plan) -> Option<HostProfile> {
+        let kind = HostKind::declared(self.on_step_down, plan.has(Feature::Pause));
+        self.has_snapshots.then_some(HostProfile { kind, ..common })
+    }
+
+    pub fn has_snapshots(&self) -> bool {
+        self.has_snapshots
+    }
+
+    pub fn on_step_down(&self) -> OnStepDown {
+        self.on_step_down
+    }
+
+    /// The number of transactions that it has executed.
+    pub fn executed(&self) -> u64 {
+        self.author.logs()
+    }
+
+    pub fn is_executing(&self) -> bool {
+        self.leads && !self.is_paused
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    /// It is neither paused nor in a callback of the notifier.
+    pub fn is_idle(&self) -> bool {
+        !self.is_paused && !self.is_in_callback
+    }
+
+    pub fn runs_late(&self) -> bool {
+        self.late_bursts > 0
+    }
+
+    pub fn has_stepped_down_unpaused(&self) -> bool {
+        self.has_stepped_down_unpaused
+    }
+
+    pub fn holds_batch(&self) -> bool {
+        self.partitions.iter().any(|partition| !partition.batch.is_empty())
+    }
+
+    pub fn retire(&mut self) {
+        self.is_retired = true;
+    }
+
+    // The workers.
+
+    fn is_early(&self, intakes: &Intakes) -> bool {
+        self.is_eager && self.is_idle() && intakes.gate() == Gate::Queue
+    }
+
+    pub fn is_working(&self, intakes: &Intakes, cx: &Context) -> bool {
+        let may_work = match self.has_snapshots {
+            true => (self.leads || self.runs_late()) && !self.is_paused || self.is_early(intakes),
+            false => !intakes.is_closed(),
+        };
+        // A script decides what becomes of a batch.
+        let has_work = cx.has_load || !cx.is_noisy && (self.holds_batch() || self.runs_late());
+        may_work && has_work && !self.is_retired
+    }
+
+    /// Executes a burst of transactions, and submits whenever the batch is full.
+    pub fn work(&mut self, partition: usize, intakes: &mut Intakes, cx: &mut Context) {
+        if !self.is_working(intakes, cx) {
+            return;
+        }
+        self.late_bursts = self.late_bursts.saturating_sub(1);
+        let load = cx.plan.load;
+        for _ in 0..if cx.has_load { cx.random.within(1, load.burst) } else { 0 } {
+            let is_full =
+                self.has_snapshots && self.partitions[partition].batch.len() >= load.batch;
+            if is_full && !self.submit(partition, intakes, cx) || intakes.would_block(partition) {
+                break;
+            }
+            self.execute(partition, choose_length(&load, &mut cx.random));
+        }
+        if !self.has_snapshots || !cx.has_load || self.is_early(intakes) {
+            self.submit(partition, intakes, cx);
+        }
+    }
+
+    /// Executes a transaction whose log has this length, and adds it to the batch.
+    pub fn execute(&mut self, partition: usize, length: usize) {
+        let log = self.author.compose(partition, &[], length);
+        let print = LogPrint::of(&log);
+        let effect = if self.can_undo() { Effect::NONE } else { self.speculation(&[print]) };
+        let partition = &mut self.partitions[partition];
+        self.reads
+            .extend(print.name.filter(|_| self.has_snapshots).map(|it| (it, partition.table.slot)));
+        partition.table.state = partition.table.state.then(effect);
+        partition.batch.push((log, 0));
+    }
+
+    /// Submits the batch, which is accepted or refused. Returns false if the worker has to wait.
+    pub fn submit(&mut self, partition: usize, intakes: &mut Intakes, cx: &mut Context) -> bool {
+        use RefusalKind::*;
+        if self.partitions[partition].batch.is_empty() {
+            return true;
+        }
+        if intakes.would_block(partition) {
+            return false;
+        }
+        // A host can undo only if its submit function has a result.
+        let kinds: &[_] =
+            if self.can_undo() { &[NotLeader, Error] } else { &[NotLeader, Error, Dropped] };
+        let (table, kind) = (self.table(partition), cx.random.pick(kinds));
+        let batch = std::mem::take(&mut self.partitions[partition].batch);
+        if intakes.submit(partition, &batch, kind, cx) {
+            intakes.seal(partition, cx);
+            self.partitions[partition].table = table;
+        }
+        true
+    }
+
+    // The data.
+
+    fn can_undo(&self) -> bool {
+        self.on_step_down == OnStepDown::Undo
+    }
+
+    /// The effect that its own transactions have before they commit.
+    fn speculation(&self, logs: &[LogPrint]) -> Effect {
+        match self.on_step_down {
+            OnStepDown::SavesAsLeader => Effect::NONE,
+            _ => Effect::of(logs),
+        }
+    }
+
+    /// The table as a transaction or a save sees it. A host that can undo keeps the writes of its
+    /// batch apart until they are accepted.
+    pub fn table(&self, partition: usize) -> Table {
+        let Partition { table, batch, .. } = &self.partitions[partition];
+        let apart = batch.iter().filter(|_| self.can_undo()).map(|(log, _)| LogPrint::of(log));
+        Table { state: table.state.then(Effect::of(&apart.collect::<Vec<_>>())), ..*table }
+    }
+
+    /// The table without the committed logs that are on their way to the leader callback.
+    pub fn delivered_table(&self, partition: usize) -> Table {
+        let (table, queued) = (self.table(partition), self.partitions[partition].queued);
+        Table { state: table.state.then(queued.inverse()), ..table }
+    }
+
+    pub fn table_mut(&mut self, partition: usize) -> &mut Table {
+        &mut self.partitions[partition].table
+    }
+
+    /// An excused snapshot records exactly how it differs from a replay.
+    pub fn save(&self, partition: usize, is_excused: bool, cx: &mut Context) -> Vec<u8> {
+        let (mut table, lineage) = (self.table(partition), cx.here.lineage);
+        if let Some(replay) =
+            cx.shard().log.replay(lineage, partition, table.slot).filter(|_| is_excused)
+        {
+            table.excused = table.state.then(replay.inverse());
+        }
+        table.encode(cx.random.within(cx.plan.part_bytes / 2, cx.plan.part_bytes) as usize)
+    }
+
+    /// Its own `logs` are committed after the log of another incarnation in `last_foreign`.
+    pub fn check_reads(&mut self, logs: &[LogPrint], last_foreign: u64) -> Checked {
+        logs.iter().try_for_each(|log| {
+            let read = log.name.and_then(|name| self.reads.remove(&name));
+            // An undeclared host keeps its early logs and is warned. It is never reported as clean.
+            let is_stale = self.on_step_down != OnStepDown::Unknown
+                && read.is_some_and(|it| it < last_foreign);
+            ensure(!is_stale, "a committed transaction has read all earlier logs", || {
+                format!("{log} has read slot {read:?}, and follows slot {last_foreign}")
+            })
+        })
+    }
+
+    /// Its own committed logs were queued for the leader callback.
+    pub fn expect_own(&mut self, partition: usize, logs: &[LogPrint]) {
+        let executed = self.speculation(logs);
+        let queued = &mut self.partitions[partition].queued;
+        *queued = queued.then(executed);
+    }
+
+    pub fn deliver(&mut self, delivery: &Delivery, logs: &[LogPrint]) {
+        let executed = if delivery.executed_here { self.speculation(logs) } else { Effect::NONE };
+        let Partition { table, queued, .. } = &mut self.partitions[position(delivery.partition)];
+        *queued = executed.inverse().then(*queued);
+        table.state = table.state.then(executed.inverse().then(Effect::of(logs)));
+        table.slot = delivery.first_slot.0 + logs.len() as u64 - 1;
+    }
+
+    // The notifier's callbacks.
+
+    pub fn callback_us(&self, call: Option<Call>, cx: &mut Context) -> u64 {
+        match call {
+            None | Some(Call::Announce(Leadership::Gained { .. })) => 0,
+            _ if !self.has_snapshots => 0,
+            _ if cx.host_fails(200) => {
+                cx.plan.timing.pause_timeout_ms * cx.random.within(900, 2_000)
+            }
+            _ => cx.random.scale(100, 50_000),
+        }
+    }
+
+    pub fn begin_call(&mut self, call: Call, cx: &mut Context) -> Checked {
+        self.is_in_callback = true;
+        cx.count_if(call == Call::Pause, Count::Pause);
+        match call {
+            Call::Pause => cx.story(|| "pauses its host".into()),
+            Call::Resume => cx.story(|| "resumes its host".into()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub fn finish_call(
+        &mut self,
+        call: Call,
+        intakes: &mut Intakes,
+        cx: &mut Context,
+    ) -> Result<Option<Outcome>, Violation> {
+        match call {
+            Call::Announce(Leadership::Gained { .. }) => {
+                (self.leads, self.is_eager) = (true, false);
+                cx.count(Count::Start);
+            }
+            Call::Announce(Leadership::Lost) => {
+                self.leads = false;
+                self.has_stepped_down_unpaused |= !self.is_paused;
+                if self.on_step_down != OnStepDown::Unknown {
+                    self.partitions.iter_mut().for_each(|partition| partition.batch.clear());
+                } else if self.has_snapshots {
+                    self.late_bursts = cx.random.pick(&[0, 0, 2, 20]);
+                }
+            }
+            Call::Pause | Call::Resume => {
+                let pauses = call == Call::Pause;
+                let partitions = (0..self.partitions.len()).filter(|_| pauses);
+                if partitions.filter(|&it| !self.submit(it, intakes, cx)).count() > 0 {
+                    return Ok(None);
+                }
+                let was_paused = std::mem::replace(&mut self.is_paused, pauses);
+                ensure(was_paused != pauses, "every pause gets one resume", || {
+                    format!("{call:?}")
+                })?;
+            }
+            Call::Start(_) | Call::Stop | Call::Undo(_) | Call::AwaitReaders => {
+                unreachable!("{call:?} is not for a running host without a watermark")
+            }
+        }
+        self.is_in_callback = false;
+        Ok(Some(Outcome::Returned))
+    }
+}

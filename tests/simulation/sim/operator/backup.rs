@@ -1,0 +1,280 @@
+//! Real backup files, their restore to a simulated disk, and the loss of a whole shard.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use mako_raft::backup::{self, Item, Reader, Source};
+use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, ProcessId, RunId};
+use mako_raft::replica::control::Control;
+use mako_raft::replica::lineage::{Lineage, Member};
+use mako_raft::replica::output::Write;
+use mako_raft::replica::payload::Payload;
+use mako_raft::replica::Replica;
+use mako_raft::types::backup::Holdings;
+use mako_raft::types::cluster::ClusterState;
+use mako_raft::types::snapshot::{Draft, Job, SnapshotEvent, StoreTask};
+use raft::eraftpb::{Entry, HardState};
+
+use crate::sim::checks::audit::Settled;
+use crate::sim::checks::loss::LOSS_IS_NOT_HIDDEN;
+use crate::sim::checks::recovery::bank::adopt_last_databases;
+use crate::sim::checks::snapshots::has_adopted;
+use crate::sim::checks::{ensure, Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::faults::Struck;
+use crate::sim::process::Process;
+use crate::sim::world::disk::Disk;
+use crate::sim::world::files::render;
+use crate::sim::world::{Context, MachineId, Software, World};
+
+const JOB: Job = Job(1);
+
+struct ProcessSource<'a> {
+    process: &'a mut Process,
+    holdings: Holdings,
+    finished_parts: BTreeSet<PartitionId>,
+}
+
+impl Source for ProcessSource<'_> {
+    fn holdings(&self) -> &Holdings {
+        &self.holdings
+    }
+
+    fn entries(&mut self, after: LogIndex) -> Result<Vec<Entry>, String> {
+        self.process.replica.committed_entries(self.holdings.lineage, after)
+    }
+
+    fn piece(&mut self, partition: PartitionId) -> Result<Option<Bytes>, String> {
+        if !self.finished_parts.insert(partition) {
+            return Ok(None);
+        }
+        let id = self.holdings.snapshot.as_ref().expect("only a snapshot has parts").id();
+        Ok(Some(
+            self.process
+                .applier
+                .read_part(id, partition)
+                .map_err(|error| error.to_string())?
+                .into(),
+        ))
+    }
+}
+
+#[derive(Clone)]
+pub struct Backup {
+    file: Vec<u8>,
+    lineage: u64,
+    /// What a shard that is restored from it must contain.
+    slots: Vec<u64>,
+    settled: Settled,
+}
+
+impl Backup {
+    /// `None` if this replica cannot supply a backup. That of a cluster ends at the opening of `epoch`.
+    pub fn take(world: &mut World, machine: MachineId, epoch: Option<u64>) -> Option<Self> {
+        // The simulator's record of the adoptions does not follow a restore.
+        let id = world.awake(machine).filter(|it| !has_adopted(world, it.shard))?.id;
+        let process = &mut world.lives[id];
+        let slots = (0..world.cx.plan.partitions)
+            .map(|it| if epoch.is_some() { 0 } else { process.account().slots(it) })
+            .collect();
+        let (holdings, mut file, shard) = (process.replica.holdings()?, Vec::new(), process.shard);
+        let (lineage, required) = (holdings.lineage, holdings.commit);
+        let mut source = ProcessSource { process, holdings, finished_parts: BTreeSet::new() };
+        let last = backup::copy_through(&mut source, required, epoch, &mut file).ok()?.last;
+        (last.0 > 0).then(|| Self {
+            file,
+            lineage,
+            slots,
+            settled: world.cx.shards[shard].audit.settled().through(last),
+        })
+    }
+
+    /// `mako-raft restore` on an empty machine, which gets a data directory if it had none.
+    pub fn restore(&self, world: &mut World, id: MachineId) -> Checked {
+        let machine = &mut world.machines[id];
+        let file = machine.file.as_ref().expect("the command needs a file");
+        let process = file.named(&machine.name).expect("the file lists it").id;
+        let disk = self
+            .write(id, process, &mut world.cx)
+            .or_else(|why| Violation::new("a backup can be restored", why))?;
+        let (lineage, now) = (disk.lineage().expect("a restore creates a lineage"), world.cx.now());
+        (machine.storage.owner, machine.storage.disk) = (Some((file.shard, process)), disk);
+        (machine.has_disk, machine.software) = (true, Software::CURRENT);
+        let shard = &mut world.cx.shards[machine.shard];
+        shard.history.restored(lineage, self.slots.iter().sum(), now);
+        shard.log.inherit(self.lineage, lineage, self.slots.iter().copied());
+        shard.audit.rewind(self.settled.clone(), None);
+        world.cx.tell(id, || format!("is restored as lineage {lineage:016x}"));
+        Ok(())
+    }
+
+    fn write(
+        &self,
+        machine: MachineId,
+        process: ProcessId,
+        cx: &mut Context,
+    ) -> Result<Disk, String> {
+        let mut reader = Reader::new(&self.file[..])?;
+        let (mut entries, mut pieces) = (Vec::new(), Vec::new());
+        while let Some(item) = reader.next_item()? {
+            match item {
+                Item::Entries(batch) => entries.extend(batch),
+                Item::Piece(partition, bytes) => pieces.push((partition, bytes)),
+            }
+        }
+        let (partitions, random) = (cx.plan.partition_ids(), &mut cx.random);
+        entries.iter().try_for_each(|entry| backup::check_restored_entry(entry, &partitions))?;
+        cx.coverage.count_if(has_takeover_after_logs(&entries), Count::RestoredTakeover);
+
+        let id = MemberId::new(1).expect("1 is a member id");
+        let me = Member { process, run: RunId(random.next()), id };
+        let (lineage, commit) = (random.next(), reader.summary().last.0);
+        let (ancestors, members) = (vec![random.next()], vec![me]);
+        let first = Lineage { generation: 2, id: lineage, ancestors, inherited: commit, members };
+        let snapshot = reader.summary().holdings.snapshot.as_ref();
+        let start = snapshot.map(|it| backup::restored_log_start(&it.start, me));
+        let term = entries.last().map(|it| it.term).or(start.as_ref().map(|it| it.term.0));
+        let hard_state = HardState {
+            term: 1 + term.ok_or("the backup is empty")?,
+            commit,
+            ..HardState::default()
+        };
+
+        let mut disk = Disk::default();
+        disk.open(machine, false, 0, random).map_err(|error| error.to_string())?;
+        disk.write(Write { id: 1, membership: Some((first, id)), ..Write::default() });
+        let (hard_state, boxed) = (Some(hard_state), start.clone().map(Box::new));
+        disk.write(Write {
+            id: 2,
+            start: boxed,
+            entries,
+            hard_state,
+            must_sync: true,
+            ..Write::default()
+        });
+        disk.append(2, false, random)?;
+        if let Some((start, store)) = start.zip(disk.snapshot_store()) {
+            let draft = Draft { lineage, start, partitions, expected_bytes: 0, expected_id: None };
+            store.run(StoreTask::Create(JOB, Box::new(draft)));
+            pieces
+                .iter()
+                .try_for_each(|(partition, bytes)| store.append(JOB, *partition, bytes))?;
+            if let Some(SnapshotEvent::Failed(_, why)) = store.run(StoreTask::Commit(JOB)) {
+                return Err(why);
+            }
+            cx.coverage.count(Count::RestoredSnapshot);
+        }
+        disk.close();
+        Ok(disk)
+    }
+}
+
+fn has_takeover_after_logs(entries: &[Entry]) -> bool {
+    let payloads = entries.iter().filter_map(|entry| Payload::parse(&entry.data).ok());
+    payloads
+        .skip_while(|it| matches!(it, Payload::Control(_)))
+        .any(|it| matches!(it, Payload::Control(body) if body == Control::TAKEOVER))
+}
+
+/// Backs up every shard, lets it run for a moment, wipes it, and restores it.
+pub fn back_up_and_restore(world: &mut World, source: MachineId) -> Struck {
+    let backups = match world.cx.plan.shards {
+        1 => Backup::take(world, source, None).map(|it| vec![it]),
+        _ => back_up_cluster(world)?,
+    };
+    world.run_up_to(1_000_000)?;
+    let Some(backups) = backups.filter(|_| super::is_idle(world)) else { return Ok(false) };
+    world.repair_all();
+    world.shards().for_each(|shard| wipe(world, shard));
+    world.cx.transfers.forget_starts();
+    for (shard, backup) in backups.iter().enumerate() {
+        let mut machines = world.members(shard);
+        world.cx.random.shuffle(&mut machines);
+        machines.sort_by_key(|&it| !world.machines[it].is_voter());
+        backup.restore(world, machines[0])?;
+        // One at a time, so that the empty processes cannot bootstrap a shard of their own.
+        for machine in machines {
+            world.machines[machine].is_held = false;
+            world.start(machine);
+            world.expect("a new lineage admits the empty processes", |world| {
+                world.running(shard).all(|it| it.has_seat() && !it.status.changing_members)
+            })?;
+        }
+        world.cx.shards[shard].is_recovering = false;
+    }
+    world.cx.count_if(backups.len() > 1, Count::ClusterRestored);
+    Ok(true)
+}
+
+/// Ends an epoch by plan, and backs up every shard through the next opening.
+fn back_up_cluster(world: &mut World) -> Result<Option<Vec<Backup>>, Violation> {
+    let leaders: Vec<MachineId> = world.shards().filter_map(|it| world.executing(it)).collect();
+    let Some(Ok(epoch)) = world
+        .is_serving()
+        .then(|| world.ask(leaders[0], Replica::request_cluster_backup))
+        .flatten()
+    else {
+        return Ok(None);
+    };
+    world.poll(3_000, |world| {
+        leaders
+            .iter()
+            .filter(|&&it| world.ask(it, |it| it.cluster_backup_ready(epoch)) != Some(true))
+            .count()
+            == 0
+    })?;
+    Ok(leaders.into_iter().map(|it| Backup::take(world, it, Some(epoch))).collect())
+}
+
+/// Every machine is held, empty, with the current software and a plain file.
+fn wipe(world: &mut World, number: usize) {
+    let (members, edition) = (world.members(number), world.next_number() as u64);
+    let file = render(&members, &world.machines, edition);
+    for id in members {
+        world.wipe(id);
+        let machine = &mut world.machines[id];
+        (machine.file, machine.former, machine.restore) = (Some(file.clone()), None, None);
+        (machine.software, machine.is_held) = (Software::CURRENT, true);
+    }
+    let shard = &mut world.cx.shards[number];
+    shard.history.rendered(&file);
+    shard.log.abandon_lineages();
+    (shard.table, shard.level, shard.last_takeover) = (file, Level(0), None);
+    (shard.is_recovering, shard.has_lost_majority, shard.has_seen_difference) = (true, true, false);
+}
+
+/// One shard loses everything. The cluster must halt, until the operator accepts that.
+pub fn lose_shard(world: &mut World, target: MachineId) -> Struck {
+    if !super::is_idle(world) || !world.is_serving() {
+        return Ok(false);
+    }
+    let number = world.machines[target].shard;
+    world.repair_all();
+    world.end_noise();
+    wipe(world, number);
+    world.cx.shards[number].audit.rewind(Settled::default(), None);
+    (world.cx.shards[number].is_recovering, world.cx.transfers.allows_partial) = (false, true);
+    for machine in world.members(number) {
+        world.machines[machine].is_held = false;
+        world.start(machine);
+    }
+    let halted = |world: &World| -> Vec<MachineId> {
+        let is_halted = |it: &&Process| {
+            it.status.cluster.as_ref().is_some_and(|it| it.state == ClusterState::Halted)
+        };
+        world.all_running().filter(is_halted).map(|it| it.machine).collect()
+    };
+    world.expect(LOSS_IS_NOT_HIDDEN, |it| !halted(it).is_empty())?;
+    ensure(!world.poll(2_000, |it| it.is_serving())?, LOSS_IS_NOT_HIDDEN, || {
+        "it has opened an epoch".into()
+    })?;
+    // What was acknowledged and not yet released is given up.
+    world.cx.shards.iter_mut().for_each(|it| it.audit.accept_loss());
+    world.expect("an operator can accept a loss", |world| {
+        adopt_last_databases(world);
+        halted(world).into_iter().for_each(|it| _ = world.ask(it, Replica::accept_cluster_loss));
+        world.is_serving()
+    })?;
+    world.cx.count(Count::LossAccepted);
+    Ok(true)
+}

@@ -1,0 +1,34 @@
+//! What `mako-raft status` and its guard answer, by the library's own rules.
+
+use mako_raft::shard::report::Report;
+use mako_raft::shard::status::report_of;
+use mako_raft::shard::verdict;
+
+use crate::sim::world::{MachineId, World};
+
+/// The command reaches every member that is running, whatever the links between them do.
+fn ask(world: &World, shard: usize) -> Vec<(&str, Result<Box<Report>, String>)> {
+    let answer = |&id: &MachineId| {
+        let report = world.awake(id).map(|it| Box::new(report_of(&it.replica, &it.table, it.me)));
+        (world.machines[id].name.as_str(), report.ok_or_else(|| "it does not answer".to_owned()))
+    };
+    world.cx.shards[shard].members.iter().map(answer).collect()
+}
+
+pub fn is_zero(world: &World, shard: usize) -> bool {
+    verdict::health(&ask(world, shard)).is_ok()
+}
+
+/// `mako-raft status --can-stop`.
+pub fn allows_stop(world: &World, id: MachineId) -> bool {
+    let machine = &world.machines[id];
+    verdict::check_stop(&ask(world, machine.shard), std::slice::from_ref(&machine.name)).is_ok()
+}
+
+/// The guard allows it, or the status is 0 and reports a tolerance.
+pub fn allows_loss(world: &World, id: MachineId) -> bool {
+    let answers = ask(world, world.machines[id].shard);
+    verdict::health(&answers).is_ok()
+        && verdict::voters(&answers).is_some_and(|it| it.tolerance() > 0)
+        || allows_stop(world, id)
+}

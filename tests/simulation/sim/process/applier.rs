@@ -1,0 +1,444 @@
+//! The apply workers, the saves, loads and digests at which they all stop, and the thread of the
+//! real snapshot store.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use mako_raft::ids::{LogIndex, PartitionId, Slot};
+use mako_raft::replica::driver::Results;
+use mako_raft::replica::output::WorkItem;
+use mako_raft::replica::Replica;
+use mako_raft::storage::snapshot::{ReadError, SnapshotStore};
+use mako_raft::types::digest::Digest;
+use mako_raft::types::snapshot::{Job, SaveMode, SnapshotEvent, SnapshotId, StoreTask};
+
+use crate::sim::checks::floor::{Floor, Use};
+use crate::sim::checks::{ensure, Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::host::{Contents, Host};
+use crate::sim::plan::{partition_id, position};
+use crate::sim::world::machine::Defects;
+use crate::sim::world::Context;
+
+const NO_OVERLAP: &str = "no replay, scan, digest or load overlaps execution";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// An excused save may differ from a replay of the log.
+    Save {
+        mode: SaveMode,
+        is_excused: bool,
+    },
+    Load(SnapshotId),
+    Hash,
+}
+
+struct HostJob {
+    operation: Operation,
+    /// `None` until the host has been called.
+    finished_tables: Option<usize>,
+    bytes: u64,
+    /// The parts as they were when a capture or a live scan began.
+    at_start: Vec<Vec<u8>>,
+    holds_workers: bool,
+    has_ended: bool,
+}
+
+impl HostJob {
+    fn mode(&self) -> Option<SaveMode> {
+        match self.operation {
+            Operation::Save { mode, .. } => Some(mode),
+            _ => None,
+        }
+    }
+
+    fn uses_database(&self) -> bool {
+        self.finished_tables.is_some() && self.mode() != Some(SaveMode::Captured)
+    }
+}
+
+#[derive(Default)]
+struct Worker {
+    /// Each item has the commit index at which it was released.
+    queue: VecDeque<(WorkItem, Contents, LogIndex)>,
+    /// The callbacks have returned through this slot, and the replica knows that through `told`.
+    done: Slot,
+    told: Slot,
+    /// Its callback does not return.
+    is_blocked: bool,
+}
+
+pub struct Applier {
+    workers: Vec<Worker>,
+    /// A host without a watermark applies nothing after a cut. The real runtime stops its replica.
+    has_met_cut: bool,
+    jobs: BTreeMap<Job, HostJob>,
+    /// The scans that have read writes from after their start.
+    blurred_scans: BTreeSet<Job>,
+    store: SnapshotStore,
+    tasks: VecDeque<StoreTask>,
+    pub floor: Floor,
+}
+
+/// Digests are numbered independently of saves and loads. This mapping is its own inverse.
+pub fn digest_key(job: Job) -> Job {
+    Job(!job.0)
+}
+
+fn barrier(item: &WorkItem) -> Option<Job> {
+    match *item {
+        WorkItem::Save { number, .. } | WorkItem::Load { number, .. } => Some(Job(number)),
+        WorkItem::Digest { number, .. } => Some(digest_key(Job(number))),
+        _ => None,
+    }
+}
+
+impl Applier {
+    pub fn new(partitions: usize, store: SnapshotStore) -> Self {
+        Self {
+            workers: (0..partitions).map(|_| Worker::default()).collect(),
+            has_met_cut: false,
+            jobs: BTreeMap::new(),
+            blurred_scans: BTreeSet::new(),
+            store,
+            tasks: VecDeque::new(),
+            floor: Floor::new(partitions),
+        }
+    }
+
+    pub fn check_overlap(&self, host: &Host) -> Checked {
+        let users = || self.jobs.values().filter(|it| it.uses_database()).map(|it| it.operation);
+        let describe = || format!("{:?}", users().collect::<Vec<_>>());
+        ensure(
+            self.jobs.is_empty() || !host.is_bank_executing() || users().count() == 0,
+            NO_OVERLAP,
+            describe,
+        )?;
+        let is_shared = self.jobs.len() > 1 && users().count() > 1;
+        let is_loading = || users().any(|it| matches!(it, Operation::Load(_)));
+        ensure(!(is_shared && is_loading()), "nothing reads a database during a load", describe)
+    }
+
+    /// Names a queued item or a job that uses the database.
+    pub fn database_user(&self) -> Option<String> {
+        // A late worker may still have to leave the barrier of a job that has ended.
+        let is_open = |job: Job| self.jobs.get(&job).is_some_and(|it| !it.has_ended);
+        let item = self
+            .workers
+            .iter()
+            .flat_map(|it| &it.queue)
+            .find(|it| barrier(&it.0).is_none_or(is_open));
+        let job = || self.jobs.iter().find(|(_, job)| job.uses_database());
+        item.map(|it| format!("{:.200}", format!("{:?}", it.0)))
+            .or_else(|| job().map(|it| format!("{:?}", it.0)))
+    }
+
+    // The apply workers.
+
+    pub fn push(&mut self, item: WorkItem, contents: Contents, commit: LogIndex) {
+        self.floor.queued(&item);
+        self.workers[position(item.partition())].queue.push_back((item, contents, commit));
+    }
+
+    pub fn continue_after(&mut self, partition: usize, slot: Slot) {
+        let worker = &mut self.workers[partition];
+        (worker.done, worker.told) = (slot, slot);
+    }
+
+    /// The last slot of each partition whose callback has returned.
+    pub fn slots(&self) -> impl Iterator<Item = Slot> + '_ {
+        self.workers.iter().map(|worker| worker.done)
+    }
+
+    /// The same, as far as the replica knows.
+    pub fn told(&self, partition: usize) -> Slot {
+        self.workers[partition].told
+    }
+
+    pub fn has_progress(&self) -> bool {
+        self.workers.iter().any(|worker| worker.done > worker.told)
+    }
+
+    pub fn report_progress(&mut self, replica: &mut Replica) {
+        for (partition, worker) in self.workers.iter_mut().enumerate() {
+            if std::mem::replace(&mut worker.told, worker.done) < worker.done {
+                replica.delivered(partition_id(partition), worker.done);
+            }
+        }
+    }
+
+    pub fn set_blocked(&mut self, partition: usize, is_blocked: bool) {
+        self.workers[partition].is_blocked = is_blocked;
+    }
+
+    pub fn is_blocked(&self) -> bool {
+        self.workers.iter().any(|worker| worker.is_blocked)
+    }
+
+    pub fn has_met_cut(&self) -> bool {
+        self.has_met_cut
+    }
+
+    /// The entries that wait for the slowest apply worker.
+    pub fn longest_queue(&self) -> usize {
+        self.workers.iter().map(|worker| worker.queue.len()).max().unwrap_or(0)
+    }
+
+    pub fn can_apply(&self, partition: usize) -> bool {
+        let Worker { queue, is_blocked, .. } = &self.workers[partition];
+        let holds = |job| self.jobs.get(&job).is_some_and(|it| it.holds_workers);
+        queue.front().is_some_and(|(item, ..)| !barrier(item).is_some_and(holds))
+            && !is_blocked
+            && !self.has_met_cut
+    }
+
+    pub fn run_worker(&mut self, partition: usize, host: &mut Host, cx: &mut Context) -> Checked {
+        let front = self.workers[partition].queue.front().map(|(item, ..)| item);
+        self.has_met_cut |= !host.has_watermark()
+            && matches!(front, Some(WorkItem::Deliver(delivery)) if delivery.cut.is_some());
+        let can_apply = self.can_apply(partition);
+        let worker = &mut self.workers[partition];
+        let next = can_apply.then(|| worker.queue.pop_front()).flatten();
+        let Some((WorkItem::Deliver(delivery), contents, commit)) = next else { return Ok(()) };
+        let place =
+            || format!("p{}, partition {partition}, slot {}", cx.here.machine, delivery.first_slot);
+        ensure(delivery.first_slot.0 == worker.done.0 + 1, "slots have no gaps", place)?;
+        // Only a host with a watermark is stopped before it gets the logs of the next leader.
+        let overlaps = !delivery.executed_here && host.has_watermark() && host.is_bank_executing();
+        ensure(!overlaps, NO_OVERLAP, place)?;
+        worker.done.0 += u64::from(delivery.body.logs());
+        self.floor.applied(partition, &contents.batches.concat(), delivery.cut)?;
+        let is_scanning = self.jobs.values().any(HostJob::uses_database);
+        cx.count_if(is_scanning && !delivery.executed_here, Count::ReplayDuringScan);
+        host.deliver(&delivery, &contents, commit, cx);
+        Ok(())
+    }
+
+    // The store.
+
+    pub fn read_part(&self, id: SnapshotId, partition: PartitionId) -> Result<Vec<u8>, ReadError> {
+        let mut reader = self.store.reader(id, partition)?.expect("every partition has a part");
+        let mut part = Vec::new();
+        while let Some(piece) = reader.next_piece()? {
+            part.extend_from_slice(&piece);
+        }
+        Ok(part)
+    }
+
+    pub fn push_task(&mut self, task: StoreTask) {
+        if let StoreTask::End(job, _) = task {
+            self.end_job(job);
+        }
+        self.tasks.push_back(task);
+    }
+
+    pub fn next_task(&self) -> Option<&StoreTask> {
+        self.tasks.front()
+    }
+
+    pub fn run_store(&mut self, cx: &mut Context) -> Result<Option<SnapshotEvent>, Violation> {
+        let event = self.tasks.pop_front().and_then(|task| self.store.run(task));
+        match &event {
+            Some(SnapshotEvent::Failed(job, _)) => self.end_job(*job),
+            Some(SnapshotEvent::Stored(_, it)) if it.start.complete_at > it.start.index => {
+                cx.count(Count::DependentSnapshot);
+            }
+            Some(SnapshotEvent::Stored(job, it)) if self.blurred_scans.contains(job) => {
+                let text = format!("p{}, entry {}", cx.here.machine, it.start.index);
+                return Violation::new(
+                    "a snapshot with later writes names the entries it needs",
+                    text,
+                );
+            }
+            _ => {}
+        }
+        Ok(event)
+    }
+
+    // Saves, loads and digests.
+
+    pub fn start_job(&mut self, job: Job, operation: Operation) {
+        let new = HostJob {
+            operation,
+            finished_tables: None,
+            bytes: 0,
+            at_start: Vec::new(),
+            holds_workers: true,
+            has_ended: false,
+        };
+        assert!(self.jobs.insert(job, new).is_none(), "{job:?} is used twice");
+    }
+
+    pub fn end_job(&mut self, job: Job) {
+        self.jobs.entry(job).and_modify(|it| it.has_ended = true);
+    }
+
+    pub fn has_jobs(&self) -> bool {
+        !self.jobs.is_empty()
+    }
+
+    pub fn is_saving(&self) -> bool {
+        self.jobs.values().any(|it| it.mode().is_some())
+    }
+
+    /// A job counts from the turn that has started it, and not only from its first callback.
+    pub fn database_use(&self) -> Use {
+        match () {
+            _ if self.jobs.values().any(|it| matches!(it.operation, Operation::Load(_))) => {
+                Use::Load
+            }
+            _ if self.is_saving() => Use::Save,
+            _ => Use::Replay,
+        }
+    }
+
+    /// The jobs that can take a step.
+    pub fn ready_jobs(&self) -> Vec<Job> {
+        let is_ready = |&(&job, it): &(&Job, &HostJob)| {
+            let creates = |task: &_| matches!(task, StoreTask::Create(its, _) if *its == job);
+            let has_arrived = |it: &Worker| {
+                !it.is_blocked
+                    && it.queue.front().is_some_and(|(item, ..)| barrier(item) == Some(job))
+            };
+            it.has_ended
+                || it.finished_tables.is_some()
+                || self.workers.iter().all(has_arrived) && !self.tasks.iter().any(creates)
+        };
+        self.jobs.iter().filter(is_ready).map(|(&job, _)| job).collect()
+    }
+
+    /// Whether the job's next step works on a table.
+    pub fn is_at_table(&self, job: Job) -> bool {
+        self.jobs[&job].finished_tables.is_some()
+    }
+
+    pub fn run_job(
+        &mut self,
+        job: Job,
+        host: &mut Host,
+        defects: &Defects,
+        results: &mut Results,
+        cx: &mut Context,
+    ) -> Checked {
+        let mut it = self.jobs.remove(&job).expect("the job is running");
+        match it.finished_tables {
+            _ if it.has_ended => {}
+            Some(_) if it.mode().is_some() && defects.saves_hang => {}
+            None => {
+                self.begin(&mut it, host, cx)?;
+                results
+                    .snapshots
+                    .extend((!it.holds_workers).then_some(SnapshotEvent::Returned(job)));
+            }
+            Some(table) => {
+                it.finished_tables = Some(table + 1);
+                if it.operation != Operation::Hash {
+                    let result = self.work_on_table(job, &it, table, host, defects, cx);
+                    results.snapshots.push(self.progress(job, &mut it, result, cx));
+                }
+            }
+        }
+        if it.has_ended || it.finished_tables == Some(self.workers.len()) {
+            self.finish(job, &it, host, results, cx);
+        } else {
+            self.jobs.insert(job, it);
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, it: &mut HostJob, host: &mut Host, cx: &mut Context) -> Checked {
+        it.finished_tables = Some(0);
+        match it.operation {
+            Operation::Load(_) => cx.count(Count::Load),
+            Operation::Hash => cx.count(Count::Hash),
+            Operation::Save { mode, is_excused } => {
+                cx.count(Count::Save);
+                ensure(!host.is_bank_executing(), NO_OVERLAP, || {
+                    format!("p{} saves", cx.here.machine)
+                })?;
+                if let Some(bank) = host.bank() {
+                    let place = cx.here;
+                    cx.shard().audit.check_save(place, bank.accounts.database(), is_excused)?;
+                }
+                if mode != SaveMode::Blocking {
+                    let save = |table| host.save(table, is_excused, cx);
+                    (it.at_start, it.holds_workers) =
+                        ((0..self.workers.len()).map(save).collect(), false);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes that the callback has written or read.
+    fn work_on_table(
+        &mut self,
+        job: Job,
+        it: &HostJob,
+        table: usize,
+        host: &mut Host,
+        defects: &Defects,
+        cx: &mut Context,
+    ) -> Result<usize, ReadError> {
+        if let Operation::Load(_) = it.operation {
+            host.clear(table);
+        }
+        if cx.host_fails(30) || it.mode().is_some() && defects.saves_fail {
+            return Err(ReadError::Failed("the callback failed".into()));
+        }
+        let part = match it.operation {
+            Operation::Save { mode: SaveMode::Captured, .. } => it.at_start[table].clone(),
+            Operation::Save { is_excused, .. } => host.save(table, is_excused, cx),
+            Operation::Load(id) => {
+                let part = self.read_part(id, partition_id(table))?;
+                host.load(table, &part);
+                return Ok(part.len());
+            }
+            Operation::Hash => unreachable!("a digest has no part"),
+        };
+        if it.at_start.get(table).is_some_and(|before| *before != part) {
+            self.blurred_scans.insert(job);
+        }
+        let append = |piece| self.store.append(job, partition_id(table), piece);
+        part.chunks(10_000).try_for_each(append).map_err(ReadError::Failed)?;
+        Ok(part.len())
+    }
+
+    fn progress(
+        &mut self,
+        job: Job,
+        it: &mut HostJob,
+        result: Result<usize, ReadError>,
+        cx: &mut Context,
+    ) -> SnapshotEvent {
+        it.has_ended = result.is_err();
+        if it.has_ended {
+            cx.count(Count::FailedCallback);
+            self.store.run(StoreTask::End(job, "a callback failed".into()));
+        }
+        match result {
+            Ok(bytes) => {
+                it.bytes += bytes as u64;
+                SnapshotEvent::Progress(job, it.bytes)
+            }
+            Err(ReadError::Damaged(why)) => SnapshotEvent::Damaged(job, why),
+            Err(ReadError::Failed(why)) => SnapshotEvent::Failed(job, why),
+        }
+    }
+
+    fn finish(&self, job: Job, it: &HostJob, host: &Host, results: &mut Results, cx: &mut Context) {
+        if it.operation == Operation::Hash {
+            let digest = |at| (partition_id(at), Digest { value: host.digest(at), version: 1 });
+            let digests = (0..self.workers.len()).map(digest).collect();
+            let result = if it.has_ended { Err("cancelled".into()) } else { Ok(digests) };
+            results.digests = Some((digest_key(job), result));
+            return;
+        }
+        if it.holds_workers {
+            results.snapshots.push(SnapshotEvent::Returned(job));
+        }
+        if it.mode().is_some_and(|mode| mode != SaveMode::Blocking) {
+            cx.count_if(it.has_ended && it.uses_database(), Count::CancelledScan);
+            results.snapshots.push(SnapshotEvent::Finished(job));
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Processes start, freeze, shut down and end.
+
+use std::sync::Arc;
+
+use mako_raft::ids::{GroupId, ProcessId, RunId, Slot};
+use mako_raft::replica::{FormerMembers, Recovered, Replica, ReplicaConfig, StartConfig};
+use mako_raft::storage::snapshot::SnapshotStore;
+use mako_raft::types::cluster::Place;
+use mako_raft::types::lineage::introduction::BootstrapMode;
+use mako_raft::types::members::MemberTable;
+
+use super::machine::Storage;
+use super::{LifeId, MachineId, Software, World};
+use crate::sim::checks::{lineages, Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::plan::{position, Feature};
+use crate::sim::process::spill::MemorySpill;
+use crate::sim::process::{Clock, Launch, Process, State};
+
+fn ids(table: &MemberTable, are_voters: bool) -> Vec<ProcessId> {
+    table.members.iter().filter(|it| it.is_voter() == are_voters).map(|it| it.id).collect()
+}
+
+impl World {
+    /// Does nothing if a process runs there, or if a careful operator would not start it.
+    pub fn start(&mut self, id: MachineId) {
+        let machine = &mut self.machines[id];
+        let shard = &self.cx.shards[machine.shard];
+        let is_wanted = !shard.is_tolerated || shard.members.contains(&id);
+        if machine.process.is_some() || machine.is_held || !is_wanted {
+            return;
+        }
+        // The operator upgrades a process that the shard would refuse for its level.
+        if machine.software.max_level < shard.level && !self.cx.plan.has(Feature::Careless) {
+            machine.software.max_level = Software::CURRENT.max_level;
+        }
+        self.start_as_it_is(id);
+    }
+
+    pub fn start_as_it_is(&mut self, id: MachineId) {
+        match self.machines[id].identity(self.cx.plan.has(Feature::ManualBootstrap)) {
+            Ok((table, me)) => self.verify(|world| world.launch(id, table, me)),
+            Err(reason) => self.cx.tell(id, || format!("does not start: {reason}")),
+        }
+    }
+
+    pub fn start_after(&mut self, delay_us: u64, machine: MachineId) {
+        self.after(delay_us, move |world| world.start(machine));
+    }
+
+    fn launch(&mut self, id: MachineId, table: Arc<MemberTable>, me: ProcessId) -> Checked {
+        let (life, now) = (self.lives.len(), self.now());
+        let clock = Clock::new(self.cx.random.within(0, 1_000_000_000), now);
+        let mut config = self.replica_config(id, &table, me, &clock);
+        let recovered = self.open_disk(id, &mut config)?;
+        let machine = &mut self.machines[id];
+        machine.storage.owner = Some((table.shard, me));
+        let found = recovered.as_ref().map_or("nothing".into(), |found| {
+            format!("{} with a log through {}", found.member, found.last_index)
+        });
+        let (run, inquires) = (config.run, config.start.inquires);
+        self.cx.tell(id, || format!("starts as run {run}, finds {found}"));
+        let start = recovered.as_ref().and_then(|it| it.start.clone());
+        let is_snapshot_ahead = recovered.as_ref().is_some_and(|it| {
+            it.state.as_ref().is_some_and(|state| state.index.0 > it.hard_state.commit)
+        });
+        let launch = Launch {
+            id: life,
+            machine: id,
+            me,
+            run,
+            table,
+            inquires,
+            clock,
+            is_empty: recovered.is_none(),
+            store: machine
+                .disk()
+                .snapshot_store()
+                .unwrap_or_else(|| SnapshotStore::temporary(None)),
+            replica: Replica::new(config, recovered)
+                .or_else(|error| Violation::new("a replica starts", format!("p{id}: {error}")))?,
+        };
+        let mut process = Process::new(launch, machine, &mut self.cx);
+        process.seen.found_snapshot_ahead = is_snapshot_ahead;
+        if let Some(start) = &start {
+            process.holdings.database.recovers(start, &machine.disk().host_files);
+            // A host with its own files is given the logs from the start of the Raft log again.
+            for stream in start.streams.iter().filter(|_| self.cx.plan.has(Feature::HostFiles)) {
+                process.continue_after(position(stream.partition), Slot(stream.last_slot.0));
+            }
+        }
+        machine.process = Some(life);
+        self.lives.push(process);
+        self.network.add_life();
+        let others = self.incarnations(self.machines[id].shard);
+        let others = others.filter(|it| it.is_alive() && it.machine != id).map(|it| it.id);
+        for other in others.collect::<Vec<_>>() {
+            let delay_us = self.cx.random.within(100, 60_000);
+            self.network.dial_later(other, life, delay_us, &mut self.cx.schedule);
+        }
+        self.cx.disturbed_us = now;
+        self.cx.count(Count::Incarnation);
+        lineages::count_start(self, life);
+        self.wake(life);
+        Ok(())
+    }
+
+    fn replica_config(
+        &mut self,
+        id: MachineId,
+        table: &Arc<MemberTable>,
+        me: ProcessId,
+        clock: &Clock,
+    ) -> ReplicaConfig {
+        let (machine, now) = (&self.machines[id], self.now());
+        let (plan, random) = (&self.cx.plan, &mut self.cx.random);
+        let voters = ids(table, true);
+        let designated =
+            plan.designated.map(|it| if voters.contains(&it) { it } else { voters[0] });
+        let preferred = if plan.preferred == plan.designated { designated } else { plan.preferred };
+        let start = StartConfig {
+            bootstrap: match plan.has(Feature::ManualBootstrap) {
+                true => BootstrapMode::Manual,
+                false => BootstrapMode::Auto,
+            },
+            inquires: true,
+            unix_ms: Some(now / 1_000 + machine.clock_offset_ms),
+            record: machine.storage.record,
+            is_named: machine.effective_name().is_some(),
+            prefers_designated: preferred == designated,
+            ..StartConfig::default()
+        };
+        let has_table = plan.has(Feature::Discovery);
+        let inquires = has_table && machine.software.knows_inquiries();
+        let spills = plan.spill_bytes > 0
+            && plan.without_spill != Some(id)
+            && (plan.has(Feature::Watermark) || plan.has(Feature::Snapshots) && !machine.has_disk);
+        let former = |it: &Arc<MemberTable>| FormerMembers {
+            voters: ids(it, true),
+            learners: ids(it, false),
+        };
+        let place =
+            || Place { name: "bank".into(), shard: machine.shard as u16, shards: plan.shards };
+        ReplicaConfig {
+            group: GroupId(0),
+            me,
+            run: RunId(random.next() | 1),
+            voters,
+            learners: ids(table, false),
+            former: machine.former.as_ref().map(former),
+            members: has_table.then(|| table.clone()),
+            levels: machine.software.levels(),
+            partitions: plan.partition_ids(),
+            own_partitions: plan.partition_ids(),
+            designated,
+            preferred,
+            campaign_at_start: !machine.stands_back,
+            durable: machine.has_disk,
+            older: None,
+            spill: spills
+                .then(|| Box::new(MemorySpill::new(plan.spill_bytes, random.fork(0))) as _),
+            restore: machine.restore.clone(),
+            cluster: (plan.shards > 1).then(place),
+            start: if inquires { start } else { StartConfig::default() },
+            timing: plan.timing.clone(),
+            limits: plan.limits.clone(),
+            seed: random.next(),
+            now: clock.read(now),
+        }
+    }
+
+    fn open_disk(
+        &mut self,
+        id: MachineId,
+        config: &mut ReplicaConfig,
+    ) -> Result<Option<Recovered>, Violation> {
+        let (machine, plan, random) = (&mut self.machines[id], &self.cx.plan, &mut self.cx.random);
+        if !machine.has_disk {
+            return Ok(None);
+        }
+        let any = random.scale(1, plan.limits.log_memory_bytes.min(1 << 20) as u64);
+        let tail_bytes = machine.tail_bytes.take().or(plan.tail_bytes).unwrap_or(any);
+        let disk = &mut machine.storage.disk;
+        let (mut recovered, older) =
+            disk.open(id, plan.has(Feature::Unsynced), tail_bytes, random)?;
+        if let Some(found) = &mut recovered {
+            found.host_has.clone_from(&disk.host_files);
+        }
+        config.older = Some(older);
+        Ok(recovered)
+    }
+
+    /// Ends the machine's process at once, if it has one.
+    pub fn kill(&mut self, machine: MachineId, why: &str) {
+        if let Some(life) = self.machines[machine].process {
+            self.end(life, why);
+        }
+    }
+
+    pub fn end(&mut self, id: LifeId, why: &str) {
+        let (now, life) = (self.now(), &mut self.lives[id]);
+        self.cx.tell(life.machine, || format!("ends: {why}"));
+        self.cx.count_if(life.applier.is_saving(), Count::CrashInSave);
+        self.cx.count_if(life.is_undoing(), Count::CrashInUndo);
+        life.end(now);
+        self.cx.disturbed_us = now;
+        for conn in self.network.open_conns(|conn| conn.lives.contains(&id)) {
+            self.network.close(conn, &mut self.cx.schedule);
+        }
+        let machine = &mut self.machines[life.machine];
+        if machine.twin.take_if(|twin| *twin == id).is_none() {
+            (machine.process, machine.defects.fails_next_write) = (None, false);
+            machine.drops_packets = self.network.has_timeouts && self.cx.random.chance(300);
+            machine.storage.crash(now);
+            machine.storage.disk.crash(&mut self.cx.random);
+        }
+    }
+
+    /// Ends the process after its shutdown, with its files closed.
+    pub fn close(&mut self, machine: MachineId) {
+        self.machines[machine].storage.disk.close();
+        self.kill(machine, "shut down");
+    }
+
+    /// Stops the machine, and takes its storage away.
+    pub fn wipe(&mut self, machine: MachineId) -> Storage {
+        self.kill(machine, "its storage is lost");
+        self.cx.trace.minor(self.now(), machine as u16, || "is wiped".into());
+        std::mem::take(&mut self.machines[machine].storage)
+    }
+
+    pub fn freeze(&mut self, id: LifeId) {
+        self.set_state(id, State::Running, State::Frozen, "is frozen");
+    }
+
+    pub fn thaw(&mut self, id: LifeId) {
+        if self.set_state(id, State::Frozen, State::Running, "resumes") {
+            self.lives[id].holdings.forget_claims();
+            self.network.wake(self.lives[id].machine, &mut self.cx.schedule);
+            self.wake(id);
+        }
+    }
+
+    fn set_state(&mut self, id: LifeId, from: State, to: State, line: &str) -> bool {
+        let life = &mut self.lives[id];
+        let changes = life.state == from;
+        if changes {
+            (life.state, self.cx.disturbed_us) = (to, self.cx.schedule.now);
+            self.cx.tell(life.machine, || line.into());
+        }
+        changes
+    }
+}

@@ -1,0 +1,170 @@
+//! A machine has one address, and runs processes of one name for one shard. Machines of the same
+//! name are in the same region.
+
+use std::sync::Arc;
+
+use mako_raft::ids::{Level, Levels, ProcessId};
+use mako_raft::replica::RestoreOrder;
+use mako_raft::types::lineage::introduction::LineageRecord;
+use mako_raft::types::members::{MemberTable, ShardId};
+
+use super::disk::Disk;
+use super::files::Name;
+use super::LifeId;
+
+/// A crash within this time of a change loses the saved table.
+const SAVE_US: u64 = 10_000;
+
+/// The library and the host with which a process is started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Software {
+    pub max_level: Level,
+    /// It is a bank that can pause, writes only logs without a timestamp, and cannot replay a cut.
+    pub is_old_host: bool,
+}
+
+impl Default for Software {
+    fn default() -> Self {
+        Self::CURRENT
+    }
+}
+
+impl Software {
+    pub const CURRENT: Self = Self::at(Levels::OURS.max);
+    pub const FIRST: Self = Self::at(Level(0));
+    pub const OLD_HOST: Self = Self { is_old_host: true, ..Self::CURRENT };
+
+    pub const fn at(max_level: Level) -> Self {
+        Self { max_level, is_old_host: false }
+    }
+
+    pub fn levels(self) -> Levels {
+        Levels { max: self.max_level, ..Levels::OURS }
+    }
+
+    /// Releases up to 0.2.0 know neither inquiries, nor names, nor `raft.bootstrap`.
+    pub fn knows_inquiries(self) -> bool {
+        self.max_level > Level::MEMBERS
+    }
+
+    /// The bank cannot serve until this process has been upgraded.
+    pub fn blocks_the_bank(self) -> bool {
+        self.is_old_host || self.max_level < Level::WATERMARK
+    }
+}
+
+/// What a wipe deletes. Without a data directory, only the member table is stored.
+#[derive(Default)]
+pub struct Storage {
+    pub disk: Disk,
+    /// The process to which the Raft log belongs.
+    pub owner: Option<(ShardId, ProcessId)>,
+    /// It is saved together with the table.
+    pub name: Option<Name>,
+    pub record: Option<LineageRecord>,
+    pub table: Option<Arc<MemberTable>>,
+    /// The table that a crash would leave, and until when.
+    previous: Option<(Option<Arc<MemberTable>>, u64)>,
+}
+
+impl Storage {
+    /// `at_us` is `None` for a table that is synced before the process continues.
+    pub fn save_table(&mut self, table: &Arc<MemberTable>, at_us: Option<u64>) {
+        let previous = self.table.replace(table.clone());
+        self.previous = at_us.map(|at| (previous, at + SAVE_US));
+    }
+
+    pub fn crash(&mut self, now_us: u64) {
+        if let Some((table, _)) = self.previous.take().filter(|&(_, until)| now_us < until) {
+            self.table = table;
+        }
+    }
+}
+
+/// Faults of a machine that outlast its processes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Defects {
+    pub disk_delay_us: u64,
+    pub is_disk_hung: bool,
+    pub fails_next_write: bool,
+    /// Replaying one entry takes up to this long.
+    pub replay_us: Option<u64>,
+    pub saves_fail: bool,
+    pub saves_hang: bool,
+}
+
+#[derive(Default)]
+pub struct Machine {
+    pub shard: usize,
+    pub name: String,
+    /// The members according to its configuration file, once it has one.
+    pub file: Option<Arc<MemberTable>>,
+    /// The same for `raft.moved_from`.
+    pub former: Option<Arc<MemberTable>>,
+    pub shard_name: Option<Name>,
+    pub restore: Option<RestoreOrder>,
+    /// Its host calls `setup2(1, ..)`.
+    pub stands_back: bool,
+    /// Takes effect at the next start.
+    pub software: Software,
+    pub has_disk: bool,
+    pub storage: Storage,
+    /// An older copy of the data directory.
+    pub copy: Option<Disk>,
+    pub process: Option<LifeId>,
+    /// An earlier incarnation that is still there.
+    pub twin: Option<LifeId>,
+    pub defects: Defects,
+    /// While no process runs, its port drops packets instead of refusing connections.
+    pub drops_packets: bool,
+    /// The wall clock minus the simulated time.
+    pub clock_offset_ms: u64,
+    /// How much of the end of its Raft log the next start reads into memory.
+    pub tail_bytes: Option<u64>,
+    /// A fault has plans for it, so nothing else starts it.
+    pub is_held: bool,
+}
+
+impl Machine {
+    pub fn is_voter(&self) -> bool {
+        !self.name.starts_with("learner")
+    }
+
+    pub fn disk(&self) -> &Disk {
+        &self.storage.disk
+    }
+
+    /// The name with which its next process starts.
+    pub fn effective_name(&self) -> Option<Name> {
+        self.shard_name.filter(|_| self.software.knows_inquiries())
+    }
+
+    /// The table and the id of its next process, or why the library would refuse to start. The
+    /// library's own rules, in `src/config/members/resolve.rs`, work on real files.
+    pub fn identity(&self, is_manual: bool) -> Result<(Arc<MemberTable>, ProcessId), &'static str> {
+        let (storage, name) = (&self.storage, self.effective_name());
+        if self.has_disk && storage.name.is_some() && storage.name != name {
+            return Err("its data directory has another shard name");
+        }
+        let file = self.file.as_ref().ok_or("it has no file")?;
+        let saved = storage.table.as_ref().filter(|saved| {
+            let lineage = storage.record.map(|it| it.lineage as u32).or(saved.owner());
+            let is_foreign = file.owner().zip(lineage).is_some_and(|(its, ours)| its != ours);
+            let applies = self.has_disk || !is_manual || saved.named(&self.name).is_some();
+            let belongs = match storage.name {
+                Some(_) => storage.name == name,
+                None => saved.shard == file.shard || file.is_seed() && saved.has_had(file.layout()),
+            };
+            let has_other_id = storage.name.is_some() && saved.shard != file.shard;
+            let wins = saved.supersedes(file) || self.has_disk && (is_foreign || has_other_id);
+            belongs && applies && wins
+        });
+        let table = saved.unwrap_or(file).clone();
+        let me = table.named(&self.name).ok_or("its saved table lacks it")?.id;
+        let owns = |it: &Arc<MemberTable>| storage.owner == Some((it.shard, me));
+        if storage.disk.lineage().is_some() && !owns(&table) && !self.former.iter().any(owns) {
+            return Err("its data directory belongs to another process");
+        }
+        Ok((table, me))
+    }
+}
