@@ -143,17 +143,16 @@ fn a_leader_whose_callback_hangs_hands_over_although_its_queues_are_full() {
     assert!(process(&world, 0).account().totals.accepted > 0);
 }
 
-/// Plays `script` on three undeclared hosts with small Raft logs on disk. It returns a machine whose
-/// disk then hangs for good. That must lead to `situation`, and the others must still compact.
-fn compacts_beside_a_hung_disk(
-    situation: Situation,
-    script: fn(&mut World) -> MachineId,
-) -> Checked {
-    let mut plan = Plan::fixed(1, &[Feature::Disks, Feature::Snapshots]);
+/// Three undeclared hosts with small Raft logs on disk.
+fn on_small_disks(seed: u64) -> World {
+    let mut plan = Plan::fixed(seed, &[Feature::Disks, Feature::Snapshots]);
     (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (16 << 10, 64 << 10);
     plan.timing.slow_member_ms = 1_000;
-    let mut world = serving(plan)?;
-    let hung = script(&mut world);
+    serving(plan).unwrap()
+}
+
+/// The disk of `hung` hangs for good, which must lead to `situation`.
+fn compacts_beside(mut world: World, hung: MachineId, situation: Situation) -> Checked {
     world.awaited = Set::of(&[situation]);
     assert!(world.for_good(|world| strike(world, Fault::HungDisk, hung))?);
     let end = status(&world, hung).last.0;
@@ -166,28 +165,27 @@ fn compacts_beside_a_hung_disk(
 
 #[test]
 fn the_only_snapshot_on_a_hung_disk_does_not_hold_back_compaction() -> Checked {
-    compacts_beside_a_hung_disk(Situation::SnapshotOnHungDisk, |world| {
-        let saver = |world: &World| {
-            world.all_running().find(|it| it.status.snapshot.stored.is_some()).map(|it| it.machine)
-        };
-        world.ask(0, |it| it.request_snapshot(false));
-        step_until(world, 50, |it| saver(it).is_some());
-        saver(world).unwrap()
-    })
+    let mut world = on_small_disks(1);
+    let saver = |world: &World| {
+        world.all_running().find(|it| it.status.snapshot.stored.is_some()).map(|it| it.machine)
+    };
+    world.ask(0, |it| it.request_snapshot(false));
+    step_until(&mut world, 50, |it| saver(it).is_some());
+    let hung = saver(&world).unwrap();
+    compacts_beside(world, hung, Situation::SnapshotOnHungDisk)
 }
 
 #[test]
 fn a_former_leader_saves_in_place_of_a_clean_replica_with_a_hung_disk() -> Checked {
-    compacts_beside_a_hung_disk(Situation::SaverOnHungDisk, |world| {
-        world.cx.has_load = false;
-        world.run_ms(2_000).unwrap();
-        operator::prefer(world, 0, Some(1));
-        step_until(world, 10_000, |it| it.executing(0) == Some(1));
-        world.run_ms(3_000).unwrap();
-        assert_eq!(process(world, 0).replica.database_state(), DatabaseState::Speculative);
-        world.cx.has_load = true;
-        2
-    })
+    // Some hosts go on after they have lost leadership, and diverge.
+    let hand_over = |seed| {
+        let mut world = on_small_disks(seed);
+        operator::prefer(&mut world, 0, Some(1));
+        world.run_ms(1_000).unwrap();
+        (process(&world, 0).replica.database_state() == DatabaseState::Speculative).then_some(world)
+    };
+    let world = (0..40).find_map(hand_over).expect("a former leader does not diverge");
+    compacts_beside(world, 2, Situation::SaverOnHungDisk)
 }
 
 /// The new files of the other processes still name the removed ones in `raft.moved_from`.

@@ -16,7 +16,7 @@ pub mod processes;
 
 use super::checks::{reads, Checked, Violation};
 use super::coverage::Count;
-use super::plan::{Datagram, Feature};
+use super::plan::Feature;
 use super::table::Listed;
 use super::world::{self, MachineId, World};
 pub use disks::roll_back;
@@ -132,7 +132,7 @@ impl World {
     pub fn end_noise(&mut self) {
         self.cx.is_noisy = false;
         // TCP would have delivered what a lossy connection has swallowed.
-        if std::mem::replace(&mut self.network.datagram, Datagram::default()).loss > 0 {
+        if std::mem::take(&mut self.network.datagram).loss > 0 {
             world::links::reset(self, |_| true);
         }
         for id in 0..self.machines.len() {

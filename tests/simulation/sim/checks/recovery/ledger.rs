@@ -73,7 +73,7 @@ fn is_equal(world: &World) -> Result<(), String> {
         let all = world.shard_of(life).log.logs(life.lineage);
         let returned: u64 = life.applier.slots().map(|it| it.0).sum();
         let has_all = life.account().logs() == all && life.applier.longest_queue() == 0;
-        if !has_all && !(life.status.is_witness && may_be_witness(world, life)) {
+        if !(has_all || life.status.is_witness && may_be_witness(world, life)) {
             return Err(format!("p{} has {returned} of {all} logs", life.machine));
         }
     }
