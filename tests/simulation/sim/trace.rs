@@ -48,7 +48,8 @@ impl Trace {
 
     fn push(&mut self, now: u64, who: &str, line: &str) {
         let (millis, micros) = (now / 1_000, now % 1_000);
-        writeln!(self.text, "{millis:>6}.{micros:03} {who:<3} {line}").expect("writing to a string");
+        writeln!(self.text, "{millis:>6}.{micros:03} {who:<3} {line}")
+            .expect("writing to a string");
     }
 
     /// Everything written so far.
