@@ -170,9 +170,11 @@ pub fn check_event(world: &mut World, id: LifeId, event: &Event) -> Checked {
 
 fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
     let life = &world.lives[id];
-    // An adoption, a halt or the end of a host's execution makes it step down without a successor.
+    // An adoption, a halt, a removal or the end of a host's execution needs no known successor.
     let adopts = world.incarnations(life.shard).any(|it| it.snapshots.may_adopt(&it.status));
-    let may_step_down = adopts || life.host.has_watermark() || life.replica.role() == Role::Halted;
+    let is_excluded =
+        life.replica.role() == Role::Halted || world.shard_of(life).table.get(life.me).is_none();
+    let may_step_down = adopts || life.host.has_watermark() || is_excluded;
     world.lives[id].intakes.account.announce(change, may_step_down)?;
     let life = &world.lives[id];
     let name = || format!("p{}", life.machine);

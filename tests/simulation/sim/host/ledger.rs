@@ -107,8 +107,12 @@ impl Ledger {
         self.partitions.iter().any(|partition| !partition.batch.is_empty())
     }
 
+    /// A host that can undo discards what it has not submitted.
     pub fn retire(&mut self) {
         self.is_retired = true;
+        if self.can_undo() {
+            self.partitions.iter_mut().for_each(|it| it.batch.clear());
+        }
     }
 
     // The workers.

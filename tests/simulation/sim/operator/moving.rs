@@ -10,6 +10,7 @@ use crate::sim::checks::excuses::may_be_speculative;
 use crate::sim::checks::tolerance::{may_crash, may_lose};
 use crate::sim::faults::processes::available;
 use crate::sim::faults::{links, Struck};
+use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::files::{lists, machines_in, render};
 use crate::sim::world::network::Loss;
@@ -175,8 +176,13 @@ pub(super) fn is_stuck(world: &World, shard: usize) -> bool {
             && !may_be_speculative(world, it)
     };
     let survives = world.leader(shard).and_then(|it| it.status.survives);
+    let has_last_database =
+        survives.is_some_and(|it| it.databases == 0) && !world.running(shard).any(is_spare);
+    // Without snapshots, the databases cannot move to the processes that stay.
+    let mut staying = machines_in(&world.cx.shards[shard].table).filter_map(|it| world.process(it));
+    let keeps_none =
+        !world.cx.plan.has(Feature::Snapshots) && staying.all(|it| may_be_witness(world, it));
     world.cx.shards[shard].is_moving
         && !world.cx.plan.is_durable()
-        && survives.is_some_and(|it| it.databases == 0)
-        && !world.running(shard).any(is_spare)
+        && (has_last_database || keeps_none)
 }
