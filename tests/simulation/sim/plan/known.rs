@@ -1,5 +1,6 @@
 //! The situations in which the library is known to fail a check. Ordinary seeds avoid them, and
-//! `--with NAME` allows one. Each has a test that expects the failure.
+//! `--with NAME` allows one. Each has a test that expects the failure, except T5, with which no
+//! seed has failed.
 
 table! {
     pub enum Known {
