@@ -272,10 +272,6 @@ impl Applier {
         self.jobs.entry(job).and_modify(|it| it.has_ended = true);
     }
 
-    pub fn has_jobs(&self) -> bool {
-        !self.jobs.is_empty()
-    }
-
     pub fn is_saving(&self) -> bool {
         self.jobs.values().any(|it| it.mode().is_some())
     }

@@ -172,11 +172,6 @@ impl Network {
         self.loses(a, b, Loss::AllFrames) || self.loses(b, a, Loss::AllFrames)
     }
 
-    /// Some frames between the two are lost.
-    pub fn is_faulty(&self, a: MachineId, b: MachineId) -> bool {
-        [self.paths[a][b], self.paths[b][a]].iter().any(|it| it.faults != [0; 2])
-    }
-
     /// Since when both directions have been free.
     pub fn free_since(&self, a: MachineId, b: MachineId) -> Option<u64> {
         (!self.is_cut(a, b)).then(|| self.paths[a][b].since_us.max(self.paths[b][a].since_us))
