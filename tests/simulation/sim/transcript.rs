@@ -270,7 +270,7 @@ fn inject(world: &mut World, words: &[&str]) -> Result<bool, String> {
             world.lives[id].clock.set_pace(now, 1_000_000 / number(times)?.max(1));
         }
         ["cut", from, "->", to] => links::block(world, &[(machine(from)?, machine(to)?)]),
-        ["mend", from, "->", to] => links::unblock(world, &[(machine(from)?, machine(to)?)]),
+        ["unblock", from, "->", to] => links::unblock(world, &[(machine(from)?, machine(to)?)]),
         ["isolate", who] => links::block(world, &links::around(world, &[machine(who)?])),
         ["join", who] => links::unblock(world, &links::around(world, &[machine(who)?])),
         ["break", "connections", "of", who] => {

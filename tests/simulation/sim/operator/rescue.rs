@@ -194,7 +194,7 @@ impl Rescue {
         }
         let was_outrun = world.process(self.survivor).is_some_and(|it| self.was_outrun(world, it));
         world.cx.shards[SHARD].exceed_tolerance();
-        ensure(was_outrun, "the operator's act takes effect", || {
+        ensure(was_outrun, "the operator's command takes effect", || {
             format!("{self:?}: {}", world.summary())
         })
     }

@@ -63,7 +63,7 @@ pub(super) fn upgrade_blocking(world: &mut World) -> bool {
 }
 
 /// The manual has the operator begin again if a shard in memory can spare none of the processes that
-/// need an upgrade: it has fewer than three voters, or its log was cut beside the first release.
+/// need an upgrade: it has fewer than three voters, or compacted its log at level 0.
 pub(super) fn is_stuck(world: &World, shard: usize) -> bool {
     let is_cut = world.running(shard).any(|it| it.status.first_in_memory.0 > 1);
     let has_first = world.running(shard).any(|it| it.software == Software::FIRST);
