@@ -38,7 +38,17 @@ step() {
 
 # Always of the whole workspace, because a smaller selection of packages changes the features of the
 # dependencies, and cargo would compile them again.
-cargo_test_command=(timeout "$step_seconds" cargo test --locked --workspace --no-fail-fast)
+cargo_test_command=(cargo test --locked --workspace --no-fail-fast)
+
+# A background step gets only the CPU time that the other steps leave, so its time limit starts in
+# await_step. Until then `timeout 0` only forwards signals to all processes of the step.
+in_background=(timeout 0 nice)
+
+# await_step PID: waits for a background step, and returns its exit status.
+await_step() {
+  timeout "$step_seconds" tail --pid="$1" --sleep-interval=0.1 -f /dev/null || kill "$1"
+  wait "$1"
+}
 
 # record_cargo_test STATUS OUTPUT_FILE
 record_cargo_test() {
@@ -50,13 +60,13 @@ record_cargo_test() {
 
 # cargo_test ARGUMENT...
 cargo_test() {
-  "${cargo_test_command[@]}" "$@" 2>&1 | tee "$work/output"
+  timeout "$step_seconds" "${cargo_test_command[@]}" "$@" 2>&1 | tee "$work/output"
   record_cargo_test $? "$work/output"
 }
 
 # await_cargo_test PID OUTPUT_FILE: for tests that run in the background.
 await_cargo_test() {
-  wait "$1"
+  await_step "$1"
   record_cargo_test $? "$2"
   cat "$2"
 }
@@ -88,7 +98,7 @@ quick_tests() {
 all_tests() {
   need_tools
   # The release build uses the CPU time that the following steps leave.
-  nice -n 19 timeout "$step_seconds" bash -c '. scripts/tools.sh
+  "${in_background[@]}" -n 19 bash -c '. scripts/tools.sh
     configure_tests library -DCMAKE_BUILD_TYPE=Release -DMAKO_RAFT_LIBRARY_ONLY=ON &&
       build_targets c_abi_test thread_local_destructors unreplayed_freed' >"$work/release" 2>&1 &
   local release_build=$!
@@ -106,7 +116,7 @@ all_tests() {
   wait "$compiling"
 
   # The planted bugs are compiled on one core, which the tests can spare while they wait for timers.
-  { scripts/plant.sh && exec nice -n 15 "${cargo_test_command[@]}" --manifest-path target/planted/Cargo.toml \
+  { scripts/plant.sh && exec "${in_background[@]}" -n 15 "${cargo_test_command[@]}" --manifest-path target/planted/Cargo.toml \
     --target-dir "${CARGO_TARGET_DIR:-target}" --test simulation -- planted mends; } >"$work/planted" 2>&1 &
   local planted=$!
 
@@ -126,7 +136,7 @@ all_tests() {
   local debug_status=$?
 
   # The simulator has no real timeouts, so it can use the CPU time that ctest leaves.
-  nice -n 19 "${cargo_test_command[@]}" --test simulation >"$work/simulation" 2>&1 &
+  "${in_background[@]}" -n 19 "${cargo_test_command[@]}" --test simulation >"$work/simulation" 2>&1 &
   local simulation=$!
 
   if [ "$debug_status" -eq 0 ]; then
@@ -142,7 +152,7 @@ all_tests() {
   await_cargo_test "$simulation" "$work/simulation"
 
   echo "== building the release library"
-  step wait "$release_build"
+  step await_step "$release_build"
   local release_status=$?
   cat "$work/release"
   if [ "$release_status" -eq 0 ]; then
