@@ -26,6 +26,7 @@
 # Or failover with the watermark, on a bank:
 #   scripts/soak.sh --bank [MINUTES]     random faults, checks and restored backups (default 30)
 #   scripts/soak.sh --cluster [MINUTES]  ten shards under random faults, with audits across them (default 30)
+#   scripts/soak.sh --broken-links       two shards on six hosts, with each link broken in turn
 #   scripts/soak.sh --slow-scan          scans of one minute on 50 ms links, and an election during one
 #
 # Or real processes under faults, through the C++ surface: scripts/soak.sh --processes [MINUTES] [--rounds N] [--seed S]
@@ -33,7 +34,7 @@
 # check. scripts/soak.sh --processes --planted uses a library with planted bugs, and succeeds if each is found.
 set -eu
 . "$(dirname "$0")/tools.sh"
-case "${1:-}" in --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
+case "${1:-}" in --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --broken-links | --slow-scan) exec "$root_dir/scripts/soak_snapshots.sh" "$@" ;; esac
 cd "$root_dir"
 
 # Runs the campaign and exits. Its files can be large, so they are kept only after a failure.

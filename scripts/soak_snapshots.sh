@@ -19,6 +19,9 @@
 #       The bank under random faults, checks and restored backups (default 30 minutes). The variants run side by side.
 #   scripts/soak.sh --cluster [disk|memory] [MINUTES] [--seed N]
 #       Ten shards of the bank under random faults (default 30 minutes). The variants run one after the other.
+#   scripts/soak.sh --broken-links
+#       Two shards on six hosts with 50 ms links. Each link is broken in each direction, and in both. The cluster
+#       must serve within 10 s, and survive every stop that the guard allows.
 #   scripts/soak.sh --slow-scan
 #       The bank with 24 partitions, always on disk and on 50 ms links. A follower scans for a minute, and
 #       one is elected late in another scan.
@@ -33,13 +36,14 @@ set -euo pipefail
 mode=${1:-} storages=(disk memory) hosts=(pause reload) minutes=30 seed=$(date +%s) rtt=
 releases=(6391976 d8e1c2c d6cc33e ee264b32 3ac14c7c) build_type=Release cargo_profile=release
 case $mode in
-  --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster) shift ;;
+  --recovery | --backups | --faults | --busy | --upgrade | --bank | --cluster | --broken-links) shift ;;
   --slow-scan) rtt=50 && shift ;;
   *) wrong_line "no such option: \"$mode\"" ;;
 esac
 while [ $# -gt 0 ]; do
   case $mode:$1 in
     --slow-scan:memory | --slow-scan:--rtt) wrong_line "--slow-scan runs on disk and on 50 ms links only" ;;
+    --broken-links:memory | --broken-links:--rtt) wrong_line "--broken-links runs on disk and on 50 ms links only" ;;
     *:disk | *:memory) storages=("$1") ;;
     *:--debug) build_type=Debug cargo_profile=dev ;;
     --backups:--rtt) wrong_line "--backups runs on loopback only" ;;
@@ -138,7 +142,16 @@ bank() {
     xargs -P 2 -L 1 bash -o pipefail -c 'drive bank "$@" 2>&1 | sed -u "s/^/$1: /"' bank
 }
 
+broken_links() {
+  export root_dir build rtt
+  export -f drive
+  # shellcheck disable=SC2016
+  printf '%s\n' forward backward both |
+    xargs -P 3 -L 1 bash -o pipefail -c 'drive broken-links "$@" 2>&1 | sed -u "s/^/$1: /"' broken-links
+}
+
 case $mode in
+  --broken-links) broken_links || { echo "A run failed; its report is above." && exit 1; } ;;
   --slow-scan) drive slow-scan ;;
   --bank) bank || { echo "A run failed; its report is above." && exit 1; } ;;
   --faults) faults || { echo "A run failed; its report is above." && exit 1; } ;;

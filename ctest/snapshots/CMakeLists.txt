@@ -21,7 +21,7 @@ endforeach()
 # A cluster of shards of the bank.
 mako_raft_driver_cases(cases shards)
 foreach(case IN LISTS cases)
-  mako_raft_driver_test(shards.${case} TIMEOUT 180 LABELS shards)
+  mako_raft_driver_test(shards.${case} TIMEOUT 180 LABELS shards SKIP_RETURN_CODE 77)
 endforeach()
 
 # This test idles for 25 s, so it starts first and overlaps with the others.

@@ -201,7 +201,7 @@ impl World {
         match established {
             Established::Inquiry(ANYONE) if has_same_name => return,
             Established::Inquiry(from) => return assert!(is_same_shard && from == theirs.sender),
-            Established::Cluster => return assert_eq!(theirs.sender, OTHER_SHARD),
+            Established::Cluster(_) => return assert_eq!(theirs.sender, OTHER_SHARD),
             Established::Link(greeting) => {
                 assert!(is_same_shard && greeting == theirs);
                 assert_eq!(theirs.sender, PEERS[usize::from(self.dial.is_none())]);

@@ -7,6 +7,7 @@ use crate::types::members::MemberTable;
 use crate::ids::{GroupId, Levels, PartitionId, ProcessId, RunId, Time};
 use crate::types::cluster::Place;
 use crate::types::durable::OlderEntries;
+use crate::types::lineage::history::HistoryRecord;
 use crate::types::introduction::{BootstrapMode, LineageRecord};
 use crate::types::snapshot::Spill;
 pub use crate::types::durable::{NotResumed, Recovered};
@@ -87,6 +88,8 @@ pub struct StartConfig {
     pub unix_ms: Option<u64>,
     /// From the data directory.
     pub record: Option<LineageRecord>,
+    /// From there too.
+    pub history: Option<HistoryRecord>,
     /// The member table may hold a change by `raft.moved_from` that the leader has yet to commit.
     pub proposes_table: bool,
     /// `raft.preferred_leader` is `designated`.
@@ -265,8 +268,10 @@ impl Limits {
     }
 
     /// The size of one proposal. One that exceeded a message would leave its tail waiting for a round trip.
+    /// The memory is checked only between proposals, and tiny entries take several times their size in it.
     pub(super) fn proposal_bytes(&self) -> usize {
-        self.message_bytes.clamp(PROPOSAL_BYTES_MIN, MESSAGE_BYTES_MAX) as usize / 2
+        let of_message = self.message_bytes.clamp(PROPOSAL_BYTES_MIN, MESSAGE_BYTES_MAX) as usize / 2;
+        of_message.min(self.log_memory_bytes / 8)
     }
 
     pub(super) fn window_bounds(&self) -> WindowBounds {

@@ -13,10 +13,11 @@ pub use crate::types::host_state::KeptState;
 use super::payload::{Body, LogRun};
 use crate::types::assessment::Assessment;
 pub use crate::types::assessment::Survives;
-use crate::types::cluster::{ClusterStatus, RunningEpoch, ShardReport};
+use crate::types::cluster::{ClusterStatus, Heartbeat, RunningEpoch, ShardReport};
 use crate::types::digest::{CheckStatus, DigestTask};
 use crate::types::histogram::Durations;
 use crate::types::introduction::LineageRecord;
+use crate::types::lineage::history::HistoryRecord;
 use crate::types::link::LinkStatus;
 use crate::types::members::MemberTable;
 
@@ -47,6 +48,8 @@ pub struct Outputs {
     pub inquiries: Vec<ProcessId>,
     /// Send it to the leaders of the other shards. It replaces any that has not been sent yet.
     pub cluster_report: Option<ShardReport>,
+    /// Send each to the voters of the shard with that number.
+    pub cluster_heartbeats: Vec<(u16, Heartbeat)>,
 }
 
 /// One item for the apply worker of a partition.
@@ -279,6 +282,8 @@ pub enum Event {
     SaveMembers(Arc<MemberTable>),
     /// Store this in the data directory.
     SaveLineage(LineageRecord),
+    /// And this.
+    SaveHistory(HistoryRecord),
     /// The link leads to a machine that has been replaced: send what is queued, and close it.
     Disconnect(ProcessId),
     /// The read barrier with this number has ended.
@@ -435,6 +440,8 @@ pub struct Status {
     pub level: Option<Level>,
     /// The preferred leader, even if it cannot lead now. A cluster has none.
     pub preferred: Option<ProcessId>,
+    /// The voters to which leadership does not return by itself, with the milliseconds for which that still holds.
+    pub avoided: Vec<(ProcessId, u64)>,
     /// With a data directory: whether that alone rebuilds the database.
     pub is_recoverable: Option<bool>,
     /// The host's database on its way.

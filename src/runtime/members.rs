@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::ids::ProcessId;
 use crate::transport::PeerAddress;
 use crate::types::introduction::LineageRecord;
+use crate::types::lineage::history::HistoryRecord;
 use crate::types::members::{MemberRecord, MemberTable};
 
 /// Learns of each new version of the member table. Its methods run on the event loop, and must not block.
@@ -24,6 +25,8 @@ pub trait MemberObserver: Send + Sync {
     fn save_members(&self, _table: &Arc<MemberTable>) {}
     /// The next start should find this record.
     fn save_lineage(&self, _record: LineageRecord) {}
+    /// And this one.
+    fn save_history(&self, _record: &HistoryRecord) {}
 }
 
 /// What a process needs for membership changes.

@@ -3,6 +3,7 @@
 use crate::ids::{GroupId, ProcessId};
 use crate::replica::output::{PeerView, Status};
 use crate::transport::TransportCounters;
+use crate::types::link::LinkError;
 use crate::types::snapshot::DatabaseState;
 use crate::types::status::Role;
 
@@ -14,6 +15,8 @@ pub struct LoopReport {
     pub peers: Vec<PeerView>,
     /// What it has sent and received.
     pub traffic: TransportCounters,
+    /// Why links have failed.
+    pub link_errors: Vec<LinkError>,
 }
 
 /// The part of the status that changes rarely, and that the host is told about when it does.

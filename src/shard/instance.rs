@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use crate::config::cluster::{voters_of, ClusterFile, ListedShard};
-use crate::config::members::read_lineage;
+use crate::config::members::{read_history, read_lineage};
 use crate::config::Configuration;
 use crate::runtime::{
     Bound, Cluster, MembersConfig, Runtime, RuntimeConfig, RuntimeHost, StartError, Storage,
@@ -70,6 +70,7 @@ impl Prepared {
         let storage = Some(Storage::open(&config)?);
         if let Some((directory, _)) = &config.disk {
             config.start.record = read_lineage(directory).map_err(Error::Invalid)?;
+            config.start.history = read_history(directory);
             live.save_description(directory);
         }
         Ok(Self { live, config, storage })

@@ -11,6 +11,7 @@ use crate::ids::ProcessId;
 use crate::runtime::MemberObserver;
 use crate::sys::descriptors;
 use crate::types::introduction::LineageRecord;
+use crate::types::lineage::history::HistoryRecord;
 use crate::types::names::{Names, Scope};
 
 /// The configuration with the present members.
@@ -168,6 +169,16 @@ impl MemberObserver for LiveConfiguration {
                      the output of mako-raft member list --yaml",
                     path.display()
                 );
+            }
+        });
+    }
+
+    fn save_history(&self, record: &HistoryRecord) {
+        let Some(beside) = self.get().members_file.clone() else { return };
+        let (path, text) = (beside.with_file_name(HistoryRecord::FILE_NAME), record.to_string());
+        self.in_background(move || {
+            if let Err(error) = members::replace_file(&path, &text) {
+                log::warn!("cannot store the history of terms in {}: {error}", path.display());
             }
         });
     }

@@ -1,5 +1,6 @@
 //! The public face of the transport. It passes the results of each component to the others.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,9 +27,9 @@ use super::prober::{Finding, Prober};
 use super::settings::{
     ClusterPeers, PeerAddress, TransportConfig, TransportCounters, TransportError,
 };
-use crate::ids::{Files, Level, ProcessId, Time};
-use crate::types::cluster::{ShardMember, ShardReport};
-use crate::types::link::LinkStatus;
+use crate::ids::{Files, Level, Levels, ProcessId, Time};
+use crate::types::cluster::{Heartbeat, ShardMember, ShardReport};
+use crate::types::link::{LinkError, LinkStatus, LinkTarget};
 use crate::types::members::ShardName;
 use crate::types::wire::Frame;
 
@@ -49,6 +50,8 @@ pub struct Transport {
     prober: Prober,
     inquiries: Inquiries,
     cluster: Option<ClusterLinks>,
+    /// Why the last link or attempt to each peer has ended, until another one succeeds.
+    errors: BTreeMap<ProcessId, String>,
     events: EventQueue,
 }
 
@@ -92,6 +95,7 @@ impl Transport {
             links: Links::new(config.limits),
             inquiries: Inquiries::default(),
             cluster: None,
+            errors: BTreeMap::new(),
             events: EventQueue::default(),
         };
         for (level, text) in lines {
@@ -151,6 +155,7 @@ impl Transport {
             self.stop_dialling(id);
             self.prober.remove(id);
             self.peers.remove(id);
+            self.errors.remove(&id);
         }
         for address in peers {
             let id = address.id;
@@ -181,6 +186,27 @@ impl Transport {
         if let Some(report) = report {
             cluster.send_report(report);
         }
+    }
+
+    /// Sends `heartbeat` to the voters of another shard.
+    pub fn send_heartbeat(&mut self, shard: u16, heartbeat: Heartbeat) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.send_heartbeat(shard, heartbeat);
+        }
+    }
+
+    /// The last error for each process, in this shard or another, to which no link could be opened since.
+    pub fn link_errors(&self) -> Vec<LinkError> {
+        let error = |(&peer, cause): (&ProcessId, &String)| LinkError {
+            to: LinkTarget::Peer(peer),
+            cause: cause.clone(),
+            has_old_connection: self.links.get(peer).is_some(),
+        };
+        self.errors
+            .iter()
+            .map(error)
+            .chain(self.cluster.iter().flat_map(ClusterLinks::errors))
+            .collect()
     }
 
     /// The shard is at `level`. Processes that do not support it are disconnected and refused.
@@ -456,17 +482,19 @@ impl Transport {
                 Ok((handshake, Established::Inquiry(from))) => {
                     self.inquiries.answer(handshake, from, &context)
                 }
-                Ok((handshake, Established::Cluster)) => self.accept_other_shard(handshake),
+                Ok((handshake, Established::Cluster(levels))) => {
+                    self.accept_other_shard(handshake, levels)
+                }
                 Err(failed) => self.on_handshake_failed(&failed),
             }
         }
         has_more
     }
 
-    fn accept_other_shard(&mut self, handshake: Handshake) {
+    fn accept_other_shard(&mut self, handshake: Handshake, levels: Levels) {
         let (address, context) =
             (handshake.address(), self.local.context(&self.peers, &self.links));
-        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, &context)) {
+        let cause = match self.cluster.as_mut().map(|it| it.accept(handshake, levels, &context)) {
             Some(Ok(())) => return,
             Some(Err(error)) => error.to_string(),
             None => "raft.cluster is not set here".to_owned(),
@@ -484,6 +512,8 @@ impl Transport {
         }
         if let Some(Dial { peer, purpose: Purpose::Link { .. }, .. }) = failed.dial {
             self.dialler.failed(peer, &failed.failure, self.local.now);
+            let cause = super::handshake::explain_failure(&failed.failure, &self.local.policy);
+            self.errors.extend(cause.map(|cause| (peer, cause)));
         }
     }
 
@@ -499,6 +529,7 @@ impl Transport {
             return self.on_handshake_failed(&FailedHandshake { address, dial, failure });
         }
         self.dialler.succeeded(peer);
+        self.errors.remove(&peer);
         self.inquiries.cancel(peer);
         self.prober.link_opened(peer, run, dialled, *now);
         self.events.reset(Topic::Unreachable(peer));
@@ -527,6 +558,7 @@ impl Transport {
             } else {
                 self.prober.stop(peer);
             }
+            self.errors.insert(peer, reason.clone());
             self.events.push(TransportEvent::Down { peer, reason });
         }
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use bytes::Bytes;
 
 use crate::ids::{Files, Levels, ProcessId, RunId, Time};
-use crate::types::cluster::ShardReport;
+use crate::types::cluster::{Heartbeat, ShardReport};
 use crate::types::rate_limiter::RateLimiter;
 
 const SHORTEST_INTERVAL_MS: u64 = 1_000;
@@ -61,6 +61,15 @@ pub enum TransportEvent {
         shard: u16,
         /// What it has sent.
         report: Box<ShardReport>,
+    },
+    /// A voter of another shard has sent a heartbeat, or runs an earlier release and is connected.
+    ClusterHeartbeat {
+        /// Its shard.
+        shard: u16,
+        /// Its name.
+        from: String,
+        /// What it has sent.
+        heartbeat: Box<Heartbeat>,
     },
     /// A log message. Repeated messages are rate-limited.
     Notice(NoticeLevel, String),

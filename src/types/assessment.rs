@@ -3,10 +3,13 @@
 //! The status, the metrics and the guards of commands all use this one judgement. It is a pure
 //! function of what the members have reported to their leader.
 
+mod links;
+
 use std::fmt;
 
 use super::ids::ProcessId;
 use super::snapshot::DatabaseState;
+pub use links::{LinkEnd, MissingLink};
 
 /// What a member reports about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,6 +62,10 @@ pub struct VoterFacts {
     pub lacks_watermark: bool,
     /// Its last save failed, and the shard has too few other snapshot sources.
     pub cannot_save: bool,
+    /// The first of its own impediments that keeps it from counting.
+    pub impediment: Option<Shortfall>,
+    /// The operator is about to stop it.
+    pub is_drained: bool,
     /// Its last report.
     pub health: Health,
 }
@@ -90,6 +97,52 @@ pub enum Shortfall {
     NoWatermark,
     /// See [`VoterFacts::cannot_save`].
     CannotSave,
+    /// Its committed history contradicts a leader's.
+    Contradicted,
+    /// See [`Health::has_faulty_link`].
+    FaultyLink,
+    /// Its host must still remove transactions that are not in the log.
+    Undoing,
+    /// Its cluster file is missing, or does not match its data.
+    WrongCluster,
+    /// Its host has a watermark, and the shard cannot move to the level for that.
+    AwaitsLevel,
+}
+
+impl Shortfall {
+    /// The position in this list, from 1, is the code on the wire. A new code needs a new level.
+    const ALL: [Self; 19] = [
+        Self::NotConnected,
+        Self::ShuttingDown,
+        Self::StuckCallbacks,
+        Self::NoProgress,
+        Self::NotVoting,
+        Self::Behind,
+        Self::Database(DatabaseState::Missing),
+        Self::Database(DatabaseState::Diverged),
+        Self::Database(DatabaseState::Loading),
+        Self::Replaying,
+        Self::NotRecoverable,
+        Self::AwaitsReload,
+        Self::NoWatermark,
+        Self::CannotSave,
+        Self::Contradicted,
+        Self::FaultyLink,
+        Self::Undoing,
+        Self::WrongCluster,
+        Self::AwaitsLevel,
+    ];
+
+    pub(super) fn code(self) -> u8 {
+        let position = Self::ALL.iter().position(|&it| it == self);
+        1 + position.expect("a usable database is no shortfall") as u8
+    }
+
+    /// The code 0 means that there is no shortfall.
+    pub(super) fn from_code(code: u8) -> Option<Result<(), Self>> {
+        let Some(position) = code.checked_sub(1) else { return Some(Ok(())) };
+        Self::ALL.get(usize::from(position)).copied().map(Err)
+    }
 }
 
 impl fmt::Display for Shortfall {
@@ -109,6 +162,11 @@ impl fmt::Display for Shortfall {
             Self::AwaitsReload => "must reload its database after a change of leader",
             Self::NoWatermark => "runs a host without a watermark",
             Self::CannotSave => "has failed to save a snapshot, and too few other replicas can",
+            Self::Contradicted => "has committed entries that contradict the leader's",
+            Self::FaultyLink => "has stepped down because its entries did not reach the others",
+            Self::Undoing => "has not undone its dropped transactions",
+            Self::WrongCluster => "has the wrong cluster file, or none",
+            Self::AwaitsLevel => "has a host with a watermark, which needs level 7 on every member",
         })
     }
 }
@@ -121,6 +179,7 @@ impl VoterFacts {
         Some(match self.replication {
             _ if !self.is_connected => Shortfall::NotConnected,
             _ if self.is_shutting_down => Shortfall::ShuttingDown,
+            _ if self.impediment == Some(Shortfall::Contradicted) => Shortfall::Contradicted,
             _ if has_stuck_callbacks => Shortfall::StuckCallbacks,
             _ if self.lacks_watermark => Shortfall::NoWatermark,
             Replication::Stopped => Shortfall::NoProgress,
@@ -131,7 +190,7 @@ impl VoterFacts {
             _ if is_unrecoverable => Shortfall::NotRecoverable,
             _ if self.awaits_reload => Shortfall::AwaitsReload,
             _ if self.cannot_save => Shortfall::CannotSave,
-            Replication::Current => return None,
+            Replication::Current => return self.impediment,
         })
     }
 }
@@ -145,16 +204,20 @@ pub struct Voter {
     pub is_configured: bool,
     /// `None` if it counts.
     pub shortfall: Option<Shortfall>,
+    /// It still counts, but every guard treats it as stopped.
+    pub is_drained: bool,
 }
 
 impl Voter {
     /// It helps to commit, even if its database does not count.
     fn holds_log(&self) -> bool {
-        use Shortfall::{AwaitsReload, CannotSave, Database, NotRecoverable, Replaying};
-        matches!(
-            self.shortfall,
-            None | Some(Database(_) | Replaying | NotRecoverable | AwaitsReload | CannotSave)
-        )
+        use Shortfall::*;
+        match self.shortfall {
+            Some(NotConnected | ShuttingDown | StuckCallbacks | NoProgress | NotVoting) => false,
+            Some(Behind | NoWatermark | Contradicted) => false,
+            Some(Database(_) | Replaying | NotRecoverable | AwaitsReload | CannotSave) => true,
+            Some(FaultyLink | Undoing | WrongCluster | AwaitsLevel) | None => true,
+        }
     }
 }
 
@@ -167,6 +230,24 @@ pub struct Survives {
     pub databases: usize,
 }
 
+/// Why a shard cannot do without some of its voters. `Display` gives a clause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopRefusal {
+    /// Too few voters that count would remain.
+    Quorum,
+    /// Enough would remain, but they lack links.
+    Links,
+}
+
+impl fmt::Display for StopRefusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Quorum => "too few voters that count and are not drained would remain",
+            Self::Links => "the remaining voters lack links that they would need",
+        })
+    }
+}
+
 /// The judgement of a shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assessment {
@@ -174,6 +255,10 @@ pub struct Assessment {
     pub voters: Vec<Voter>,
     /// The number of voters that a commit needs.
     pub quorum: usize,
+    /// The links between running voters that do not work.
+    pub missing_links: Vec<MissingLink>,
+    /// The voter that has made the judgement.
+    pub leader: Option<ProcessId>,
 }
 
 impl Assessment {
@@ -183,8 +268,10 @@ impl Assessment {
             process: facts.process,
             is_configured: facts.is_configured,
             shortfall: facts.shortfall(),
+            is_drained: facts.is_drained,
         };
-        Self { voters: voters.into_iter().map(judge).collect(), quorum }
+        let voters = voters.into_iter().map(judge).collect();
+        Self { voters, quorum, missing_links: Vec::new(), leader: None }
     }
 
     /// Whether `process` is a voter that counts.
@@ -192,15 +279,17 @@ impl Assessment {
         self.counted().any(|it| it == process)
     }
 
-    /// Every configured voter counts.
+    /// Every configured voter counts, and no link is missing.
     pub fn is_healthy(&self) -> bool {
         self.voters.iter().all(|voter| !voter.is_configured || voter.shortfall.is_none())
+            && self.missing_links.is_empty()
     }
 
     /// The number of replicas that may be lost with their disks, after which the others still
     /// serve and have every committed log.
     pub fn tolerance(&self) -> usize {
-        self.counted().count().saturating_sub(self.quorum)
+        let counted: Vec<ProcessId> = self.counted().collect();
+        links::spare_voters(&counted, self.quorum, &self.missing_links, None).unwrap_or(0)
     }
 
     /// The same for the Raft log and for the databases separately.
@@ -210,25 +299,20 @@ impl Assessment {
         Survives { log: logs.saturating_sub(self.quorum), databases }
     }
 
-    /// Whether a quorum of voters that count remains without `process`.
+    /// Whether the shard still serves without these processes and without the drained ones.
     ///
     /// # Errors
-    /// The voters that are missing for it.
-    pub fn can_stop(&self, process: ProcessId) -> Result<(), String> {
-        let remaining = self.counted().filter(|&it| it != process).count();
-        if remaining >= self.quorum {
-            return Ok(());
+    /// What it would lack.
+    pub fn can_stop(&self, stopped: &[ProcessId]) -> Result<(), StopRefusal> {
+        let stays = |it: &&Voter| {
+            it.shortfall.is_none() && !it.is_drained && !stopped.contains(&it.process)
+        };
+        let rest: Vec<ProcessId> = self.voters.iter().filter(stays).map(|it| it.process).collect();
+        match links::spare_voters(&rest, self.quorum, &self.missing_links, self.leader) {
+            Some(_) => Ok(()),
+            None if rest.len() < self.quorum => Err(StopRefusal::Quorum),
+            None => Err(StopRefusal::Links),
         }
-        let others = self.voters.iter().filter(|voter| voter.process != process);
-        let causes: String = others
-            .filter_map(|it| Some(format!("; {} {}", it.process.name(), it.shortfall?)))
-            .collect();
-        Err(format!(
-            "without {}, the shard could count on {remaining} of the {} voters that a quorum \
-             needs{causes}",
-            process.name(),
-            self.quorum
-        ))
     }
 
     fn counted(&self) -> impl Iterator<Item = ProcessId> + '_ {
@@ -252,6 +336,8 @@ mod tests {
             awaits_reload: false,
             lacks_watermark: false,
             cannot_save: false,
+            impediment: None,
+            is_drained: false,
             health: Health { database: DatabaseState::Speculative, ..Health::default() },
         }
     }
@@ -265,12 +351,14 @@ mod tests {
     #[test]
     fn a_voter_counts_only_if_every_condition_holds() {
         let whole = with_third(|_| ());
-        assert!(whole.is_healthy() && whole.can_stop(ProcessId(0)).is_ok());
+        assert!(whole.is_healthy() && whole.can_stop(&[ProcessId(0)]).is_ok());
         assert_eq!((whole.tolerance(), whole.survives()), (1, Survives { log: 1, databases: 2 }));
 
         type Case = (fn(&mut VoterFacts), Shortfall, usize);
         let diverged = Shortfall::Database(DatabaseState::Diverged);
-        let cases: [Case; 11] = [
+        let cases: [Case; 13] = [
+            (|it| it.impediment = Some(Shortfall::WrongCluster), Shortfall::WrongCluster, 1),
+            (|it| it.impediment = Some(Shortfall::Contradicted), Shortfall::Contradicted, 0),
             (|it| it.lacks_watermark = true, Shortfall::NoWatermark, 0),
             (|it| it.is_connected = false, Shortfall::NotConnected, 0),
             (|it| it.is_shutting_down = true, Shortfall::ShuttingDown, 0),
@@ -287,8 +375,37 @@ mod tests {
             let shard = with_third(change);
             assert_eq!(shard.voters[2].shortfall, Some(shortfall));
             assert_eq!((shard.tolerance(), shard.survives()), (0, Survives { log, databases: 1 }));
-            assert!(!shard.is_healthy() && shard.can_stop(ProcessId(2)).is_ok());
-            assert!(shard.can_stop(ProcessId(0)).unwrap_err().ends_with(&shortfall.to_string()));
+            assert!(!shard.is_healthy() && shard.can_stop(&[ProcessId(2)]).is_ok());
+            assert_eq!(shard.can_stop(&[ProcessId(0)]), Err(StopRefusal::Quorum));
+            assert_eq!(Shortfall::from_code(shortfall.code()), Some(Err(shortfall)));
+        }
+    }
+
+    #[test]
+    fn a_drained_voter_counts_but_is_treated_as_stopped() {
+        let shard = with_third(|it| it.is_drained = true);
+        assert!(shard.is_healthy() && shard.can_stop(&[ProcessId(2)]).is_ok());
+        assert_eq!(shard.can_stop(&[ProcessId(1)]), Err(StopRefusal::Quorum));
+    }
+
+    #[test]
+    fn a_missing_link_prevents_only_the_stops_that_need_it() {
+        let within = |a, b| MissingLink { from: ProcessId(a), to: LinkEnd::Voter(ProcessId(b)) };
+        let across = |a| MissingLink { from: ProcessId(a), to: LinkEnd::OtherShard(1, None) };
+        let cases = [
+            (3, vec![within(1, 2)], 0, vec![1, 2]),
+            (3, vec![across(1)], 1, vec![0, 1, 2]),
+            (3, vec![across(1), across(2)], 0, vec![1, 2]),
+            (5, vec![within(1, 2)], 1, vec![0, 1, 2, 3, 4]),
+            // Without voter 0, voter 1 reaches a quorum, but cannot win against a longer log.
+            (5, vec![within(2, 3), within(2, 4), within(3, 4)], 0, vec![2, 3, 4]),
+        ];
+        for (voters, missing_links, tolerance, stoppable) in cases {
+            let whole = Assessment::new((0..voters).map(sound), usize::from(voters) / 2 + 1);
+            let shard = Assessment { missing_links, leader: Some(ProcessId(0)), ..whole };
+            let found = (0..voters).filter(|&it| shard.can_stop(&[ProcessId(it)]).is_ok());
+            assert_eq!((shard.tolerance(), found.collect()), (tolerance, stoppable), "{shard:?}");
+            assert!(!shard.is_healthy());
         }
     }
 
@@ -301,8 +418,8 @@ mod tests {
     fn a_shard_of_one_or_two_is_healthy_and_can_spare_no_voter() {
         for voters in 1..=2 {
             let shard = Assessment::new((0..voters).map(sound), voters.into());
-            assert!(shard.is_healthy() && shard.can_stop(ProcessId(0)).is_err());
-            assert!(shard.can_stop(ProcessId(7)).is_ok(), "a learner can be stopped");
+            assert!(shard.is_healthy() && shard.can_stop(&[ProcessId(0)]).is_err());
+            assert!(shard.can_stop(&[ProcessId(7)]).is_ok(), "a learner can be stopped");
         }
     }
 }

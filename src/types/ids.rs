@@ -75,6 +75,9 @@ impl Level {
     pub const COMPRESSION: Level = Level(9);
     /// The format of a host in a standing. The shard must be at this level before a host writes a format above 0.
     pub const HOST_FORMATS: Level = Level(10);
+    /// Histories, links and drains in a standing, shortfalls in a report, and heartbeats and incarnations between shards.
+    /// They concern single links, so the shard need not be at this level.
+    pub const OBSERVATIONS: Level = Level::HOST_FORMATS;
 }
 
 /// The levels that a process speaks, both ends included.
@@ -147,6 +150,13 @@ pub enum Files {
 /// One start of one process: a random number, never zero, never used twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u64);
+
+impl RunId {
+    /// A short form that tells incarnations apart. It is never zero.
+    pub fn tag(self) -> u32 {
+        ((self.0 ^ (self.0 >> 32)) as u32).max(1)
+    }
+}
 
 impl fmt::Display for RunId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

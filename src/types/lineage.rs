@@ -1,5 +1,6 @@
 //! Who started the log: a lineage and its members.
 
+pub mod history;
 pub mod introduction;
 
 use super::ids::{LogIndex, MemberId, ProcessId, RunId};

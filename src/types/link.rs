@@ -42,4 +42,26 @@ pub struct LinkStatus {
     pub is_encrypted: bool,
     /// Entries or snapshot data are queued that no connection has taken yet.
     pub has_backlog: bool,
+    /// They wait because of `raft.link_bytes_per_s`.
+    pub is_rate_limited: bool,
+}
+
+/// Why the last connection to a process has failed or ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LinkError {
+    /// The process.
+    pub to: LinkTarget,
+    /// For the operator.
+    pub cause: String,
+    /// An older connection still works, but could not be opened again.
+    pub has_old_connection: bool,
+}
+
+/// The process at the other end of a link.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LinkTarget {
+    /// One of this shard.
+    Peer(super::ids::ProcessId),
+    /// The voter of another shard with this name.
+    OtherShard(u16, String),
 }

@@ -1,10 +1,14 @@
 //! What replicas of one group say to each other. `wire.rs` turns it into bytes and back.
 
+mod observations;
+
+use std::sync::Arc;
+
 use raft::eraftpb::MessageType;
 
 use super::ids::{LogIndex, MemberId, Term};
 
-use super::assessment::Health;
+use super::assessment::{Health, Shortfall};
 use super::control::Preference;
 use super::digest::CheckMessage;
 use super::introduction::Details;
@@ -15,6 +19,7 @@ use super::read::ReadMessage;
 use super::snapshot::SnapshotMessage;
 
 pub use super::host_state::StateMessage;
+pub use observations::{LeaderLink, LinkReport, Observations, ShardReach};
 
 /// What a member has that may want to lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -58,6 +63,8 @@ pub struct Standing {
     pub timestamp_limit: Option<u64>,
     /// Between processes of level 10 and later, together with `details`: the newest format that its host can read.
     pub host_format: u32,
+    /// Of a member, between processes of level 10 and later, together with `details`.
+    pub observations: Option<Arc<Observations>>,
 }
 
 impl Standing {
@@ -100,6 +107,9 @@ pub struct Report {
     pub accepts_no_logs: bool,
     /// To processes of level 8 and later: the operator is about to stop the sender.
     pub is_drained: bool,
+    /// Between processes of level 10 and later: whether the follower counts. A follower judges by its impediments, and a
+    /// leader by everything. A new leader sends none until it has observed its followers.
+    pub judgement: Option<Result<(), Shortfall>>,
 }
 
 /// How much a follower can take.

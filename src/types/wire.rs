@@ -10,14 +10,14 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use super::ids::{GroupId, LogIndex, PartitionId, ProcessId, RunId, Term};
 
-use super::assessment::Health;
+use super::assessment::{Health, Shortfall};
 use super::control::Preference;
 use super::introduction::{Details, Introduction};
 use super::lineage::{Lineage, Member, ANCESTORS_MAX};
 use super::link::Lane;
 use super::log_start::LogStart;
 use super::members::{MemberMessage, MemberTable};
-use super::message::{Ballot, Credit, Fitness, PeerMessage, Report, Standing, StateMessage};
+use super::message::{Ballot, Credit, Fitness, Observations, PeerMessage, Report, Standing, StateMessage};
 use super::digest::CheckMessage;
 use super::read::ReadMessage;
 use super::reader::{Malformed, Reader};
@@ -70,6 +70,8 @@ const WITNESS: u8 = 3;
 const WATERMARK_HOST: u8 = 1;
 /// A flag in the same byte: the host's format follows.
 const HOST_FORMAT: u8 = 2;
+/// Another one: the observations follow.
+const OBSERVATIONS: u8 = 4;
 
 const ASK_STATE: u8 = 1;
 const STATE_BEGINS: u8 = 2;
@@ -88,6 +90,7 @@ const HAS_CREDIT: u8 = 8;
 const HAS_HEALTH: u8 = 16;
 const ACCEPTS_NO_LOGS: u8 = 32;
 const IS_DRAINED: u8 = 64;
+const HAS_JUDGEMENT: u8 = 128;
 
 /// A message's bytes, ready for one gathering write. Large payloads are shared, not copied.
 #[derive(Debug, Clone, Default)]
@@ -319,11 +322,15 @@ impl Encoder {
                     details.encode(w.tail);
                     let has_format = standing.host_format > 0;
                     let host = (WATERMARK_HOST * u8::from(standing.has_watermark)) | (HOST_FORMAT * u8::from(has_format));
+                    let host = host | (OBSERVATIONS * u8::from(standing.observations.is_some()));
                     if host != 0 {
                         w.tail.put_u8(host);
                     }
                     if has_format {
                         w.tail.put_u32_le(standing.host_format);
+                    }
+                    if let Some(observations) = &standing.observations {
+                        observations.encode(w.tail);
                     }
                     if standing.has_watermark {
                         standing.timestamp_limit.into_iter().for_each(|limit| w.tail.put_u64_le(limit));
@@ -384,6 +391,7 @@ impl Encoder {
                     (report.health.is_some(), HAS_HEALTH),
                     (report.accepts_no_logs, ACCEPTS_NO_LOGS),
                     (report.is_drained, IS_DRAINED),
+                    (report.judgement.is_some(), HAS_JUDGEMENT),
                 ];
                 w.tail.put_u8(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum());
                 if has_a_start {
@@ -398,6 +406,9 @@ impl Encoder {
                     w.tail.put_u8(database as u8);
                     w.tail.put_slice(&[is_unrecoverable, has_stuck_callbacks, waits_for_disk, has_faulty_link].map(u8::from));
                     w.tail.put_u32_le(health.stored_voters);
+                }
+                if let Some(judgement) = report.judgement {
+                    w.tail.put_u8(judgement.err().map_or(0, Shortfall::code));
                 }
             }
             PeerMessage::Prefer(wish) => {
@@ -655,16 +666,17 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let (blank, is_witness) = (kind == BLANK_MEMBER, kind == WITNESS);
             let details = if r.rest().is_empty() { None } else { Some(Details::decode(&mut r)?) };
             let host = if r.rest().is_empty() { None } else { Some(r.u8()?) };
-            if host.is_some_and(|flags| flags == 0 || flags > (WATERMARK_HOST | HOST_FORMAT)) {
+            if host.is_some_and(|flags| flags == 0 || flags > (WATERMARK_HOST | HOST_FORMAT | OBSERVATIONS)) {
                 return Err(WireError("an unknown kind of host"));
             }
-            let [has_watermark, has_format] = [WATERMARK_HOST, HOST_FORMAT].map(|flag| host.unwrap_or(0) & flag != 0);
+            let [has_watermark, has_format, has_observations] = [WATERMARK_HOST, HOST_FORMAT, OBSERVATIONS].map(|flag| host.unwrap_or(0) & flag != 0);
             let host_format = if has_format { r.u32()? } else { 0 };
             if has_format && host_format == 0 {
                 return Err(WireError("a host format of 0"));
             }
+            let observations = if has_observations { Some(Observations::decode(&mut r)?.into()) } else { None };
             let timestamp_limit = if has_watermark && !r.rest().is_empty() { Some(r.u64()?) } else { None };
-            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark, timestamp_limit, host_format })
+            PeerMessage::Standing(Standing { member, blank, leaving, is_witness, log_end, details, has_watermark, timestamp_limit, host_format, observations })
         }
         PREPARE => PeerMessage::Prepare(r.ballot()?),
         PROMISE => {
@@ -686,9 +698,6 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
         RAFT => r.raft()?,
         REPORT => {
             let (delivered, droppable, flags) = (LogIndex(r.u64()?), LogIndex(r.u64()?), r.u8()?);
-            if flags & !(LOST_ACCEPTED | HAS_A_START | IS_WITNESS | HAS_CREDIT | HAS_HEALTH | ACCEPTS_NO_LOGS | IS_DRAINED) != 0 {
-                return Err(WireError("a report with an unknown flag"));
-            }
             let start = LogIndex(if flags & HAS_A_START != 0 { r.u64()? } else { 0 });
             if flags & HAS_A_START != 0 && start == LogIndex(0) {
                 return Err(WireError("a log start at entry 0"));
@@ -697,7 +706,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let credit = if flags & HAS_CREDIT != 0 { Some(Credit { bytes: r.u64()?, received: LogIndex(r.u64()?) }) } else { None };
             let health = if flags & HAS_HEALTH != 0 { Some(r.health()?) } else { None };
             let (accepts_no_logs, is_drained) = (flags & ACCEPTS_NO_LOGS != 0, flags & IS_DRAINED != 0);
-            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health, accepts_no_logs, is_drained })
+            let judgement = if flags & HAS_JUDGEMENT != 0 { Some(Shortfall::from_code(r.u8()?).ok_or(WireError("an unknown shortfall"))?) } else { None };
+            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health, accepts_no_logs, is_drained, judgement })
         }
         STATE => PeerMessage::State(r.u64()?, r.state()?),
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),

@@ -117,7 +117,8 @@ fn a_process_that_asks_for_leadership_as_it_learns_of_its_loss_takes_no_log_into
 fn a_quiet_shard_wakes_for_heartbeats_only_and_campaigns_no_later_for_it() {
     let mut cluster = Cluster::formed();
     cluster.submit(0, P0, &[b"one"]);
-    cluster.run_ms(1_000);
+    // The standings tell the peers first about the new entry, and then about its commit.
+    cluster.run_ms(1_500);
     let term = cluster.hosts[&0].replica.status().term;
     let woken = cluster.run_asleep_ms(10_000);
     let heartbeats = 10_000 / Timing::default().heartbeat_ms;

@@ -162,6 +162,7 @@ fn a_sole_voter_that_loses_a_partly_proposed_log_begins_a_new_term() -> Checked 
         (plan.load.long_permille, plan.limits.log_memory_bytes, plan.limits.message_bytes) =
             (1_000, 16 << 10, 256);
         (plan.load.fragment_bytes, plan.load.gap_us) = (512, 10_000 + 20_000 * seed);
+        (plan.limits.queue_bytes, plan.limits.outbox_bytes) = (32 << 10, 16 << 10);
         let mut world = serving(plan)?;
         report_refusal(&mut world, 0);
         world.run_ms(2_000)?;

@@ -1,14 +1,14 @@
 //! Several shards of the bank, with transfers between them.
 
-use crate::script::{bank, serving, status};
+use crate::script::{gathered, status};
 use crate::sim::checks::recovery::bank::{await_service, have_gathered};
 use crate::sim::checks::recovery::finish;
-use crate::sim::checks::{ensure, Checked, Violation};
+use crate::sim::checks::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::faults::links::{block, unblock};
 use crate::sim::host::Mistake;
 use crate::sim::operator;
-use crate::sim::plan::{Feature, Plan, Profile, Request};
+use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
 use crate::sim::world::World;
@@ -40,20 +40,10 @@ fn a_host_that_breaks_a_rule_is_found() {
     }
 }
 
-/// Two shards, whose regions are 50 ms apart, and whose leaders are in the first.
-fn gathered(seed: u64) -> Result<World, Violation> {
-    let plan = bank(seed, &[Feature::Cluster, Feature::Undo]);
-    let mut world =
-        serving(Plan { shards: 2, cross_permille: 500, latency_us: (12_500, 25_000), ..plan })?;
-    world.run_ms(3_000)?;
-    assert!(have_gathered(&world) && world.executing(0) == Some(0));
-    Ok(world)
-}
-
 #[test]
 fn no_surviving_replica_loads_a_snapshot_after_the_loss_of_a_leader() -> Checked {
     for seed in 0..4 {
-        let mut world = gathered(seed)?;
+        let mut world = gathered(seed, &[])?;
         world.kill(0, "crash");
         assert!(await_service(&mut world, 5_000)?, "seed {seed}");
         world.run_ms(5_000)?;
@@ -64,7 +54,7 @@ fn no_surviving_replica_loads_a_snapshot_after_the_loss_of_a_leader() -> Checked
 
 #[test]
 fn every_leader_names_the_shard_without_a_majority() -> Checked {
-    let mut world = gathered(0)?;
+    let mut world = gathered(0, &[])?;
     world.members(1)[..2].iter().for_each(|&it| world.kill(it, "crash"));
     world.run_ms(10_000)?;
     assert_eq!(world.executing(0), None);
@@ -81,7 +71,7 @@ fn a_change_of_region_ends_one_epoch() -> Checked {
 
 /// A leader that opened the next epoch before it handed over would make its successor end that too.
 pub fn change_of_region(seed: u64) -> Checked {
-    let mut world = gathered(seed)?;
+    let mut world = gathered(seed, &[])?;
     let epoch = |world: &World| status(world, 0).cluster.map(|it| it.epoch);
     let before = epoch(&world);
     operator::prefer(&mut world, 0, Some(1));
@@ -101,7 +91,7 @@ fn a_leader_saves_only_what_every_shard_keeps() -> Checked {
 
 /// Only the leader can save, and the other shard loses its leader at the moment of the pause.
 pub fn save_ahead_of_another_shard(seed: u64) -> Checked {
-    let mut world = gathered(seed)?;
+    let mut world = gathered(seed, &[])?;
     world.kill(2, "crash");
     world.machines[1].defects.saves_fail = true;
     world.ask(0, |it| it.request_snapshot(false));
@@ -120,7 +110,7 @@ fn a_seal_that_never_commits_is_not_used() -> Checked {
 /// A leader ends the epoch when it hears the other shards, but none of its followers. They have more
 /// promises than it knows, so the seal of its successor differs from its own.
 pub fn seal_without_a_majority(seed: u64) -> Checked {
-    let (mut world, paths) = (gathered(seed)?, [(1, 0), (2, 0)]);
+    let (mut world, paths) = (gathered(seed, &[])?, [(1, 0), (2, 0)]);
     block(&mut world, &paths);
     world.run_ms(150)?;
     world.ask(0, |it| it.cluster_call_failed(it.status().cluster.unwrap().epoch));

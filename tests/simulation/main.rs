@@ -1,7 +1,6 @@
 //! The simulator as tests.
 //!
 //! - `profiles.rs`: ranges of seeds, and what they must reach
-//! - `known.rs`: the failures that the library still has
 //! - `scenarios.rs`: the transcripts
 //! - the other files: scripts
 
@@ -9,7 +8,7 @@ mod bank;
 mod careless;
 mod cluster;
 mod dropped_links;
-mod known;
+mod histories;
 mod loaded_links;
 mod long_ways;
 mod profiles;
@@ -19,4 +18,5 @@ mod regressions;
 mod scenarios;
 mod script;
 mod sim;
+mod takeover;
 mod undo;

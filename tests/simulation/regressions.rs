@@ -49,8 +49,10 @@ pub fn fast_log_and_a_newcomer(partitions: usize, way_us: u64) -> World {
     world
 }
 
-/// Without delays or losses there is a leader after one timeout, whoever has campaigned at once.
-const FAILOVER_MS_MAX: u64 = 600;
+/// Without losses there is a leader after one timeout, whoever has campaigned at once.
+const TIMEOUT_MS_MAX: u64 = 600;
+/// The wait for the others' logs takes two round trips, and the pre-vote and the vote one each.
+const ELECTION_WAYS: u64 = 8;
 
 #[test]
 fn two_of_three_that_campaign_at_once_elect_one_of_them() {
@@ -63,8 +65,11 @@ fn some_of_five_that_campaign_at_once_elect_one_of_them() {
 }
 
 fn simultaneous_campaigns_elect_one(voters: u16) {
-    let results = [1_000, 5_000, 20_000].map(|way_us| failovers(voters, way_us, 100));
-    assert!(results.iter().all(|&(ms, _)| ms < FAILOVER_MS_MAX), "{results:?}");
+    let results = [1, 5, 20].map(|way_ms| {
+        let (ms, contested) = failovers(voters, 1_000 * way_ms, 100);
+        (ms.saturating_sub(ELECTION_WAYS * way_ms), contested)
+    });
+    assert!(results.iter().all(|&(ms, _)| ms < TIMEOUT_MS_MAX), "{results:?}");
     assert!(results.iter().any(|&(_, contested)| contested > 0), "no campaigns were simultaneous");
 }
 

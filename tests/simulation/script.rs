@@ -2,6 +2,7 @@
 
 use mako_raft::replica::output::Status;
 
+use crate::sim::checks::recovery::bank::have_gathered;
 use crate::sim::checks::Violation;
 use crate::sim::operator;
 use crate::sim::plan::{Feature, Plan};
@@ -40,6 +41,16 @@ pub fn serving(plan: Plan) -> Result<World, Violation> {
         it.is_serving() && it.all_running().all(Process::has_seat)
     })?;
     world.run_ms(1_000)?;
+    Ok(world)
+}
+
+/// Two shards, whose regions are 50 ms apart, and whose leaders are in the first.
+pub fn gathered(seed: u64, features: &[Feature]) -> Result<World, Violation> {
+    let plan = bank(seed, &[&[Feature::Cluster, Feature::Undo], features].concat());
+    let mut world =
+        serving(Plan { shards: 2, cross_permille: 500, latency_us: (12_500, 25_000), ..plan })?;
+    world.run_ms(3_000)?;
+    assert!(have_gathered(&world) && world.executing(0) == Some(0));
     Ok(world)
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use sim::coverage::{Count, Coverage, Pairs};
 use sim::faults::Fault;
-use sim::plan::{Choice, Feature, Known, Plan, Profile, Request};
+use sim::plan::{Choice, Feature, Plan, Profile, Request};
 use sim::run::{run, run_world, Outcome};
 use sim::situations::Situation;
 use sim::table::{Listed, Set};
@@ -69,11 +69,10 @@ fn usage() -> String {
          simulate --seed S [--transcript FILE] [CHOICE]\n\
          simulate --play SCENARIO\n\
          CHOICE: [--profile P] [--with NAME,NAME] [--without NAME,NAME] [--only FAULT,FAULT]\n\n\
-         profiles: {}\n\nfeatures: {}\n\nfaults: {}\n\nknown failures: {}",
+         profiles: {}\n\nfeatures: {}\n\nfaults: {}",
         names::<Profile>(),
         names::<Feature>(),
         names::<Fault>(),
-        names::<Known>(),
     )
 }
 

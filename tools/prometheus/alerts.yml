@@ -64,6 +64,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A replica of shard {{ $labels.shard }} cannot reach {{ $labels.to }}"
+      # Only the leader knows the links, and it may change while the alert is pending.
+      - alert: MakoRaftLinkMissing
+        expr: group by (shard, process, to, to_shard) (mako_raft_link_missing)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.process }} of shard {{ $labels.shard }} has no link to a running voter"
       - alert: MakoRaftShardLabelMissing
         expr: group by (job) (mako_raft_live{shard=""})
         for: 5m

@@ -152,6 +152,20 @@ tests:
             exp_annotations:
               summary: "a3 does not answer or has stopped itself"
 
+  - name: a missing link is reported across a change of leader
+    interval: 30s
+    input_series:
+      - {series: 'mako_raft_link_missing{shard="a",instance="a1",process="p1",to="p2",to_shard="1"}', values: 1 1 stale}
+      - {series: 'mako_raft_link_missing{shard="a",instance="a2",process="p1",to="p2",to_shard="1"}', values: _ _ 1 1 1}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: MakoRaftLinkMissing, exp_alerts: []}
+      - eval_time: 90s
+        alertname: MakoRaftLinkMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, shard: a, process: p1, to: p2, to_shard: "1"}
+            exp_annotations:
+              summary: "p1 of shard a has no link to a running voter"
+
   - name: compaction is overdue only if a log that should be compacted is long and never shrinks
     interval: 1m
     input_series:

@@ -49,6 +49,7 @@ Usage: process-test list
        process-test bank disk|memory MINUTES SEED
        process-test cluster disk|memory SHARDS MINUTES SEED
        process-test cluster-figures
+       process-test broken-links forward|backward|both
        process-test history PROGRAM MAKO_SHARD_CONFIG FAULTS SEED [FAULT...]
        process-test slow-scan
        process-test upgrade disk|memory OLD_HOST OLD_LEVEL
@@ -104,6 +105,7 @@ fn run(arguments: &[&str]) -> Option<()> {
             soak::shards::run(plan.storage(storage(place)?), count, minutes, seed);
         }
         ["cluster-figures"] => soak::cluster_figures::run(plan),
+        ["broken-links", way] => cases::shards::links::break_every_link(plan, way)?,
         ["history", program, config, faults, seed, ref only @ ..] => {
             let (faults, seed) = (faults.parse().ok()?, seed.parse().ok()?);
             history::soak(&absolute(program).ok()?, config.as_ref(), faults, seed, only)?;

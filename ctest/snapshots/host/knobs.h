@@ -53,6 +53,7 @@ class Knobs {
       {"history", 0},        // Remember each table after every log, for `recall_slot`.
       {"recall_partition", 0},
       {"fail_saves", 0},  // This many saves throw.
+      {"fail_loads", 0},  // Loads throw while this is set.
       {"hold_apply", 0},  // The log callbacks block while this is set.
       {"hold_save", 0},   // A save blocks while this is set.
       {"hold_load", 0},   // A load blocks while this is set.

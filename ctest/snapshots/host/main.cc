@@ -224,8 +224,9 @@ class Host {
   }
 
   std::unique_ptr<Install> load(uint32_t part, const std::string& image, uint64_t slot) {
-    ++loading_;
     loads_ += part == 0;
+    if (knobs_["fail_loads"] != 0) throw std::runtime_error("this load fails on request");
+    ++loading_;
     knobs_.wait_until_zero("hold_load");
     std::this_thread::sleep_for(std::chrono::milliseconds(knobs_["load_ms"]));
     --loading_;

@@ -21,7 +21,9 @@ pub(super) use resolve::{drop_removed_preference, embedded, resolve};
 pub use saved::save;
 #[doc(hidden)]
 pub use saved::verify_directory;
-pub(crate) use saved::{read_lineage, remove_others, replace_file, save_named, shard_name_in};
+pub(crate) use saved::{
+    read_history, read_lineage, remove_others, replace_file, save_named, shard_name_in,
+};
 
 #[doc(inline)]
 pub use crate::types::members::{

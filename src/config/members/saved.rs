@@ -14,6 +14,7 @@ use crate::config::yaml::Value;
 use crate::config::{ConfigError, Configuration, Settings};
 use crate::sys::descriptors;
 use crate::types::introduction::LineageRecord;
+use crate::types::lineage::history::HistoryRecord;
 use crate::types::members::{MemberTable, ShardName};
 
 const SUFFIX: &str = ".members.yml";
@@ -146,6 +147,17 @@ pub fn remove_others(path: &Path, table: &MemberTable, name: Option<&ShardName>)
         }
     }
     Ok(())
+}
+
+/// The history in a data directory. A damaged file only costs what the peers and the Raft log do not
+/// restore, so it is ignored.
+pub fn read_history(data_dir: &Path) -> Option<HistoryRecord> {
+    let path = data_dir.join(HistoryRecord::FILE_NAME);
+    let record = match descriptors::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+        text => text.map_err(|error| error.to_string()).and_then(|text| text.parse()),
+    };
+    record.inspect_err(|cause| log::warn!("ignoring {}: {cause}", path.display())).ok()
 }
 
 /// The record in a data directory. Earlier releases have written none.

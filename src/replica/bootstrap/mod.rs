@@ -9,6 +9,7 @@
 //! - `survivor.rs`: whether a member may force a new cluster
 //! - `hold.rs`: when a restored process may lead
 //! - `seniority.rs`: the age of the lineage, and the halt of an accidental one
+//! - `histories.rs`: whether a peer has another history of the same lineage
 //! - `notices.rs`: what the operator is told about lineages
 //!
 //! # Design
@@ -28,6 +29,7 @@
 mod coordinator;
 pub(super) mod evidence;
 mod forming;
+mod histories;
 mod hold;
 mod identity;
 pub(super) mod nodes;
@@ -38,6 +40,7 @@ mod survivor;
 
 pub(super) use coordinator::{init_end, unformed, Bootstrap, Obstacle};
 pub(super) use forming::Progress;
+pub(super) use histories::Histories;
 pub(super) use hold::Hold;
 pub(super) use identity::Identity;
 pub(super) use quorum::{is_dissolving, sees_majority, QuorumWatch};

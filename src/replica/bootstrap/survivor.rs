@@ -83,6 +83,11 @@ impl<'a> Survivor<'a> {
         if view.exclusion == Some(Exclusion::Halted) {
             return Err("this lineage is halted; to keep it, run mako-raft resume first".into());
         }
+        if view.exclusion == Some(Exclusion::Contradicted) {
+            return Err("a leader has contradicted this replica's history; to continue from it, \
+                 back up its data directory and restore that backup"
+                .into());
+        }
         if view.exclusion == Some(Exclusion::Superseded) {
             return Err(
                 "another survivor has already forced a new cluster, which supersedes this \

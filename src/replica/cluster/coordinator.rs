@@ -3,11 +3,11 @@
 use super::gathering;
 use super::opening::{self, has_listed_lineage, Obstacle};
 use super::reports::Reports;
-use crate::ids::{LogIndex, Term, Time};
+use crate::ids::{LogIndex, RunId, Term, Time};
 use crate::replica::log_start::Timestamps;
 use crate::types::cluster::{
-    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, Place, RunningEpoch,
-    Seal, ShardMember, ShardReport,
+    BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, Incarnations, Place,
+    RunningEpoch, Seal, ShardMember, ShardReport,
 };
 
 /// Releases are at least this far apart.
@@ -28,6 +28,10 @@ pub struct View<'a> {
     pub applied: LogIndex,
     /// Present while this member is the Raft leader and has applied the entries of earlier terms.
     pub leading: Option<(u64, Term)>,
+    /// The lineages that this one was forced from.
+    pub ancestors: &'a [u64],
+    /// This leader hands over because it has no link to the leader of that shard.
+    pub cut_off_from: Option<u16>,
     pub is_announced: bool,
     /// The host has stopped in an orderly way, and all its logs are proposed.
     pub has_stopped: bool,
@@ -63,7 +67,8 @@ enum Stage {
 #[derive(Debug)]
 struct Running {
     since: Time,
-    leaders: Vec<ShardMember>,
+    /// By shard.
+    leaders: Vec<Partner>,
     /// The cluster watermark, and when it last rose or had nothing to pass.
     watermark: (u64, Time),
     /// The values of the last release, and when it was proposed.
@@ -73,28 +78,48 @@ struct Running {
     backup: BackupStage,
 }
 
+/// A leader as it was when the epoch began. The epoch belongs to this incarnation.
+#[derive(Debug)]
+struct Partner {
+    name: String,
+    incarnation: u32,
+    term: u64,
+}
+
+impl Partner {
+    fn of(report: &ShardReport) -> Self {
+        let name = report.leader.name.clone();
+        Self { name, incarnation: report.incarnation(), term: report.term }
+    }
+
+    /// An earlier release names no incarnation, but a lower term gives an old copy away too.
+    fn has_sent(&self, report: &ShardReport) -> bool {
+        (&self.name, self.incarnation) == (&report.leader.name, report.incarnation())
+            && report.term >= self.term
+    }
+}
+
 /// Exists if the replica has a cluster file.
 #[derive(Debug)]
 pub struct Cluster {
     place: Place,
+    incarnation: u32,
     reports: Reports,
     stage: Stage,
     /// The host or an operator has asked for a planned end of this leadership's epoch.
     is_end_requested: bool,
-    /// The region of an operator's transfer, and the epoch in which it was committed.
-    request: Option<(String, u64)>,
     /// Since when this leader could have opened the next epoch.
     can_open_since: Option<Time>,
 }
 
 impl Cluster {
-    pub fn new(place: Place) -> Self {
+    pub fn new(place: Place, run: RunId) -> Self {
         Self {
+            incarnation: run.tag(),
             reports: Reports::new(place.shard, place.shards),
             place,
             stage: Stage::Outside,
             is_end_requested: false,
-            request: None,
             can_open_since: None,
         }
     }
@@ -145,15 +170,17 @@ impl Cluster {
         running.backup
     }
 
-    pub fn request_region(&mut self, region: Option<String>, epoch: u64) {
-        self.request = region.map(|region| (region, epoch));
-    }
-
-    /// `regions` names the voters that could lead.
-    pub fn set_members(&mut self, leader: ShardMember, regions: Vec<String>, view: &View) {
+    /// `regions` names the voters that could lead, and `request` the one that an operator wants.
+    pub fn set_members(
+        &mut self,
+        leader: ShardMember,
+        regions: Vec<String>,
+        request: Option<String>,
+        view: &View,
+    ) {
         self.update_report(view);
         let own = self.reports.own_mut(view.now);
-        (own.leader, own.regions) = (leader, regions);
+        (own.leader, own.regions, own.requested_region) = (leader, regions, request);
     }
 
     pub fn has_report(&self) -> bool {
@@ -191,6 +218,22 @@ impl Cluster {
         self.reports.known().map(|(_, it)| it.clock).fold(0, u64::max)
     }
 
+    /// The epoch runs, and the reports of that shard arrive.
+    pub fn runs_with(&self, shard: u16, now: Time) -> bool {
+        matches!(self.stage, Stage::Running(_)) && !self.reports.has_expired(shard, now)
+    }
+
+    /// An operator has asked this shard or another to move the leaders to `region`.
+    pub fn is_requested(&self, region: &str) -> bool {
+        gathering::requests(&self.reports).any(|it| it == region)
+    }
+
+    /// The cluster runs in a requested region. That also ends the requests for other regions.
+    pub fn has_fulfilled_request(&self) -> bool {
+        matches!(self.stage, Stage::Running(_))
+            && gathering::requests(&self.reports).any(|it| gathering::are_all_in(&self.reports, it))
+    }
+
     /// The region to which this leader should move now.
     pub fn target_region(&self, now: Time) -> Option<&str> {
         let own = self.reports.own()?;
@@ -198,10 +241,11 @@ impl Cluster {
             Stage::Running(running) => now.millis_since(running.since) >= SERVE_FIRST_MS,
             // All leaders move during the same planned stop.
             Stage::Outside | Stage::Ended if own.seal.is_none_or(Seal::is_planned) => true,
+            Stage::Outside if gathering::misses_a_shard(&self.reports, now) => false,
             Stage::Outside | Stage::Ended | Stage::Opened(_) => return None,
         };
         let common = || gathering::common_region(&self.reports).filter(|_| may_gather);
-        gathering::requested(&self.reports).or_else(common).filter(|&it| it != own.leader.name)
+        gathering::requested(&self.reports, now).or_else(common).filter(|&it| it != own.leader.name)
     }
 
     // Each turn.
@@ -223,10 +267,13 @@ impl Cluster {
         own.clock = view.highest;
         own.executes =
             view.is_announced && !is_ended && cluster.is_some_and(|it| it.seal.is_none());
-        // A request outlasts the planned stop that it causes, and no other.
-        self.request.take_if(|(_, epoch)| own.opening.epoch > *epoch + 1);
-        if own.requested_region.as_ref() != self.request.as_ref().map(|(region, _)| region) {
-            own.requested_region = self.request.as_ref().map(|(region, _)| region.clone());
+        let listed = own.opening.shards.get(usize::from(self.place.shard));
+        let is_forced = listed.is_some_and(|it| view.ancestors.contains(&it.lineage));
+        let incarnations = own.incarnations.get_or_insert_with(Incarnations::default);
+        (incarnations.own, incarnations.is_forced) = (self.incarnation, is_forced);
+        incarnations.partners.clear();
+        if let Stage::Running(running) = &self.stage {
+            incarnations.partners.extend(running.leaders.iter().map(|it| it.incarnation));
         }
     }
 
@@ -239,7 +286,8 @@ impl Cluster {
             Stage::Running(ref running) => self.reason_to_end(running, view),
             Stage::Outside | Stage::Opened(_) | Stage::Ended => return None,
         };
-        if let Some(reason) = interruption {
+        let cut_off = || Some(format!("shard {} cannot be reached from here", view.cut_off_from?));
+        if let Some(reason) = interruption.or_else(cut_off) {
             return Some(Action::Interrupt(reason));
         }
         let in_epoch = |(shard, report): (u16, Option<_>)| {
@@ -256,24 +304,20 @@ impl Cluster {
             if watermark > known || known >= view.highest {
                 running.watermark = (watermark.max(known), view.now);
             }
-            let is_done = |(region, at): &mut (String, u64)| {
-                epoch.opening.epoch > *at || gathering::are_all_in(&self.reports, region)
-            };
-            self.request.take_if(is_done);
             return (watermark > known).then_some(Action::Acknowledge(watermark));
         }
-        let executor = |it| in_epoch(it).filter(|it| it.executes).map(|it| it.leader.clone());
-        let leaders: Vec<_> = self.reports.all().map(executor).collect::<Option<_>>()?;
+        let executor = |it| in_epoch(it).filter(|it| it.executes);
+        let executors: Vec<_> = self.reports.all().map(executor).collect::<Option<_>>()?;
+        let leaders = executors.iter().map(|it| it.leader.clone()).collect();
         self.stage = Stage::Running(Running {
             since: view.now,
-            leaders: leaders.clone(),
+            leaders: executors.into_iter().map(Partner::of).collect(),
             watermark: (epoch.released, view.now),
             released: epoch.released,
             promised: 0,
             released_at: Time(0),
             backup: BackupStage::Unrequested,
         });
-        self.request.take_if(|(_, at)| epoch.opening.epoch > *at);
         Some(Action::Start(RunningEpoch { number: epoch.opening.epoch, leaders }))
     }
 
@@ -289,24 +333,39 @@ impl Cluster {
             it.opening.epoch > own.opening.epoch
                 || it.opening == own.opening && it.seal.is_some_and(is_final)
         };
-        self.reports.known().find(has_ended).map(|(shard, _)| format!("shard {shard} has ended it"))
+        let ended = self.reports.known().find(has_ended);
+        ended.map(|(shard, _)| format!("shard {shard} has ended it")).or_else(|| self.predecessor())
+    }
+
+    /// Another incarnation of this shard's leader has executed this epoch already, so the shard has
+    /// returned from old copies. Its seal then lies below the releases of the others.
+    fn predecessor(&self) -> Option<String> {
+        let own = self.reports.own()?;
+        let names_another = |(_, report): &(u16, &ShardReport)| {
+            let partners = report.incarnations.as_ref().map_or(&[][..], |it| &it.partners);
+            let partner = partners.get(usize::from(self.place.shard));
+            report.opening == own.opening
+                && partner.is_some_and(|&it| it != 0 && it != self.incarnation)
+        };
+        let (shard, _) = self.reports.known().find(names_another)?;
+        Some(format!("shard {shard} executes it with another incarnation of this shard's leader"))
     }
 
     fn reason_to_end(&self, running: &Running, view: &View) -> Option<String> {
         let epoch = view.committed.cluster()?;
-        self.reports.known().zip(&running.leaders).find_map(|((shard, report), leader)| {
-            let event = match report.seal {
-                _ if !is_in_epoch(shard, report, epoch) => "is in another epoch or lineage",
-                Some(seal) if seal.is_planned() => return None,
-                Some(_) => "has ended it",
-                None if report.executes && report.leader.name != leader.name => {
-                    "has another leader"
-                }
-                None if self.reports.is_silent(shard, view.silence_ms, view.now) => "is silent",
-                None => return None,
-            };
-            Some(format!("shard {shard} {event}"))
-        })
+        let ending =
+            self.reports.known().zip(&running.leaders).find_map(|((shard, report), leader)| {
+                let event = match report.seal {
+                    _ if !is_in_epoch(shard, report, epoch) => "is in another epoch or lineage",
+                    Some(seal) if seal.is_planned() => return None,
+                    Some(_) => "has ended it",
+                    None if report.executes && !leader.has_sent(report) => "has another leader",
+                    None if self.reports.is_silent(shard, view.silence_ms, view.now) => "is silent",
+                    None => return None,
+                };
+                Some(format!("shard {shard} {event}"))
+            });
+        ending.or_else(|| self.predecessor())
     }
 
     /// The opening to propose. A leader that `should_hand_over` waits for at most `wait_ms`, since
@@ -388,7 +447,7 @@ impl Cluster {
         };
         let cause = match self.reports.known().find(|&(it, _)| it == shard) {
             _ if self.reports.has_expired(shard, now) => {
-                "which has no leader or cannot be reached; start a majority of its replicas"
+                "which has no leader or cannot be reached; see the status of that shard, and check the network between the shards"
             }
             Some((_, it)) if it.opening.epoch == 0 && it.seal.is_none() => {
                 "whose host has not finished its initial load"

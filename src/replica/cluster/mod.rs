@@ -8,14 +8,20 @@
 //! - `reports.rs`: the latest report of each shard, and when this one sends its own
 //! - `opening.rs`: the next opening, and whether a shard has lost data
 //! - `gathering.rs`: the region in which all leaders should be
+//! - `links.rs`: the links of this voter to those of the other shards
+//! - `relocation.rs`: where leadership moves if two leaders have no link
 //!
 //! The state in the Raft log is in `types/log_start/timestamps.rs`.
 
 mod coordinator;
 mod gathering;
+mod links;
 mod opening;
+mod relocation;
 mod reports;
 #[cfg(test)]
 mod tests;
 
 pub(super) use coordinator::{Action, Cluster, View};
+pub(super) use links::ShardLinks;
+pub(super) use relocation::{Move, Reach, Relocation};

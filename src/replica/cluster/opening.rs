@@ -76,10 +76,13 @@ pub fn find_loss(reports: &Reports, now: Time) -> Option<Loss> {
     let is_replaced = |&(shard, it): &(u16, &ShardReport)| {
         it.opening == own.opening && !has_listed_lineage(shard, it, &own.opening)
     };
-    // If all shards were restored to one epoch, their seals and releases decide.
+    // If all shards were restored to one epoch, their seals and releases decide. Forced shards may
+    // all have forgotten the same releases.
+    let is_forced = |it: &ShardReport| it.incarnations.as_ref().is_some_and(|it| it.is_forced);
     let is_partly_replaced =
         fresh.clone().any(|it| it.1.opening == own.opening && !is_replaced(&it));
-    let replaced = fresh.clone().find(|it| is_partly_replaced && is_replaced(it));
+    let replaced =
+        fresh.clone().find(|it| is_replaced(it) && (is_partly_replaced || is_forced(it.1)));
     replaced.map(|(shard, _)| Loss { shard, evidence: Evidence::Lineage }).or_else(|| {
         fresh.find_map(|(shard, other)| {
             loss_against(shard, other, &own.opening)

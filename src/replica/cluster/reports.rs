@@ -6,8 +6,8 @@ use crate::types::cluster::ShardReport;
 /// A report whose timestamps have changed waits this long after the last one.
 const CHANGED_MS: u64 = 4;
 const UNCHANGED_MS: u64 = 50;
-/// A report that has not been repeated for this long gives way to any other, because a shard that
-/// has lost data continues with a lower term or another lineage.
+/// A report that has not been repeated for this long gives way to that of any other incarnation, so
+/// that a shard which has lost data is judged although its term is lower.
 const EXPIRY_MS: u64 = 1_000;
 
 /// This shard's report is among them once its leader has applied the entries of earlier terms.
@@ -16,16 +16,18 @@ pub struct Reports {
     shard: usize,
     latest: Vec<Option<(ShardReport, Time)>>,
     sent: Option<(ShardReport, Time)>,
+    /// When this leader made its first report.
+    began_at: Option<Time>,
 }
 
 impl Reports {
     pub fn new(shard: u16, shards: u16) -> Self {
-        Self { shard: shard.into(), latest: vec![None; shards.into()], sent: None }
+        Self { shard: shard.into(), latest: vec![None; shards.into()], sent: None, began_at: None }
     }
 
     pub fn clear(&mut self) {
         self.latest.fill(None);
-        self.sent = None;
+        (self.sent, self.began_at) = (None, None);
     }
 
     /// Returns whether the report has news.
@@ -36,7 +38,12 @@ impl Reports {
         };
         let is_outdated = slot.as_ref().is_some_and(|(known, at)| {
             let is_later = (report.term, report.number) > (known.term, known.number);
-            !(report.lineage == known.lineage && is_later) && now.millis_since(*at) < EXPIRY_MS
+            let is_same_sender =
+                known.incarnation() != 0 && known.incarnation() == report.incarnation();
+            match report.lineage == known.lineage {
+                true if is_later || is_same_sender => !is_later,
+                _ => now.millis_since(*at) < EXPIRY_MS,
+            }
         });
         let has_news = slot.as_ref().is_none_or(|(known, _)| differs(known, &report));
         if !is_outdated {
@@ -56,6 +63,7 @@ impl Reports {
     pub fn own_mut(&mut self, now: Time) -> &mut ShardReport {
         let (report, at) = self.latest[self.shard].get_or_insert_default();
         *at = now;
+        self.began_at.get_or_insert(now);
         report
     }
 
@@ -72,6 +80,12 @@ impl Reports {
     pub fn is_silent(&self, shard: u16, ms: u64, now: Time) -> bool {
         let latest = self.latest[usize::from(shard)].as_ref();
         latest.is_none_or(|(_, at)| now.millis_since(*at) >= ms)
+    }
+
+    /// The same for another shard, once this leader has listened for that long.
+    pub fn is_unheard(&self, shard: u16, ms: u64, now: Time) -> bool {
+        let has_listened = self.began_at.is_some_and(|at| now.millis_since(at) >= ms);
+        has_listened && shard != self.own_shard() && self.is_silent(shard, ms, now)
     }
 
     /// The report may not describe the shard any more.

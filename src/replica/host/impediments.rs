@@ -1,7 +1,8 @@
 //! Why this replica should not lead, and what follows from each reason.
 //!
-//! To add a reason, give it a row in the table and a condition in [`Impediments::has`]. Elections,
-//! transfers, the announcement, reports and the status all take their answers from here.
+//! To add a reason, give it a row in the table and a condition in [`Impediments::has`]. The row must
+//! say whether the replica still counts. Elections, transfers, the announcement, reports, the status
+//! and the guards of commands all take their answers from here.
 
 use super::context::{AdoptionClaim, View};
 use super::coordinator::Host;
@@ -10,7 +11,7 @@ use crate::replica::cluster::Cluster;
 use crate::replica::membership::peers::Peer;
 use crate::replica::message::Report;
 use crate::replica::node::Node;
-use crate::types::assessment::Health;
+use crate::types::assessment::{Health, Shortfall};
 use crate::types::snapshot::DatabaseState;
 
 /// A leadership transfer and the takeover after it take about this long, or this many round trips.
@@ -81,7 +82,20 @@ enum Transfer {
     Refused,
 }
 
+/// Whether the replica could take over within seconds if the leader vanished now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Counts {
+    /// The impediment is brief, ends with the leader, or concerns only a process that does not vote.
+    Yes,
+    No(Shortfall),
+    /// The state of its database decides, which it reports in any case.
+    ByDatabase,
+    /// The time that it needs for its backlog decides, which the leader measures.
+    ByBacklog,
+}
+
 struct Effects {
+    counts: Counts,
     /// The answer if the host asks for leadership.
     request: Option<NeverLeads>,
     /// It does not campaign at all.
@@ -97,6 +111,7 @@ struct Effects {
 }
 
 const NO_EFFECT: Effects = Effects {
+    counts: Counts::Yes,
     request: None,
     abstains: false,
     candidacy: Candidacy::Full,
@@ -110,7 +125,7 @@ const NO_EFFECT: Effects = Effects {
 const NOT_CLEAN: &str = "this database is not clean, or is being saved";
 
 macro_rules! impediments {
-    ($($(#[$doc:meta])* $name:ident { $($field:ident: $value:expr),* $(,)? })*) => {
+    ($($(#[$doc:meta])* $name:ident: $counts:expr => { $($field:ident: $value:expr),* $(,)? })*) => {
         /// If several apply, the first one gives the answer or the message.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Impediment {
@@ -118,26 +133,25 @@ macro_rules! impediments {
         }
 
         const TABLE: &[(Impediment, Effects)] =
-            &[$((Impediment::$name, Effects { $($field: $value,)* ..NO_EFFECT }),)*];
+            &[$((Impediment::$name, Effects { counts: $counts, $($field: $value,)* ..NO_EFFECT }),)*];
     };
 }
 
 impediments! {
-    Removed { request: Some(NeverLeads::Out) }
-    BeingRemoved {
+    Removed: Counts::No(Shortfall::NotVoting) => { request: Some(NeverLeads::Out) }
+    BeingRemoved: Counts::Yes => {
         request: Some(NeverLeads::Out),
         leader: Leader::YieldsOnceAnnounced,
         reason: "this process is being removed",
     }
     /// The operator is about to stop this process.
-    Drained {
+    Drained: Counts::Yes => {
         candidacy: Candidacy::Slow,
         leader: Leader::YieldsOnceAnnounced,
-        transfer: Transfer::Refused,
         reason: "this process is drained",
     }
-    Learner { request: Some(NeverLeads::Learner) }
-    ShuttingDown {
+    Learner: Counts::Yes => { request: Some(NeverLeads::Learner) }
+    ShuttingDown: Counts::No(Shortfall::ShuttingDown) => {
         request: Some(NeverLeads::Leaving),
         abstains: true,
         leader: Leader::Resigns,
@@ -145,14 +159,14 @@ impediments! {
         reason: "this process is shutting down",
     }
     /// The shard continues without this replica.
-    Excluded {
+    Excluded: Counts::No(Shortfall::NotVoting) => {
         request: Some(NeverLeads::Out),
         abstains: true,
         announcement: Announcement::Withdrawn,
     }
     /// It has been restored, and waits to learn whether the old shard still runs.
-    OnHold { abstains: true }
-    NoDatabase {
+    OnHold: Counts::No(Shortfall::NotVoting) => { abstains: true }
+    NoDatabase: Counts::No(Shortfall::Database(DatabaseState::Missing)) => {
         request: Some(NeverLeads::Witness),
         candidacy: Candidacy::Witness,
         announcement: Announcement::Withdrawn,
@@ -160,7 +174,7 @@ impediments! {
         reason: "this process has an incomplete database",
     }
     /// The host has a watermark, and the shard cannot move to that level.
-    AwaitsLevel {
+    AwaitsLevel: Counts::No(Shortfall::AwaitsLevel) => {
         announcement: Announcement::Blocked,
         obstacle: Some(
             "the host cannot execute, because the watermark needs level 7 on every member; start \
@@ -168,7 +182,7 @@ impediments! {
         ),
     }
     /// Its configuration does not match the cluster in its Raft log.
-    WrongCluster {
+    WrongCluster: Counts::No(Shortfall::WrongCluster) => {
         candidacy: Candidacy::Unfit,
         announcement: Announcement::Blocked,
         leader: Leader::Yields,
@@ -177,14 +191,14 @@ impediments! {
         obstacle: Some("the host cannot execute, because raft.cluster does not match its data"),
     }
     /// The host leads for one epoch of a cluster at a time.
-    EpochEnded { announcement: Announcement::Withdrawn }
+    EpochEnded: Counts::Yes => { announcement: Announcement::Withdrawn }
     /// It may execute only an epoch that this leader has opened, and will not leave to a successor.
-    AwaitsOpening {
+    AwaitsOpening: Counts::Yes => {
         announcement: Announcement::Delayed,
         obstacle: Some("the host cannot execute until the next cluster epoch has been opened"),
     }
     /// The next takeover lets the host remove the transactions that are not in the log.
-    AwaitsUndo {
+    AwaitsUndo: Counts::No(Shortfall::Undoing) => {
         candidacy: Candidacy::Slow,
         announcement: Announcement::Withdrawn,
         leader: Leader::YieldsIfUnannounced,
@@ -193,7 +207,7 @@ impediments! {
         obstacle: Some("the host cannot execute until it has undone its dropped transactions"),
     }
     /// The host has a watermark, which would pass transactions that depend on lost ones.
-    AheadOfLog {
+    AheadOfLog: Counts::No(Shortfall::Database(DatabaseState::Diverged)) => {
         candidacy: Candidacy::Unfit,
         announcement: Announcement::Withdrawn,
         leader: Leader::Yields,
@@ -206,7 +220,7 @@ impediments! {
         ),
     }
     /// The host has a watermark, and its first timestamps would stop a voter whose host has none.
-    MixedHosts {
+    MixedHosts: Counts::Yes => {
         candidacy: Candidacy::Unfit,
         announcement: Announcement::Blocked,
         leader: Leader::YieldsIfUnannounced,
@@ -217,19 +231,23 @@ impediments! {
              replay its logs; change the host on every voter"
         ),
     }
-    AwaitsReload {
+    AwaitsReload: Counts::No(Shortfall::AwaitsReload) => {
         candidacy: Candidacy::Unfit,
         leader: Leader::Yields,
         transfer: Transfer::Refused,
         reason: NOT_CLEAN,
     }
-    Diverged { candidacy: Candidacy::Unfit, transfer: Transfer::Refused }
+    Diverged: Counts::ByDatabase => { candidacy: Candidacy::Unfit, transfer: Transfer::Refused }
     /// It has been elected with a database that is not clean, and a clean one may take over.
-    AwaitsSubstitute { announcement: Announcement::Delayed, leader: Leader::Yields, reason: NOT_CLEAN }
+    AwaitsSubstitute: Counts::Yes => {
+        announcement: Announcement::Delayed,
+        leader: Leader::Yields,
+        reason: NOT_CLEAN,
+    }
     /// Its database is being declared the truth.
-    Adopting { announcement: Announcement::Withdrawn }
+    Adopting: Counts::Yes => { announcement: Announcement::Withdrawn }
     /// One refused log would leave the shard without any clean database.
-    LastDatabase {
+    LastDatabase: Counts::Yes => {
         announcement: Announcement::Blocked,
         obstacle: Some(
             "the host cannot execute until it has saved a snapshot, because no other replica has a \
@@ -237,31 +255,40 @@ impediments! {
         ),
     }
     /// The host's transactions would get into a snapshot.
-    Saving { announcement: Announcement::Delayed }
+    Saving: Counts::Yes => { announcement: Announcement::Delayed }
     /// The same, and the save runs on the host's own threads.
-    Scanning { leader: Leader::YieldsIfUnannounced, reason: NOT_CLEAN }
+    Scanning: Counts::Yes => { leader: Leader::YieldsIfUnannounced, reason: NOT_CLEAN }
     /// Delivery is behind because of a save, a load or a digest.
-    Backlog { candidacy: Candidacy::Behind, leader: Leader::YieldsIfUnannounced, reason: NOT_CLEAN }
+    Backlog: Counts::ByBacklog => {
+        candidacy: Candidacy::Behind,
+        leader: Leader::YieldsIfUnannounced,
+        reason: NOT_CLEAN,
+    }
     /// Until its step-down callback returns, the host may submit a batch of its last leadership.
-    SteppingDown { announcement: Announcement::Delayed }
-    AwaitsTakeover {
+    SteppingDown: Counts::Yes => { announcement: Announcement::Delayed }
+    AwaitsTakeover: Counts::Yes => {
         announcement: Announcement::Delayed,
         obstacle: Some("the host cannot execute until the takeover is committed and applied"),
     }
     /// A fragmented log was lost and is still open, so this leader is about to begin a new term.
-    AbandonedLog { announcement: Announcement::Delayed }
+    AbandonedLog: Counts::Yes => { announcement: Announcement::Delayed }
     /// A log callback has not returned for an election timeout.
-    SlowCallback { candidacy: Candidacy::Slow }
+    SlowCallback: Counts::ByBacklog => { candidacy: Candidacy::Slow }
     /// The same for `raft.slow_member_ms`.
-    StuckCallback { transfer: Transfer::Ignored }
+    StuckCallback: Counts::No(Shortfall::StuckCallbacks) => { transfer: Transfer::Ignored }
     /// The callbacks keep this leader from serving.
-    HeldUpByHost { leader: Leader::Yields, reason: "the log callbacks here do not keep up" }
+    HeldUpByHost: Counts::ByBacklog => {
+        leader: Leader::Yields,
+        reason: "the log callbacks here do not keep up",
+    }
     /// It has stepped down because its entries did not arrive, and another member may do better.
-    FaultyLink { abstains: true, transfer: Transfer::Ignored }
+    FaultyLink: Counts::No(Shortfall::FaultyLink) => { abstains: true, transfer: Transfer::Ignored }
+    /// It has no link to the leader of another shard. The assessment judges links separately.
+    CutOffFromShard: Counts::Yes => { candidacy: Candidacy::Slow }
     /// Before a campaign, raft-rs would scan all unapplied entries, which may be a whole log on disk.
-    ReplayingLog { transfer: Transfer::Ignored }
+    ReplayingLog: Counts::ByBacklog => { transfer: Transfer::Ignored }
     /// Logs that it has proposed have no outcome yet, so its database may still diverge.
-    UnsettledLogs { transfer: Transfer::Ignored }
+    UnsettledLogs: Counts::Yes => { transfer: Transfer::Ignored }
 }
 
 /// The impediments that apply now. Each question tests only those that can change its answer.
@@ -326,6 +353,7 @@ impl<'a> Impediments<'a> {
             StuckCallback => view.callback_stall_ms >= shard.config.timing.stuck_ms(),
             HeldUpByHost => self.is_held_up_by_host(),
             FaultyLink => view.has_faulty_link,
+            CutOffFromShard => view.is_cut_off_from_shard,
             ReplayingLog => view.node.is_some_and(Node::applies_from_disk),
             UnsettledLogs => !view.outbox.is_settled(),
         }
@@ -443,6 +471,15 @@ impl<'a> Impediments<'a> {
         self.first(|it| it.request.is_some())?.request
     }
 
+    /// Why this replica could not take over, as far as it can tell by itself.
+    pub fn shortfall(&self) -> Option<Shortfall> {
+        let Counts::No(shortfall) = self.first(|it| matches!(it.counts, Counts::No(_)))?.counts
+        else {
+            return None;
+        };
+        Some(shortfall)
+    }
+
     pub fn abstains(&self) -> bool {
         self.first(|it| it.abstains).is_some()
     }
@@ -483,6 +520,17 @@ impl<'a> Impediments<'a> {
             Leader::Yields => true,
         };
         Some(self.first(is_due)?.reason)
+    }
+
+    /// This leader does not serve, so even a drained follower should take its place.
+    pub fn cannot_serve(&self) -> bool {
+        let is_overdue = self.unannounced_ms() >= Some(self.view.shard.election_ms);
+        let is_due = |it: &Effects| match it.leader {
+            Leader::Stays | Leader::YieldsOnceAnnounced => false,
+            Leader::YieldsIfUnannounced => is_overdue,
+            Leader::Yields | Leader::Resigns => true,
+        };
+        self.first(is_due).is_some()
     }
 
     /// The leader's view of this replica may be out of date, so its call to campaign is checked.

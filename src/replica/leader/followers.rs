@@ -1,9 +1,9 @@
 //! What a leader can tell about the other members.
 
-use crate::ids::{LogIndex, MemberId, ProcessId};
+use crate::ids::{Level, LogIndex, MemberId, ProcessId};
 use crate::replica::config::majority_of;
 use crate::replica::flow::FlowController;
-use crate::replica::host::Database;
+use crate::replica::host::{Database, Impediment, Impediments};
 use crate::replica::lineage::Member;
 use crate::replica::logs::retention::Standpoint;
 use crate::replica::membership::View;
@@ -12,9 +12,11 @@ use crate::replica::node::Node;
 use crate::replica::snapshot::{Laggard, Sources};
 use crate::replica::timing::disk_monitor::Voter;
 use crate::replica::timing::link_monitor;
-use crate::types::assessment::{Assessment, Health, Replication, VoterFacts};
+use crate::types::assessment::{Assessment, Health, Replication, Shortfall, VoterFacts};
+use crate::types::message::LinkReport;
 use crate::types::snapshot::{Advert, DatabaseState, SaveAbility};
 
+use super::links;
 use super::role::Leading;
 
 /// The other members, as a leader sees them.
@@ -36,6 +38,10 @@ pub struct Followers<'a> {
     /// The leader's own. The replicas of a shard run the same host.
     pub database: &'a Database,
     pub preferred_leader: Option<ProcessId>,
+    /// The leader's own.
+    pub impediments: Impediments<'a>,
+    /// The leader's own, unless `raft.level_max` keeps the voters from reporting theirs.
+    pub links: Option<&'a LinkReport>,
 }
 
 /// Whether a follower whose report says "speculative" keeps its database, as it does after a pause
@@ -82,6 +88,8 @@ impl Followers<'_> {
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
             Some(report) => report.delivered.max(backlogged).min(matched),
         };
+        let silence_ms =
+            self.view.config.timing.slow_member_ms + self.leading.led_ms(self.view.now);
         Some(Standpoint {
             member: member.id,
             has,
@@ -89,6 +97,10 @@ impl Followers<'_> {
             is_awaited: peer.was_heard_as(member, self.view.now, self.view.config.timing.absent_ms),
             votes: self.view.config.voters.contains(&member.process),
             has_stopped: peer.progress.stopped_ms(self.view.now) >= self.view.election_ms,
+            // Below that level it could never be given a log start.
+            was_gone_before: node.level() >= Level::LOG_STARTS
+                && peer.run.is_none()
+                && !peer.was_heard_as(member, self.view.now, silence_ms),
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
@@ -177,7 +189,18 @@ impl Followers<'_> {
             self.judge_promptness(&mut facts, tolerated);
             self.judge_sources(&mut facts, tolerated);
         }
-        Assessment::new(facts, quorum)
+        let staying = facts.iter().filter(|it| !it.is_shutting_down);
+        let reports: Vec<_> = staying.map(|it| (it.process, self.links_of(it.process))).collect();
+        let (missing_links, leader) = (links::missing(&reports), Some(view.config.me));
+        Assessment { missing_links, leader, ..Assessment::new(facts, quorum) }
+    }
+
+    fn links_of(&self, process: ProcessId) -> Option<&LinkReport> {
+        let Some(peer) = self.view.peers.get(process) else {
+            return self.links.filter(|_| process == self.view.config.me);
+        };
+        let is_heard = self.links?.heard.contains(&process);
+        peer.observations().filter(|_| is_heard).map(|it| &it.links)
     }
 
     /// A follower that lags does not count. One that is saving, as each must in turn, counts while a
@@ -244,10 +267,17 @@ impl Followers<'_> {
             awaits_reload: false,
             lacks_watermark: self.database.uses_watermark()
                 && view.has_watermark(process) == Some(false),
+            impediment: None,
+            is_drained: false,
             health: self.health,
         };
         if process == view.config.me {
-            return VoterFacts { awaits_reload: self.loses_database_to_transfer(), ..own };
+            return VoterFacts {
+                awaits_reload: self.loses_database_to_transfer(),
+                impediment: self.impediments.shortfall(),
+                is_drained: self.impediments.has(Impediment::Drained),
+                ..own
+            };
         }
         let Some(peer) = view.peers.get(process).filter(|peer| peer.run.is_some()) else {
             return VoterFacts { is_connected: false, ..own };
@@ -286,6 +316,14 @@ impl Followers<'_> {
             awaits_reload: self.database.reloads_after_step_down()
                 && health.database == DatabaseState::Speculative
                 && !advert.is_some_and(keeps_database),
+            // A contradicted member follows no leader, and so sends no reports.
+            impediment: match peer.observations().is_some_and(|it| it.is_contradicted) {
+                true => Some(Shortfall::Contradicted),
+                false => report.judgement.and_then(Result::err),
+            },
+            is_drained: peer.is_drained()
+                || report.is_drained
+                || self.leading.drain_grants.iter().any(|&(it, _)| it == process),
             health,
             ..own
         }

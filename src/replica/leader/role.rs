@@ -44,6 +44,8 @@ pub struct Leading {
     pub pacing: Pacing,
     pub resignation: Resignation,
     pub confirmation: Confirmation,
+    /// The requests for a drain that it has granted, until the follower reports that it is drained.
+    pub drain_grants: Vec<(ProcessId, u64)>,
 }
 
 impl Leading {
@@ -68,6 +70,7 @@ impl Leading {
             pacing: Pacing::default(),
             resignation: Resignation::default(),
             confirmation: Confirmation::new(first_index),
+            drain_grants: Vec::new(),
         }
     }
 

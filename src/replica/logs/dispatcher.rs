@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, EntryType};
 
-use crate::ids::{LogIndex, PartitionId, Slot, Term, Time};
+use crate::ids::{Level, LogIndex, PartitionId, Slot, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
 use crate::replica::log_start::{LogStart, Timestamps};
@@ -198,6 +198,16 @@ impl Dispatcher {
             // They are read again when their turn comes.
             true if node.applies_from_disk() => node.persisted_and_committed(),
             true => self.held_index(),
+            // A leader with a disk or more memory keeps proposing while it waits for a slow member.
+            // A witness may have the only other copy of what that member needs.
+            false
+                if !node.is_leader()
+                    && self.streams.is_complete()
+                    && node.level() >= Level::LOG_STARTS
+                    && !self.memory(Some(node)).has_reserve() =>
+            {
+                self.held_index()
+            }
             false => droppable.min(self.held_index()),
         }
     }

@@ -33,6 +33,8 @@ pub struct Standpoint {
     pub votes: bool,
     /// It lacks entries, and has acknowledged none for an election timeout.
     pub has_stopped: bool,
+    /// It had been silent for `raft.slow_member_ms` when this leader was elected, and still is.
+    pub was_gone_before: bool,
     /// It could lead in this one's place: it is connected, votes, and its database is complete.
     pub could_lead: bool,
     /// Its network is the limit, and is not far slower than the fastest follower's.
@@ -162,7 +164,9 @@ impl Retention {
             full_since.is_some_and(|(since, _)| now.millis_since(since) >= rule.patience_ms);
         self.abandoned.retain(|_, at| now.millis_since(*at) < rule.patience_ms.saturating_mul(RELAPSE_PATIENCES));
         let has_relapsed = is_full && slowest.has_stopped && self.abandoned.contains_key(&slowest.member);
-        let cut = without_it.filter(|_| is_overdue || has_relapsed)?;
+        // Otherwise the wait of the former leader would be repeated, and lengthen the failover.
+        let is_gone = is_full && slowest.was_gone_before;
+        let cut = without_it.filter(|_| is_overdue || has_relapsed || is_gone)?;
         self.abandoned.insert(slowest.member, now);
         self.droppable = self.droppable.max(cut);
         self.holding = None;
@@ -176,7 +180,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, votes: true, has_stopped: false, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, votes: true, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -232,6 +236,14 @@ mod tests {
         assert!(r.decide(LogIndex(50), &others(10), WHOLE, true, RULE, ms(1_000)).is_some());
         assert!(r.decide(LogIndex(100), &others(60), WHOLE, true, RULE, ms(2_000)).is_some());
         assert_eq!(r.decide(LogIndex(150), &others(110), WHOLE, true, RULE, ms(60_000)), None);
+    }
+
+    #[test]
+    fn a_new_leader_does_not_wait_for_a_member_that_was_gone_before() {
+        let mut r = Retention::default();
+        let others = [Standpoint { was_gone_before: true, could_lead: false, ..at(2, 10) }, at(3, 50)];
+        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, false, RULE, ms(0)), None);
+        assert_eq!(r.decide(LogIndex(50), &others, WHOLE, true, RULE, ms(0)), MemberId::new(2));
     }
 
     #[test]

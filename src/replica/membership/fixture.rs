@@ -48,6 +48,7 @@ pub fn standing(member: Option<(Lineage, MemberId)>) -> Standing {
         is_witness: false,
         log_end: Default::default(),
         details: None,
+        observations: None,
     }
 }
 

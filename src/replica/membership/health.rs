@@ -2,7 +2,7 @@
 
 use crate::ids::{Files, Level, LogIndex, MemberId, ProcessId};
 use crate::replica::node::Node;
-use crate::types::assessment::Assessment;
+use crate::types::assessment::{Assessment, StopRefusal};
 
 use super::registry::LeaderView;
 use super::safety::MemberHealth;
@@ -68,6 +68,8 @@ fn member_health(leader: &Leader, assessment: &Assessment, process: ProcessId) -
         keeps_up: true,
         is_witness: !view.has_database,
         shortfall: assessed.and_then(|voter| voter.shortfall),
+        is_drained: assessed.is_some_and(|voter| voter.is_drained),
+        is_needed_for_links: assessment.can_stop(&[process]) == Err(StopRefusal::Links),
         supports_table: view.config.levels.contains(Level::MEMBERS),
     };
     let Some(peer) = view.peers.get(process) else { return own };

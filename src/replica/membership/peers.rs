@@ -9,7 +9,7 @@ use crate::ids::{Files, Level, Levels, LogIndex, MemberId, ProcessId, RunId, Ter
 
 use crate::replica::flow::FlowController;
 use crate::replica::lineage::Member;
-use crate::replica::message::{PeerMessage, Report, Standing};
+use crate::replica::message::{Observations, PeerMessage, Report, Standing};
 use crate::replica::node::Node;
 use crate::replica::timing::follower_progress::FollowerProgress;
 use crate::replica::timing::round_trips::RoundTrips;
@@ -86,6 +86,16 @@ impl Peer {
     pub fn member_in(&self, lineage: u64) -> Option<MemberId> {
         let (its, id) = self.standing.as_ref()?.member.as_ref()?;
         (its.id == lineage).then_some(*id)
+    }
+
+    /// From its last standing on this connection. An earlier release sends none.
+    pub fn observations(&self) -> Option<&Observations> {
+        self.standing.as_ref()?.observations.as_deref()
+    }
+
+    /// The operator is about to stop it. An earlier release tells only its leader or its followers.
+    pub fn is_drained(&self) -> bool {
+        self.observations().map_or(self.report.is_some_and(|it| it.is_drained), |it| it.is_drained)
     }
 
     /// The table that it has sent as a member of `lineage`, or with `None` as an empty process.

@@ -25,6 +25,8 @@ pub enum Exclusion {
     Superseded,
     /// Its lineage was bootstrapped by accident.
     Halted,
+    /// Its committed history differs from that of a leader.
+    Contradicted,
 }
 
 /// What a leader knows about its shard.

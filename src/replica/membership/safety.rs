@@ -2,7 +2,7 @@
 //! or that would leave two voters joining or moving at once.
 
 use crate::ids::{MemberId, ProcessId};
-use crate::types::assessment::Shortfall;
+use crate::types::assessment::{Shortfall, StopRefusal};
 use crate::types::members::{MemberChange, MemberRecord, MemberTable, Placement};
 use crate::types::snapshot::DatabaseState;
 
@@ -28,6 +28,10 @@ pub struct MemberHealth {
     pub is_witness: bool,
     /// Why the assessment does not count this voter.
     pub shortfall: Option<Shortfall>,
+    /// The operator is about to stop it.
+    pub is_drained: bool,
+    /// Without it, the other voters would lack a link that they need.
+    pub is_needed_for_links: bool,
     /// False if it was last seen with a release or a `raft.level_max` that has no member table.
     pub supports_table: bool,
 }
@@ -44,9 +48,12 @@ enum Service {
 impl MemberHealth {
     /// The same member after it has caught up or finished loading, which needs no operator.
     pub fn after_catching_up(self) -> Self {
-        use Shortfall::{AwaitsReload, Behind, Database, Replaying};
+        use Shortfall::{AwaitsReload, Behind, Database, Replaying, Undoing};
         let lasts = |it: &_| {
-            !matches!(it, Behind | Replaying | AwaitsReload | Database(DatabaseState::Loading))
+            !matches!(
+                it,
+                Behind | Replaying | AwaitsReload | Undoing | Database(DatabaseState::Loading)
+            )
         };
         Self { shortfall: self.shortfall.filter(lasts), ..self }
     }
@@ -65,6 +72,7 @@ impl MemberHealth {
     fn service(&self) -> Service {
         match self.shortfall {
             _ if !self.is_reachable => Service::Nothing,
+            Some(Shortfall::Contradicted) => Service::Nothing,
             Some(Shortfall::StuckCallbacks | Shortfall::NoProgress) => Service::Answers,
             Some(_) => Service::HoldsLog,
             None => Service::Counts,
@@ -91,14 +99,21 @@ pub fn check(
     // The voters that remain must be as good as the one that goes. A sick voter can therefore be
     // replaced even if another is sick too, and a sound one cannot.
     let lost = health.iter().find(|it| it.process == target.id).map(MemberHealth::service);
-    let is_healthy =
-        |it: &MemberHealth| it.service() >= Service::Answers && Some(it.service()) >= lost;
+    let is_healthy = |it: &MemberHealth| {
+        !it.is_drained && it.service() >= Service::Answers && Some(it.service()) >= lost
+    };
+    let is_needed = health.iter().any(|it| it.process == target.id && it.is_needed_for_links);
     // Cancelling the move of a running process takes nothing away.
     let is_there =
         |it: &MemberHealth| it.process == target.id && it.address.is_some() && it.has_arrived(next);
     match change {
         MemberChange::Add(..) => Ok(()),
         MemberChange::Update(..) if health.iter().any(is_there) => Ok(()),
+        _ if is_needed => Err(format!(
+            "without {}, {}; repair the links that mako-raft status names first",
+            target.name,
+            StopRefusal::Links
+        )),
         MemberChange::Update(..) => check_absence(next, target, health, true, is_healthy),
         MemberChange::Remove(_) => {
             // Raising the level disconnects an earlier release before its removal has been committed.

@@ -290,6 +290,16 @@ impl Node {
         LogIndex(self.raw.raft.raft_log.committed)
     }
 
+    /// The term of the entry at `index`, unless that is compacted or cannot be read.
+    pub fn term_at(&self, index: LogIndex) -> Option<Term> {
+        self.raw.raft.raft_log.term(index.0).ok().filter(|&term| term > 0).map(Term)
+    }
+
+    /// The term and the index of the last committed entry, or zeroes if that is not known.
+    pub fn last_committed(&self) -> (Term, LogIndex) {
+        self.term_at(self.commit_index()).map(|term| (term, self.commit_index())).unwrap_or_default()
+    }
+
     /// A voter by what it has applied.
     pub fn is_voter(&self) -> bool {
         self.raw.raft.promotable()

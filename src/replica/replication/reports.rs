@@ -8,7 +8,7 @@ use crate::replica::membership::peers::Peer;
 use crate::replica::membership::View;
 use crate::replica::message::{Credit, PeerMessage, Report};
 use crate::replica::node::Node;
-use crate::types::assessment::Health;
+use crate::types::assessment::{Health, Shortfall};
 use crate::types::snapshot::SnapshotMessage;
 
 /// What other components contribute to a report.
@@ -21,6 +21,8 @@ pub struct Own {
     pub health: Health,
     pub accepts_logs: bool,
     pub is_drained: bool,
+    /// Why it could not take over, as far as it can tell by itself.
+    pub shortfall: Option<Shortfall>,
 }
 
 /// What the peers were last told, and when.
@@ -30,7 +32,7 @@ pub struct Reporter {
     delivered: LogIndex,
     credit: Option<u64>,
     /// The parts of its health that change whether the leader counts on this member.
-    counted_by: (bool, u32),
+    counted_by: (bool, u32, Option<Shortfall>),
 }
 
 impl Reporter {
@@ -40,7 +42,7 @@ impl Reporter {
             report_at: Some(now),
             delivered: LogIndex(0),
             credit: None,
-            counted_by: (false, 0),
+            counted_by: (false, 0, None),
         }
     }
 
@@ -76,7 +78,7 @@ impl Reporter {
             && delivered > self.delivered;
         let credit = credit(node, dispatcher, own, view);
         let grants_no_credit = credit.is_some_and(|credit| credit.bytes == 0);
-        let counted_by = (own.health.is_unrecoverable, own.health.stored_voters);
+        let counted_by = (own.health.is_unrecoverable, own.health.stored_voters, own.shortfall);
         let is_urgent = frees_memory
             || grants_no_credit != (self.credit == Some(0))
             || counted_by != self.counted_by;
@@ -89,9 +91,12 @@ impl Reporter {
         let health = (level_with_leader(node, view) >= Some(Level::HEALTH)).then_some(own.health);
         // An earlier release knows only one reason not to transfer leadership to a member.
         let is_sick = own.health.has_stuck_callbacks || own.health.has_faulty_link;
+        // It would also choose a drained follower like any other.
+        let is_observed = level_with_leader(node, view) >= Some(Level::OBSERVATIONS);
+        let is_unwanted = is_sick && health.is_none() || own.is_drained && !is_observed;
         let report = Report {
             delivered,
-            lost_accepted: own.is_unfit_to_lead || is_sick && health.is_none() && !node.is_leader(),
+            lost_accepted: own.is_unfit_to_lead || is_unwanted && !node.is_leader(),
             droppable: if node.is_leader() { own.droppable } else { LogIndex(0) },
             start: node.log().start(),
             is_witness: !view.has_database,
@@ -99,6 +104,7 @@ impl Reporter {
             health,
             accepts_no_logs: node.is_leader() && !own.accepts_logs,
             is_drained: own.is_drained,
+            judgement: is_observed.then(|| own.shortfall.map_or(Ok(()), Err)),
         };
         if node.is_leader() {
             view.peers.connected().map(|(process, _)| (process, report)).collect()
@@ -155,6 +161,10 @@ pub fn downgrade(message: &mut PeerMessage, to: Option<&Peer>) {
         if !levels.is_some_and(|it| it.know(Level::HOST_FORMATS)) {
             standing.host_format = 0;
         }
+        standing.observations.take_if(|_| !levels.is_some_and(|it| it.know(Level::OBSERVATIONS)));
+    }
+    if let PeerMessage::Report(report) = message {
+        report.judgement.take_if(|_| !levels.is_some_and(|it| it.know(Level::OBSERVATIONS)));
     }
     // A reload makes a witness even at level 0.
     if levels.is_none_or(|levels| levels.know(Level::LOG_STARTS)) {

@@ -114,6 +114,8 @@ impl Replica {
             committed: head.timestamps(),
             applied: head.applied(),
             leading: self.lineage_id().zip(leading.map(|it| it.term())).filter(|_| self.leads()),
+            ancestors: self.node().map_or(&[], |it| &it.lineage().ancestors),
+            cut_off_from: self.relocation.pending().map(|it| it.shard),
             is_announced: self.host.is_announced(),
             has_stopped: self.host.has_stopped(&self.outbox),
             highest: self.host.highest_timestamp(head.timestamps()),
@@ -131,7 +133,7 @@ impl Replica {
         Some(result)
     }
 
-    fn shard_member(&self, process: ProcessId) -> ShardMember {
+    pub(super) fn shard_member(&self, process: ProcessId) -> ShardMember {
         match self.registry.current().and_then(|table| table.get(process)) {
             Some(it) => ShardMember::new(&it.name, &it.address.host, it.address.port),
             None => ShardMember::new(&process.name(), "", 0),
@@ -201,13 +203,25 @@ impl Replica {
     fn describe_members(&mut self) -> bool {
         let followers = self.followers().filter(|_| self.cluster_view().leading.is_some());
         let Some(assessment) = followers.map(|it| it.assessment()) else { return false };
-        let can_lead = |&&it: &&ProcessId| {
-            assessment.counts(it) && !self.registry.is_leaving(it) && !self.is_drained(it)
-        };
-        let voters = self.config.voters.iter().filter(can_lead);
-        let regions = voters.map(|&it| self.shard_member(it).name).collect();
+        // Without a pause the epoch would drop transactions, and no move would follow its end.
+        let can_pause = !self.host.pause().has_timed_out(self.clock.moment());
+        let mut regions = Vec::new();
+        for &voter in &self.config.voters {
+            let name = self.shard_member(voter).name;
+            // The operator's request overrides earlier failures in every shard.
+            let is_requested = self.cluster.as_deref().is_some_and(|it| it.is_requested(&name));
+            if is_requested {
+                self.setbacks.forgive(voter);
+            }
+            let stays = !self.registry.is_leaving(voter) && !self.is_drained(voter);
+            let works = (can_pause || is_requested)
+                && !self.setbacks.avoids(voter, self.now())
+                && self.reaches_own_region(voter, &name, assessment.quorum);
+            regions.extend((assessment.counts(voter) && stays && works).then_some(name));
+        }
         let me = self.shard_member(self.config.me);
-        self.with_cluster(|cluster, view| cluster.set_members(me, regions, view)).is_some()
+        let request = self.transfer_requests.requested().map(|it| self.shard_member(it).name);
+        self.with_cluster(|it, view| it.set_members(me, regions, request, view)).is_some()
     }
 
     fn open_if_due(&mut self) {
@@ -218,7 +232,7 @@ impl Replica {
         let impediments = self.impediments();
         // A process that shuts down opens at once, because its clients wait for the cut.
         let should_hand_over = !self.incarnation.is_shutting_down
-            && (self.gathering_target().is_some()
+            && (self.preferred().is_some()
                 || impediments.reason_to_yield().or(impediments.reason_to_resign()).is_some());
         let wait_ms = HANDOVER_TIMEOUTS * self.election_timeout.ms();
         let due = |it: &mut Cluster, view: &View| it.due_opening(view, wait_ms, should_hand_over);
@@ -251,6 +265,7 @@ impl Replica {
     pub(super) fn tick_cluster(&mut self) {
         if self.cluster.as_deref().is_some_and(Cluster::has_report) && !self.is_misplaced() {
             self.describe_members();
+            self.end_fulfilled_request();
         }
         // The leader's own load and its own host have their own messages.
         let is_news = |it: &ClusterStatus| {
@@ -266,13 +281,15 @@ impl Replica {
         }
     }
 
-    /// In a cluster, a request for a preferred leader moves all leaders once.
-    pub(super) fn request_region(&mut self, preferred: Option<ProcessId>) {
-        // It is fulfilled here already, and only this leader has to tell the other shards.
-        let preferred = preferred.filter(|&it| Some(it) != self.leader_process() || self.leads());
-        let region = preferred.map(|it| self.shard_member(it).name);
-        if let Some(epoch) = self.cluster_epoch().map(|it| it.opening.epoch) {
-            self.with_cluster(|cluster, _| cluster.request_region(region, epoch));
+    /// In a cluster, a request for a preferred leader moves all leaders once. It stays in the Raft log
+    /// until then, so it outlasts failures.
+    fn end_fulfilled_request(&mut self) {
+        let requests = &self.transfer_requests;
+        let is_latest = self.node().is_some_and(|node| !requests.has_uncommitted(node.term()));
+        let is_fulfilled = self.cluster.as_deref().is_some_and(Cluster::has_fulfilled_request);
+        if self.leads() && requests.requested().is_some() && is_latest && is_fulfilled {
+            self.set_preferred(None);
+            self.send_transfer_request();
         }
     }
 }

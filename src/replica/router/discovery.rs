@@ -19,14 +19,19 @@ impl Replica {
     /// What this process sends in an inquiry, whichever side has dialled.
     pub fn introduction(&self) -> Introduction {
         // The release of the process at the other end is not known.
-        let standing = Standing { has_watermark: false, host_format: 0, ..self.standing() };
+        let standing = Standing {
+            has_watermark: false,
+            host_format: 0,
+            observations: None,
+            ..self.standing()
+        };
         let table = self.registry.current().filter(|_| standing.member.is_some()).cloned();
         Introduction { standing, table }
     }
 
     /// Whether it takes part in a lineage that has begun, which even a refusal reveals.
     pub fn has_lineage(&self) -> bool {
-        self.node().is_some_and(|node| !node.is_blank()) && !self.is_excluded()
+        self.node().is_some_and(|node| !node.is_blank()) && !self.is_obsolete()
     }
 
     /// What the other side of an inquiry has sent. `from` need not be a peer.
@@ -86,7 +91,7 @@ impl Replica {
         Details {
             address: self.registry.first().and_then(|table| table.address_digest(self.config.me)),
             has_init: self.phase.bootstrap().is_some_and(|it| it.has_init(self.now())),
-            is_active_voter: is_active && self.view().may_vote(),
+            is_active_voter: self.node().is_some() && !self.is_obsolete() && self.view().may_vote(),
             is_live: is_active && self.hold.is_none() && (has_leader || self.sees_a_majority()),
             is_on_hold: is_active && self.hold.is_some(),
             reaches_voter: self.phase.bootstrap().is_some_and(|it| it.reaches_voter()),

@@ -41,7 +41,8 @@ macro_rules! host_view {
             callback_stall_ms: $replica.callbacks.stalled_ms(),
             has_faulty_link: $replica.links.is_suspected(),
             is_on_hold: $replica.hold.is_some(),
-            is_drained: $replica.incarnation.is_drained,
+            is_drained: $replica.drain.is_drained(),
+            is_cut_off_from_shard: $replica.relocation.is_cut_off($replica.now()),
             is_transferring: $replica.transfer.is_active(),
             unelected: $replica.transfer.unelected(),
             cluster: $replica.cluster.as_deref(),
@@ -241,6 +242,11 @@ impl Replica {
 
     /// Applies a stop, or an entry of the cluster. A takeover or an opening decides the held logs.
     pub(super) fn apply_to_watermark(&mut self, control: &Control, index: LogIndex, pass: Pass) {
+        // The leaders of a cluster gather during a planned stop.
+        if (control, pass) == (&Control::CleanStop, Pass::Commit) && self.cluster_epoch().is_some()
+        {
+            self.setbacks.move_seen(self.now());
+        }
         let Some(cut) = self.dispatcher.apply_to_timestamps(control, pass) else { return };
         if pass == Pass::Commit {
             self.with_host(|host, view| host.cut_committed(cut, index, view));

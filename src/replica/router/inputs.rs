@@ -107,6 +107,10 @@ impl Replica {
             leading.observe_followers(node, &mut self.peers, self.snapshots.sources(), now);
         }
         self.observe_own_progress();
+        self.tick_link_report();
+        self.tick_setbacks();
+        self.tick_drain();
+        self.store_history();
         self.election.tick();
         self.send_transfer_request();
         self.send_reports();
@@ -142,10 +146,18 @@ impl Replica {
             refuses_appends: self.refuses_appends(),
             health: self.health(),
             accepts_logs: self.leads() && self.leader_accepts_logs(),
-            is_drained: self.incarnation.is_drained,
+            is_drained: self.drain.is_drained(),
+            shortfall: self.reported_shortfall(),
         };
         let Some(node) = self.phase.node() else { return };
-        for (to, report) in self.reporter.tick(node, &self.dispatcher, own, &shard_view!(self)) {
+        let reports = self.reporter.tick(node, &self.dispatcher, own, &shard_view!(self));
+        let assessment = (!reports.is_empty()).then(|| self.shared_assessment()).flatten();
+        for (to, mut report) in reports {
+            if let Some(voter) =
+                assessment.iter().flat_map(|it| &it.voters).find(|it| it.process == to)
+            {
+                report.judgement = Some(voter.shortfall.map_or(Ok(()), Err));
+            }
             self.send(to, PeerMessage::Report(report));
         }
     }
@@ -279,6 +291,7 @@ impl Replica {
         if self.is_excluded()
             || self.lineage_id() != Some(lineage)
             || sender.map(MemberId::get) != Some(message.from)
+            || self.is_from_other_history(from, &message)
         {
             return;
         }
@@ -309,25 +322,6 @@ impl Replica {
             self.refuse_message(from, why);
         }
         self.observe_role();
-    }
-
-    /// Notices a leader whose log lacks entries that are committed here. This replica has then
-    /// delivered logs that the others never will.
-    fn is_contradicted_by(&mut self, leader: ProcessId, message: &Message) -> bool {
-        let Some(node) = self.phase.node() else { return false };
-        let Some(index) = node.contradiction(message) else {
-            self.host.resolve_conflict(|index| node.is_confirmed_through(index, message));
-            return false;
-        };
-        if self.host.record_conflict(index) {
-            let text = format!(
-                "the database has diverged: the log of the leader {leader} contradicts entry \
-                 {index}, which is committed here. A replica was started from an old copy of its \
-                 data directory, or has lost synced writes; see `mako-raft status`"
-            );
-            self.log(Severity::Error, text);
-        }
-        true
     }
 
     /// Notices a follower that has restarted without entries that it had acknowledged.

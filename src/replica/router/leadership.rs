@@ -24,27 +24,6 @@ impl Replica {
         self.transfer_requests.request(self.config.origin(), preferred);
     }
 
-    /// A drained replica leads only if no other can. This lasts until its process ends.
-    pub fn set_drained(&mut self, is_drained: bool) {
-        self.clock.mark_active();
-        if std::mem::replace(&mut self.incarnation.is_drained, is_drained) != is_drained {
-            let text = match is_drained {
-                true => "drained: this process avoids leadership until it is restarted",
-                false => "the drain has been cancelled",
-            };
-            self.log(Severity::Info, text);
-            self.reporter.expedite();
-        }
-    }
-
-    /// Only a leader knows this about other processes.
-    pub(super) fn is_drained(&self, process: ProcessId) -> bool {
-        match self.peers.get(process) {
-            Some(peer) => peer.report.is_some_and(|report| report.is_drained),
-            None => self.incarnation.is_drained,
-        }
-    }
-
     /// Whether this process can become the leader before it is restarted.
     ///
     /// # Errors
@@ -130,12 +109,15 @@ impl Replica {
 
     pub(super) fn preferred(&self) -> Option<ProcessId> {
         if self.cluster_epoch().is_some() {
-            return self.gathering_target();
+            return self.relocation.pending().map(|it| it.to).or_else(|| self.gathering_target());
         }
         let stays = |&it: &ProcessId| {
             !self.registry.is_leaving(it) && !self.registry.is_removed(it) && !self.is_drained(it)
         };
-        self.transfer_requests.preferred().filter(stays)
+        self.transfer_requests
+            .preferred()
+            .filter(stays)
+            .filter(|&it| !self.setbacks.avoids(it, self.now()))
     }
 
     fn election_view(&self) -> election::View {
@@ -270,6 +252,7 @@ impl Replica {
             is_sealed: self.cluster_epoch().is_some_and(|it| it.seal.is_some()),
             reason_to_resign: impediments.reason_to_resign(),
             reason_to_yield: impediments.reason_to_yield(),
+            cannot_serve: impediments.cannot_serve(),
             is_shutting_down: view.is_leaving,
             is_being_removed: self.registry.is_leaving(self.config.me),
             has_database: view.has_database,
@@ -354,7 +337,9 @@ impl Replica {
         if applied != Applied::Void {
             self.transfer.request_committed();
             self.checks.transfer_requested();
-            self.request_region(request.preferred);
+            if let Some(process) = request.preferred {
+                self.setbacks.forgive(process);
+            }
         }
         if applied == Applied::Changes && self.cluster_epoch().is_none() {
             let leader = request.preferred.map_or("nobody".to_owned(), |it| it.to_string());

@@ -5,7 +5,7 @@ use rand::Rng as _;
 use super::{shard_view, Replica};
 use crate::ids::{Level, MemberId, ProcessId};
 use crate::replica::bootstrap::{
-    self, nodes, notices, Bootstrap, Hold, Progress, Seniority, Survivor,
+    self, nodes, notices, Bootstrap, Histories, Hold, Progress, Seniority, Survivor,
 };
 use crate::replica::config::{NotResumed, Recovered};
 use crate::replica::host::DatabaseChange;
@@ -33,6 +33,8 @@ impl Replica {
             nodes::check_table(table, node.lineage(), &record)?;
         }
         self.seniority = Seniority::resumed(record, self.now());
+        self.histories = Histories::resumed(self.config.start.history.take(), &node);
+        self.histories.enter(node.lineage().id);
         self.hold = Hold::of(&node).filter(|_| self.config.start.inquires);
         snapshot.iter().for_each(|it| self.snapshots.found_on_disk(it, node.lineage()));
         host_has.iter().for_each(|&(partition, slot)| self.dispatcher.host_has(partition, slot));
@@ -51,10 +53,14 @@ impl Replica {
             }
             self.restart_from(start);
         }
+        if let Some(index) = self.histories.contradicted_at() {
+            self.host.record_conflict(index);
+        }
         self.compactor.set_checkpoints(checkpoints);
         let streams = self.dispatcher.streams();
         let can_replay = streams.is_complete() && !self.compactor.has_host_files();
-        let shortcut = snapshot.filter(|it| can_replay && it.index > streams.applied());
+        let may_load = can_replay && !self.histories.has_failed_load();
+        let shortcut = snapshot.filter(|it| may_load && it.index > streams.applied());
         self.incarnation.restart = shortcut
             .zip(self.config.limits.restart_savings_bytes)
             .and_then(|(snapshot, bytes)| Restart::new(&snapshot, node.commit_index(), bytes));
@@ -87,6 +93,7 @@ impl Replica {
 
     fn become_member(&mut self, node: Node) {
         self.out.events.push(Event::Joined { lineage: node.lineage().id, member: node.id() });
+        self.histories.enter(node.lineage().id);
         self.phase = Phase::Member(Box::new(node));
         self.claim_member_table();
         self.draw_timeout();
@@ -106,7 +113,7 @@ impl Replica {
     fn leave_lineage(&mut self) {
         let Some(node) = self.phase.take_node() else { return };
         self.identity.leave(&node);
-        self.seniority = Seniority::default();
+        (self.seniority, self.histories) = (Seniority::default(), Histories::default());
         let bootstrap = Bootstrap::new(&self.view(), node.last_write());
         self.phase = Phase::Bootstrapping(Box::new(bootstrap));
         self.config.older = node.into_log().into_older();
@@ -185,6 +192,7 @@ impl Replica {
         }
         self.contacts.forget(from, standing.address());
         self.compare_lineages(from, &standing);
+        self.on_history(from, &standing);
         let Some((theirs, _)) = standing.member.filter(|_| self.node().is_none()) else { return };
         let named = theirs.member_of(self.config.me, self.config.run);
         if let Some(id) = named.filter(|&id| self.accepts_seat(from, &theirs, id)) {

@@ -6,11 +6,14 @@
 //! - `control.rs`: proposes and applies the control entries
 //! - `memory.rs`: which entries leave memory, and when
 //! - `leadership.rs`: elections, leadership transfer and changes of role
+//! - `drain.rs`: drains, and their grants
+//! - `links.rs`: which links work, and where leadership should therefore be
 //! - `host.rs`: the gate for the host's logs, its pauses and stops, and held logs
 //! - `cluster.rs`: the reports, openings and releases of a shard in a cluster
 //! - `health.rs`: this replica's own disk, callbacks and links
 //! - `readiness.rs`: whether it would count, by its own judgement
 //! - `lineage.rs`: how this process joins and leaves a lineage
+//! - `histories.rs`: members of that lineage with another history
 //! - `discovery.rs`: inquiries, other lineages, and `mako-raft init`
 //! - `membership.rs`: the member table, and how the members change
 //! - `snapshots.rs`: snapshots and compaction
@@ -21,26 +24,32 @@ mod checks;
 mod cluster;
 mod control;
 mod discovery;
+mod drain;
 mod entries;
 mod health;
+mod histories;
 mod host;
 mod inputs;
 mod leadership;
 mod lineage;
+mod links;
 mod membership;
 mod memory;
 mod readiness;
 mod snapshots;
 mod turn;
 
+use std::sync::Arc;
+
 use rand::rngs::SmallRng;
 use rand::SeedableRng as _;
 
 use crate::ids::{Level, ProcessId, Time};
+use crate::types::cluster::ClusterStatus;
 use crate::types::rate_limiter::Reminders;
 
-use super::bootstrap::{self, Bootstrap, Hold, Identity, QuorumWatch, Seniority};
-use super::cluster::Cluster;
+use super::bootstrap::{self, Bootstrap, Histories, Hold, Identity, QuorumWatch, Seniority};
+use super::cluster::{Cluster, Relocation, ShardLinks};
 use super::config::{processes, NotResumed, Recovered, ReplicaConfig};
 use super::digest::Checks;
 use super::election::{Election, ElectionTimeout};
@@ -52,10 +61,10 @@ use super::logs::outbox::Outbox;
 use super::logs::retention::Retention;
 use super::logs::trimming::Trimmer;
 use super::membership::contacts::Contacts;
-use super::membership::peers::Peers;
+use super::membership::peers::{Peer, Peers};
 use super::membership::registry::Registry;
 use super::membership::{Exclusion, View};
-use super::message::{PeerMessage, Standing};
+use super::message::{LinkReport, Observations, PeerMessage, Standing};
 use super::milestone::Milestone;
 use super::node::Node;
 use super::output::{Event, Outputs, PeerView, Role, Severity, Status, WaitsFor};
@@ -69,14 +78,12 @@ use super::timing::clock::Clock;
 use super::timing::disk_monitor::DiskMonitor;
 use super::timing::link_monitor::LinkMonitor;
 use super::timing::own_progress::OwnProgress;
-use super::transfer::{Transfer, TransferRequests};
+use super::transfer::{Drain, Setbacks, Transfer, TransferRequests};
 
 /// Facts about this start of the process.
 #[derive(Default)]
 struct Incarnation {
     is_shutting_down: bool,
-    /// `mako-raft drain` has announced that the operator will stop it.
-    is_drained: bool,
     /// It has met a later generation of its lineage, and has stopped serving.
     is_superseded: bool,
     /// Why the member table has no place for it. Every message and submission asks, so it is cached.
@@ -123,7 +130,10 @@ pub struct Replica {
     quorum: QuorumWatch,
     seniority: Seniority,
     hold: Option<Hold>,
+    histories: Histories,
     reporter: Reporter,
+    /// As of the last tick.
+    link_report: LinkReport,
 
     election: Election,
     election_timeout: ElectionTimeout,
@@ -132,8 +142,12 @@ pub struct Replica {
     host: Host,
     cluster: Option<Box<Cluster>>,
     cluster_waits_since: Option<Time>,
+    shard_links: ShardLinks,
+    relocation: Relocation,
     transfer_requests: TransferRequests,
     transfer: Transfer,
+    setbacks: Setbacks,
+    drain: Drain,
     disk: DiskMonitor,
     callbacks: CallbackMonitor,
     own_progress: OwnProgress,
@@ -163,6 +177,7 @@ impl Replica {
         let now = config.now;
         let all = processes(&config.voters, &config.learners, config.former.as_ref());
         let is_alone = all.len() == 1;
+        let observed = config.cluster.as_ref().filter(|_| config.levels.know(Level::OBSERVATIONS));
         let mut replica = Self {
             clock: Clock::new(now, config.timing.commit_wait_us),
             rng: SmallRng::seed_from_u64(config.seed),
@@ -175,15 +190,21 @@ impl Replica {
             quorum: QuorumWatch::default(),
             seniority: Seniority::default(),
             hold: None,
+            histories: Histories::default(),
             reporter: Reporter::new(now),
+            link_report: LinkReport::default(),
             election: Election::new(&config.timing, now),
             election_timeout: ElectionTimeout::new(&config.timing),
             leading: None,
             host: Host::new(&config),
-            cluster: config.cluster.clone().map(|place| Box::new(Cluster::new(place))),
+            cluster: config.cluster.clone().map(|place| Box::new(Cluster::new(place, config.run))),
             cluster_waits_since: None,
+            shard_links: observed.map(ShardLinks::new).unwrap_or_default(),
+            relocation: Relocation::default(),
             transfer_requests: TransferRequests::new(config.preferred, config.voters.clone()),
             transfer: Transfer::default(),
+            setbacks: Setbacks::default(),
+            drain: Drain::default(),
             disk: DiskMonitor::new(config.timing.tick_ms),
             callbacks: CallbackMonitor::default(),
             own_progress: OwnProgress::default(),
@@ -215,21 +236,29 @@ impl Replica {
     /// The current state, for the operator.
     pub fn status(&self) -> Status {
         let watermark = self.host.uses_watermark().then(|| self.watermark());
+        let (cluster, mut status) = (self.cluster_status(), status::report(&self.status_view()));
+        // A leader that waits for another shard has nothing to commit, and is not the cause.
+        let awaits_other =
+            |it: &ClusterStatus| it.waits_for.is_some_and(|other| other != it.place.shard);
+        if status.commit == status.last && cluster.as_ref().is_some_and(awaits_other) {
+            status.stalls.clear();
+        }
         Status {
             watermark,
             check: self.check_status(),
             host_format: self.host_format(),
-            cluster: self.cluster_status(),
+            cluster,
             own_shortfall: self.own_shortfall(),
             leader_accepts_logs: self.leader_accepts_logs(),
             is_announced: self.host.is_announced(),
-            is_drained: self.incarnation.is_drained,
+            is_drained: self.drain.is_drained(),
+            avoided: self.setbacks.avoided(self.now()),
             level: self.level(),
             preferred: self
                 .transfer_requests
                 .preferred()
                 .filter(|&it| self.cluster.is_none() && self.config.voters.contains(&it)),
-            ..status::report(&self.status_view())
+            ..status
         }
     }
 
@@ -296,6 +325,8 @@ impl Replica {
             has_stalled_disk,
             database: self.host.database(),
             preferred_leader: self.preferred(),
+            impediments: self.impediments(),
+            links: self.shares_observations().then_some(&self.link_report),
         })
     }
 
@@ -349,7 +380,13 @@ impl Replica {
     fn exclusion(&self) -> Option<Exclusion> {
         let superseded = self.incarnation.is_superseded.then_some(Exclusion::Superseded);
         let halted = self.seniority.is_halted().then_some(Exclusion::Halted);
-        self.incarnation.fence.or(superseded).or(halted)
+        let contradicted = self.histories.contradicted_at().map(|_| Exclusion::Contradicted);
+        self.incarnation.fence.or(superseded).or(halted).or(contradicted)
+    }
+
+    /// It is excluded, and its data is no reason against a new shard either.
+    fn is_obsolete(&self) -> bool {
+        self.exclusion().is_some_and(|it| it != Exclusion::Contradicted)
     }
 
     /// The shard continues without this replica.
@@ -390,6 +427,37 @@ impl Replica {
             has_watermark: self.host.uses_watermark(),
             timestamp_limit: self.host.timestamp_limits().map(|it| it.own),
             host_format: if reports_format { self.host.format() } else { 0 },
+            observations: self.observations().map(Arc::new),
+        }
+    }
+
+    fn shares_observations(&self) -> bool {
+        self.config.levels.know(Level::OBSERVATIONS)
+    }
+
+    fn observations(&self) -> Option<Observations> {
+        let node = self.node().filter(|_| self.shares_observations())?;
+        // Until the new seat is on disk, the standing still names the former lineage.
+        self.identity.taken().filter(|(lineage, _)| lineage.id == node.lineage().id)?;
+        let grants = self.leading.iter().flat_map(|it| &it.drain_grants);
+        Some(Observations {
+            term: node.term(),
+            history: self.histories.table(node),
+            is_contradicted: self.histories.contradicted_at().is_some(),
+            links: self.link_report.clone(),
+            is_drained: self.drain.is_drained(),
+            drain_request: self.drain.request(),
+            drain_grants: grants.map(|&(_, number)| number).collect(),
+        })
+    }
+
+    /// Only the observations have changed, which an earlier release is not told.
+    fn announce_observations(&mut self) {
+        let is_told = |(_, peer): &(ProcessId, &Peer)| peer.knows(Level::OBSERVATIONS);
+        let peers: Vec<ProcessId> = self.peers.connected().filter(is_told).map(|it| it.0).collect();
+        let standing = self.standing();
+        for peer in peers.into_iter().filter(|_| standing.observations.is_some()) {
+            self.send(peer, PeerMessage::Standing(standing.clone()));
         }
     }
 

@@ -2,14 +2,16 @@
 
 use super::Replica;
 use crate::replica::config::majority_of;
-use crate::replica::host::Impediment;
 use crate::replica::membership::peers::Peer;
 use crate::replica::node::Node;
 use crate::replica::timing::own_progress::Position;
-use crate::types::assessment::{Replication, Shortfall, VoterFacts};
+use crate::types::assessment::{Assessment, Replication, Shortfall, VoterFacts};
+
+/// A new leader counts no follower until it has observed them, which must not make them all unready.
+const OBSERVED_MS: u64 = 2_000;
 
 impl Replica {
-    fn leader_peer(&self) -> Option<&Peer> {
+    pub(super) fn leader_peer(&self) -> Option<&Peer> {
         self.peers.get(self.leader_process()?).filter(|peer| peer.run.is_some())
     }
 
@@ -31,18 +33,35 @@ impl Replica {
             leader => {
                 let (report, standing) = (leader?.report?, leader?.standing.as_ref()?);
                 // A leader that is still replaying has committed more than it has delivered.
-                let commit = match term == node.term() && own_last >= standing.log_end.1 {
-                    true => own_commit,
-                    false => own_commit.max(standing.log_end.1),
+                let commit = match &standing.observations {
+                    Some(its) => own_commit.max(its.history.commit.1),
+                    None if term == node.term() && own_last >= standing.log_end.1 => own_commit,
+                    None => own_commit.max(standing.log_end.1),
                 };
                 (standing.log_end.1, commit.max(report.delivered))
             }
         };
         let matched = if term == node.term() { own_last } else { own_commit };
-        Some(Position { last, commit, matched, delivered: self.dispatcher.processed_index() })
+        let (delivered, applied) =
+            (self.dispatcher.processed_index(), self.dispatcher.delivered_index());
+        Some(Position { last, commit, matched, delivered, applied })
     }
 
-    /// The first test of the leader's assessment that this replica fails. A learner needs no vote.
+    /// What this follower tells its leader about why it could not take over.
+    pub(super) fn reported_shortfall(&self) -> Option<Shortfall> {
+        let lags = self.host.uses_watermark() && self.own_progress.lags(self.now());
+        self.impediments().shortfall().or(lags.then_some(Shortfall::Replaying))
+    }
+
+    /// The assessment from which a leader tells each voter whether it counts.
+    pub(super) fn shared_assessment(&self) -> Option<Assessment> {
+        let has_observed = self.leading.as_ref()?.led_ms(self.now()) >= OBSERVED_MS;
+        (has_observed && self.shares_observations())
+            .then(|| Some(self.followers()?.assessment()))?
+    }
+
+    /// Why this replica does not count. A voter takes its leader's word for it. Without that, and as
+    /// a learner, it applies the leader's tests to its own observations.
     pub(super) fn own_shortfall(&self) -> Option<Shortfall> {
         let (me, view) = (self.config.me, self.view());
         let Some(node) = self.node().filter(|_| !self.is_excluded()) else {
@@ -54,13 +73,21 @@ impl Replica {
                 && self.dispatcher.processed_index() < followers.leading.first_index();
             return own?.shortfall.or(is_replaying.then_some(Shortfall::Replaying));
         }
+        let (heard, impediment) =
+            (self.leader_peer().and_then(|it| it.heard), self.impediments().shortfall());
+        let is_connected = heard.is_some_and(|at| view.ms_since(at) < view.election_ms);
+        if let Some(judgement) = self.leader_peer().and_then(|it| it.report?.judgement) {
+            return if is_connected {
+                judgement.err().or(impediment)
+            } else {
+                Some(Shortfall::NotConnected)
+            };
+        }
         let (progress, health) = (self.own_progress.progress(), self.health());
-        let heard = self.leader_peer().and_then(|leader| leader.heard);
-        let lag = progress.delivery();
         let facts = VoterFacts {
             process: me,
             is_configured: true,
-            is_connected: heard.is_some_and(|at| view.ms_since(at) < view.election_ms),
+            is_connected,
             is_shutting_down: view.is_leaving,
             votes: node.is_voter() || !view.may_vote(),
             replication: match progress.replication(view.election_ms, view.now) {
@@ -68,8 +95,10 @@ impl Replica {
                 _ if health.stored_voters != node.voters_checksum() => Replication::Behind,
                 replication => replication,
             },
-            is_replaying: !progress.has_replayed() || lag.is_lagging() && !lag.is_excused(view.now),
-            awaits_reload: self.impediments().has(Impediment::AwaitsReload),
+            is_replaying: !progress.has_replayed() || self.own_progress.lags(view.now),
+            awaits_reload: false,
+            impediment,
+            is_drained: false,
             lacks_watermark: !self.host.uses_watermark()
                 && self.leader_process().and_then(|it| view.has_watermark(it)) == Some(true),
             cannot_save: self.policy().saver.has_failed() && self.has_too_few_sources(),

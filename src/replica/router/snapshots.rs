@@ -63,7 +63,7 @@ impl Replica {
     /// replica may have to start after logs that the others have dropped.
     pub fn has_all_logs(&self) -> Option<bool> {
         let node = self.node()?;
-        let misses_logs = self.is_excluded() || !self.has_database();
+        let misses_logs = self.is_obsolete() || !self.has_database();
         (misses_logs || node.commit_index() > LogIndex(0)).then_some(!misses_logs)
     }
 
@@ -201,6 +201,7 @@ impl Replica {
             awaits_watermark: self.dispatcher.held().has_save() && !self.dispatcher.lags(),
             workers_are_idle: streams.is_idle(),
             is_stuck: self.is_stuck(),
+            is_stuck_within_log: self.is_stuck() && !self.dispatcher.head().is_between_logs(),
             check: self.check_effects(),
             compacts_by_snapshot: self.compactor.follows_snapshots(policy),
             compaction_need: self.compactor.need(policy, entries_after),
@@ -216,6 +217,10 @@ impl Replica {
         let (view, had_database) = (self.snapshot_view(), self.has_database());
         let result = input(&mut self.snapshots, &mut self.host, &view);
         self.run_snapshot_actions();
+        if self.has_foreign_snapshot() {
+            self.snapshots.discard_foreign();
+            self.run_snapshot_actions();
+        }
         let view = self.snapshot_view();
         self.snapshots.poll(&mut self.host, &view);
         self.run_snapshot_actions();
@@ -271,7 +276,9 @@ impl Replica {
 
     pub(super) fn on_snapshot_message(&mut self, from: ProcessId, message: PeerMessage) {
         let Some(own) = self.lineage_id() else { return };
-        if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own)) {
+        if self.peers.get(from).is_none_or(|peer| peer.is_foreign_to(own))
+            || self.histories.contradiction(from).is_some()
+        {
             return;
         }
         self.count_snapshot_step(from, &message, windows::Direction::Received);
@@ -317,11 +324,12 @@ impl Replica {
     /// Called on each tick of a member.
     pub(super) fn tick_snapshots(&mut self) {
         let Some(lineage) = self.lineage_id() else { return };
-        let (current, level2) = if self.host.uses_backlog() {
+        let (mut current, level2) = if self.host.uses_backlog() {
             snapshot::partners(&self.peers, lineage, self.config.levels)
         } else {
             Default::default()
         };
+        current.retain(|&peer| self.histories.contradiction(peer).is_none());
         self.dispatcher.allow_retry();
         let may_raise = self.host.has_snapshots()
             && self.leads_below(Level::EPOCHS)

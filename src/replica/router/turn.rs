@@ -96,8 +96,15 @@ impl Replica {
     }
 
     fn flush(&mut self, out: &mut Outputs) {
-        let Outputs { messages, writes, deliveries, events, inquiries, cluster_report } =
-            &mut self.out;
+        let Outputs {
+            messages,
+            writes,
+            deliveries,
+            events,
+            inquiries,
+            cluster_report,
+            cluster_heartbeats,
+        } = &mut self.out;
         if !writes.is_empty() || !deliveries.is_empty() || !events.is_empty() {
             self.clock.mark_active();
         }
@@ -115,6 +122,7 @@ impl Replica {
         out.deliveries.append(deliveries);
         out.events.append(events);
         out.inquiries.append(inquiries);
+        out.cluster_heartbeats.append(cluster_heartbeats);
         if cluster_report.is_some() {
             out.cluster_report = cluster_report.take();
         }
@@ -194,9 +202,16 @@ impl Replica {
         if let Some(start) = pass.start {
             self.restart_from(&start);
         }
-        if let Err(reason) = pass.committed.iter().try_for_each(|it| self.apply(it, is_in_memory)) {
-            self.stop(reason);
-            return false;
+        let mut has_new_term = false;
+        for entry in &pass.committed {
+            has_new_term |= self.note_term(entry);
+            if let Err(reason) = self.apply(entry, is_in_memory) {
+                self.stop(reason);
+                return false;
+            }
+        }
+        if has_new_term {
+            self.compare_histories();
         }
         if let Some(last) = pass.committed.last() {
             self.with_node(|node| node.applied(LogIndex(last.index)));

@@ -175,7 +175,12 @@ impl Adoption {
                 );
             }
             Stage::Publishing(_) if view.ms_since(self.since) >= PUBLISH_MS => {
-                return Step::Fail("no majority of the voters has stored its snapshot");
+                return Step::Fail(if view.is_leader() || !self.resolves_difference {
+                    "no majority of the voters has stored its snapshot"
+                } else {
+                    "no majority of the voters has stored its snapshot. Under load their Raft logs \
+                     may have been compacted past it, so transfer leadership to this replica first"
+                });
             }
             _ => {}
         }

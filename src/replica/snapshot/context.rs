@@ -74,6 +74,8 @@ pub struct View {
     /// A log callback or the disk has stood still for `raft.slow_member_ms`. The replica then offers
     /// nothing to its peers and asks nothing of them.
     pub is_stuck: bool,
+    /// The same, and the committed entries end within a fragmented log, where no save can begin.
+    pub is_stuck_within_log: bool,
     pub check: CheckView,
     /// The log on disk is compacted up to snapshots, so the stored one must be kept.
     pub compacts_by_snapshot: bool,

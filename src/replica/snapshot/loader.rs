@@ -38,6 +38,9 @@ pub struct Loader {
     /// The job whose callbacks may be running. They can outlast a failed load.
     callbacks: Option<Job>,
     backoff: Backoff,
+    failed_at: Time,
+    /// Whether the load callbacks failed the last time that they returned.
+    was_rejected: Option<bool>,
     completed: u64,
     failed: u64,
     last_duration_ms: u64,
@@ -55,6 +58,16 @@ impl Loader {
     /// Consecutive failures.
     pub fn failures(&self) -> u32 {
         self.backoff.failures()
+    }
+
+    /// Loads have failed in a row, and the last of them after `time`.
+    pub fn keeps_failing_since(&self, failures: u32, time: Time) -> bool {
+        self.failures() >= failures && self.failed_at >= time
+    }
+
+    /// `None` until the load callbacks have returned for the first time.
+    pub fn was_rejected(&self) -> Option<bool> {
+        self.was_rejected
     }
 
     pub fn is_draining(&self) -> bool {
@@ -150,7 +163,7 @@ impl Loader {
         let Some(load) = self.load.as_mut().filter(|_| is_own) else { return };
         let (index, bytes) = (load.snapshot.id.index, load.snapshot.manifest.bytes());
         let took_ms = view.ms_since(load.since);
-        (load.stage, load.bytes) = (Stage::AwaitingLog, bytes);
+        (load.stage, load.bytes, self.was_rejected) = (Stage::AwaitingLog, bytes, Some(false));
         (self.completed, self.last_duration_ms) = (self.completed + 1, took_ms);
         out.info(format!("loaded the snapshot at entry {index}: {bytes} bytes in {took_ms} ms"));
     }
@@ -164,10 +177,18 @@ impl Loader {
         }
     }
 
+    /// The load callbacks have failed. A save on a peer takes `save_ms`.
+    pub fn reject(&mut self, reason: &str, save_ms: u64, view: &View, out: &mut Actions) {
+        self.was_rejected = Some(true);
+        // The first repetition uses the same snapshot.
+        let cost = if self.failures() == 0 { Cost::None } else { Cost::Save(save_ms) };
+        self.fail(reason, cost, view, out);
+    }
+
     /// Abandons this attempt to recover.
     pub fn fail(&mut self, reason: &str, cost: Cost, view: &View, out: &mut Actions) {
         self.cancel(reason, out);
-        self.failed += 1;
+        (self.failed, self.failed_at) = (self.failed + 1, view.now);
         let delay_ms = self.backoff.fail(view.now, cost);
         out.warn("load", format!("snapshot load failed: {reason}; retrying in {delay_ms} ms"));
     }

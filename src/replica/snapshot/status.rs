@@ -64,9 +64,9 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
              started from an old copy or has lost synced writes. Back up this one if its logs \
              matter, and restart it with an empty data directory"
         }
-        _ if !is_any_clean && policy.could_replay_instead(view) => {
-            "the host cannot load the stored snapshot, but the Raft log is complete: to replay it, \
-             stop this process, delete group-0/STATE in its data directory, and start it again"
+        _ if policy.could_replay_instead(view) => {
+            "the host cannot load the stored snapshot, but the Raft log is complete: restart this \
+             process, and it replays the log instead"
         }
         _ if is_stuck && policy.source_count(view) == 0 && !is_any_clean => {
             "no snapshot source remains: start a replica with a clean database, or make one \
@@ -86,6 +86,9 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
         DatabaseState::Missing if database.has_snapshots() && !database.may_load() => {
             "a former leader cannot load a snapshot without `raft.on_step_down: reload`: restart \
              this process"
+        }
+        _ if policy.is_load_rejected(view) => {
+            "the host keeps rejecting the snapshots that it is given: fix the cause that its log gives"
         }
         _ if is_stuck => {
             "no replica can save a new snapshot: check their logs, and restart a follower that \

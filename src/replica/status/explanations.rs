@@ -112,6 +112,11 @@ fn explain_exclusion(view: &View, exclusion: Exclusion) -> &'static str {
              restart it without its data directory to join that generation"
         }
         Exclusion::Halted => notices::HALTED,
+        Exclusion::Contradicted => {
+            "this replica has committed entries that contradict the leader's, so another replica was \
+             started from an old copy or has lost synced writes. Back up this one if its logs \
+             matter, and restart it with an empty data directory"
+        }
     }
 }
 

@@ -11,6 +11,8 @@ pub enum Cost {
     None,
     /// The leader's host was paused. That also stalls transactions that submit no logs.
     Pause(u64),
+    /// A replica has saved a snapshot for it.
+    Save(u64),
     /// The backlog overflowed. That can happen again only while entries arrive after this one.
     Overflow(u64, LogIndex),
 }
@@ -38,7 +40,7 @@ impl Backoff {
     pub fn fail(&mut self, now: Time, cost: Cost) -> u64 {
         let (cost_ms, idle) = match cost {
             Cost::None => (0, None),
-            Cost::Pause(ms) => (ms, None),
+            Cost::Pause(ms) | Cost::Save(ms) => (ms, None),
             Cost::Overflow(ms, applied) => (ms, Some((applied, now))),
         };
         let usual_ms = (FIRST_MS << self.failures.min(10)).min(LONGEST_MS);

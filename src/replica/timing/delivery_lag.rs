@@ -9,6 +9,9 @@ const LAGGING_MS: u64 = 3_000;
 const RECOVERED_MS: u64 = 1_500;
 /// The rate is measured over one to two times this.
 const WINDOW_MS: u64 = 1_500;
+/// Until there is such a measurement, a first estimate needs this much time with progress. A longer
+/// gap between two deliveries counts only that long, because it may be a brief stall.
+const ESTIMATE_MS: u64 = 250;
 /// The time that a follower gets after a save to show that its backlog shrinks.
 const AFTER_SAVE_MS: u64 = 5_000;
 
@@ -51,6 +54,8 @@ pub struct DeliveryLag {
     last: Sample,
     /// The last time that it was free to deliver, or delivered something.
     moved_at: Time,
+    /// Since it last kept up: the time with progress, and when it last delivered something.
+    busy: (u64, Time),
     is_prompt: bool,
     /// It was already lagging when its save began, so the save does not explain the lag.
     lagged_before_save: bool,
@@ -63,9 +68,11 @@ impl DeliveryLag {
             self.moved_at = now;
         }
         self.follow_save(sample, now);
-        self.last = sample;
+        if sample.delivered != std::mem::replace(&mut self.last, sample).delivered {
+            self.busy = (self.busy.0 + now.millis_since(self.busy.1).min(ESTIMATE_MS), now);
+        }
         if sample.keeps_up {
-            (self.older, self.newer) = (None, Some((sample, now)));
+            (self.older, self.newer, self.busy) = (None, Some((sample, now)), (0, now));
             // An idle shard gives a hung save or digest no backlog.
             self.is_prompt = now.millis_since(self.moved_at) < LAGGING_MS;
             return;
@@ -73,13 +80,18 @@ impl DeliveryLag {
         if self.newer.is_none_or(|(_, at)| now.millis_since(at) >= WINDOW_MS) {
             self.older = self.newer.replace((sample, now));
         }
-        let Some((older, since)) = self.older else { return };
-        let progress = sample.delivered.0.saturating_sub(older.delivered.0);
+        // The host has been busy since it fell behind, so its rate since then is all that it can do.
+        let (first, elapsed_ms) = match (self.older, self.newer) {
+            (Some((older, since)), _) => (older, now.millis_since(since)),
+            (None, Some((newer, _))) if self.is_prompt && self.busy.0 > ESTIMATE_MS => {
+                (newer, self.busy.0)
+            }
+            _ => return,
+        };
+        let progress = sample.delivered.0.saturating_sub(first.delivered.0);
         let limit_ms = if self.is_prompt { LAGGING_MS } else { RECOVERED_MS };
-        let is_quick = sample.backlog().saturating_mul(now.millis_since(since))
-            <= progress.saturating_mul(limit_ms);
-        // The rate before a burst underestimates a follower that had nothing to deliver.
-        self.is_prompt = is_quick || self.is_prompt && sample.delivered >= older.commit;
+        self.is_prompt =
+            sample.backlog().saturating_mul(elapsed_ms) <= progress.saturating_mul(limit_ms);
     }
 
     fn follow_save(&mut self, sample: Sample, now: Time) {
@@ -159,6 +171,16 @@ mod tests {
             assert!(!follower.run(seconds, delivers, None).contains(&true));
         }
         assert!(follower.run(5, 70, None).contains(&true));
+    }
+
+    #[test]
+    fn a_burst_counts_by_the_time_that_it_takes_to_deliver_however_young_it_is() {
+        for (burst, lags) in [(2_000, false), (8_000, true)] {
+            let mut follower = Follower::default();
+            follower.run(5, 140, None);
+            follower.sample.commit.0 += burst;
+            assert_eq!(follower.run(1, 140, None)[3..], [lags; 7]);
+        }
     }
 
     #[test]

@@ -16,7 +16,9 @@ pub struct Position {
     pub commit: LogIndex,
     /// How far this log is known to match the leader's.
     pub matched: LogIndex,
+    /// Logs that wait for the watermark count as delivered, but not as applied.
     pub delivered: LogIndex,
+    pub applied: LogIndex,
 }
 
 /// Lasts across changes of leader, so that a follower stays ready after a failover.
@@ -29,7 +31,7 @@ pub struct OwnProgress {
 impl OwnProgress {
     /// `moment_ms` is how far a follower that keeps up may trail.
     pub fn observe(&mut self, seen: Position, advert: Option<&Advert>, moment_ms: u64, now: Time) {
-        let Position { last, commit, matched, delivered } = seen;
+        let Position { last, commit, matched, delivered, applied } = seen;
         self.marks.note(now, moment_ms, last, commit);
         if delivered >= commit {
             // An earlier leader may have reported entries that were never committed.
@@ -40,8 +42,14 @@ impl OwnProgress {
             Observation { matched, last, commit, keeps_up, delivered: Some(delivered) };
         self.progress.observe(observation, now);
         let keeps_delivering = self.marks.keeps_delivering(delivered);
-        self.progress
-            .observe_delivery(Sample::new(commit, delivered, keeps_delivering, advert), now);
+        self.progress.observe_delivery(Sample::new(commit, applied, keeps_delivering, advert), now);
+    }
+
+    /// The host would need too long for its backlog. Unlike its leader, a follower also knows how much
+    /// of that backlog has waited for the watermark.
+    pub fn lags(&self, now: Time) -> bool {
+        let lag = self.progress.delivery();
+        lag.is_lagging() && !lag.is_excused(now)
     }
 
     pub fn progress(&self) -> &FollowerProgress {

@@ -26,6 +26,8 @@ pub struct View {
     pub reason_to_resign: Option<&'static str>,
     /// Why a fit follower should take its place.
     pub reason_to_yield: Option<&'static str>,
+    /// That reason keeps it from serving, so even a drained follower will do.
+    pub cannot_serve: bool,
     pub is_shutting_down: bool,
     pub is_being_removed: bool,
     /// The database has all logs, apart from those on their way to it.
@@ -64,6 +66,8 @@ pub struct Follower {
     pub heard: Option<Time>,
     pub is_shutting_down: bool,
     pub is_being_removed: bool,
+    /// The operator is about to stop it.
+    pub is_drained: bool,
     /// The last entry that it has acknowledged. `None` if it is not in the Raft configuration.
     pub matched: Option<LogIndex>,
     /// It needs entries from before the start of the leader's log.

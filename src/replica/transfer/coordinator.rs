@@ -46,6 +46,11 @@ impl Transfer {
         self.stages.unelected()
     }
 
+    /// A transfer to `member` has failed a moment ago.
+    pub fn must_wait(&self, member: MemberId, now: Time) -> bool {
+        self.stages.must_wait(member, now)
+    }
+
     pub fn set_round_trip_ms(&mut self, ms: u64) {
         self.stages.set_round_trip_ms(ms);
     }
@@ -139,10 +144,9 @@ impl Transfer {
         }
     }
 
-    fn preferred_target(&mut self, view: &View, actions: &mut Vec<Action>) -> Option<Target> {
+    fn preferred_target(&self, view: &View, actions: &mut Vec<Action>) -> Option<Target> {
         let (target, report) = successor::preferred(view)?;
         if !report.lost_accepted {
-            self.stages.note_returned(target.member, view.now);
             return Some(target);
         }
         let has_watermark = view.follower(target.member).is_some_and(|it| it.has_watermark);

@@ -28,6 +28,7 @@ pub fn followers(
             heard: peer.heard,
             is_shutting_down: peer.is_leaving(),
             is_being_removed: view.registry.is_leaving(process),
+            is_drained: peer.is_drained(),
             matched: node.progress(member).map(|progress| LogIndex(progress.matched)),
             is_outrun: node.has_outrun(member),
             was_abandoned: retention.has_abandoned(member),

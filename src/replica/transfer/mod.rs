@@ -14,11 +14,15 @@
 //! - `successor.rs`: which follower should lead next
 //! - `stages.rs`: the stages and deadlines of one transfer, and the backoff after a failure
 //! - `requests.rs`: requests for a preferred leader, which are replicated through the log
+//! - `setbacks.rs`: keeps leadership away from a voter on which it has failed
+//! - `drain.rs`: whether the operator is about to stop this process
 
 mod context;
 mod coordinator;
+mod drain;
 mod followers;
 mod requests;
+mod setbacks;
 mod stages;
 mod successor;
 #[cfg(test)]
@@ -26,5 +30,7 @@ mod tests;
 
 pub(super) use context::{Action, Target, View};
 pub(super) use coordinator::{Resignation, Transfer};
+pub(super) use drain::Drain;
 pub(super) use followers::{followers, outrun_peers};
 pub(super) use requests::{Applied, TransferRequests};
+pub(super) use setbacks::Setbacks;

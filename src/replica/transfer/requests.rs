@@ -54,6 +54,17 @@ impl TransferRequests {
         self.preferred
     }
 
+    /// The same, but only if somebody has asked for it.
+    pub fn requested(&self) -> Option<ProcessId> {
+        self.preferred.filter(|it| !self.seen.is_empty() && self.voters.contains(it))
+    }
+
+    /// A request of this process, or one that it has proposed as the leader of `term`, is not committed yet.
+    pub fn has_uncommitted(&self, term: Term) -> bool {
+        let is_unseen = |(key, number)| self.seen.get(key).is_none_or(|seen| seen < number);
+        self.pending.is_some() || self.proposed.0 == term && self.proposed.1.iter().any(is_unseen)
+    }
+
     /// The number of each incarnation's last committed request.
     pub fn seen(&self) -> Vec<(Origin, u64)> {
         self.seen

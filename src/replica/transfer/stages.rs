@@ -15,10 +15,8 @@ const DRAIN_ROUND_TRIPS: u64 = 6;
 /// The first wait after a failed transfer. It doubles with each failure.
 const RETRY_MS: u64 = 500;
 const RETRY_MS_MAX: u64 = 30_000;
-/// A target that loses leadership within this time counts as failed. It exceeds every backoff, so
-/// that waiting out a backoff is not mistaken for having led.
-const KEPT_MS: u64 = 3 * RETRY_MS_MAX;
-const _: () = assert!(KEPT_MS > RETRY_MS_MAX);
+/// A failure is forgotten this long after the end of its backoff.
+const REMEMBERED_MS: u64 = 3 * RETRY_MS_MAX;
 /// The election timeouts that the target has to win. It and the other voters must write their votes.
 const CALL_TIMEOUTS: u64 = 2;
 /// The same in round trips. The request, the votes and the first heartbeat take two.
@@ -68,19 +66,9 @@ pub struct Stages {
     failed: BTreeMap<MemberId, Failed>,
     /// The targets that were called to campaign and have not led since, and until when that counts.
     unelected: BTreeMap<MemberId, Time>,
-    given: Option<Given>,
     round_trip_ms: u64,
     /// How far the drain has come, and since when.
     progress: (LogIndex, Time),
-}
-
-/// The target of the last successful transfer.
-#[derive(Debug)]
-struct Given {
-    member: MemberId,
-    at: Time,
-    /// Its backoff before that transfer.
-    failed: Option<Failed>,
 }
 
 impl Stages {
@@ -103,16 +91,6 @@ impl Stages {
 
     pub fn unelected(&self) -> &BTreeMap<MemberId, Time> {
         &self.unelected
-    }
-
-    /// Counts it as a failure if `member` was given leadership recently and did not keep it.
-    /// Otherwise two processes with different preferences would pass it back and forth for ever.
-    pub fn note_returned(&mut self, member: MemberId, now: Time) {
-        let Some(given) = self.given.take_if(|given| given.member == member) else { return };
-        if now.millis_since(given.at) < KEPT_MS {
-            self.failed.extend(given.failed.map(|failed| (member, failed)));
-            self.note_failure(member, now);
-        }
     }
 
     /// Starts, unless one runs or the last one to this member failed a short while ago.
@@ -149,7 +127,6 @@ impl Stages {
 
     pub fn reset_backoff(&mut self) {
         self.failed.clear();
-        self.given = None;
     }
 
     /// Cancels a transfer whose target has not been called yet. This counts as a failure, so that
@@ -175,7 +152,7 @@ impl Stages {
     pub fn end(&mut self, leader: Option<MemberId>, now: Time) {
         if let Stage::Called { member, .. } = self.stage {
             if leader == Some(member) {
-                self.given = Some(Given { member, at: now, failed: self.failed.remove(&member) });
+                self.failed.remove(&member);
             } else {
                 self.note_failure(member, now);
                 self.unelected.insert(member, now.plus_millis(RETRY_MS_MAX));
@@ -219,7 +196,7 @@ impl Stages {
 
     fn note_failure(&mut self, member: MemberId, now: Time) {
         // Old failures expire, which also forgets members that have left.
-        self.failed.retain(|_, failed| now.millis_since(failed.not_before) < KEPT_MS);
+        self.failed.retain(|_, failed| now.millis_since(failed.not_before) < REMEMBERED_MS);
         let failed =
             self.failed.entry(member).or_insert(Failed { not_before: now, retry_ms: RETRY_MS });
         failed.not_before = now.plus_millis(failed.retry_ms);
@@ -310,22 +287,13 @@ mod tests {
     }
 
     #[test]
-    fn a_success_ends_the_waits_and_one_that_is_not_kept_goes_on_with_them() {
+    fn a_success_and_time_end_the_backoff() {
         let fail_thrice = |h: &mut Stages| (0..3).for_each(|_| h.note_failure(member(2), ms(0)));
         let mut h = called();
         fail_thrice(&mut h);
         h.end(Some(member(2)), ms(10));
         h.note_failure(member(2), ms(20));
         assert!(!h.must_wait(member(2), ms(20 + RETRY_MS)), "it had led");
-        let mut h = called();
-        fail_thrice(&mut h);
-        h.end(Some(member(2)), ms(10));
-        h.note_returned(member(2), ms(KEPT_MS));
-        assert!(h.must_wait(member(2), ms(KEPT_MS + 8 * RETRY_MS - 1)));
-        let mut h = called();
-        h.end(Some(member(2)), ms(10));
-        h.note_returned(member(2), ms(10 + KEPT_MS));
-        assert!(!h.must_wait(member(2), ms(10 + KEPT_MS)), "it had kept it");
         fail_thrice(&mut h);
         h.note_failure(member(2), ms(3_600_000));
         assert!(!h.must_wait(member(2), ms(3_600_000 + RETRY_MS)), "that was an hour ago");

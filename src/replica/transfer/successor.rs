@@ -88,7 +88,11 @@ pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
         .filter(|it| !view.is_held_up_by_host || it.report.delivered >= view.first_index)
         .filter(|it| it.may_be_asked(view, stages))
         .filter(|it| !(it.follower.is_being_removed && view.is_being_removed))
-        .min_by_key(|it| (view.preferred != Some(it.follower.process), !it.follower.is_paused_for))
+        .filter(|it| !it.follower.is_drained || view.cannot_serve)
+        .min_by_key(|it| {
+            let is_preferred = view.preferred == Some(it.follower.process);
+            (it.follower.is_drained, !is_preferred, !it.follower.is_paused_for)
+        })
         .map(|it| it.target())
 }
 
@@ -99,7 +103,8 @@ pub fn after_resignation(view: &View, stages: &Stages) -> Option<Target> {
         .filter(|it| (it.is_caught_up || view.is_shutting_down) && it.may_be_asked(view, stages))
         .max_by_key(|it| {
             let process = it.follower.process;
-            (it.is_caught_up, view.preferred == Some(process), it.matched(), Reverse(process))
+            let is_preferred = view.preferred == Some(process);
+            (!it.follower.is_drained, it.is_caught_up, is_preferred, it.matched(), Reverse(process))
         });
     best.map(|it| it.target()).or_else(|| witness_with_older_entries(view, stages))
 }

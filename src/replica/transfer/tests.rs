@@ -27,6 +27,7 @@ fn view() -> View {
         has_backlog: false,
         has_watermark: false,
         is_paused_for: false,
+        is_drained: false,
     };
     View {
         now: Time(0),
@@ -41,6 +42,7 @@ fn view() -> View {
         is_announced: true,
         is_sealed: false,
         reason_to_resign: None,
+        cannot_serve: false,
         reason_to_yield: None,
         is_shutting_down: false,
         is_being_removed: false,

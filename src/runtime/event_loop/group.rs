@@ -98,13 +98,13 @@ impl Group {
         self.around.reads.insert(self.replica.start_read(timeout_ms), read);
     }
 
-    /// Repeating it succeeds for as long as the forced cluster can serve.
+    /// Repeating it succeeds for as long as this replica is the only voter of the forced cluster.
     pub fn force_new_cluster(&mut self) -> Result<(), String> {
         let Err(reason) = self.replica.restore_alone() else { return Ok(()) };
         let status = self.replica.status();
         let is_out = status.leaving || status.role_kind == Role::Superseded;
-        let serves = status.leader.is_some() || self.replica.sees_a_majority();
-        if status.restored && !is_out && serves {
+        let is_alone = status.voters == [self.around.me] && !status.changing_members;
+        if status.restored && !is_out && is_alone {
             return Ok(());
         }
         Err(format!("{}{reason}", self.around.prefix))

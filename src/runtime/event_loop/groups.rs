@@ -95,6 +95,9 @@ impl Groups {
                 TransportEvent::ClusterReport { shard, report } => {
                     self.primary().replica_mut().cluster_report(shard, *report);
                 }
+                TransportEvent::ClusterHeartbeat { shard, from, heartbeat } => {
+                    self.primary().replica_mut().cluster_heartbeat(shard, from, *heartbeat);
+                }
                 TransportEvent::Notice(..) => {}
             }
         }

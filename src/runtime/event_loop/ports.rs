@@ -214,6 +214,9 @@ impl Ports for GroupPorts<'_> {
             cluster.publish(replica);
             let own = outputs.cluster_report.take();
             self.network.transport_mut().exchange_reports(replica.wants_cluster_reports(), own);
+            for (shard, heartbeat) in outputs.cluster_heartbeats.drain(..) {
+                self.network.transport_mut().send_heartbeat(shard, heartbeat);
+            }
         }
     }
 
@@ -251,6 +254,7 @@ impl Ports for GroupPorts<'_> {
             }
             Event::SaveMembers(table) => group.observe(|it| it.save_members(&table)),
             Event::SaveLineage(record) => group.observe(|it| it.save_lineage(record)),
+            Event::SaveHistory(record) => group.observe(|it| it.save_history(&record)),
             Event::Disconnect(peer) => {
                 // The queued member table tells it why. The end of the turn flushes again.
                 let _ = network.transport_mut().flush();

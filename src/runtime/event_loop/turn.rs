@@ -240,7 +240,8 @@ impl EventLoop {
 
     pub fn report(&mut self) -> LoopReport {
         let (groups, traffic) = (self.groups.status(), self.network.transport().counters());
-        LoopReport { groups, peers: self.replica().peer_views(), traffic }
+        let link_errors = self.network.transport().link_errors();
+        LoopReport { groups, peers: self.replica().peer_views(), traffic, link_errors }
     }
 
     /// Says goodbye to the peers, and works off the accepted logs.

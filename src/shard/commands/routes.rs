@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::config::description;
+use crate::replica::Replica;
 use crate::shard::backup::Backups;
 use crate::shard::Instance;
 
@@ -25,7 +26,9 @@ const CHECK: &str = "/check/";
 const INIT: &str = "/init";
 /// Makes this replica avoid leadership until it is restarted.
 const DRAIN: &str = "/drain";
-/// Ends that.
+/// The same once the leader has granted it. The client repeats it for as long as the answer is 202.
+const REQUEST_DRAIN: &str = "/drain/request";
+/// Ends either.
 const CANCEL_DRAIN: &str = "/drain/cancel";
 /// Lets a halted lineage continue.
 const RESUME: &str = "/resume";
@@ -75,6 +78,7 @@ pub(in crate::shard) fn execute(
         INIT => once_saved(instance.runtime.initialize().into(), instance),
         description::ROUTE => Reply::Data(description::render(&instance.live.get()).into()),
         DRAIN | CANCEL_DRAIN => instance.set_drained(path == DRAIN).into(),
+        REQUEST_DRAIN => instance.runtime.ask(Replica::request_drain).into(),
         RESUME => instance.resume().into(),
         BEGIN_CLUSTER_BACKUP => match instance.request_cluster_backup() {
             Ok(epoch) => Reply::Data(epoch.to_le_bytes().into()),

@@ -1,5 +1,7 @@
 //! The leader's judgement of the voters.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::types::status::{words, Word};
@@ -15,6 +17,28 @@ pub struct Assessment {
     pub quorum: usize,
     /// The processes that vote or should vote, including the leader.
     pub voters: Vec<Voter>,
+    /// The links between running voters that do not work. `None` from an earlier release.
+    pub missing_links: Option<Vec<MissingLink>>,
+}
+
+/// Two running voters do not hear each other.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MissingLink {
+    /// The name of a voter of this shard.
+    pub process: String,
+    /// The name of the other voter. `None` stands for all voters of `shard`.
+    pub to: Option<String>,
+    /// The shard of the other voter, unless it belongs to this one.
+    pub shard: Option<u16>,
+}
+
+impl fmt::Display for MissingLink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} has no link to {}", self.process, self.to.as_deref().unwrap_or("any voter"))?;
+        self.shard.map_or(Ok(()), |shard| write!(f, " of shard {shard}"))
+    }
 }
 
 /// The judgement of one voter.
@@ -28,6 +52,8 @@ pub struct Voter {
     pub configured: bool,
     /// Whether it counts towards the failure tolerance.
     pub counts: bool,
+    /// Whether it is drained or has been granted a drain, so that the guards treat it as stopped.
+    pub drained: bool,
     /// Why it does not count.
     pub reason: Word<VoterProblem>,
     /// The reason and its remedy, for the operator.
@@ -64,6 +90,16 @@ pub enum VoterProblem {
     NoWatermark,
     /// Its last save failed, and the shard has too few other snapshot sources.
     CannotSave,
+    /// Its committed history contradicts the leader's.
+    Contradicted,
+    /// It has stepped down because its entries did not arrive.
+    FaultyLink,
+    /// Its host must still undo its dropped transactions.
+    Undoing,
+    /// Its cluster file is missing, or does not match its data.
+    WrongCluster,
+    /// Its host has a watermark, and the shard cannot move to the level for that.
+    AwaitsLevel,
 }
 
 words!(VoterProblem {
@@ -80,6 +116,11 @@ words!(VoterProblem {
     NotRecoverable => "not_recoverable",
     NoWatermark => "no_watermark",
     CannotSave => "cannot_save",
+    Contradicted => "contradicted",
+    FaultyLink => "faulty_link",
+    Undoing => "undoing",
+    WrongCluster => "wrong_cluster",
+    AwaitsLevel => "awaits_level",
 });
 
 /// A replica that keeps the leader from committing.

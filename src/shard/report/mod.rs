@@ -30,12 +30,12 @@ pub use crate::types::snapshot::{Activity, DatabaseState};
 pub use crate::types::status::{Role, Word};
 #[doc(inline)]
 pub use crate::types::tls::TlsMode;
-pub use assessment::{Assessment, Stall, Voter, VoterProblem};
+pub use assessment::{Assessment, MissingLink, Stall, Voter, VoterProblem};
 pub use check::{Checks, Compared, Comparison};
 pub use cluster::ClusterReport;
-pub use network::{Link, Network, Peer, Tls};
+pub use network::{Link, LinkError, Network, Peer, Tls};
 pub use replica::{
-    Completeness, DiskLeft, HostFormat, Lineage, Partition, Replica, Survives, Watermark,
+    Avoided, Completeness, DiskLeft, HostFormat, Lineage, Partition, Replica, Survives, Watermark,
 };
 pub use snapshot::{Operation, Request, RequestPhase, Snapshot, SnapshotTotals, Stored};
 
@@ -77,6 +77,9 @@ pub struct Report {
     pub partitions: Vec<Partition>,
     /// The traffic with all peers.
     pub network: Option<Network>,
+    /// The processes, in this shard or another, to which it could not open a link.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub link_errors: Vec<LinkError>,
     /// The state of the host's database.
     pub database_state: Word<DatabaseState>,
     /// The stored snapshot, and the operations on snapshots.

@@ -52,6 +52,23 @@ pub struct Link {
     pub lag_entries: Option<u64>,
     /// On the leader: what limits the peer's throughput.
     pub limited_by: Word<FlowLimit>,
+    /// Entries wait because of `raft.link_bytes_per_s`, which counts as a limit of the network.
+    pub rate_limited: bool,
+}
+
+/// Why the last connection to a process has failed or ended.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct LinkError {
+    /// The name of that process.
+    pub to: String,
+    /// Its shard, unless it belongs to this one.
+    pub shard: Option<u16>,
+    /// For the operator.
+    pub error: String,
+    /// An older connection is still open, but would not come back after a restart.
+    pub has_old_connection: bool,
 }
 
 /// The traffic since the start of the replica.

@@ -62,6 +62,20 @@ pub struct Replica {
     pub preferred_leader: Option<String>,
     /// Whether `mako-raft drain` keeps leadership away from it.
     pub drained: bool,
+    /// The voters to which leadership does not return by itself, because it has failed there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub avoided: Vec<Avoided>,
+}
+
+/// A voter that has repeatedly lost leadership soon after it was given it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Avoided {
+    /// Its name.
+    pub process: String,
+    /// For how much longer it is avoided.
+    pub seconds: u64,
 }
 
 /// The bootstrap of the shard that a replica descends from.

@@ -2,7 +2,7 @@
 
 use crate::config::Topology;
 use crate::shard::report::{self, VoterProblem};
-use crate::types::assessment::{Assessment, Shortfall, Voter};
+use crate::types::assessment::{Assessment, LinkEnd, MissingLink, Shortfall, Voter};
 use crate::types::snapshot::DatabaseState;
 
 use super::metrics::{label, Metrics};
@@ -29,6 +29,11 @@ fn problem(shortfall: Shortfall) -> VoterProblem {
         Shortfall::NotRecoverable => VoterProblem::NotRecoverable,
         Shortfall::NoWatermark => VoterProblem::NoWatermark,
         Shortfall::CannotSave => VoterProblem::CannotSave,
+        Shortfall::Contradicted => VoterProblem::Contradicted,
+        Shortfall::FaultyLink => VoterProblem::FaultyLink,
+        Shortfall::Undoing => VoterProblem::Undoing,
+        Shortfall::WrongCluster => VoterProblem::WrongCluster,
+        Shortfall::AwaitsLevel => VoterProblem::AwaitsLevel,
     }
 }
 
@@ -40,6 +45,11 @@ fn remedy(shortfall: Shortfall) -> &'static str {
         Shortfall::NoProgress => "Check its disk, and the network path to it, including the MTU",
         Shortfall::NoWatermark => "Restart it with the same host as the leader",
         Shortfall::CannotSave => "Fix the cause that its log gives; the save is retried by itself",
+        Shortfall::Contradicted => "Keep its data, and see docs/recovery.md",
+        Shortfall::FaultyLink => "Check the MTU of the paths from its machine, and its firewall",
+        Shortfall::Undoing => "Wait until it has finished; if it does not, restart it",
+        Shortfall::WrongCluster => "Restart it with the right raft.cluster",
+        Shortfall::AwaitsLevel => "Start and upgrade all replicas, and remove raft.level_max",
         Shortfall::NotVoting => "Wait until it has caught up",
         Shortfall::Behind => "Wait; if this persists, check its disk and its network",
         Shortfall::Database(DatabaseState::Diverged) => "Restart it, unless it reloads by itself",
@@ -71,6 +81,7 @@ pub(super) fn compose(assessment: &Assessment, topology: &Topology) -> report::A
             process: name.to_owned(),
             configured: voter.is_configured,
             counts: voter.shortfall.is_none(),
+            drained: voter.is_drained,
             reason: voter.shortfall.map(problem).into(),
             explanation: voter.shortfall.map(|shortfall| explanation(name, shortfall)),
         }
@@ -79,7 +90,18 @@ pub(super) fn compose(assessment: &Assessment, topology: &Topology) -> report::A
         failure_tolerance: assessment.tolerance(),
         quorum: assessment.quorum,
         voters: assessment.voters.iter().map(voter).collect(),
+        missing_links: Some(
+            assessment.missing_links.iter().map(|it| missing_link(it, topology)).collect(),
+        ),
     }
+}
+
+pub(super) fn missing_link(link: &MissingLink, topology: &Topology) -> report::MissingLink {
+    let (shard, to) = match &link.to {
+        LinkEnd::Voter(process) => (None, Some(topology.name_of(*process).to_owned())),
+        LinkEnd::OtherShard(shard, name) => (Some(*shard), name.clone()),
+    };
+    report::MissingLink { process: topology.name_of(link.from).to_owned(), to, shard }
 }
 
 pub(super) fn write_metrics(metrics: &mut Metrics, assessment: &report::Assessment) {
@@ -101,5 +123,15 @@ pub(super) fn write_metrics(metrics: &mut Metrics, assessment: &report::Assessme
         voters().filter_map(|voter| {
             Some((format!("{},reason=\"{}\"", process(voter), voter.reason.known()?), 1))
         }),
+    );
+    let labels = |it: &report::MissingLink| {
+        let (process, to) = (label(&it.process), label(it.to.as_deref().unwrap_or_default()));
+        let shard = it.shard.map(|it| it.to_string()).unwrap_or_default();
+        format!("process=\"{process}\",to=\"{to}\",to_shard=\"{shard}\"")
+    };
+    metrics.labelled(
+        "link_missing",
+        "1 for each pair of running voters without a link; only the leader knows.",
+        assessment.missing_links.iter().flatten().map(|link| (labels(link), 1)),
     );
 }

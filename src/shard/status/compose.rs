@@ -3,8 +3,11 @@
 use crate::config::settings::Settings;
 use crate::ids::ProcessId;
 use crate::replica::output::{PeerView, Status};
+use crate::shard::report::{
+    Avoided, FlowLimit, HostFormat, LinkError, Peer, Replica, Report, Survives, Tls,
+};
 use crate::shard::report::{Checks, Completeness, Health, Lineage, Link, Membership, Network};
-use crate::shard::report::{HostFormat, Peer, Replica, Report, Survives, Tls};
+use crate::types::link::{self, LinkTarget};
 use crate::types::members::MemberTable;
 
 use super::sample::Sample;
@@ -43,6 +46,7 @@ pub(super) fn report(sample: &Sample<'_>, settings: &Settings, table: &MemberTab
             dropped_frames: traffic.frames_dropped + traffic.frames_lost,
             refused_handshakes: traffic.handshakes_refused,
         }),
+        link_errors: sample.link_errors.iter().map(|it| link_error(sample, it)).collect(),
         database_state: status.map(|status| status.snapshot.database).into(),
         snapshot: status.map(|status| snapshot::compose::snapshot(&status.snapshot, name)),
         watermark: status.and_then(|status| status.watermark).map(watermark::compose),
@@ -102,6 +106,24 @@ fn replica(sample: &Sample<'_>, status: &Status) -> Replica {
         level: status.level.map(|level| level.0),
         preferred_leader: status.preferred.as_ref().map(name),
         drained: status.is_drained,
+        avoided: status
+            .avoided
+            .iter()
+            .map(|(process, ms)| Avoided { process: name(process), seconds: ms.div_ceil(1_000) })
+            .collect(),
+    }
+}
+
+fn link_error(sample: &Sample<'_>, error: &link::LinkError) -> LinkError {
+    let (to, shard) = match &error.to {
+        LinkTarget::Peer(process) => (sample.name(*process).to_owned(), None),
+        LinkTarget::OtherShard(shard, name) => (name.clone(), Some(*shard)),
+    };
+    LinkError {
+        to,
+        shard,
+        error: error.cause.clone(),
+        has_old_connection: error.has_old_connection,
     }
 }
 
@@ -109,6 +131,8 @@ fn peer(sample: &Sample<'_>, peer: &PeerView) -> Peer {
     // Only a leader sends heartbeats.
     let is_measured = peer.is_connected && sample.is_leader();
     let median = peer.round_trips.percentile(50).filter(|_| is_measured);
+    let limit =
+        peer.flow.limit.map(|it| if peer.link.is_rate_limited { FlowLimit::Network } else { it });
     Peer {
         process: sample.name(peer.process).to_owned(),
         connected: peer.is_connected,
@@ -125,7 +149,8 @@ fn peer(sample: &Sample<'_>, peer: &PeerView) -> Peer {
             in_flight_bytes: peer.flow.in_flight_bytes,
             bytes_per_second: peer.flow.bytes_per_s,
             lag_entries: peer.lag_entries,
-            limited_by: peer.flow.limit.into(),
+            limited_by: limit.into(),
+            rate_limited: peer.link.is_rate_limited,
         }),
     }
 }

@@ -7,7 +7,7 @@ use crate::shard::report::Checks;
 use crate::types::assessment::Shortfall;
 use crate::types::cluster::ClusterState;
 
-use super::assessment::explanation;
+use super::assessment::{explanation, missing_link};
 use super::sample::Sample;
 use super::snapshot::{self, human_age, human_size};
 
@@ -105,6 +105,8 @@ pub(super) fn problems(sample: &Sample<'_>) -> Vec<String> {
         let peers = sample.peers.iter().map(|peer| peer.process);
         let processes = std::iter::once(sample.topology.me).chain(peers);
         problems.extend(processes.filter_map(|it| process(sample, status, it)));
+        let links = status.assessment.iter().flat_map(|it| &it.missing_links);
+        problems.extend(links.map(|it| format!("{}.", missing_link(it, sample.topology))));
         problems.extend(snapshot::compose::problems(status, |process| sample.name(process)));
     }
     problems.extend(disk(sample));

@@ -34,6 +34,11 @@ impl Identity {
         }
     }
 
+    /// The same process in whichever shard runs at its address. Only for reading its status.
+    pub fn in_any_shard(self) -> Self {
+        Self { shards: Vec::new(), ..self }
+    }
+
     /// The name of the process.
     pub fn process(&self) -> &str {
         &self.process
@@ -47,8 +52,9 @@ impl Identity {
     /// The header lines for a request to this replica, or for a reply from it.
     pub fn headers(&self) -> String {
         let name = self.shard_name.as_ref().map(|name| format!("{SHARD_NAME}: {name}\r\n"));
-        let (shards, name) = (self.shards.join(", "), name.unwrap_or_default());
-        format!("{SHARD}: {shards}\r\n{name}{PROCESS}: {}\r\n", self.process)
+        let shards = (!self.shards.is_empty()).then(|| self.shards.join(", "));
+        let shards = shards.map(|shards| format!("{SHARD}: {shards}\r\n")).unwrap_or_default();
+        format!("{shards}{}{PROCESS}: {}\r\n", name.unwrap_or_default(), self.process)
     }
 
     /// Checks the headers of an HTTP request or reply.
@@ -58,11 +64,12 @@ impl Identity {
     pub fn check(&self, message: &str) -> Result<(), String> {
         let process = header(message, PROCESS).unwrap_or(&self.process);
         let shards = header(message, SHARD).map(|list| list.split(',').map(str::trim).collect());
-        let shards: Vec<&str> = shards.unwrap_or_else(|| vec![self.shards[0].as_str()]);
+        let shards: Vec<&str> = shards.unwrap_or_default();
         let (theirs, ours, is_same) = match header(message, SHARD_NAME)
             .zip(self.shard_name.as_ref())
         {
             Some((theirs, ours)) => (theirs, ours.as_str(), theirs == ours.as_str()),
+            None if shards.is_empty() || self.shards.is_empty() => ("", "", true),
             None => {
                 let (theirs, ours) = (shards[0], self.shards[0].as_str());
                 // During a move, either side may be the one that already has the new files.

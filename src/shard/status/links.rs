@@ -37,6 +37,9 @@ pub(super) fn write(metrics: &mut Metrics, report: &Report) {
         "Bytes acknowledged in the last second, before compression.",
         |link| Some(link.bytes_per_second as f64),
     );
+    each("peer_rate_limited", "1 while entries wait because of raft.link_bytes_per_s.", |link| {
+        Some(f64::from(link.rate_limited))
+    });
     each("peer_lag_entries", "Entries that the follower has not acknowledged.", |link| {
         link.lag_entries.map(|entries| entries as f64)
     });

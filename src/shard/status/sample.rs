@@ -8,6 +8,7 @@ use crate::runtime::{self, LoopReport, NoAnswer, Runtime};
 use crate::shard::report::{DiskLeft, Partition};
 use crate::transport::TransportCounters;
 use crate::types::histogram::Durations;
+use crate::types::link::LinkError;
 use crate::types::tls::CertificateStatus;
 
 pub(crate) struct Sample<'a> {
@@ -17,6 +18,7 @@ pub(crate) struct Sample<'a> {
     pub groups: Result<Vec<GroupSample>, NoAnswer>,
     pub peers: Vec<PeerView>,
     pub traffic: Option<TransportCounters>,
+    pub link_errors: Vec<LinkError>,
     /// This field and the following ones do not depend on the event loop.
     pub partitions: Vec<PartitionSample>,
     pub disk: Option<DiskSample>,
@@ -51,11 +53,11 @@ pub(crate) struct DiskSample {
 impl<'a> Sample<'a> {
     pub fn take(runtime: &Runtime, topology: &'a Topology) -> Self {
         let group = |(id, status)| GroupSample { id, status, unwritten: runtime.unwritten(id) };
-        let (groups, peers, traffic) = match runtime.report() {
-            Ok(LoopReport { groups, peers, traffic }) => {
-                (Ok(groups.into_iter().map(group).collect()), peers, Some(traffic))
+        let (groups, peers, traffic, link_errors) = match runtime.report() {
+            Ok(LoopReport { groups, peers, traffic, link_errors }) => {
+                (Ok(groups.into_iter().map(group).collect()), peers, Some(traffic), link_errors)
             }
-            Err(no_answer) => (Err(no_answer), Vec::new(), None),
+            Err(no_answer) => (Err(no_answer), Vec::new(), None, Vec::new()),
         };
         let mut sample = Self {
             topology,
@@ -63,6 +65,7 @@ impl<'a> Sample<'a> {
             groups,
             peers: Vec::new(),
             traffic,
+            link_errors,
             partitions: runtime.partitions().iter().map(|live| partition(live)).collect(),
             disk: runtime.room_left().map(|disk| DiskSample {
                 left: DiskLeft { bytes: disk.bytes(), seconds: disk.seconds() },
@@ -95,6 +98,7 @@ impl<'a> Sample<'a> {
             groups: Ok(vec![GroupSample { id, status, unwritten: None }]),
             peers: Vec::new(),
             traffic: None,
+            link_errors: Vec::new(),
             partitions: vec![partition],
             disk: None,
             certificates: None,

@@ -1,8 +1,9 @@
 //! What the reports of all replicas say about their shard: the exit status of `mako-raft status`,
 //! and the guard of the commands that stop a replica. The simulator checks these same functions.
 //!
-//! `voters.rs` decides which voters count.
+//! `voters.rs` decides which voters count, and `links.rs` describes the links that do not work.
 
+mod links;
 mod voters;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::fmt::Display;
 use std::ops::Deref;
 
 use super::report::{Completeness, DatabaseState, Report, Role};
+pub use links::unrenewable_links;
 pub use voters::Voters;
 
 const SEE_MANUAL: &str = "See docs/recovery.md for troubleshooting.";
@@ -68,6 +70,9 @@ pub fn check_stop(
         if let Some(problem) = difference(answers).filter(|_| !reached(answers).any(is_diverged)) {
             return Err(Problem::NotYet(format!("Do not stop {name}. {problem}")));
         }
+        if let Some((_, problem)) = unrenewable_links(answers).find(|(it, _)| it == name) {
+            return Err(Problem::NotYet(format!("Do not stop {name}. {problem}")));
+        }
         if with_rejected_tls_files(answers).contains(name) {
             return Err(Problem::NotYet(format!(
                 "Do not stop {name}: it could not start again with its TLS files. Correct them first."
@@ -114,7 +119,13 @@ pub fn health(answers: &Answers<'_, impl Answer>) -> Result<(), Problem> {
     if let Some(problem) = reached(answers).find_map(control_socket_problem) {
         return Err(Problem::NotYet(problem));
     }
+    if let Some((_, problem)) = unrenewable_links(answers).next() {
+        return Err(Problem::NotYet(problem));
+    }
     let problem = match voters(answers) {
+        Some(voters) if !voters.is_healthy() && voters.all_count() => {
+            voters.problems().collect::<Vec<_>>().join(" ")
+        }
         Some(voters) if !voters.is_healthy() => {
             let problems: Vec<&str> = voters.problems().collect();
             format!("Not every voter counts: {}", problems.join(" "))

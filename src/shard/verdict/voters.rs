@@ -3,11 +3,11 @@
 //! The leader notices a dead or wiped replica only after an election timeout, and a deposed leader
 //! may not know it yet. A voter therefore counts only if its own answer agrees.
 
-use super::{printable, word, Answer, Answers};
+use super::{links, printable, word, Answer, Answers};
 use crate::ids::ProcessId;
 use crate::shard::report::{self, Completeness, Report, Role};
 use crate::shard::status::assessment::explanation;
-use crate::types::assessment::{Assessment, Shortfall, Voter};
+use crate::types::assessment::{Assessment, LinkEnd, MissingLink, Shortfall, StopRefusal, Voter};
 use crate::types::snapshot::DatabaseState;
 
 /// One process that votes or should vote.
@@ -21,11 +21,15 @@ struct Entry {
 }
 
 /// The voters of a shard that has a leader.
+#[derive(Default)]
 pub struct Voters {
     entries: Vec<Entry>,
     quorum: usize,
     /// No more than this many voters beyond the quorum keep up with the log.
     spare_max: usize,
+    /// The missing links, each with its explanation.
+    links: Vec<(report::MissingLink, String)>,
+    leader: String,
 }
 
 impl Voters {
@@ -40,12 +44,15 @@ impl Voters {
         voters.entries.retain(|entry| answer_of(&entry.name).is_some() || votes(&entry.name));
         for entry in &mut voters.entries {
             let Some((_, answer)) = answer_of(&entry.name) else { continue };
-            entry.is_drained =
+            entry.is_drained |=
                 answer.iter().flat_map(|it| &it.replica).any(|replica| replica.drained);
             entry.problem = exclusion(&entry.name, answer)
                 .or(entry.problem.take())
                 .or_else(|| objection(&entry.name, answer, leader));
         }
+        let links = leader.assessment.iter().flat_map(|it| it.missing_links.iter().flatten());
+        voters.links = links.map(|it| (it.clone(), links::explain(it, answers))).collect();
+        voters.leader = printable(&leader.process);
         voters
     }
 
@@ -55,10 +62,10 @@ impl Voters {
             is_configured: voter.configured,
             problem: (!voter.counts)
                 .then(|| printable(voter.explanation.as_deref().unwrap_or("unknown"))),
-            is_drained: false,
+            is_drained: voter.drained,
         };
         let entries = assessment.voters.iter().map(entry).collect();
-        Self { entries, quorum: assessment.quorum, spare_max: usize::MAX }
+        Self { entries, quorum: assessment.quorum, spare_max: usize::MAX, ..Self::default() }
     }
 
     /// A leader of an earlier release only names its voters, so their own answers decide. It also
@@ -74,10 +81,15 @@ impl Voters {
         let entries: Vec<Entry> = names.map(entry).collect();
         let survives = leader.replica.as_ref().and_then(|it| it.survives.as_ref());
         let spare = survives.map_or(0, |it| it.log);
-        Self { quorum: entries.len() / 2 + 1, entries, spare_max: spare }
+        Self { quorum: entries.len() / 2 + 1, entries, spare_max: spare, ..Self::default() }
     }
 
     /// Every configured voter counts.
+    pub(super) fn all_count(&self) -> bool {
+        self.entries.iter().all(|entry| !entry.is_configured || entry.problem.is_none())
+    }
+
+    /// The same, and no link is missing.
     pub fn is_healthy(&self) -> bool {
         self.assessment().is_healthy()
     }
@@ -87,9 +99,10 @@ impl Voters {
         self.assessment().tolerance().min(self.spare_max)
     }
 
-    /// Why each voter that does not count does not, and what to do.
+    /// Each voter that does not count and each missing link, with the reason and what to do.
     pub fn problems(&self) -> impl Iterator<Item = &str> {
-        self.entries.iter().filter_map(|entry| entry.problem.as_deref())
+        let links = self.links.iter().map(|(_, explanation)| explanation.as_str());
+        self.entries.iter().filter_map(|entry| entry.problem.as_deref()).chain(links)
     }
 
     /// The error says why the shard needs one of the processes `names`.
@@ -101,7 +114,13 @@ impl Voters {
             entry.problem.clone().or(entry.is_drained.then(drained))
         };
         let causes: Vec<String> = others.iter().filter_map(cause).collect();
-        if others.len() - causes.len() < self.quorum {
+        let ids: Vec<ProcessId> = names.iter().filter_map(|name| self.id(name)).collect();
+        let refusal = self.assessment().can_stop(&ids).err();
+        if let Some(refusal @ StopRefusal::Links) = refusal {
+            let links: Vec<&str> = self.links.iter().map(|(_, it)| it.as_str()).collect();
+            return Err(format!("{refusal}. {}", links.join(" ")));
+        }
+        if refusal.is_some() {
             let causes = match causes.join(" ") {
                 causes if !causes.is_empty() => causes,
                 _ if stopped.len() > 1 => "Choose one process with -P.".to_owned(),
@@ -118,6 +137,10 @@ impl Voters {
         Ok(())
     }
 
+    fn id(&self, name: &str) -> Option<ProcessId> {
+        (0..).map(ProcessId).zip(&self.entries).find(|(_, it)| it.name == name).map(|(id, _)| id)
+    }
+
     /// The processes are numbered by position. The judgements used here depend only on whether a
     /// voter has a shortfall, so this also works for reasons that a later release adds.
     fn assessment(&self) -> Assessment {
@@ -125,15 +148,32 @@ impl Voters {
             process: ProcessId(position),
             is_configured: entry.is_configured,
             shortfall: entry.problem.as_ref().map(|_| Shortfall::NotConnected),
+            is_drained: entry.is_drained,
         };
-        Assessment { voters: (0..).zip(&self.entries).map(voter).collect(), quorum: self.quorum }
+        let link = |(link, _): &(report::MissingLink, String)| {
+            let to = match link.shard {
+                Some(shard) => LinkEnd::OtherShard(shard, link.to.clone()),
+                None => LinkEnd::Voter(self.id(&printable(link.to.as_ref()?))?),
+            };
+            Some(MissingLink { from: self.id(&printable(&link.process))?, to })
+        };
+        Assessment {
+            voters: (0..).zip(&self.entries).map(voter).collect(),
+            quorum: self.quorum,
+            missing_links: self.links.iter().filter_map(link).collect(),
+            leader: self.id(&self.leader),
+        }
     }
 }
 
 /// Why a running process no longer takes part. The leader sees only that it is absent, and would
 /// advise starting it or waiting for it.
 fn exclusion(name: &str, answer: &Result<impl Answer, String>) -> Option<String> {
-    let role = answer.as_ref().ok()?.role()?;
+    let answer = answer.as_ref().ok()?;
+    if answer.snapshot.as_ref().is_some_and(|it| it.conflict_index.is_some()) {
+        return Some(explanation(name, Shortfall::Contradicted));
+    }
+    let role = answer.role()?;
     matches!(role, Role::Halted | Role::Replaced | Role::Removed | Role::Superseded)
         .then(|| format!("{name} has been {role}."))
 }

@@ -5,16 +5,19 @@ use std::io::{self, ErrorKind};
 
 use super::connection::{frame, Frames};
 use super::targets::{Attempt, Key, Targets};
-use crate::ids::Time;
+use crate::ids::{Level, Levels, Time};
 use crate::tls::Session;
 use crate::transport::events::{EventQueue, NoticeLevel, Topic, TransportEvent};
 use crate::transport::handshake::{
-    explain_failure, Context, Dial, Failure, Handshake, Purpose, Stage, OTHER_SHARD,
+    explain_failure, Context, Dial, Established, Failure, Handshake, Purpose, Stage, OTHER_SHARD,
 };
 use crate::transport::poller::Source;
 use crate::transport::settings::ClusterPeers;
 use crate::transport::socket;
-use crate::types::cluster::{ClusterMessage, Hello, Place, ShardMember, ShardReport};
+use crate::types::cluster::{
+    ClusterMessage, Heartbeat, Hello, Place, ShardMember, ShardReport, HEARTBEAT_MS,
+};
+use crate::types::link::{LinkError, LinkTarget};
 use crate::types::members::HostAddress;
 use crate::types::tls::Subject;
 
@@ -29,6 +32,8 @@ struct Link {
     frames: Option<Frames>,
     hello: Option<Hello>,
     is_subscribed: bool,
+    /// Both sides know heartbeats and the incarnations in reports.
+    has_observations: bool,
     since: Time,
 }
 
@@ -38,6 +43,8 @@ enum End {
     Lost(String),
     Refused(String),
     NeedsPlaintext,
+    /// A newer connection to the same process works.
+    Replaced,
 }
 
 impl From<io::Error> for End {
@@ -49,6 +56,16 @@ impl From<io::Error> for End {
 impl Link {
     fn send(&mut self, frame: &[u8]) -> io::Result<()> {
         self.frames.as_mut().map_or(Ok(()), |it| it.send(self.connection.channel_mut(), frame))
+    }
+
+    fn negotiate(&mut self, theirs: Levels, context: &Context) {
+        let levels = [theirs, context.policy.identity.levels];
+        self.has_observations = levels.iter().all(|it| it.know(Level::OBSERVATIONS));
+    }
+
+    /// It was dialled to this process, which has answered.
+    fn leads_to(&self, key: &Key) -> bool {
+        self.hello.is_some() && self.target.as_ref() == Some(key)
     }
 
     fn check_certificate(&mut self, context: &Context) -> Result<(), End> {
@@ -73,8 +90,10 @@ pub struct ClusterLinks {
     ready: BTreeSet<usize>,
     ended: Vec<(usize, End)>,
     subscribes: bool,
-    /// The frame of this leader's last report.
-    report: Option<Vec<u8>>,
+    /// This leader's last report.
+    report: Option<ShardReport>,
+    /// When the connections to earlier releases are next reported as heartbeats.
+    stand_in_at: Time,
     tls_reloads: u64,
 }
 
@@ -90,6 +109,7 @@ impl ClusterLinks {
             ended: Vec::new(),
             subscribes: false,
             report: None,
+            stand_in_at: Time(0),
             tls_reloads: 0,
         }
     }
@@ -111,9 +131,31 @@ impl ClusterLinks {
     }
 
     pub fn send_report(&mut self, report: ShardReport) {
-        let frame = frame(&ClusterMessage::Report(Box::new(report)));
-        self.send_to(|it| it.is_subscribed, &frame);
-        self.report = Some(frame);
+        for has_observations in [true, false] {
+            let is_addressed =
+                |it: &Link| it.is_subscribed && it.has_observations == has_observations;
+            if self.links().any(|(_, it)| is_addressed(it)) {
+                self.send_to(is_addressed, &report_frame(&report, has_observations));
+            }
+        }
+        self.report = Some(report);
+    }
+
+    pub fn send_heartbeat(&mut self, shard: u16, heartbeat: Heartbeat) {
+        let is_addressed = |it: &Link| {
+            let is_of_shard = it.hello.as_ref().is_some_and(|it| it.place.shard == shard);
+            it.target.is_none() && it.has_observations && is_of_shard
+        };
+        self.send_to(is_addressed, &frame(&ClusterMessage::Heartbeat(heartbeat)));
+    }
+
+    /// The processes that could not be dialled.
+    pub fn errors(&self) -> impl Iterator<Item = LinkError> + '_ {
+        self.targets.errors().map(|(key, cause)| LinkError {
+            to: LinkTarget::OtherShard(key.0, key.1.name.clone()),
+            cause: cause.to_owned(),
+            has_old_connection: self.links().any(|(_, it)| it.leads_to(key)),
+        })
     }
 
     fn send_to(&mut self, is_addressed: impl Fn(&Link) -> bool, frame: &[u8]) {
@@ -138,15 +180,32 @@ impl ClusterLinks {
         })
     }
 
-    fn insert(&mut self, slot: usize, connection: Handshake, target: Option<Key>, since: Time) {
-        let link =
-            Link { connection, target, frames: None, hello: None, is_subscribed: false, since };
-        self.slots[slot] = Some(link);
+    fn insert(
+        &mut self,
+        slot: usize,
+        connection: Handshake,
+        target: Option<Key>,
+        since: Time,
+    ) -> &mut Link {
         self.ready.insert(slot);
+        self.slots[slot].insert(Link {
+            connection,
+            target,
+            frames: None,
+            hello: None,
+            is_subscribed: false,
+            has_observations: false,
+            since,
+        })
     }
 
     /// Takes an accepted connection whose handshake is complete.
-    pub fn accept(&mut self, mut connection: Handshake, context: &Context) -> io::Result<()> {
+    pub fn accept(
+        &mut self,
+        mut connection: Handshake,
+        levels: Levels,
+        context: &Context,
+    ) -> io::Result<()> {
         let accepted = self.links().filter(|(_, it)| it.target.is_none());
         if accepted.count() >= ACCEPTED_MAX * self.configured.len() {
             return Err(io::Error::other("too many processes of other shards are connected"));
@@ -154,7 +213,7 @@ impl ClusterLinks {
         let (slot, stream) = (self.free_slot(), connection.channel_mut().socket_mut());
         socket::keep_alive(stream)?;
         context.poller.reassign(stream, Source::Cluster(slot))?;
-        self.insert(slot, connection, None, context.now);
+        self.insert(slot, connection, None, context.now).negotiate(levels, context);
         Ok(())
     }
 
@@ -200,7 +259,16 @@ impl ClusterLinks {
                 self.ended.push((slot, End::Lost("it does not answer".to_owned())));
             } else if has_new_files {
                 self.ended.extend(link.check_certificate(context).err().map(|end| (slot, end)));
+                // The other side may not trust the new certificate. The old connection would hide
+                // that until a restart, so it only serves until a new one has replaced it.
+                if let Some(key) = link.target.as_ref().filter(|_| link.hello.is_some()) {
+                    self.targets.redial(key);
+                }
             }
+        }
+        if context.now >= self.stand_in_at {
+            self.stand_in_at = context.now.plus_millis(HEARTBEAT_MS);
+            self.report_earlier_releases(events);
         }
         if std::mem::take(&mut self.has_stale_targets) {
             self.update_targets();
@@ -209,6 +277,22 @@ impl ClusterLinks {
             if let Err(end) = self.dial(&attempt, context) {
                 self.report_end(Some(&attempt.key), end, context.now, events);
             }
+        }
+    }
+
+    fn report_earlier_releases(&self, events: &mut EventQueue) {
+        for (_, link) in self.links().filter(|(_, it)| !it.has_observations) {
+            let Some(((shard, member), hello)) = link.target.as_ref().zip(link.hello.as_ref())
+            else {
+                continue;
+            };
+            let voters = hello.voters.iter().map(|it| it.name.clone()).collect();
+            let heartbeat = Box::new(Heartbeat::of_earlier_release(voters));
+            events.push(TransportEvent::ClusterHeartbeat {
+                shard: *shard,
+                from: member.name.clone(),
+                heartbeat,
+            });
         }
     }
 
@@ -254,8 +338,10 @@ impl ClusterLinks {
                     return Ok(());
                 }
                 Some(Some(Err(failure))) => return Err(handshake_end(&failure, context)),
-                Some(Some(Ok(_))) | None => link.check_certificate(context)?,
+                Some(Some(Ok(Established::Cluster(levels)))) => link.negotiate(levels, context),
+                Some(Some(Ok(_))) | None => {}
             }
+            link.check_certificate(context)?;
             link.frames = Some(Frames::default());
             link.send(&frame(&ClusterMessage::Hello(self.own.clone())))?;
             if link.target.is_some() && self.subscribes {
@@ -292,16 +378,29 @@ impl ClusterLinks {
                     Some(key) => self.targets.succeeded(key),
                     None => self.targets.hurry(hello.place.shard),
                 }
+                let key = target.clone().filter(|_| link.hello.is_none());
                 (link.hello, self.has_stale_targets) = (Some(hello), true);
+                let is_older = |&(other, it): &(usize, &Link)| {
+                    other != slot && key.as_ref().is_some_and(|key| it.leads_to(key))
+                };
+                let older: Vec<_> =
+                    self.links().filter(is_older).map(|(slot, _)| (slot, End::Replaced)).collect();
+                self.ended.extend(older);
             }
             (ClusterMessage::Subscribe(is_subscribed), None) if link.hello.is_some() => {
                 link.is_subscribed = is_subscribed;
                 if let Some(report) = self.report.as_ref().filter(|_| is_subscribed) {
-                    link.send(report)?;
+                    link.send(&report_frame(report, link.has_observations))?;
                 }
             }
             (ClusterMessage::Report(report), &Some((shard, _))) if link.hello.is_some() => {
                 events.push(TransportEvent::ClusterReport { shard, report });
+            }
+            (ClusterMessage::Heartbeat(heartbeat), Some((shard, member)))
+                if link.hello.is_some() =>
+            {
+                let (from, heartbeat) = (member.name.clone(), Box::new(heartbeat));
+                events.push(TransportEvent::ClusterHeartbeat { shard: *shard, from, heartbeat });
             }
             _ => return Err(End::Refused("it has sent a message out of turn".to_owned())),
         }
@@ -309,8 +408,11 @@ impl ClusterLinks {
     }
 
     fn report_end(&mut self, target: Option<&Key>, end: End, now: Time, events: &mut EventQueue) {
-        if let Some(key) = target {
+        if let Some(key) = target.filter(|_| !matches!(end, End::Replaced)) {
             self.targets.ended(key, matches!(end, End::NeedsPlaintext), now);
+            if let End::Lost(cause) | End::Refused(cause) = &end {
+                self.targets.set_error(key, cause);
+            }
         }
         let who = match target {
             Some((shard, ShardMember { name, host, port })) => {
@@ -328,9 +430,14 @@ impl ClusterLinks {
                 let text = || format!("no link to {who}: {cause}; trying again");
                 events.log(Topic::ShardUnreachable(shard), NoticeLevel::Info, now, text);
             }
-            (End::Lost(_) | End::NeedsPlaintext, _) => {}
+            (End::Lost(_) | End::NeedsPlaintext | End::Replaced, _) => {}
         }
     }
+}
+
+fn report_frame(report: &ShardReport, has_observations: bool) -> Vec<u8> {
+    let report = if has_observations { report.clone() } else { report.for_earlier_release() };
+    frame(&ClusterMessage::Report(Box::new(report)))
 }
 
 fn handshake_end(failure: &Failure, context: &Context) -> End {

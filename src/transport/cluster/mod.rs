@@ -1,7 +1,7 @@
-//! The links to the other shards of a cluster, which carry their reports.
+//! The links to the other shards of a cluster, which carry their reports and heartbeats.
 //!
 //! Every voter dials every voter of the other shards, so a new leader has its links at once. The
-//! side that has dialled subscribes while it leads, and the other side sends its reports. A process
+//! side that has dialled subscribes while it leads, and the other side sends its heartbeats and reports. A process
 //! therefore believes only what comes from an address that it has dialled, and with TLS from a
 //! certificate for that process.
 //!

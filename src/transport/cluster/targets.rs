@@ -31,6 +31,8 @@ struct Target {
     failures: usize,
     /// It has no TLS, which is optional here.
     needs_plaintext: bool,
+    /// Why the last attempt or connection has ended, until another one succeeds.
+    error: Option<String>,
 }
 
 /// A connection to open, or why the host has no address.
@@ -75,8 +77,25 @@ impl Targets {
 
     pub fn succeeded(&mut self, key: &Key) {
         if let Some(target) = self.targets.get_mut(key) {
-            target.failures = 0;
+            (target.failures, target.error) = (0, None);
         }
+    }
+
+    /// Dials this connected process once more.
+    pub fn redial(&mut self, key: &Key) {
+        if let Some(target) = self.targets.get_mut(key) {
+            (target.stage, target.not_before) = (Stage::Idle, Time(0));
+        }
+    }
+
+    pub fn set_error(&mut self, key: &Key, cause: &str) {
+        if let Some(target) = self.targets.get_mut(key) {
+            target.error = Some(cause.to_owned());
+        }
+    }
+
+    pub fn errors(&self) -> impl Iterator<Item = (&Key, &str)> {
+        self.targets.iter().filter_map(|(key, target)| Some((key, target.error.as_deref()?)))
     }
 
     /// The attempt or the connection has ended.

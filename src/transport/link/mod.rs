@@ -302,6 +302,7 @@ impl Link {
                 .map_or(0, |it| it.sender().arrived_bytes(Stream::Entries)),
             is_encrypted: self.is_encrypted(),
             has_backlog: self.has_backlog(),
+            is_rate_limited: self.striping.as_ref().is_some_and(|it| it.is_limited()),
         }
     }
 }

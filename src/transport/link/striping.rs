@@ -138,7 +138,8 @@ impl Striping {
             .is_some_and(|it| stream == Stream::Snapshot || !it.has_compressed_log() || is_slow())
     }
 
-    fn is_limited(&self) -> bool {
+    /// Data waits for `raft.link_bytes_per_s`.
+    pub fn is_limited(&self) -> bool {
         self.rate_limit.as_ref().is_some_and(RateLimit::is_exhausted)
             && Stream::ALL.into_iter().any(|stream| self.sender.has_backlog(stream))
     }

@@ -3,12 +3,14 @@
 use bytes::{BufMut as _, Bytes};
 
 use super::epoch::Place;
+use super::heartbeat::Heartbeat;
 use super::report::{ShardMember, ShardReport};
 use crate::types::reader::{Malformed, Reader};
 
 const HELLO: u8 = 1;
 const SUBSCRIBE: u8 = 2;
 const REPORT: u8 = 3;
+const HEARTBEAT: u8 = 4;
 
 /// The first message in both directions. It is repeated after a change of members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub enum ClusterMessage {
     Subscribe(bool),
     /// From a leader.
     Report(Box<ShardReport>),
+    /// From every voter, between processes of level 10 and later.
+    Heartbeat(Heartbeat),
 }
 
 impl ClusterMessage {
@@ -48,6 +52,10 @@ impl ClusterMessage {
                 out.put_u8(REPORT);
                 report.encode(&mut out);
             }
+            Self::Heartbeat(heartbeat) => {
+                out.put_u8(HEARTBEAT);
+                heartbeat.encode(&mut out);
+            }
         }
         out
     }
@@ -65,6 +73,7 @@ impl ClusterMessage {
             }
             SUBSCRIBE => Self::Subscribe(rest.flag()?),
             REPORT => Self::Report(Box::new(ShardReport::decode(rest)?)),
+            HEARTBEAT => Self::Heartbeat(Heartbeat::decode(rest)?),
             _ => return Err("an unknown message between shards"),
         };
         rest.ending_with(message)

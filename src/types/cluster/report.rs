@@ -47,6 +47,18 @@ pub enum BackupStage {
     Ready,
 }
 
+/// Who takes part in the sender's epoch. Incarnations are given by their [tags](crate::ids::RunId::tag).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Incarnations {
+    /// The sender.
+    pub own: u32,
+    /// By shard, once the sender executes the epoch: the leaders with which it began. An earlier
+    /// release is listed as 0.
+    pub partners: Vec<u32>,
+    /// The sender's lineage was forced after the epoch had been opened.
+    pub is_forced: bool,
+}
+
 /// The opening, the seal and the watermark are committed, so a report may be lost, repeated or stale.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardReport {
@@ -74,9 +86,21 @@ pub struct ShardReport {
     pub requested_region: Option<String>,
     /// See [`BackupStage`].
     pub backup: BackupStage,
+    /// Between processes of level 10 and later.
+    pub incarnations: Option<Incarnations>,
 }
 
 impl ShardReport {
+    /// The sender's incarnation, or 0 for an earlier release.
+    pub fn incarnation(&self) -> u32 {
+        self.incarnations.as_ref().map_or(0, |it| it.own)
+    }
+
+    /// The report as a process below level 10 can read it.
+    pub fn for_earlier_release(&self) -> Self {
+        Self { incarnations: None, ..self.clone() }
+    }
+
     /// The shard as the next opening lists it, once it has sealed.
     pub fn participant(&self) -> Option<Participant> {
         self.seal.map(|seal| Participant::new(self.lineage, self.opening.epoch, seal))
@@ -99,6 +123,12 @@ impl ShardReport {
             put_text(out, region);
         }
         out.put_u8(self.backup as u8);
+        if let Some(Incarnations { own, partners, is_forced }) = &self.incarnations {
+            out.put_u32_le(*own);
+            out.put_u32_le(partners.len() as u32);
+            partners.iter().for_each(|&it| out.put_u32_le(it));
+            out.put_u8((*is_forced).into());
+        }
     }
 
     pub(super) fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
@@ -119,6 +149,14 @@ impl ShardReport {
                 1 => BackupStage::Preparing,
                 2 => BackupStage::Ready,
                 _ => return Err("an unknown stage of a backup"),
+            },
+            incarnations: match rest.rest() {
+                [] => None,
+                _ => Some(Incarnations {
+                    own: rest.u32()?,
+                    partners: rest.cluster_shards(Reader::u32)?,
+                    is_forced: rest.flag()?,
+                }),
             },
         })
     }

@@ -17,6 +17,7 @@ table! {
         Accepted "logs accepted",
         Delivered "logs delivered",
         Lost "logs lost",
+        LostEarly "logs lost that were submitted before an election",
         Compressed "entries compressed",
         Election "elections",
         Announcement "announcements",

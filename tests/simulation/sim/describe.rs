@@ -82,7 +82,10 @@ fn raft_message(_lineage: u64, m: &Message) -> String {
 pub fn describe_event(event: &Event) -> (bool, impl FnOnce() -> String + '_) {
     let is_detail = matches!(
         event,
-        Event::Snapshot(SnapshotTask::Store(_)) | Event::Direct(_) | Event::Milestone(_)
+        Event::Snapshot(SnapshotTask::Store(_))
+            | Event::Direct(_)
+            | Event::Milestone(_)
+            | Event::SaveHistory(_)
     );
     (!is_detail, || line(event))
 }
@@ -94,6 +97,7 @@ fn line(event: &Event) -> String {
         Event::SaveMembers(table) => format!("stores table {}", table.version),
         Event::Renumbered(_, me) => format!("becomes {me}"),
         Event::SaveLineage(record) => format!("stores {record:?}"),
+        Event::SaveHistory(record) => format!("stores {record:?}"),
         Event::Disconnect(peer) => format!("disconnects the replaced p{}", peer.0),
         Event::Members(table) => {
             let members = table.members.iter().map(|it| {

@@ -25,6 +25,8 @@ const ANSWER: Duration = Duration::from_secs(25);
 /// No answer is longer.
 const ANSWER_BYTES_MAX: u64 = 64 << 20;
 
+const UNKNOWN_COMMAND: &str = "it runs a version without this command; upgrade it first";
+
 /// Why a replica's answer is not known.
 #[derive(Debug)]
 pub enum Failure {
@@ -99,6 +101,16 @@ pub fn verdict(socket: &Socket, path: &str) -> Result<Verdict, String> {
     }
 }
 
+/// Sends or repeats a request for a drain. Returns whether it has been granted.
+pub fn request_drain(socket: &Socket) -> Result<bool, String> {
+    match poll(socket, "/drain/request") {
+        // Release 0.4.0 drains without asking its leader.
+        Err(why) if why == UNKNOWN_COMMAND => poll(socket, "/drain"),
+        answer => answer,
+    }
+    .map(|answer| answer.is_ok())
+}
+
 /// Sends or repeats a request. Returns its result, or else what it still waits for.
 pub fn poll(socket: &Socket, path: &str) -> Result<Result<String, String>, String> {
     let peer = Peer::at(socket, ANSWER);
@@ -107,7 +119,7 @@ pub fn poll(socket: &Socket, path: &str) -> Result<Result<String, String>, Strin
     match status {
         200 => Ok(Ok(text)),
         202 => Ok(Err(text)),
-        404 => Err("it runs a version without this command; upgrade it first".to_owned()),
+        404 => Err(UNKNOWN_COMMAND.to_owned()),
         409 => Err(text),
         _ => Err(peer.unreached(format!("HTTP status {status} {text:.200}")).into()),
     }

@@ -97,7 +97,7 @@ fn check_shard(files: &[String], arguments: &Check) -> Result<(String, Option<Pl
     let conflicts = conflicts(configuration);
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let mistyped: Vec<String> = config::mistyped_variables(variables).collect();
-    let warnings = [&configuration.warnings, &mistyped, &conflicts];
+    let warnings = [&configuration.warnings, &mistyped, &conflicts, &replicas.shared_hosts()];
     let warnings = warnings.into_iter().flatten().map(String::as_str);
     warnings.chain(certificates::plaintext_warning(configuration)).for_each(|warning| {
         let _ = writeln!(text, "warning: {warning}");

@@ -1,7 +1,8 @@
 //! `mako-raft drain`: prepares the replicas on this machine for a stop.
 //!
-//! A drained replica counts as stopped for every other drain. The command therefore waits for the
-//! shards before it drains anything, so that two machines take turns instead of blocking each other.
+//! A drained replica counts as stopped for every other drain, and each shard's leader grants them
+//! one at a time. The command takes the grants in the order of the shards, so two machines cannot
+//! block each other, and returns them unless it gets them all.
 
 use std::net::UdpSocket;
 use std::sync::Mutex;
@@ -20,10 +21,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A replica that is down must not use up the whole wait.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A leader that can grant a drain answers within a round trip and a tick.
+const GRANT_TIMEOUT: Duration = Duration::from_secs(1);
+const GRANT_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The replicas of one shard on this machine.
 struct Local {
     shard: Mutex<Observed>,
     sockets: Vec<Socket>,
+    /// The positions of the sockets whose replicas were not drained before this command.
+    undrained: Vec<usize>,
 }
 
 pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
@@ -42,12 +49,12 @@ pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
         )));
     };
     if arguments.cancel {
-        worst(&in_parallel(&locals, |_, local| local.send("/drain/cancel")))?;
+        worst(&in_parallel(&locals, |_, local| local.cancel()))?;
         return Ok(format!("Cancelled the drain of {subject}.\n"));
     }
     let deadline = Instant::now() + arguments.timeout;
-    let until = |step: fn(&Local) -> Result<(), Unfinished>, consequence: &str| loop {
-        match worst(&in_parallel(&locals, |_, local| step(local))) {
+    let until = |step: &dyn Fn() -> Result<(), Unfinished>, consequence: &str| loop {
+        match step() {
             Err(problem) if Instant::now() >= deadline => {
                 return Err(problem.saying(format!("{}\n{consequence}", problem.text())));
             }
@@ -56,9 +63,27 @@ pub fn run(arguments: &Drain) -> Result<String, Unfinished> {
             Ok(()) => return Ok(()),
         }
     };
-    until(|local| local.can_stop().map(drop), "Nothing was changed.")?;
-    until(Local::drain, "Repeat the command, or end the drain with --cancel.")?;
+    until(&|| acquire(&locals), "Nothing was changed.")?;
+    let hand_over = || worst(&in_parallel(&locals, |_, local| local.hand_over()));
+    until(&hand_over, "Repeat the command, or end the drain with --cancel.")?;
     Ok(format!("Drained {subject}, which can now be stopped.\n"))
+}
+
+/// Drains every replica, or leaves them all as they were.
+fn acquire(locals: &[Local]) -> Result<(), Unfinished> {
+    let check = || worst(&in_parallel(locals, |_, local| local.can_stop()));
+    check()?;
+    let mut results = Vec::new();
+    for local in locals {
+        results.push(local.await_grants());
+        if results.iter().any(Result::is_err) {
+            worst(&in_parallel(locals, |_, local| local.return_grants()))?;
+            check()?;
+            break;
+        }
+    }
+    results.resize_with(locals.len(), || Ok(()));
+    worst(&results)
 }
 
 /// A single shard needs no number in the message.
@@ -86,7 +111,7 @@ impl Local {
     fn find(shard: &Replicas, only: Option<&str>) -> Result<Self, Unfinished> {
         let mut observed = Observed::new(shard.clone());
         let (members, running) = observed.members(POLL_TIMEOUT);
-        let (only, mut sockets) = (only.or(shard.origin()), Vec::new());
+        let (only, mut sockets, mut undrained) = (only.or(shard.origin()), Vec::new(), Vec::new());
         for process in
             members.processes().iter().filter(|it| only.is_none_or(|name| it.name == name))
         {
@@ -98,7 +123,11 @@ impl Local {
                     )
                     .into());
                 }
-                Ok((socket, _)) => sockets.push(socket),
+                Ok((socket, status)) => {
+                    let is_drained = status.replica.as_ref().is_some_and(|it| it.drained);
+                    undrained.extend((!is_drained).then_some(sockets.len()));
+                    sockets.push(socket);
+                }
                 // The operator would stop it although it has not been drained.
                 Err(problem) if running.contains(&process.name) && has_local_address(process) => {
                     return Err(problem);
@@ -106,17 +135,33 @@ impl Local {
                 Err(_) => {}
             }
         }
-        Ok(Self { shard: Mutex::new(observed), sockets })
+        Ok(Self { shard: Mutex::new(observed), sockets, undrained })
     }
 
     fn names(&self) -> Vec<String> {
         self.sockets.iter().map(|socket| printable(socket.replica.process())).collect()
     }
 
-    fn send(&self, command: &str) -> Result<(), Unfinished> {
+    fn cancel(&self) -> Result<(), Unfinished> {
+        self.sockets.iter().try_for_each(cancel)
+    }
+
+    fn return_grants(&self) -> Result<(), Unfinished> {
+        self.undrained.iter().try_for_each(|&at| cancel(&self.sockets[at]))
+    }
+
+    fn await_grants(&self) -> Result<(), Unfinished> {
+        let deadline = Instant::now() + GRANT_TIMEOUT;
         for socket in &self.sockets {
             let name = printable(socket.replica.process());
-            ask::poll(socket, command).map_err(|why| format!("{name}: {why}"))?.map(drop)?;
+            while !ask::request_drain(socket).map_err(|why| format!("{name}: {why}"))? {
+                if Instant::now() >= deadline {
+                    return Err(Unfinished::NotYet(format!(
+                        "Do not stop {name}: the leader has not granted its drain."
+                    )));
+                }
+                std::thread::sleep(GRANT_INTERVAL);
+            }
         }
         Ok(())
     }
@@ -129,14 +174,20 @@ impl Local {
         self.shard.lock().expect("a panic ends the command").can_stop(&self.names(), POLL_TIMEOUT)
     }
 
-    /// It is repeated, because a replica that restarts forgets it.
-    fn drain(&self) -> Result<(), Unfinished> {
-        self.send("/drain")?;
+    /// The grants are requested again, because a replica that restarts forgets its own.
+    fn hand_over(&self) -> Result<(), Unfinished> {
+        self.await_grants()?;
         match self.can_stop()? {
             Some(name) => Err(Unfinished::NotYet(format!("Do not stop {name}: it still leads."))),
             None => Ok(()),
         }
     }
+}
+
+fn cancel(socket: &Socket) -> Result<(), Unfinished> {
+    let name = printable(socket.replica.process());
+    ask::poll(socket, "/drain/cancel").map_err(|why| format!("{name}: {why}"))?.map(drop)?;
+    Ok(())
 }
 
 fn has_local_address(process: &Process) -> bool {

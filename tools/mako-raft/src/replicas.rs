@@ -17,6 +17,7 @@ use mako_raft::types::tls::StatusTls;
 use crate::arguments::Shard;
 use crate::ask::{self, Failure, Socket};
 use crate::reported::Reported;
+use crate::status::printable;
 use crate::Unfinished;
 
 /// In the paths of `raft.tls`, this name selects the certificate for clients of the status port.
@@ -32,6 +33,8 @@ const HEAD_START: Duration = Duration::from_millis(500);
 pub struct Replicas {
     pub configuration: Arc<Configuration>,
     https: Arc<OnceLock<Result<Option<StatusClient>, String>>>,
+    /// The status of a process is accepted whatever its shard's fingerprint is.
+    is_any_shard: bool,
 }
 
 impl Replicas {
@@ -67,7 +70,30 @@ impl Replicas {
     }
 
     pub fn new(configuration: Configuration) -> Self {
-        Self { configuration: Arc::new(configuration), https: Arc::default() }
+        Self { configuration: Arc::new(configuration), https: Arc::default(), is_any_shard: false }
+    }
+
+    /// Whichever shard runs at these addresses. Commands are never sent to it.
+    pub fn of_any_shard(&self) -> Self {
+        Self { is_any_shard: true, ..self.clone() }
+    }
+
+    /// A warning for each host whose failure takes more than one voter away.
+    pub fn shared_hosts(&self) -> Vec<String> {
+        let voters = || self.processes().iter().filter(|it| it.role == Role::Voter);
+        let warning = |first: &Process| {
+            let host = first.host_address();
+            let neighbours = voters().filter(|it| it.host_address() == host);
+            let names: Vec<&str> = neighbours.map(|it| it.name.as_str()).collect();
+            (names.len() > 1 && names[0] == first.name && !host.is_loopback()).then(|| {
+                let (names, host) = (names.join(" and "), &first.host);
+                printable(&format!(
+                    "the voters {names} share the host {host} and would fail together; give each \
+                     voter a machine of its own"
+                ))
+            })
+        };
+        voters().filter_map(warning).collect()
     }
 
     pub fn table(&self) -> Arc<MemberTable> {
@@ -148,7 +174,9 @@ impl Replicas {
         let client = client.map_err(|why| Failure::Unreached(why.clone()))?;
         let subject = certificates::subject(&self.configuration, process);
         let https = client.as_ref().map(|client| (client, &subject));
-        ask::status_at(&Identity::of(&self.configuration, process.id), address, https, timeout)
+        let identity = Identity::of(&self.configuration, process.id);
+        let identity = if self.is_any_shard { identity.in_any_shard() } else { identity };
+        ask::status_at(&identity, address, https, timeout)
     }
 
     pub fn processes(&self) -> &[Process] {

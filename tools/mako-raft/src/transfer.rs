@@ -16,7 +16,7 @@ use crate::{ask, Unfinished};
 const AGAIN: Duration = Duration::from_millis(200);
 /// A leader that cannot be asked must not delay the command, which may be meant to replace it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// A cluster forgets a request if another change of epoch comes first, so it is repeated.
+/// A cluster of 0.4.0 forgets a request if another change of epoch comes first, so it is repeated.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(3);
 
 pub fn run(wish: &Transfer) -> Result<String, Unfinished> {
@@ -43,15 +43,17 @@ fn move_leaders(cluster: &Cluster, wish: &Transfer) -> Result<String, Unfinished
             status::leader_of(shard, LEADER_TIMEOUT).ok_or("no leader was reached".to_owned())?;
         cluster.difference(number, &leader).map_or(Ok(()), Err)?;
         shard.updated_by(&leader).voter(name)?;
-        Ok(check_successor(name, &leader)?)
+        check_successor(name, &leader)?;
+        Ok(leader.assessment.is_some_and(|it| it.missing_links.is_some()))
     });
     cluster::worst(&checked)?;
+    let is_remembered = checked.iter().all(|it| matches!(it, Ok(true)));
     let local = cluster.shards.iter().find(|it| it.any_control_socket().is_ok());
     let local = local.unwrap_or(&cluster.shards[0]);
     request(local, name)?;
     let mut requested_at = Instant::now();
     let repeat = || {
-        if requested_at.elapsed() >= REPEAT_INTERVAL {
+        if !is_remembered && requested_at.elapsed() >= REPEAT_INTERVAL {
             // The wait reports whatever keeps the leaders from moving.
             _ = request(local, name);
             requested_at = Instant::now();

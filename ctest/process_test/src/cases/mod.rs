@@ -15,7 +15,7 @@ mod cluster;
 mod examples;
 pub mod network;
 mod pods;
-mod shards;
+pub mod shards;
 pub mod snapshots;
 mod surface;
 mod wan;

@@ -124,6 +124,14 @@ impl Firewall {
         self.hosts[to].run(&rule);
     }
 
+    /// Drops the packets that host `to` receives from host `from`, except those of these ports.
+    pub fn cut_link(&self, from: usize, to: usize, status_ports: [u16; 2]) {
+        let ports = format!("{{ {}, {} }}", status_ports[0], status_ports[1]);
+        let source = format!("ip saddr {}", Network::address(from, 0));
+        let filter = format!("{source} tcp sport != {ports} tcp dport != {ports}");
+        self.hosts[to].run(&format!("add rule ip test input {filter} drop"));
+    }
+
     /// Removes the rules from all hosts.
     pub fn clear(&self) {
         for host in &self.hosts {

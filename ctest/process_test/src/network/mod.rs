@@ -1,4 +1,5 @@
-//! Three hosts that `ctest/wan/link_emulator.cc` joins. Replica `i` runs on host `i`.
+//! The hosts that `ctest/wan/link_emulator.cc` joins. Replica `i` runs on host `i`, unless each
+//! shard of a cluster has three hosts of its own.
 //!
 //! - `host.rs`: one network namespace
 //! - `firewall.rs`: packet filters that drop or reset connections
@@ -39,8 +40,14 @@ impl Network {
     /// The first call enters the [`Sandbox`] and creates the network, without delay or loss. If this
     /// machine does not allow that, the driver ends as skipped.
     pub fn start() -> Self {
+        Self::with_hosts(HOSTS)
+    }
+
+    /// The same with up to six hosts.
+    pub fn with_hosts(count: usize) -> Self {
         let create = || {
-            Self::create().unwrap_or_else(|reason| skip(&format!("no emulated network: {reason}")))
+            Self::create(count)
+                .unwrap_or_else(|reason| skip(&format!("no emulated network: {reason}")))
         };
         NETWORK.get_or_init(create).clone()
     }
@@ -50,7 +57,7 @@ impl Network {
         NETWORK.get().cloned()
     }
 
-    fn create() -> Result<Self, String> {
+    fn create(count: usize) -> Result<Self, String> {
         Sandbox::enter()?;
         run_tool(Command::new("nsenter").arg("--version"))?;
         run_tool(Command::new("ip").args(["tuntap", "add", "mode", "tun"]))
@@ -67,7 +74,7 @@ impl Network {
         }
 
         let mut emulator = Launcher::new("link_emulator", &directory);
-        emulator.start(Command::new(programs::path("link_emulator")).arg(HOSTS.to_string()));
+        emulator.start(Command::new(programs::path("link_emulator")).arg(count.to_string()));
         let namespaces = emulator.read_line(EMULATOR_TIMEOUT).expect("the link emulator starts");
         let hosts: Vec<_> = namespaces.split_whitespace().map(Host::new).collect();
         for (i, host) in hosts.iter().enumerate() {
@@ -79,6 +86,11 @@ impl Network {
 
     pub fn host(&self, i: usize) -> &Host {
         &self.hosts[i]
+    }
+
+    /// The number of the host on which replica `i` of a shard runs.
+    pub fn place(&self, shard: usize, i: usize) -> usize {
+        (HOSTS * shard + i) % self.hosts.len()
     }
 
     /// The address of host `i` in a subnet. All hosts start in subnet 0.
@@ -93,8 +105,8 @@ impl Network {
 
     /// Changes all links, also while they are in use.
     pub fn set_links(&self, round_trip_ms: u32, loss_percent: u32) {
-        for from in 1..=HOSTS {
-            for to in (1..=HOSTS).filter(|&to| to != from) {
+        for from in 1..=self.hosts.len() {
+            for to in (1..=self.hosts.len()).filter(|&to| to != from) {
                 let command = format!("{from} {to} {round_trip_ms} 0 {loss_percent}");
                 assert!(self.emulator.send(&command), "the link emulator has ended");
                 self.emulator.read_line(EMULATOR_TIMEOUT).expect("the link emulator answers");

@@ -32,6 +32,8 @@ pub struct Plan {
     has_host_names: bool,
     has_learner: bool,
     first_port: u16,
+    /// Its number in a cluster.
+    shard: u16,
     settings: BTreeMap<&'static str, &'static str>,
     knobs: String,
     rate: u64,
@@ -59,6 +61,7 @@ impl Default for Plan {
             has_host_names: false,
             has_learner: false,
             first_port: FIRST_PORT,
+            shard: 0,
             settings,
             knobs: String::new(),
             rate: 200,
@@ -121,9 +124,9 @@ impl Plan {
         Self { first_port, ..self }
     }
 
-    /// Uses the ports of this shard of a cluster.
+    /// Uses the ports and the hosts of this shard of a cluster.
     pub fn in_cluster(self, number: u16) -> Self {
-        self.with_first_port(FIRST_CLUSTER_PORT + 1_000 * number)
+        Self { shard: number, ..self }.with_first_port(FIRST_CLUSTER_PORT + 1_000 * number)
     }
 
     /// Logs per second and partition.
@@ -200,9 +203,10 @@ impl Plan {
             let (i, port) = (usize::from(number), self.first_port + 100 * number);
             let is_learner = self.has_learner && number + 1 == self.replicas;
             let name = if is_learner { "learner".to_owned() } else { topology::process_name(i) };
-            let host = network.as_ref().map(|network| network.host(i).clone());
+            let place = network.as_ref().map(|it| (it, it.place(self.shard.into(), i)));
+            let host = place.map(|(network, at)| network.host(at).clone());
             let address =
-                if host.is_some() { Network::address(i, 0) } else { topology::loopback(1) };
+                place.map_or_else(|| topology::loopback(1), |(_, at)| Network::address(at, 0));
             let status_address = (address, port + status_port::OFFSET).into();
             replicas.push(Replica::new(name.clone(), directory, status_address, host));
             let host = if self.has_host_names { Network::name(i) } else { address.to_string() };

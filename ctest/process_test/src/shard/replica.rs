@@ -96,6 +96,18 @@ impl Replica {
         self.remove_data_dir();
     }
 
+    /// Copies the data directory of this stopped or frozen replica.
+    pub fn copy_data_dir(&self) {
+        let paths = [self.data_dir(), self.stem.with_extension("copy")];
+        assert!(Command::new("cp").arg("-a").args(paths).status().unwrap().success());
+    }
+
+    /// Kills the process, and puts that copy back.
+    pub fn roll_back(&mut self) {
+        self.wipe();
+        fs::rename(self.stem.with_extension("copy"), self.data_dir()).unwrap();
+    }
+
     pub fn remove_data_dir(&self) {
         assert!(!self.process.is_running(), "{} is running", self.name);
         if self.data_dir().exists() {

@@ -15,6 +15,8 @@ fn healthy(process: u16) -> MemberHealth {
         is_witness: false,
         shortfall: None,
         supports_table: true,
+        is_drained: false,
+        is_needed_for_links: false,
     }
 }
 

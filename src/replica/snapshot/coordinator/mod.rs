@@ -251,7 +251,9 @@ impl Snapshots {
             self.receiver.fail(reason, view, out);
             self.request.fail(reason);
         } else if self.loader.owns(job) {
-            self.loader.fail(reason, Cost::None, view, out);
+            // The next attempt may ask for a new snapshot, which costs another replica a save.
+            let save_ms = self.sources.all().map(|(_, its)| its.last_save_ms).max();
+            self.loader.reject(reason, save_ms.unwrap_or(0), view, out);
         } else if self.backfill.owns(job) {
             self.backfill.failed(job, reason, view, out);
         } else if let Some(to) = self.sender.receiver_of(job) {
@@ -465,6 +467,14 @@ impl Snapshots {
         }
     }
 
+    /// The stored snapshot belongs to another history.
+    pub fn discard_foreign(&mut self) {
+        let reason = "the stored snapshot contradicts the committed log";
+        self.loader.cancel(reason, &mut self.out);
+        self.catalog.discard(&mut self.out);
+        self.out.push(Action::Log(Severity::Warning, format!("{reason}, and is discarded")));
+    }
+
     /// A check has found a new difference, so the snapshot on its way here may be a wrong one.
     pub fn difference_found(&mut self, host: &Host, view: &View) {
         if !self.policy(host).expects_load(view) && self.policy(host).pending_adoption().is_none() {
@@ -485,8 +495,10 @@ impl Snapshots {
         if to.is_some_and(|to| self.policy(host).is_last_source(to, view)) {
             self.recovery.reserve(view);
         }
+        // A stuck host may never pause, and the shard serves nobody while it leads.
+        let cannot_pause = view.is_stuck && host.pause().has_timed_out(view.now);
         to.is_some_and(|to| self.policy(host).is_successor_ready(to, view))
-            && host.is_ready_for_transfer()
+            && (host.is_ready_for_transfer() || cannot_pause)
     }
 
     /// Whether the shard has no other process.

@@ -1,6 +1,7 @@
 //! Which snapshot this replica needs, fetches and loads.
 
 use crate::ids::{LogIndex, ProcessId};
+use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::View;
 use crate::replica::snapshot::recovery;
 use crate::replica::snapshot::restart::Choice;
@@ -103,11 +104,17 @@ impl Policy<'_> {
         Some(if is_sound && is_free { Choice::Load } else { Choice::Replay })
     }
 
-    /// The host keeps rejecting a snapshot that the Raft log does not depend on.
-    pub fn could_replay_instead(&self, view: &View) -> bool {
+    /// The host keeps rejecting the snapshots that it is given.
+    pub fn is_load_rejected(&self, view: &View) -> bool {
         self.loader.failures() >= PERSISTENT_FAILURES
-            && view.is_durable
+            && self.loader.was_rejected() == Some(true)
             && view.has_gap
+    }
+
+    /// The same, and the Raft log does not depend on a snapshot.
+    pub fn could_replay_instead(&self, view: &View) -> bool {
+        self.is_load_rejected(view)
+            && view.is_durable
             && view.entries_after == LogIndex(0)
             && self.catalog.epoch() == Epoch::default()
     }
@@ -152,8 +159,10 @@ impl Policy<'_> {
         let for_recovery = if self.lacks_usable_snapshot(view) {
             Some(self.oldest_allowed().max(view.entries_after))
         } else {
-            // The host keeps rejecting the stored snapshot.
-            let is_rejected = view.has_gap && self.loader.failures() >= PERSISTENT_FAILURES;
+            // One new snapshot is asked for after each failure, so requests follow the backoff.
+            let has_failed =
+                |it: &Stored| self.loader.keeps_failing_since(PERSISTENT_FAILURES, it.since);
+            let is_rejected = view.has_gap && self.catalog.current().is_some_and(has_failed);
             self.usable_stored(view).filter(|_| is_rejected).map(|index| LogIndex(index.0 + 1))
         };
         let requested = self.request.need().filter(|&index| self.catalog.index() < Some(index));

@@ -91,7 +91,9 @@ impl Policy<'_> {
         let gap_after = self.catalog.index().filter(|_| offers_gap);
         // No entry records this adoption, so a peer that loaded the older snapshot would keep it.
         let may_be_superseded = self.adoption.is_some_and(|it| !it.is_logged());
-        let is_withheld = may_be_superseded || self.doubt().withholds_snapshot(view);
+        let is_withheld = may_be_superseded
+            || self.database.conflict().is_some()
+            || self.doubt().withholds_snapshot(view);
         let offered = self.catalog.current().filter(|_| !is_withheld);
         Advert {
             database,
@@ -172,9 +174,15 @@ impl Policy<'_> {
         let blocks = self.database.save_mode() == SaveMode::Blocking;
         let is_behind =
             |advert: &Advert| advert.holds_backlog() || blocks && advert.saving.is_some();
-        !self.sources.get(to).is_some_and(is_behind)
-            && !self.is_last_source(to, view)
-            && self.adoption.is_none()
+        // Its save would wait for this leader to end the open log, which only a new term discards.
+        let waits_in_vain = view.is_stuck_within_log
+            && self
+                .sources
+                .get(to)
+                .is_some_and(|its| its.saving.is_some_and(|it| it.index.is_none()));
+        let is_ready =
+            !self.sources.get(to).is_some_and(is_behind) && !self.is_last_source(to, view);
+        (is_ready || waits_in_vain) && self.adoption.is_none()
     }
 
     pub fn check_request(&self, adopt: bool, view: &View) -> Result<(), &'static str> {

@@ -12,6 +12,7 @@ use super::meta::{self, Meta};
 use crate::storage::disk::DiskOptions;
 use crate::ids::{GroupId, PartitionId};
 use crate::types::introduction::LineageRecord;
+use crate::types::lineage::history::HistoryRecord;
 use crate::types::members::MemberTable;
 
 const GROUP_PREFIX: &str = "group-";
@@ -71,7 +72,7 @@ pub fn logged_groups(
 /// Takes the rights of others from a data directory that holds nothing but logs. They may need them for what else is there.
 pub fn make_private(files: &dyn FileSystem, data_directory: &Path) {
     let Ok(directory) = Directory::open(files, data_directory) else { return };
-    let is_ours = |name: &String| name == "." || name == ".." || name == MemberTable::FILE_NAME || name == MemberTable::DESCRIPTION_FILE_NAME || name == LineageRecord::FILE_NAME || group_named(name).is_some();
+    let is_ours = |name: &String| name == "." || name == ".." || name == MemberTable::FILE_NAME || name == MemberTable::DESCRIPTION_FILE_NAME || name == LineageRecord::FILE_NAME || name == HistoryRecord::FILE_NAME || group_named(name).is_some();
     if directory.names().is_ok_and(|names| names.iter().all(is_ours)) {
         // One that belongs to another user is that user's affair: the logs in it are closed to others themselves.
         let _ = directory.make_private();

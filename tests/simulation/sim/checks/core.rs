@@ -5,9 +5,10 @@
 //! and then acknowledge in nine seconds of ten, with bounded memory, disk space and traffic.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use mako_raft::ids::Level;
 use mako_raft::types::snapshot::{Activity, DatabaseState};
 
 use super::recovery::ledger::can_save;
@@ -15,9 +16,8 @@ use super::{ensure, reads, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::{self, Fault, Scope};
 use crate::sim::operator;
-use crate::sim::plan::{Feature, Known};
+use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::network::Loss;
 use crate::sim::world::{MachineId, World, LIVENESS_MS};
 
 pub const CORE_SERVES: &str = "a working core acknowledges in nine seconds of ten";
@@ -29,6 +29,12 @@ const COMPACTION_MS: u64 = 90_000;
 const HUNG_SAVE_MS: u64 = 250_000;
 
 type Core = Rc<[MachineId]>;
+
+/// What had happened when a second began.
+struct Mark {
+    sent_bytes: Vec<u64>,
+    lives: usize,
+}
 
 pub fn check(world: &mut World) -> Checked {
     if !operator::leave(world)? {
@@ -72,7 +78,11 @@ fn choose(world: &mut World) -> Option<Core> {
         if world.cx.random.chance(600) {
             voters.sort_by_key(|&it| attracts_leadership(world, it));
         }
-        let leader = world.leader(shard).filter(|it| it.votes())?;
+        // An upgrade needs every member until the level allows the host to execute.
+        let can_execute = |it: &&Process| {
+            !world.cx.plan.has(Feature::Watermark) || it.status.level >= Some(Level::WATERMARK)
+        };
+        let leader = world.leader(shard).filter(|it| it.votes()).filter(can_execute)?;
         let (all, needed) =
             (&leader.status.voter_members, leader.status.voter_members.len() / 2 + 1);
         let is_settled = |it: &Process| {
@@ -101,22 +111,18 @@ fn attracts_leadership(world: &World, machine: MachineId) -> bool {
 
 /// Whether a fault may stay beside this core.
 fn may_stay(world: &World, core: &[MachineId], scope: &Scope) -> bool {
-    let plan = &world.cx.plan;
+    let is_current = !world.has_earlier_release();
     match *scope {
         Scope::Shard => false,
         Scope::Drain(machine) => {
-            !core.contains(&machine) || plan.has(Feature::Snapshots) || plan.allows(Known::T8)
+            is_current || !core.contains(&machine) || world.cx.plan.has(Feature::Snapshots)
         }
         Scope::Process(machine) | Scope::Inside(machine) | Scope::Line(machine) => {
             !core.contains(&machine)
         }
         Scope::Paths(ref paths) => paths.iter().all(|&(a, b)| {
             let is_between_shards = world.machines[a].shard != world.machines[b].shard;
-            let loses_large_frames = world.network.loses(a, b, Loss::LargeFrames);
-            !(core.contains(&a) && core.contains(&b))
-                && (!is_between_shards || plan.allows(Known::T4))
-                && (!(loses_large_frames && attracts_leadership(world, a))
-                    || plan.allows(Known::T6))
+            !(core.contains(&a) && core.contains(&b)) && (is_current || !is_between_shards)
         }),
     }
 }
@@ -132,8 +138,7 @@ fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Checked {
     }
     let all = world.shards().flat_map(|shard| world.members(shard));
     for machine in all.filter(|it| !core.contains(it)).collect::<Vec<_>>() {
-        let may_recur = !attracts_leadership(world, machine) || world.cx.plan.allows(Known::T5);
-        if !may_recur || world.cx.random.chance(700) {
+        if world.cx.random.chance(700) {
             faults::strike_for_good(world, machine)?;
             continue;
         }
@@ -175,21 +180,25 @@ fn unseat_leader(world: &mut World, core: &[MachineId]) -> Result<bool, Violatio
     faults::strike(world, fault, leader)
 }
 
-/// Runs until the last [`WINDOW_SECONDS`] were good enough.
+/// Runs until the last [`WINDOW_SECONDS`] were good enough. Each shard may have a faulty voter that
+/// attracts the leaders until its pause has grown, and they take turns.
 fn await_service(world: &mut World, core: &[MachineId]) -> Checked {
     let mut window = VecDeque::new();
-    for _ in 0..LIVENESS_MS / 1_000 {
+    for _ in 0..u64::from(world.cx.plan.shards) * LIVENESS_MS / 1_000 {
         let served =
             |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
-        let (before, sent) = (served(world), world.network.sent_bytes.clone());
+        let before = served(world);
+        let start = Mark { sent_bytes: world.network.sent_bytes.clone(), lives: world.lives.len() };
         for _ in 0..4 {
             let reader = world.cx.random.pick(core);
             reads::start(world, reader);
             world.run_ms(250)?;
             check_memory(world, core)?;
         }
-        window
-            .push_back((before.iter().zip(served(world)).all(|(&before, now)| now > before), sent));
+        window.push_back((
+            before.iter().zip(served(world)).all(|(&before, now)| now > before),
+            start,
+        ));
         if window.len() == WINDOW_SECONDS {
             if 10 * window.iter().filter(|it| it.0).count() >= 9 * WINDOW_SECONDS {
                 return check_traffic(world, core, &window[0].1);
@@ -207,14 +216,8 @@ fn await_service(world: &mut World, core: &[MachineId]) -> Checked {
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {
     let plan = &world.cx.plan;
     let in_flight = plan.partitions * (plan.limits.queue_bytes + 8 * plan.load.fragment_bytes);
-    let is_bounded = |it: &Process| {
-        world.machines[it.machine].has_disk
-            || !plan.has(Feature::MixedDisks)
-            || plan.allows(Known::M1)
-    };
-    let is_full = |it: &&Process| {
-        is_bounded(it) && it.status.log_bytes > 2 * (plan.limits.log_memory_bytes + in_flight)
-    };
+    let is_full =
+        |it: &&Process| it.status.log_bytes > 2 * (plan.limits.log_memory_bytes + in_flight);
     let full = core
         .iter()
         .filter_map(|&it| world.process(it))
@@ -223,14 +226,21 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
     ensure(full.is_none(), MEMORY_IS_BOUNDED, || format!("{full:?}"))
 }
 
-/// A message is repeated once a second and after each new connection, and so may a snapshot be.
-fn check_traffic(world: &World, core: &[MachineId], before: &[u64]) -> Checked {
-    let (plan, sent) = (&world.cx.plan, |it: MachineId| world.network.sent_bytes[it] - before[it]);
+/// A message is repeated once a second and after each new connection, and so may a snapshot be. A
+/// process that starts empty may need everything that the others have been sent.
+fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
+    let (plan, totals) = (&world.cx.plan, &world.network.sent_bytes);
+    let sent = |it: MachineId| totals[it] - start.sent_bytes[it];
     let usual = core.iter().map(|&it| sent(it)).max().unwrap_or(0);
+    let history = core.iter().map(|&it| totals[it]).max().unwrap_or(0);
     let repeated =
         4 * plan.limits.message_bytes.max(16 << 10) + plan.partitions as u64 * plan.part_bytes;
-    let flooded =
-        (0..before.len()).find(|&it| sent(it) > 3 * usual + WINDOW_SECONDS as u64 * repeated);
+    let allowed = |machine: MachineId| {
+        let started = world.lives[start.lives..].iter().filter(|it| it.machine == machine);
+        let empty_starts = started.filter(|it| it.seen.is_empty).count() as u64;
+        3 * usual + WINDOW_SECONDS as u64 * repeated + empty_starts * history
+    };
+    let flooded = (0..start.sent_bytes.len()).find(|&it| sent(it) > allowed(it));
     ensure(flooded.is_none(), "a faulty member is sent little", || {
         format!("{flooded:?}: {:?} bytes", flooded.map(sent))
     })
@@ -247,6 +257,8 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     let may_hang = world.all_running().any(|it| !core.contains(&it.machine) && is_saving(it));
     let ends: Vec<u64> =
         core.iter().map(|&it| world.process(it).map_or(0, |it| it.status.commit.0)).collect();
+    let compactions: BTreeMap<MachineId, u64> =
+        core.iter().map(|&it| (it, world.machines[it].disk().compactions())).collect();
     let ms = COMPACTION_MS + u64::from(may_hang) * HUNG_SAVE_MS;
     world.await_within("a faulty member does not fill the others' disks", ms, |world| {
         let lives = || core.iter().filter_map(|&it| world.process(it));
@@ -257,9 +269,16 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
                 it.status.commit.0 + 100 > world.shard_of(it).log.commit_index(it.lineage)
                     && it.status.leader.is_some()
             };
-            world
-                .process(it)
-                .is_some_and(|it| it.holdings.start <= end && has_source(it.shard) && grows(it))
+            // Only its reports show where its log starts, and it sends none while it is alone.
+            let has_compacted = world.machines[it].disk().compactions() > compactions[&it] + 1;
+            world.process(it).is_some_and(|it| {
+                let is_compacted = if it.status.connected.is_empty() {
+                    has_compacted
+                } else {
+                    it.holdings.start > end
+                };
+                !is_compacted && has_source(it.shard) && grows(it)
+            })
         };
         core.iter()
             .zip(&ends)

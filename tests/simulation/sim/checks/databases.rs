@@ -93,8 +93,9 @@ impl Holdings {
 
     /// It needs no entries up to here from its leader: they are delivered, held, or in its backlog.
     fn secured(&self, status: &Status, now_us: u64) -> u64 {
-        match self.backlog_us.is_some_and(|at| now_us - at < HEARD_US) || status.watermark.is_some()
-        {
+        let has_backlog = status.snapshot.backlog_entries > 0
+            || self.backlog_us.is_some_and(|at| now_us - at < HEARD_US);
+        match has_backlog || status.watermark.is_some() {
             true => self.through(status),
             false => status.delivered.0,
         }

@@ -125,6 +125,9 @@ fn lose(
     let logs = life.threads.intakes.account.lose(position(partition), count as usize)?;
     cx.story(|| format!("loses {count} logs of partition {partition}"));
     cx.coverage.count_many(Count::Lost, count.into());
+    if life.account().queued_in_hope {
+        cx.coverage.count_many(Count::LostEarly, count.into());
+    }
     let (account, text) =
         (life.account(), || format!("p{}, partition {partition}: {count} logs", life.machine));
     // A host with a watermark also loses the logs that follow a refused one.

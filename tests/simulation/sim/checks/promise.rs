@@ -9,7 +9,7 @@ use super::{ensure, Checked};
 use crate::sim::coverage::Count;
 use crate::sim::faults::{self, Fault, Scope};
 use crate::sim::operator::{self, status};
-use crate::sim::plan::{Feature, Known};
+use crate::sim::plan::Feature;
 use crate::sim::world::{MachineId, World};
 
 pub const FAILS_OVER: &str = "every shard serves in time after a loss that the status has allowed";
@@ -32,12 +32,13 @@ pub fn check(world: &mut World) -> Checked {
         let target = world.any_member(shard);
         faults::strike_for_good(world, target)?;
     }
-    world.keep_faults(|world, scope| !is_known_to_fail(world, scope));
+    world.keep_faults(|world, scope| {
+        !(matches!(scope, Scope::Paths(_)) && world.has_earlier_release())
+    });
     world.run_ms(DETECTION_MS)?;
     let shard = world.cx.random.below(world.cx.shards.len());
     let any = world.any_member(shard);
-    let may_burst =
-        world.cx.plan.allows(Known::T3) && Fault::Burst.is_possible(world.cx.plan.features);
+    let may_burst = Fault::Burst.is_possible(world.cx.plan.features);
     if may_burst && world.cx.random.chance(300) {
         world.for_good(|world| faults::strike(world, Fault::Burst, any))?;
     }
@@ -49,17 +50,6 @@ pub fn check(world: &mut World) -> Checked {
         take_away(world, victim(world))?;
     }
     Ok(())
-}
-
-fn is_known_to_fail(world: &World, scope: &Scope) -> bool {
-    let Scope::Paths(paths) = scope else { return false };
-    let known = |&(a, b): &(MachineId, MachineId)| match world.machines[a].shard
-        == world.machines[b].shard
-    {
-        true => Known::T1,
-        false => Known::T2,
-    };
-    paths.iter().any(|path| !world.cx.plan.allows(known(path)))
 }
 
 /// The replica is lost with its disk. If the status was 0, it must also be rebuilt.

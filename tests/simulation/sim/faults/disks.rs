@@ -6,7 +6,7 @@ use crate::sim::checks::ensure;
 use crate::sim::checks::tolerance::{may_crash, may_lose, others_have_all_of};
 use crate::sim::coverage::Count;
 use crate::sim::operator;
-use crate::sim::plan::{Feature, Known};
+use crate::sim::plan::Feature;
 use crate::sim::world::disk::{Damage, Disk};
 use crate::sim::world::machine::Defects;
 use crate::sim::world::{MachineId, World, POLL_US};
@@ -96,7 +96,7 @@ fn forget(
 ) -> Struck {
     let (number, plan) = (world.machines[machine].shard, &world.cx.plan);
     let shard = &world.cx.shards[number];
-    let is_reckless = !shard.is_tolerated && (!plan.may_compact() || plan.allows(Known::H1));
+    let is_reckless = !shard.is_tolerated && (!plan.may_compact() || !world.has_earlier_release());
     let is_steady =
         shard.request.is_none() && !shard.is_moving && world.machines.iter().all(|it| !it.is_held);
     if !is_steady || !crash(world, machine)? {
@@ -131,11 +131,10 @@ fn forget(
 pub fn roll_back(world: &mut World) -> Struck {
     let (plan, number) = (world.cx.plan.clone(), world.cx.random.below(world.cx.shards.len()));
     super::stop(world);
-    // A replica that contradicts its leader goes on, which a snapshot or a timestamp makes harmful.
+    // In an earlier release, a replica that contradicts its leader goes on.
     let is_harmless = !plan.may_compact() && !plan.has(Feature::Watermark);
-    let is_allowed = plan.shards > 1 || is_harmless || plan.allows(Known::H1);
-    if !is_allowed
-        || !operator::complete(world)?
+    if !operator::complete(world)?
+        || plan.shards == 1 && !is_harmless && world.has_earlier_release()
         || !operator::leave(world)?
         || !operator::await_service(world)?
     {
@@ -151,29 +150,36 @@ pub fn roll_back(world: &mut World) -> Struck {
     });
     let is_copied_offline = world.cx.random.chance(500);
     machines.iter().filter(|_| is_copied_offline).for_each(|&it| world.close(it));
-    let copies: Vec<Disk> = machines.iter().map(|&it| world.machines[it].disk().copy()).collect();
+    let copies = machines.iter().map(|&it| (it, world.machines[it].disk().copy())).collect();
     machines.iter().for_each(|&it| world.start(it));
     if !operator::await_service(world)? {
         return Ok(false);
     }
     let [run_ms, join_ms] = [(); 2].map(|()| world.cx.random.scale(1_000, 10_000));
     world.run_ms(run_ms)?;
-    machines.iter().chain(&late).for_each(|&it| world.kill(it, "its volume is restored"));
-    for (&machine, copy) in machines.iter().zip(copies) {
+    late.iter().for_each(|&it| world.kill(it, "its volume is restored"));
+    restore_copies(world, copies);
+    let down_ms = world.cx.random.within(0, 500) + 2_000 * u64::from(world.has_earlier_release());
+    world.run_ms(down_ms)?;
+    machines.iter().for_each(|&it| world.start(it));
+    world.run_ms(join_ms)?;
+    late.iter().for_each(|&it| world.start(it));
+    world.run_ms(if plan.may_compact() { 25_000 } else { 8_000 }).map(|()| true)
+}
+
+/// Ends these processes of one shard, and puts their earlier disks back.
+pub fn restore_copies(world: &mut World, copies: Vec<(MachineId, Disk)>) {
+    let number = world.machines[copies[0].0].shard;
+    for (machine, copy) in copies {
+        world.kill(machine, "its volume is restored");
         world.machines[machine].storage.disk = copy;
     }
     world.struck.set(Fault::RollBack, true);
     world.cx.transfers.allows_partial = true;
     world.cx.shards.iter_mut().for_each(|it| it.exceed_tolerance());
     let shard = &mut world.cx.shards[number];
-    (shard.has_forgotten, shard.has_lost_acknowledged) = (true, plan.shards > 1);
+    (shard.has_forgotten, shard.has_lost_acknowledged) = (true, world.cx.plan.shards > 1);
     shard.log.let_replicas_differ();
-    let down_ms = world.cx.random.within(0, 500) + if plan.allows(Known::H3) { 0 } else { 2_000 };
-    world.run_ms(down_ms)?;
-    machines.iter().for_each(|&it| world.start(it));
-    world.run_ms(join_ms)?;
-    late.iter().for_each(|&it| world.start(it));
-    world.run_ms(if plan.may_compact() { 25_000 } else { 8_000 }).map(|()| true)
 }
 
 /// Damages a file of the stored snapshot, and often restarts the process so that it needs it.

@@ -86,7 +86,14 @@ fn tend(world: &mut World, number: usize) {
                     && world.is_calm
                     && (shard.is_moving || !members::is_settled(world, number))
             }
-            None => !world.cx.plan.has(Feature::Snapshots),
+            // A sole voter that has no snapshot yet still has its whole Raft log.
+            None => {
+                !world.cx.plan.has(Feature::Snapshots)
+                    || world.is_calm
+                        && world.cx.plan.is_durable()
+                        && world.members(number).len() == 1
+                        && life.status.snapshot.stored.is_none()
+            }
         };
         let is_diverged = life.status.snapshot.database == DatabaseState::Diverged && is_needed;
         let blank = || tolerance::blank_voters(world, number, Some(life.id)).len();
@@ -209,18 +216,25 @@ pub fn seek_leadership(world: &mut World, machine: MachineId) -> Struck {
     Ok(command(world, machine, "Seek", Replica::seek_leadership))
 }
 
-/// `mako-raft drain`, which the operator later cancels.
+/// `mako-raft drain`, which the operator later cancels. Unless an earlier release is present, the
+/// operator relies on the leader's grant alone.
 pub fn drain(world: &mut World, machine: MachineId) -> Struck {
-    let Some(id) =
-        world.awake(machine).filter(|_| status::allows_stop(world, machine)).map(|it| it.id)
-    else {
-        return Ok(false);
+    let is_safe = |_: &_| !world.has_earlier_release() || status::allows_stop(world, machine);
+    let Some(id) = world.awake(machine).filter(is_safe).map(|it| it.id) else { return Ok(false) };
+    let is_granted = |world: &mut World| {
+        world.machines[machine].process == Some(id)
+            && world.ask(machine, Replica::request_drain) == Some(Verdict::Done)
     };
-    world.ask(machine, |replica| replica.set_drained(true));
-    world.until_repaired((500, 8_000), Scope::Drain(machine), move |world| {
+    let cancel = move |world: &mut World| {
         world.lives[id].replica.set_drained(false);
         world.wake(id);
-    });
+    };
+    if !world.poll(1_000, is_granted)? {
+        // The command withdraws a request that it gives up.
+        cancel(world);
+        return Ok(false);
+    }
+    world.until_repaired((500, 8_000), Scope::Drain(machine), cancel);
     Ok(true)
 }
 

@@ -192,9 +192,18 @@ impl Rescue {
                 super::force(world, self.survivor);
             }
         }
-        let was_outrun = world.process(self.survivor).is_some_and(|it| self.was_outrun(world, it));
+        // The first release admits nobody once it has compacted its log in memory.
+        let leads_alone = |it: &Process| {
+            it.software == Software::FIRST
+                && it.status.first_in_memory.0 > 1
+                && !world.machines[it.machine].has_disk
+                && it.lineage != Some(self.parent)
+                && self.has_leader(world)
+        };
+        let survivor = world.process(self.survivor);
+        let is_excused = survivor.is_some_and(|it| self.was_outrun(world, it) || leads_alone(it));
         world.cx.shards[SHARD].exceed_tolerance();
-        ensure(was_outrun, "the operator's command takes effect", || {
+        ensure(is_excused, "the operator's command takes effect", || {
             format!("{self:?}: {}", world.summary())
         })
     }

@@ -19,6 +19,11 @@ pub fn is_zero(world: &World, shard: usize) -> bool {
     verdict::health(&ask(world, shard)).is_ok()
 }
 
+/// The reason for another exit status.
+pub fn problem(world: &World, shard: usize) -> String {
+    format!("{:?}", verdict::health(&ask(world, shard)))
+}
+
 /// `mako-raft status --can-stop`.
 pub fn allows_stop(world: &World, id: MachineId) -> bool {
     let machine = &world.machines[id];

@@ -5,7 +5,6 @@
 //! - `known.rs`: the situations that the library does not survive yet
 
 mod features;
-mod known;
 mod profiles;
 
 use mako_raft::ids::{PartitionId, ProcessId};
@@ -17,7 +16,6 @@ use super::host::Mistake;
 use super::random::Random;
 use super::table::{Listed, Set};
 pub use features::Feature;
-pub use known::Known;
 pub use profiles::Profile;
 
 /// Not 0, so that a position cannot be mistaken for a partition.
@@ -33,12 +31,11 @@ pub fn position(partition: PartitionId) -> usize {
     (partition.0 - FIRST_PARTITION) as usize
 }
 
-/// Features, faults and known failures, as the command line names them.
+/// Features and faults, as the command line names them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Choice {
     pub features: Set<Feature>,
     pub faults: Set<Fault>,
-    pub known: Set<Known>,
 }
 
 impl Choice {
@@ -46,10 +43,9 @@ impl Choice {
     pub fn and(self, names: &str) -> Result<Self, String> {
         let mut choice = self;
         for name in names.split(',').filter(|name| !name.is_empty()) {
-            match (Feature::named(name), Fault::named(name), Known::named(name)) {
-                (Some(feature), ..) => choice.features.set(feature, true),
-                (_, Some(fault), _) => choice.faults.set(fault, true),
-                (.., Some(known)) => choice.known.set(known, true),
+            match (Feature::named(name), Fault::named(name)) {
+                (Some(feature), _) => choice.features.set(feature, true),
+                (_, Some(fault)) => choice.faults.set(fault, true),
                 _ => return Err(format!("no feature or fault is called {name}")),
             }
         }
@@ -57,7 +53,7 @@ impl Choice {
     }
 
     fn list(self) -> String {
-        let names = self.features.names().chain(self.faults.names()).chain(self.known.names());
+        let names = self.features.names().chain(self.faults.names());
         names.collect::<Vec<_>>().join(",")
     }
 }
@@ -288,11 +284,6 @@ impl Plan {
 
     pub fn has(&self, feature: Feature) -> bool {
         self.features.has(feature)
-    }
-
-    /// Whether the run may bring this situation about.
-    pub fn allows(&self, known: Known) -> bool {
-        self.request.with.known.has(known)
     }
 
     /// Every process has a data directory.

@@ -21,7 +21,7 @@ use mako_raft::replica::output::{Gate, Outputs, Status};
 use mako_raft::replica::payload::Origin;
 use mako_raft::replica::{wire, Replica};
 use mako_raft::storage::snapshot::SnapshotStore;
-use mako_raft::types::cluster::ShardReport;
+use mako_raft::types::cluster::{Heartbeat, ShardReport};
 use mako_raft::types::lineage::introduction::{Introduction, Presence};
 use mako_raft::types::members::MemberTable;
 
@@ -59,6 +59,7 @@ pub enum Input {
     InquiryEnded(ProcessId, Presence),
     Stranger(ProcessId),
     Report(u16, Box<ShardReport>),
+    Heartbeat(u16, String, Box<Heartbeat>),
 }
 
 /// A monotonic clock, which starts anywhere and may run faster or slower than the world's.
@@ -422,6 +423,7 @@ impl Process {
             Input::InquiryEnded(peer, presence) => replica.inquiry_ended(peer, presence),
             Input::Stranger(process) => replica.stranger_dialled(process),
             Input::Report(shard, report) => replica.cluster_report(shard, *report),
+            Input::Heartbeat(shard, from, it) => replica.cluster_heartbeat(shard, from, *it),
         }
         Ok(())
     }

@@ -131,6 +131,7 @@ impl Ports for SimulatedPorts<'_> {
             bank.teller.hear_clock(replica.cluster_clock());
         }
         self.outputs.cluster_report = outputs.cluster_report.take();
+        self.outputs.cluster_heartbeats.append(&mut outputs.cluster_heartbeats);
     }
 
     fn handle(&mut self, _: &mut Replica, event: Event) {

@@ -1,6 +1,6 @@
-//! The calls and the reports between shards. They need both directions of their path.
+//! The calls, reports and heartbeats between shards. They need both directions of their path.
 
-use mako_raft::types::cluster::{ClusterMessage, Seal, ShardReport};
+use mako_raft::types::cluster::{ClusterMessage, Heartbeat, Seal, ShardReport};
 
 use super::{LifeId, MachineId, World};
 use crate::sim::checks::{Checked, Violation};
@@ -17,9 +17,17 @@ fn is_unlucky(world: &mut World, permille: u64) -> bool {
     world.cx.is_noisy && world.cx.plan.has(Feature::LateCalls) && world.cx.random.chance(permille)
 }
 
-fn delay_us(world: &mut World, from: MachineId, to: MachineId) -> u64 {
+fn longest_us(world: &World, from: MachineId, to: MachineId) -> u64 {
     let is_near = world.machines[from].name == world.machines[to].name;
-    let longest_us = if is_near { NEAR_US } else { world.network.line([from, to]).high_us };
+    if is_near {
+        NEAR_US
+    } else {
+        world.network.line([from, to]).high_us
+    }
+}
+
+fn delay_us(world: &mut World, from: MachineId, to: MachineId) -> u64 {
+    let longest_us = longest_us(world, from, to);
     let is_late = is_unlucky(world, 10);
     world.cx.random.within(longest_us / 2, if is_late { LATE_US } else { longest_us })
 }
@@ -83,10 +91,45 @@ pub(super) fn send_report(world: &mut World, id: LifeId, report: ShardReport) ->
     for (to, machine) in subscribers.map(|it| (it.id, it.machine)).collect::<Vec<_>>() {
         let copies = if is_unlucky(world, 10) { world.cx.random.pick(&[0, 2]) } else { 1 };
         for _ in 0..copies {
-            let input = Input::Report(shard as u16, report.clone());
+            let report = match share_observations(world, id, to) {
+                true => report.clone(),
+                false => Box::new(report.for_earlier_release()),
+            };
+            let input = Input::Report(shard as u16, report);
             let delay_us = delay_us(world, from, machine);
             world.after(delay_us, move |world| world.give(to, input));
         }
     }
     Ok(())
+}
+
+/// Heartbeats keep their order. An earlier release sends none, so the transport of `id` stands in for it.
+pub(super) fn send_heartbeat(
+    world: &mut World,
+    id: LifeId,
+    shard: usize,
+    heartbeat: Heartbeat,
+) -> Checked {
+    let (from, own_shard) = (world.lives[id].machine, world.lives[id].shard as u16);
+    let bytes = ClusterMessage::Heartbeat(heartbeat).encode();
+    let Ok(ClusterMessage::Heartbeat(heartbeat)) = ClusterMessage::decode(bytes.into()) else {
+        return Violation::new("every heartbeat decodes", format!("p{from}"));
+    };
+    let receivers = world.running(shard).filter(|it| !world.network.is_cut(from, it.machine));
+    for (to, machine) in receivers.map(|it| (it.id, it.machine)).collect::<Vec<_>>() {
+        let name = |machine: MachineId| world.machines[machine].name.clone();
+        if share_observations(world, id, to) {
+            let input = Input::Heartbeat(own_shard, name(from), Box::new(heartbeat.clone()));
+            world.after(longest_us(world, from, machine), move |world| world.give(to, input));
+        } else if world.machines[machine].is_voter() {
+            let voters = world.voters(shard).into_iter().map(name).collect();
+            let stand_in = Box::new(Heartbeat::of_earlier_release(voters));
+            world.give(id, Input::Heartbeat(shard as u16, name(machine), stand_in));
+        }
+    }
+    Ok(())
+}
+
+fn share_observations(world: &World, a: LifeId, b: LifeId) -> bool {
+    [a, b].iter().all(|&it| world.lives[it].software.has_observations())
 }

@@ -11,6 +11,7 @@ use mako_raft::storage::disk::simulated::SimulatedFiles;
 use mako_raft::storage::disk::{DiskLog, DiskOptions, Durability, FileSystem as _, Prepare};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::storage::OlderEntries;
+use mako_raft::types::lineage::history::HistoryRecord;
 use raft::eraftpb::HardState;
 
 use super::MachineId;
@@ -68,6 +69,8 @@ pub struct Disk {
     entries: BTreeMap<u64, u64>,
     /// Its committed entries have contradicted a leader's.
     pub has_contradicted: bool,
+    /// The file beside the Raft log.
+    pub history: Option<HistoryRecord>,
     /// Files of the host's own: through which slot they have each partition.
     pub host_files: Vec<(PartitionId, Slot)>,
     /// The index of the stored snapshot, if that is known to be intact.
@@ -488,6 +491,7 @@ impl Disk {
             safe: self.safe.clone(),
             written: self.written.clone(),
             entries: self.entries.clone(),
+            history: self.history.clone(),
             host_files: self.host_files.clone(),
             is_damaged: self.is_damaged,
             ..Self::default()

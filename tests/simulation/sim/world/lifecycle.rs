@@ -44,6 +44,13 @@ impl World {
         }
     }
 
+    /// Some promises hold only once every replica has been upgraded beyond 0.4.0.
+    pub fn has_earlier_release(&self) -> bool {
+        let members = self.shards().flat_map(|shard| self.members(shard));
+        let installed = members.map(|it| self.machines[it].software);
+        installed.chain(self.all_running().map(|it| it.software)).any(|it| !it.has_observations())
+    }
+
     pub fn start_after(&mut self, delay_us: u64, machine: MachineId) {
         self.after(delay_us, move |world| world.start(machine));
     }
@@ -126,6 +133,7 @@ impl World {
             inquires: true,
             unix_ms: Some(now / 1_000 + machine.clock_offset_ms),
             record: machine.storage.record,
+            history: machine.disk().history.clone(),
             is_named: machine.effective_name().is_some(),
             prefers_designated: preferred == designated,
             ..StartConfig::default()
@@ -161,7 +169,10 @@ impl World {
                 .then(|| Box::new(MemorySpill::new(plan.spill_bytes, random.fork(0))) as _),
             restore: machine.restore.clone(),
             cluster: (plan.shards > 1).then(place),
-            start: if inquires { start } else { StartConfig::default() },
+            start: match inquires {
+                true => start,
+                false => StartConfig { history: start.history, ..StartConfig::default() },
+            },
             timing: plan.timing.clone(),
             limits: plan.limits.clone(),
             seed: random.next(),

@@ -12,8 +12,8 @@ use super::disk::Disk;
 use super::files::Name;
 use super::LifeId;
 
-/// A crash within this time of a change loses the saved table.
-const SAVE_US: u64 = 10_000;
+/// A crash within this time of a change loses a file that is saved in the background.
+pub const SAVE_US: u64 = 10_000;
 
 /// The library and the host with which a process is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +45,11 @@ impl Software {
     /// Releases up to 0.2.0 know neither inquiries, nor names, nor `raft.bootstrap`.
     pub fn knows_inquiries(self) -> bool {
         self.max_level > Level::MEMBERS
+    }
+
+    /// Releases up to 0.4.0 report neither links nor histories, and grant no drains.
+    pub fn has_observations(self) -> bool {
+        self.max_level >= Level::OBSERVATIONS
     }
 
     /// The bank cannot serve until this process has been upgraded.

@@ -9,6 +9,7 @@ use mako_raft::types::snapshot::{SnapshotTask, StoreTask};
 
 use super::context::Place;
 use super::files::{machine_of, machines_in};
+use super::machine::SAVE_US;
 use super::{cluster, inquiries, links, Context, LifeId, MachineId, World};
 use crate::sim::checks::{self, messages, outputs, snapshots, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
@@ -182,6 +183,9 @@ fn act(world: &mut World, id: LifeId, out: &mut Outputs) -> Checked {
     if let Some(report) = out.cluster_report.take() {
         cluster::send_report(world, id, report)?;
     }
+    for (shard, heartbeat) in out.cluster_heartbeats.drain(..) {
+        cluster::send_heartbeat(world, id, shard.into(), heartbeat)?;
+    }
     checks::after_turn(world, id, is_observed)
 }
 
@@ -244,6 +248,13 @@ fn handle(world: &mut World, id: LifeId, event: Event) -> Checked {
             }
         }
         Event::SaveLineage(record) if machine.has_disk => machine.storage.record = Some(record),
+        // It is written in the background, so a crash may lose it.
+        Event::SaveHistory(record) => world.after(SAVE_US, move |world| {
+            let life = &world.lives[id];
+            if life.is_alive() {
+                world.machines[life.machine].storage.disk.history = Some(record);
+            }
+        }),
         // The queued messages are sent first.
         Event::Disconnect(peer) => {
             world.after(0, move |world| links::hang_up(world, id, |_, it, _| it == peer))

@@ -17,12 +17,13 @@ use mako_raft::backup::{
 use mako_raft::config::cluster::ClusterFile;
 use mako_raft::config::settings::BootstrapMode;
 use mako_raft::config::{self, topology::Role, Configuration};
-use mako_raft::ids::{LogIndex, MemberId, PartitionId, RunId};
+use mako_raft::ids::{Level, LogIndex, MemberId, PartitionId, RunId};
 use mako_raft::replica::lineage::{Lineage, Member};
 use mako_raft::replica::output::Write;
 use mako_raft::storage::disk::{self, DiskLog, DiskOptions, Prepare, RealFiles};
 use mako_raft::storage::snapshot::SnapshotStore;
 use mako_raft::types::cluster::Place;
+use mako_raft::types::payload::implied_level;
 use mako_raft::types::snapshot::{Draft, Job, Manifest, SnapshotEvent, StoreTask};
 use raft::eraftpb::{Entry, HardState};
 
@@ -70,7 +71,16 @@ pub fn run(arguments: &Restore) -> Result<String, Unfinished> {
         .into());
     }
     let staging = Staging::create(data_dir)?;
-    let (summary, place) = write_log(reader, &staging.path(), options).map_err(in_backup)?;
+    let Written { summary, place, level } =
+        write_log(reader, &staging.path(), options).map_err(in_backup)?;
+    if level > settings.level_max {
+        return Err(in_backup(format!(
+            "its data needs level {}, but raft.level_max is {}; raise or remove that setting on \
+             every replica. Nothing was changed",
+            level.0, settings.level_max.0
+        ))
+        .into());
+    }
     if let Some((theirs, ours)) = place.zip(cluster).filter(|(theirs, (_, ours))| theirs != ours) {
         let cause = format!("it is a backup of {theirs}, but the files describe {}", ours.1);
         return Err(in_backup(cause).into());
@@ -225,12 +235,20 @@ impl Drop for Staging {
     }
 }
 
-/// Also returns the place in a cluster that the backup records.
+/// What has been restored.
+pub(super) struct Written {
+    summary: Summary,
+    /// The place in a cluster that the backup records.
+    place: Option<Place>,
+    /// The restored replica moves to this level.
+    level: Level,
+}
+
 pub(super) fn write_log(
     mut reader: Reader<impl Read>,
     directory: &Path,
     options: DiskOptions,
-) -> Result<(Summary, Option<Place>), String> {
+) -> Result<Written, String> {
     let (mut seed, mut place) = (Seed::create(directory, options)?, None);
     if let Some(manifest) = &reader.summary().holdings.snapshot {
         place = manifest.start.timestamps.cluster().map(|it| it.place.clone());
@@ -245,8 +263,9 @@ pub(super) fn write_log(
             Item::Piece(partition, bytes) => seed.store.append(JOB, partition, &bytes)?,
         }
     }
+    let level = seed.level;
     seed.finish(reader.summary().holdings.snapshot.is_some())?;
-    Ok((reader.summary().clone(), place))
+    Ok(Written { summary: reader.summary().clone(), place, level })
 }
 
 fn random() -> u64 {
@@ -261,6 +280,7 @@ struct Seed {
     /// Its `inherited` is the last entry so far.
     lineage: Lineage,
     term: u64,
+    level: Level,
     writes: u64,
 }
 
@@ -273,8 +293,8 @@ impl Seed {
         let partitions = options.partitions.clone();
         let opened = DiskLog::open(directory, options, Arc::new(RealFiles));
         let (_, log) = opened.map_err(|error| error.to_string())?;
-        let mut seed =
-            Self { store: log.snapshot_store(), log, partitions, lineage, term: 1, writes: 0 };
+        let (store, level) = (log.snapshot_store(), Level(0));
+        let mut seed = Self { store, log, partitions, lineage, term: 1, level, writes: 0 };
         seed.write(Write::default()).map(|()| seed)
     }
 
@@ -285,6 +305,7 @@ impl Seed {
             return Err("its snapshot has other partitions than the shard's files".to_owned());
         }
         (self.lineage.inherited, self.term) = (start.index.0, start.term.0);
+        self.level = start.level;
         self.write(Write { start: Some(Box::new(start.clone())), ..Write::default() })?;
         let new = Manifest { lineage: self.lineage.id, start, parts: old.parts.clone() };
         let (partitions, expected_bytes) = (new.partitions(), new.bytes());
@@ -298,6 +319,7 @@ impl Seed {
             check_restored_entry(entry, &self.partitions)
                 .map_err(|cause| format!("entry {}: {cause}", LogIndex(entry.index)))?;
             (self.lineage.inherited, self.term) = (entry.index, entry.term);
+            self.level = self.level.max(implied_level(&entry.data));
         }
         self.write(Write { entries, ..Write::default() })
     }

@@ -18,7 +18,7 @@ const HEADS: [&str; 8] =
 pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> {
     let observe = |_, replicas: &_| Mutex::new(Observed::new(Clone::clone(replicas)));
     let shards = cluster.each(observe);
-    repeat(arguments, |timeout| {
+    let result = repeat(arguments, |timeout| {
         let findings = cluster.each(|number, _| {
             let mut shard = shards[number].lock().expect("a panic ends the command");
             shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| {
@@ -47,7 +47,9 @@ pub fn run(cluster: &Cluster, arguments: &Status) -> Result<String, Unfinished> 
             None => format!("The cluster {:?} accepts transactions.\n", cluster.name),
         };
         Findings { text, conclusion: worst(findings.iter().map(|(.., it)| it)).map(|()| summary()) }
-    })
+    });
+    shards.iter().flat_map(Mutex::lock).for_each(|shard| shard.warn_of_shared_hosts());
+    result
 }
 
 fn row(number: usize, answers: &Answers<'_>) -> [String; HEADS.len()] {

@@ -7,9 +7,10 @@ mod discovery;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
+use mako_raft::config::topology::Process;
 use mako_raft::helper::status::assessment::tolerance_sentence;
 use mako_raft::helper::status::{human_age, human_size};
-use mako_raft::shard::report::{DatabaseState, Report, TlsMode};
+use mako_raft::shard::report::{DatabaseState, Report, Role, TlsMode};
 pub use mako_raft::shard::verdict::printable;
 use mako_raft::shard::verdict::{
     self, accepts, check_stop, difference, health, leader, reached, split, voters, word, Problem,
@@ -77,6 +78,43 @@ impl Observed {
         self.look(&|| timeout, true, |_, answers| Ok(check_stop(answers, names)?))
     }
 
+    fn warn_of_shared_hosts(&self) {
+        for warning in self.replicas.shared_hosts() {
+            crate::complain(&format!("warning: {warning}"));
+        }
+    }
+
+    /// A shard without a name is identified by its first files, so files with more processes
+    /// describe another shard. Finds one that serves with only some of these processes.
+    fn smaller_shard(
+        &self,
+        timeout: Duration,
+        text: impl Fn(&Answers<'_>) -> String,
+    ) -> Option<Findings> {
+        let files = Some(&self.files).filter(|it| !it.is_named())?.of_any_shard();
+        let statuses = files.statuses(timeout.min(TIMEOUT_MIN)).into_iter();
+        let answers: Vec<_> = statuses.map(|(it, answer)| (it.name.as_str(), answer)).collect();
+        let leader = leader(&answers).filter(|it| it.shard_accepts_logs)?;
+        let peers = leader.processes.iter().map(|it| &it.process);
+        let members: Vec<String> = peers.chain([&leader.process]).cloned().collect();
+        let (members, new): (Vec<_>, Vec<_>) =
+            answers.into_iter().partition(|(name, _)| members.iter().any(|it| it == name));
+        let is_new = |it: &&Process| new.iter().any(|(name, _)| *name == it.name);
+        let command = |it: &Process| {
+            printable(&format!("mako-raft member add {} {}", it.name, it.peer_address()))
+        };
+        let commands: Vec<String> = files.processes().iter().filter(is_new).map(command).collect();
+        let problem = format!(
+            "These files list processes that the running shard does not have. Editing a file adds \
+             no member. With the shard's previous files, run {} (see docs/membership.md).",
+            commands.join(", then ")
+        );
+        (!commands.is_empty()).then(|| Findings {
+            text: text(&members),
+            conclusion: Err(Unfinished::NotYet(problem)),
+        })
+    }
+
     /// Asks the replicas, and passes their answers to `read`.
     fn look<T>(
         &mut self,
@@ -103,11 +141,18 @@ pub fn run(arguments: &Status) -> Result<String, Unfinished> {
     }
     let mut shard = Observed::new(Replicas::of(&arguments.shard)?);
     let result = repeat(arguments, |timeout| {
-        shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| Findings {
-            text: if arguments.json { document(answers) } else { described(answers) },
-            conclusion: conclude(replicas, answers, arguments),
-        })
+        let text = |answers: &Answers<'_>| match arguments.json {
+            true => document(answers),
+            false => described(answers),
+        };
+        let findings = shard.look(timeout, arguments.can_stop.is_some(), |replicas, answers| {
+            Findings { text: text(answers), conclusion: conclude(replicas, answers, arguments) }
+        });
+        let may_run_elsewhere = matches!(findings.conclusion, Err(Unfinished::Failed(_)));
+        let smaller = may_run_elsewhere.then(|| shard.smaller_shard(timeout(), text));
+        smaller.flatten().unwrap_or(findings)
     });
+    shard.warn_of_shared_hosts();
     shard.replicas.note_if_stale(&shard.replicas.table());
     result
 }
@@ -261,10 +306,27 @@ fn notes(answers: &Answers<'_>) -> String {
             .chain(is_drained.then(|| drain.to_owned()))
             .chain(watermark)
             .chain(snapshot_notes(answer))
+            .chain(link_notes(answer))
             .chain(tls_notes(answer));
         text.extend(notes.map(|note| format!("{name}: {note}\n")));
     }
     text
+}
+
+/// What a leader knows about rate limits, and about voters that have failed as leaders.
+fn link_notes(answer: &Report) -> Vec<String> {
+    let Some(replica) = answer.replica.as_ref().filter(|_| answer.role() == Some(Role::Leader))
+    else {
+        return Vec::new();
+    };
+    let limited = answer.processes.iter().filter(|it| it.link.iter().any(|it| it.rate_limited));
+    let limited =
+        limited.map(|it| format!("raft.link_bytes_per_s limits the link to {}", word(&it.process)));
+    let avoided = replica.avoided.iter().map(|it| {
+        let (name, seconds) = (word(&it.process), it.seconds);
+        format!("leadership has failed on {name}, and does not return there for {seconds} s")
+    });
+    limited.chain(avoided).collect()
 }
 
 /// One replica's certificate problems, and the links that have not migrated to TLS yet.

@@ -141,7 +141,7 @@ fn a_larger_template_without_a_name_creates_no_second_shard() {
     let is_linked = || set.report(4).replica.is_some_and(|it| it.connected.len() == 2);
     wait::until("the empty pods to form a majority", TIMEOUT, is_linked);
     assert!(set.tool(3, "init", 1).contains("belongs to a shard with other files"));
-    let status = set.tool(3, "status --wait 2", 1);
+    let status = set.tool(3, "status --wait 2", 3);
     assert!(status.contains("member add db-3") && !status.contains("mako-raft init"), "{status}");
     assert!((2..5).all(|i| set.report(i).lineage().is_none()));
     set.load().audit(set.address(0));

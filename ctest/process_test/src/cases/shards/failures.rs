@@ -13,6 +13,7 @@ cases! {
     a_shard_without_a_majority_stops_the_cluster_and_is_named,
     a_cluster_halts_after_a_loss_until_that_is_accepted,
     a_cluster_with_tls_follows_a_member_that_no_file_lists,
+    a_new_ca_that_the_other_shard_lacks_is_reported_before_any_restart,
 }
 
 fn three_shards_survive_a_frozen_leader_and_a_second_failure_without_a_reload(plan: Plan) {
@@ -67,7 +68,8 @@ fn a_shard_without_a_majority_stops_the_cluster_and_is_named(plan: Plan) {
     shards[1][region].kill();
     let sentence = "The cluster waits for shard 1, which has no leader";
     shards[0].await_log(region, sentence);
-    assert!(shards[0].tool(0, "status -f shard.yml", 1).contains(sentence));
+    let status = shards[0].tool(0, "status -f shard.yml", 1);
+    assert!(status.contains(sentence) && !status.contains("callbacks"), "{status}");
     assert!(shards.tool("status -f cluster.yml", 1).contains("shard 1\n"));
     let metrics = shards[0][region].page("/metrics").unwrap();
     assert!(metrics.contains("mako_raft_cluster_waits_for_shard 1\n"), "{metrics}");
@@ -132,4 +134,38 @@ fn a_cluster_with_tls_follows_a_member_that_no_file_lists(plan: Plan) {
     shards.await_status();
     shards.await_service(shards.epoch() - 1);
     assert_eq!(shards.settle(), shards.money());
+}
+
+fn a_new_ca_that_the_other_shard_lacks_is_reported_before_any_restart(plan: Plan) {
+    let plan = shards::plan(plan).tls().set("tls_cluster_ca", "others.pem");
+    let mut shards = Shards::create(&plan, 2);
+    for (number, shard) in shards.iter().enumerate() {
+        shard.tool(0, "certs -f shard.yml --out tls", 0);
+        fs::copy(shard.path("tls/ca.pem"), shards[1 - number].path("others.pem")).unwrap();
+    }
+    shards.start_all();
+
+    let (shard, epoch) = (&shards[1], shards.epoch());
+    let read = |name| fs::read_to_string(shard.path(name)).unwrap();
+    shard.tool(0, "certs -f shard.yml --out new", 0);
+    let both = read("tls/ca.pem") + &read("new/ca.pem");
+    fs::write(shard.path("new/ca.pem"), &both).unwrap();
+    fs::write(shard.path("tls/ca.pem"), &both).unwrap();
+    shard.all().for_each(|i| shard.await_log(i, "loaded new TLS files"));
+    fs::rename(shard.path("tls"), shard.path("old")).unwrap();
+    fs::rename(shard.path("new"), shard.path("tls")).unwrap();
+    shards.wait_for("the refusal", || {
+        let output = shards.try_tool("status -f cluster.yml --can-stop p1");
+        String::from_utf8_lossy(&output.stderr).contains("raft.tls.cluster_ca").then_some(())
+    });
+    shards.tool("status -f cluster.yml", 3);
+    assert_eq!(shards.epoch(), epoch, "the old connections have not kept serving");
+
+    fs::write(shards[0].path("others.pem"), both).unwrap();
+    shards.await_status();
+    let region = shards.await_region();
+    shards.tool(&format!("drain -f cluster.yml -P {}", shards[0][region].name()), 0);
+    shards.iter_mut().for_each(|shard| shard[region].shut_down());
+    shards.start_all();
+    shards.audit();
 }

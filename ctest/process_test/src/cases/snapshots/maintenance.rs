@@ -2,11 +2,16 @@
 
 use std::fs;
 
+use crate::harness::topology::{self, Member};
 use crate::shard::{Plan, Replica, Shard, Storage};
 
 cases! {
     a_drained_leader_leads_again_after_its_restart_or_a_cancellation,
+    of_two_drains_at_the_same_moment_one_succeeds,
     no_follower_is_healthy_under_a_leader_that_accepts_no_logs,
+    a_rate_limit_is_named_and_the_probes_agree_with_the_status,
+    files_with_more_processes_than_the_shard_are_recognised,
+    two_voters_on_one_host_cause_a_warning,
     a_learner_is_ready_once_it_has_replayed,
     a_shard_on_disk_gains_a_name_and_keeps_it,
     a_shard_in_memory_gains_a_name_and_keeps_it,
@@ -44,6 +49,63 @@ fn a_drained_leader_leads_again_after_its_restart_or_a_cancellation(plan: Plan) 
     shard.start(0);
     shard.wait("the return", || passes(&shard[0], "/leader"));
     shard.converge();
+}
+
+fn of_two_drains_at_the_same_moment_one_succeeds(plan: Plan) {
+    let shard = plan.light().knobs("pause=1").start();
+    for _ in 0..3 {
+        shard.await_status();
+        let arguments = |i: usize| format!("drain -f shard.yml -P {}", shard[i].name());
+        let drain = |i| shard.tool_command(i, &(arguments(i) + " --timeout 2")).spawn().unwrap();
+        let exits = [1, 2].map(drain).map(|mut it| it.wait().unwrap().code());
+        let drained = [1, 2].map(|i| shard[i].part(|it| it.replica).drained);
+        assert_ne!(drained[0], drained[1], "{exits:?}");
+        let (winner, loser) = if drained[0] { (1, 2) } else { (2, 1) };
+        assert_eq!(exits[loser - 1], Some(3));
+        shard.tool(winner, &arguments(winner), 0);
+        shard.tool(winner, &(arguments(winner) + " --cancel"), 0);
+    }
+}
+
+fn a_rate_limit_is_named_and_the_probes_agree_with_the_status(plan: Plan) {
+    let shard = plan.rate(60).set("link_bytes_per_s", "1MiB").start();
+    shard.wait("the limit", || shard.status().verdict().contains("raft.link_bytes_per_s limits"));
+    let agree = || shard.status().is_ok() == shard.up().all(|it| passes(it, "/ready"));
+    let mut agreements = 0;
+    shard.wait("the probes and the status to keep agreeing", || {
+        agreements = if agree() { agreements + 1 } else { 0 };
+        agreements == 20
+    });
+}
+
+/// Writes `other.yml`, with a voter on each of these hosts.
+fn write_other_file(shard: &Shard, hosts: &[&str]) {
+    let address = shard[0].address();
+    let first_port: u16 = address.split_once(':').unwrap().1.parse().unwrap();
+    let member = |(host, i): (&&str, u16)| Member {
+        name: topology::process_name(i.into()),
+        host: host.to_string(),
+        port: first_port + 100 * i,
+    };
+    let sections = topology::yaml(&hosts.iter().zip(0..).map(member).collect::<Vec<_>>(), 3);
+    let text = format!("mode: {{cc: none, ab: raft}}\n{sections}");
+    fs::write(shard.path("other.yml"), text).unwrap();
+}
+
+fn files_with_more_processes_than_the_shard_are_recognised(plan: Plan) {
+    let shard = plan.light().start();
+    write_other_file(&shard, &[topology::loopback(1).to_string().as_str(); 5]);
+    let text = shard.tool(0, "status -f other.yml", 3);
+    assert!(text.contains("member add p3 ") && text.contains("member add p4 "), "{text}");
+    assert!(text.contains("The shard accepts logs"), "{text}");
+}
+
+fn two_voters_on_one_host_cause_a_warning(plan: Plan) {
+    let shard = plan.create();
+    assert!(!shard.tool(0, "config check shard.yml", 0).contains("share the host"));
+    write_other_file(&shard, &["192.0.2.1", "192.0.2.2", "192.0.2.1"]);
+    let text = shard.tool(0, "config check other.yml", 0);
+    assert!(text.contains("the voters localhost and p2 share the host 192.0.2.1"), "{text}");
 }
 
 /// In memory, the leader's submitters wait for a member whose callbacks hang.

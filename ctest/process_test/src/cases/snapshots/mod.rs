@@ -12,6 +12,7 @@ pub mod bootstrap;
 mod compaction;
 mod damage;
 mod early_logs;
+mod histories;
 mod leadership;
 mod maintenance;
 mod member_identity;
@@ -24,18 +25,25 @@ mod stalls;
 pub mod tls;
 
 pub fn all() -> impl Iterator<Item = &'static Case> {
-    [stalls::CASES, leadership::CASES, damage::CASES, compaction::CASES, operator::CASES]
-        .into_iter()
-        .flatten()
-        .chain(backup::CASES)
-        .chain(bank::CASES)
-        .chain(bootstrap::CASES)
-        .chain(early_logs::CASES)
-        .chain(maintenance::CASES)
-        .chain(member_identity::CASES)
-        .chain(membership::CASES)
-        .chain(rebuilds::CASES)
-        .chain(recovery_order::CASES)
-        .chain(slow_members::CASES)
-        .chain(tls::CASES)
+    [
+        stalls::CASES,
+        histories::CASES,
+        leadership::CASES,
+        damage::CASES,
+        compaction::CASES,
+        operator::CASES,
+    ]
+    .into_iter()
+    .flatten()
+    .chain(backup::CASES)
+    .chain(bank::CASES)
+    .chain(bootstrap::CASES)
+    .chain(early_logs::CASES)
+    .chain(maintenance::CASES)
+    .chain(member_identity::CASES)
+    .chain(membership::CASES)
+    .chain(rebuilds::CASES)
+    .chain(recovery_order::CASES)
+    .chain(slow_members::CASES)
+    .chain(tls::CASES)
 }

@@ -8,6 +8,7 @@ cases! {
     an_adopted_database_replaces_another_snapshot_of_the_same_entry,
     force_new_cluster_serves_the_stored_snapshot,
     force_new_cluster_adopts_a_survivor_in_memory,
+    a_second_force_new_cluster_takes_effect_or_fails,
 }
 
 fn the_snapshot_command_stores_a_current_snapshot(plan: Plan) {
@@ -109,4 +110,17 @@ fn recover_from_one_survivor(plan: Plan) {
     shard.start_load();
     shard.await_compaction();
     assert!(shard.converge() > logs);
+}
+
+fn a_second_force_new_cluster_takes_effect_or_fails(plan: Plan) {
+    let mut shard = plan.light().knobs("pause=1").set("election_ms", "1000").start();
+    let [leader, other, survivor] = shard.roles();
+    let force = format!("force-new-cluster -f shard.yml -P {} --yes", shard[survivor].name());
+    for generation in [2, 3] {
+        shard.await_status();
+        [leader, other].into_iter().for_each(|i| shard[i].wipe());
+        shard.wait("force-new-cluster", || shard.try_tool(survivor, &force).status.success());
+        assert_eq!(shard[survivor].lineage().unwrap().generation, generation);
+        [leader, other].into_iter().for_each(|i| shard.start(i));
+    }
 }

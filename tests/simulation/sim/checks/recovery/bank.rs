@@ -20,6 +20,8 @@ pub const SERVES_AGAIN: &str = "every shard serves again";
 
 /// The operator adopts a database only after the shard has been down for this long.
 const ADOPT_AFTER_MS: u64 = 20_000;
+/// An adoption that nobody supports has failed after this time.
+const ADOPTION_US: u64 = 30_000_000;
 
 pub(super) fn finish(world: &mut World) -> Checked {
     for shard in world.shards() {
@@ -188,11 +190,16 @@ fn repair_difference(world: &mut World, shard: usize) -> Result<bool, Violation>
     }
     if std::mem::take(&mut world.cx.shards[shard].has_seen_difference) {
         let adoptions = world.count(Count::Adoption);
+        // The error of a failed adoption says to transfer leadership first.
+        let mut transfer_at_us = Some(world.now() + ADOPTION_US);
         world.expect("a database can be adopted", |world| {
             let complete = world.running(shard).filter(|it| !it.status.is_witness && it.has_vote());
             if let Some(machine) =
                 complete.min_by_key(|it| (is_diverged(it), is_wrong(it))).map(|it| it.machine)
             {
+                if transfer_at_us.take_if(|at| world.now() >= *at).is_some() {
+                    operator::prefer(world, machine, Some(machine));
+                }
                 operator::adopt(world, machine);
             }
             world.count(Count::Adoption) > adoptions

@@ -53,7 +53,9 @@ pub fn is_healthy(world: &World) -> Result<(), String> {
     // Each of these reports has a cause.
     let is_excused = |it: &Process| {
         let is_diverged = it.host.saving_ledger().is_some() && state(it) == DatabaseState::Diverged;
-        it.status.lost_accepted || it.status.is_witness || should_load(it) || is_diverged
+        let is_avoided = leader.status.avoided.iter().any(|&(process, _)| process == it.me);
+        let is_unfit = it.status.lost_accepted || it.status.is_witness || should_load(it);
+        is_unfit || is_diverged || is_avoided
     };
     match preferred.filter(|it| it.id != leader.id && !is_excused(it)) {
         Some(preferred) => {

@@ -1,0 +1,167 @@
+//! Two shards on six hosts, between two of which a link is broken.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use crate::network::{Firewall, Network};
+use crate::shard::Plan;
+use crate::shards::{self, Shards};
+
+cases! {
+    a_broken_link_between_the_leaders_moves_one_of_them,
+    a_link_between_followers_that_fails_one_way_is_named,
+}
+
+/// A shard, and one of its replicas.
+type End = (usize, usize);
+
+/// After this time the cluster must serve without interruption.
+const RECOVERY: Duration = Duration::from_secs(10);
+const OBSERVATION: Duration = Duration::from_secs(3);
+
+struct Cluster {
+    shards: Shards,
+    network: Network,
+    firewall: Firewall,
+}
+
+fn a_broken_link_between_the_leaders_moves_one_of_them(plan: Plan) {
+    sample(plan, &[[(0, 0), (1, 0)], [(1, 0), (0, 0)]]);
+}
+
+fn a_link_between_followers_that_fails_one_way_is_named(plan: Plan) {
+    sample(plan, &[[(1, 1), (1, 2)]]);
+}
+
+/// The times are not checked, because the machine may be busy.
+fn sample(plan: Plan, paths: &[[End; 2]]) {
+    let mut cluster = Cluster::start(plan);
+    cluster.cut(paths);
+    cluster.await_report(paths[0]);
+    cluster.await_service();
+    let end = cluster.await_stoppable(paths[0]);
+    cluster.survive_stop(end);
+    cluster.firewall.clear();
+    cluster.shards.audit();
+}
+
+/// Breaks each of the 15 links in turn. `None` if `way` is unknown.
+pub fn break_every_link(plan: Plan, way: &str) -> Option<()> {
+    let directions = match way {
+        "forward" => 0..1,
+        "backward" => 1..2,
+        "both" => 0..2,
+        _ => return None,
+    };
+    let mut cluster = Cluster::start(plan.unset(&["election_ms"]));
+    cluster.network.set_links(50, 0);
+    let ends: Vec<End> = (0..6).map(|host| (host / 3, host % 3)).collect();
+    for (at, &a) in ends.iter().enumerate() {
+        for &b in &ends[at + 1..] {
+            cluster.check_link(&ends, &[[a, b], [b, a]][directions.clone()]);
+        }
+    }
+    cluster.shards.audit();
+    Some(())
+}
+
+fn now_us() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_micros().try_into().unwrap()
+}
+
+impl Cluster {
+    fn start(plan: Plan) -> Self {
+        let network = Network::with_hosts(6);
+        let firewall = Firewall::install(&network);
+        let plan = shards::plan(plan).rate(10).unset(&["log_disk_bytes"]);
+        Self { shards: Shards::start(&plan, 2), network, firewall }
+    }
+
+    fn name(&self, (shard, i): End) -> &str {
+        self.shards[shard][i].name()
+    }
+
+    /// Moves the leaders to the first region, and drops the packets on these paths.
+    fn cut(&self, paths: &[[End; 2]]) {
+        self.shards.await_status();
+        self.shards.tool("transfer -f cluster.yml --to localhost", 0);
+        self.shards.await_status();
+        for path in paths {
+            let [from, to] = path.map(|(shard, i)| self.network.place(shard, i));
+            let status_ports = path.map(|(shard, i)| self.shards[shard][i].status_port());
+            self.firewall.cut_link(from, to, status_ports);
+        }
+    }
+
+    fn check_link(&mut self, ends: &[End], paths: &[[End; 2]]) {
+        self.cut(paths);
+        let (began, mut pause) = (Instant::now(), Duration::ZERO);
+        while began.elapsed() < RECOVERY + OBSERVATION {
+            let gap = self.await_service();
+            if gap > Duration::from_secs(1) {
+                pause = began.elapsed();
+                assert!(pause < RECOVERY, "{paths:?}: no service for {gap:?}, until {pause:?}");
+            }
+        }
+        self.await_report(paths[0]);
+        let mut failovers = Vec::new();
+        for &end in ends {
+            self.await_stoppable(paths[0]);
+            if self.can_stop(end) {
+                failovers.push((end, self.survive_stop(end).as_millis()));
+            }
+        }
+        self.shards.say(&format!(
+            "{paths:?}: served after {} ms; the allowed stops took these ms: {failovers:?}",
+            pause.as_millis()
+        ));
+        assert!(failovers.iter().all(|&(_, ms)| ms < RECOVERY.as_millis()));
+        self.firewall.clear();
+    }
+
+    /// Returns how long it takes until each shard has acknowledged another transfer across shards.
+    fn await_service(&self) -> Duration {
+        let (began, began_us) = (Instant::now(), now_us());
+        self.shards.wait_for("both shards to serve", || {
+            let mut all = self.shards.iter();
+            all.all(|shard| shard.up().any(|it| it.get("last_served_us") > began_us)).then_some(())
+        });
+        began.elapsed()
+    }
+
+    fn await_report(&self, [a, b]: [End; 2]) {
+        let sentences = [(a, b), (b, a)].map(|(from, to)| {
+            let shard = if from.0 == to.0 { String::new() } else { format!(" of shard {}", to.0) };
+            format!("{} has no link to {}{shard}", self.name(from), self.name(to))
+        });
+        self.shards.wait_for("the status to name the link", || {
+            let output = self.shards.try_tool("status -f cluster.yml");
+            let text = String::from_utf8_lossy(&output.stderr);
+            let is_named = sentences.iter().any(|it| text.contains(it));
+            (output.status.code() == Some(3) && is_named).then_some(())
+        });
+        self.shards.wait_for("a metric to name the link", || {
+            let replicas = self.shards.iter().flat_map(|shard| shard.up());
+            let mut pages = replicas.filter_map(|it| it.page("/metrics"));
+            pages.any(|it| it.contains("mako_raft_link_missing{")).then_some(())
+        });
+    }
+
+    fn can_stop(&self, end: End) -> bool {
+        let arguments = format!("status -f shard.yml --can-stop {}", self.name(end));
+        self.shards[end.0].try_tool(0, &arguments).status.success()
+    }
+
+    fn await_stoppable(&self, link: [End; 2]) -> End {
+        self.shards.wait_for("the guard to allow stopping an end of the link", || {
+            link.into_iter().find(|&end| self.can_stop(end))
+        })
+    }
+
+    /// Kills a replica, and starts it again once the cluster serves without it.
+    fn survive_stop(&mut self, (shard, i): End) -> Duration {
+        self.shards[shard][i].kill();
+        let failover = self.await_service();
+        self.shards[shard].start(i);
+        failover
+    }
+}

@@ -1,0 +1,105 @@
+//! Data directories that return from old copies, and snapshots that cannot be used.
+
+use std::time::Instant;
+
+use crate::shard::{Plan, Shard, MIB};
+
+cases! {
+    a_replica_that_contradicts_a_restored_majority_stays_out,
+    replicas_whose_host_rejects_their_snapshots_replay_after_a_restart,
+    a_host_that_rejects_every_snapshot_causes_few_saves,
+    a_restore_names_the_level_that_its_backup_needs,
+}
+
+#[track_caller]
+fn await_note(shard: &Shard, i: usize, text: &str) {
+    let note = format!("{}: {text}", shard[i].name());
+    shard.wait(&note, || shard.status().verdict().contains(&note));
+}
+
+fn a_replica_that_contradicts_a_restored_majority_stays_out(plan: Plan) {
+    let mut shard = plan.knobs("pause=1").start_compacted();
+    shard.stop_load();
+    shard.all().for_each(|i| shard[i].shut_down());
+    (0..2).for_each(|i| shard[i].copy_data_dir());
+    shard.all().for_each(|i| shard.start(i));
+    shard.start_load();
+    shard.await_compaction();
+    shard.stop_load();
+    shard[2].kill();
+    (0..2).for_each(|i| shard[i].roll_back());
+    (0..2).for_each(|i| shard.start(i));
+    shard.leader();
+
+    // The second start has only its data directory to tell it.
+    for _ in 0..2 {
+        shard.start(2);
+        let has_conflict = || shard.try_tool(0, "status -f shard.yml").status.code() == Some(4);
+        shard.wait("exit status 4", has_conflict);
+        let text = shard.tool(0, "status -f shard.yml", 4);
+        assert!(
+            text.contains("which p2 has committed") && !text.contains("p2 is catching"),
+            "{text}"
+        );
+        assert_ne!(shard[2].page("/ready").unwrap(), "ok\n");
+        shard[2].kill();
+    }
+    shard.start(2);
+    shard.start_load();
+    shard.await_commits(8 * MIB);
+    shard[2].wipe();
+    shard.start(2);
+    shard.await_status();
+    shard.restart_all();
+    shard.converge();
+}
+
+fn replicas_whose_host_rejects_their_snapshots_replay_after_a_restart(plan: Plan) {
+    let mut shard = plan.knobs("pause=1").unset(&["log_disk_bytes", "on_step_down"]).start();
+    // A restart replays a shorter Raft log anyway.
+    shard.await_commits(4 * MIB);
+    let logs = shard.converge();
+    for i in shard.all() {
+        shard.tool(i, &format!("snapshot -f shard.yml -P {}", shard[i].name()), 0);
+    }
+    shard.all().for_each(|i| shard[i].kill());
+    shard.set_knobs("fail_loads=1");
+    shard.all().for_each(|i| shard.start(i));
+    shard.all().for_each(|i| await_note(&shard, i, "the host cannot load the stored snapshot"));
+    shard.all().for_each(|i| shard[i].shut_down());
+    shard.all().for_each(|i| shard.start(i));
+    assert_eq!(shard.converge(), logs);
+}
+
+fn a_host_that_rejects_every_snapshot_causes_few_saves(plan: Plan) {
+    let mut shard = plan.set("log_disk_bytes", "64MiB").set("log_memory_bytes", "4MiB").start();
+    shard.set_knobs("log_bytes=65536");
+    shard.await_compaction();
+    shard.set_knobs("log_bytes=100");
+    let [_, sick, _] = shard.roles();
+    shard[sick].wipe();
+    shard.start_with(sick, "fail_loads=1");
+    await_note(&shard, sick, "the host keeps rejecting");
+    let (before, began) = (shard.total("saves"), Instant::now());
+    shard.assert_stays("few saves", || {
+        shard.total("saves") - before <= 2 + began.elapsed().as_secs()
+    });
+    shard[sick].tell("fail_loads=0");
+    shard.converge();
+}
+
+fn a_restore_names_the_level_that_its_backup_needs(plan: Plan) {
+    let plan = plan.replicas(1).rate(20).unset(&["log_disk_bytes"]);
+    let shard = plan.set("compression", "lz4").start();
+    shard.wait("level 9", || shard[0].part(|it| it.replica).level >= Some(9));
+    shard.await_commits(MIB);
+    shard.tool(0, "backup -f shard.yml -o backup", 0);
+    let restore = |level| {
+        let mut command = shard.tool_command(0, "restore -f shard.yml -P localhost -r new backup");
+        command.env("MAKO_RAFT_LEVEL_MAX", level).output().unwrap()
+    };
+    let refusal = restore("8");
+    assert!(String::from_utf8_lossy(&refusal.stderr).contains("needs level 9"), "{refusal:?}");
+    assert!(!refusal.status.success() && !shard.path("new").exists());
+    assert!(restore("9").status.success());
+}

@@ -1,0 +1,136 @@
+//! Observes this replica's links, reports them, and moves leadership to where they work.
+
+use super::Replica;
+use crate::ids::ProcessId;
+use crate::replica::cluster::{Move, Reach};
+use crate::replica::config::STANDING_MS;
+use crate::replica::membership::peers::{Peer, Peers};
+use crate::replica::output::Severity;
+use crate::types::cluster::Heartbeat;
+use crate::types::message::LinkReport;
+
+/// A link is missing after this many standings or heartbeats have failed to arrive.
+const SILENT_INTERVALS: u64 = 4;
+
+impl Replica {
+    /// Takes a heartbeat of the voter `from` of another shard.
+    pub fn cluster_heartbeat(&mut self, shard: u16, from: String, heartbeat: Heartbeat) {
+        self.shard_links.receive(shard, from, heartbeat, self.clock.moment());
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn tick_link_report(&mut self) {
+        let silence_ms = (SILENT_INTERVALS * STANDING_MS).max(self.election_timeout.ms());
+        let (now, report) = (self.now(), &mut self.link_report);
+        let is_heard = |(_, it): &(ProcessId, &Peer)| {
+            it.heard.is_some_and(|at| now.millis_since(at) < silence_ms)
+        };
+        let heard = || self.peers.connected().filter(is_heard).map(|(process, _)| process);
+        let mut has_changed = !heard().eq(report.heard.iter().copied());
+        if has_changed {
+            report.heard = heard().collect();
+        }
+        if !self.shard_links.is_empty() && self.view().may_vote() && !self.is_excluded() {
+            if self.shard_links.tick(silence_ms, now) {
+                let shards = self.shard_links.reach(&self.shard_member(self.config.me).name);
+                has_changed |= shards != self.link_report.shards;
+                self.link_report.shards = shards;
+            }
+            self.send_heartbeats();
+            self.tick_relocation();
+        }
+        if has_changed {
+            self.announce_observations();
+        }
+    }
+
+    fn send_heartbeats(&mut self) {
+        let name = |process| self.shard_member(process).name;
+        let own = Heartbeat {
+            term: self.node().map_or(0, |it| it.term().0),
+            leader: self.leader_process().map(name),
+            voters: self.config.voters.iter().copied().map(name).collect(),
+            hears: None,
+        };
+        let due = self.shard_links.take_due(own, self.now());
+        self.out.cluster_heartbeats.extend(due);
+    }
+
+    fn tick_relocation(&mut self) {
+        let now = self.now();
+        let others = voters_heard(&self.link_report, &self.peers, &self.config.voters);
+        self.relocation.observe(&self.link_report, &others, now);
+        let due = self.relocation.is_cut_off(now).then(|| self.due_move(&others)).flatten();
+        if let (true, Some(Move { to, shard })) = (self.relocation.set_pending(due), due) {
+            let text = format!(
+                "this leader has no link to the leader of shard {shard}, so it passes leadership \
+                 to {to}; check the network between them"
+            );
+            self.warn("relocation", text);
+        }
+    }
+
+    fn due_move(&self, others: &[Reach]) -> Option<Move> {
+        let (followers, cluster, now) = (self.followers()?, self.cluster.as_deref()?, self.now());
+        let (assessment, lineage) = (followers.assessment(), self.lineage_id()?);
+        let can_take_over = |&(process, links): &Reach| {
+            let is_able = |peer: &Peer| {
+                peer.report.is_some_and(|it| !it.lost_accepted)
+                    && peer.member_in(lineage).is_some_and(|it| !self.transfer.must_wait(it, now))
+            };
+            assessment.counts(process)
+                && self.hears_quorum(links, assessment.quorum)
+                && self.peers.get(process).is_some_and(is_able)
+        };
+        let mut candidates: Vec<Reach> = others.iter().copied().filter(can_take_over).collect();
+        candidates.sort_by_key(|&(it, _)| self.is_drained(it) || self.registry.is_leaving(it));
+        let (own, led_ms) =
+            ((cluster.place().shard, &self.link_report), followers.leading.led_ms(now));
+        self.relocation.choose(own, &candidates, |it| cluster.runs_with(it, now), (led_ms, now))
+    }
+
+    fn hears_quorum(&self, links: &LinkReport, quorum: usize) -> bool {
+        1 + links.heard.iter().filter(|it| self.config.voters.contains(it)).count() >= quorum
+    }
+
+    /// Whether `voter` could lead together with the voters of its name in the other shards.
+    pub(super) fn reaches_own_region(&self, voter: ProcessId, name: &str, quorum: usize) -> bool {
+        let links = match self.peers.get(voter) {
+            Some(peer) => peer.observations().map(|it| &it.links),
+            None => self.shares_observations().then_some(&self.link_report),
+        };
+        links.is_none_or(|links| {
+            let is_linked = |shard| links.is_linked_to(shard, Some(name));
+            self.hears_quorum(links, quorum) && links.shards.iter().all(|it| is_linked(it.shard))
+        })
+    }
+
+    /// Called on each tick of a member.
+    pub(super) fn tick_setbacks(&mut self) {
+        let is_leaving = |it: ProcessId| {
+            let is_stopping = self.peers.get(it).map_or(self.view().is_leaving, Peer::is_leaving);
+            is_stopping || self.is_drained(it) || self.registry.is_leaving(it)
+        };
+        if self.setbacks.on_trial().is_some_and(is_leaving) {
+            self.setbacks.end_trial();
+        }
+        let (Some(leader), now) = (self.leader_process(), self.now()) else { return };
+        let is_preferred =
+            self.cluster_epoch().is_none() && self.transfer_requests.preferred() == Some(leader);
+        if let Some((failed, ms)) = self.setbacks.observe_leader(leader, is_preferred, now) {
+            let text = format!(
+                "{failed} has again lost leadership soon after it was given it, so leadership \
+                 does not return there for {} s; check its machine and its network, or override \
+                 this with mako-raft transfer",
+                ms / 1_000
+            );
+            self.log(Severity::Warning, text);
+        }
+    }
+}
+
+/// The other voters that this one hears, and that report their links.
+fn voters_heard<'a>(own: &LinkReport, peers: &'a Peers, voters: &[ProcessId]) -> Vec<Reach<'a>> {
+    let heard = own.heard.iter().filter(|it| voters.contains(it));
+    heard.filter_map(|&it| Some((it, &peers.get(it)?.observations()?.links))).collect()
+}

@@ -1,0 +1,201 @@
+//! What tells two histories of one lineage apart.
+//!
+//! A majority that returns from old copies of its directories reuses indexes, and even terms. Two
+//! histories can differ only in where a term ends, or only in who led it, so replicas compare both.
+//! Everything here is committed, so any disagreement proves that committed entries were lost.
+
+use std::fmt;
+use std::str::FromStr;
+
+use bytes::{BufMut as _, BytesMut};
+
+use crate::types::checksum::crc32c;
+use crate::types::ids::{LogIndex, Term};
+use crate::types::reader::{Malformed, Reader};
+
+/// A standing with this many terms still fits into one packet.
+pub const TERMS_MAX: usize = 40;
+const TERM_BYTES: usize = 8 + 8 + 4;
+
+/// The beginning of a term in the committed log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TermStart {
+    /// The term.
+    pub term: Term,
+    /// Its first entry.
+    pub first: LogIndex,
+    /// The [tag](crate::ids::RunId::tag) of its leader's incarnation, or 0 if that is not known.
+    pub leader: u32,
+}
+
+impl TermStart {
+    /// The entry that differs if another history has an entry of `term` at `index`.
+    pub fn contradiction(&self, (term, index): (Term, LogIndex)) -> Option<LogIndex> {
+        ((index < self.first) != (term < self.term)).then(|| index.min(self.first))
+    }
+}
+
+/// The latest terms of a committed log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TermTable {
+    /// In ascending order. Some may be missing, for example those that an earlier release has seen.
+    pub terms: Vec<TermStart>,
+    /// The last entry that is known to be committed.
+    pub commit: (Term, LogIndex),
+}
+
+impl TermTable {
+    /// The first entry at which the two histories are known to differ.
+    pub fn contradiction(&self, other: &Self) -> Option<LogIndex> {
+        [(self, other), (other, self)].into_iter().filter_map(|(a, b)| a.excludes(b)).min()
+    }
+
+    fn excludes(&self, other: &Self) -> Option<LogIndex> {
+        let entries = other.terms.iter().map(|it| (it.term, it.first)).chain([other.commit]);
+        let misplaced = entries.filter_map(|entry| self.excludes_entry(entry));
+        let has_other_leader = |ours: &&TermStart| {
+            let differs = |theirs: &TermStart| ![0, ours.leader].contains(&theirs.leader);
+            ours.leader != 0 && other.terms.iter().any(|it| it.term == ours.term && differs(it))
+        };
+        misplaced.chain(self.terms.iter().find(has_other_leader).map(|it| it.first)).min()
+    }
+
+    /// The entry that differs if another history has an entry of `term` at `index`.
+    pub fn excludes_entry(&self, (term, index): (Term, LogIndex)) -> Option<LogIndex> {
+        let (last_term, last) = self.commit;
+        let is_misplaced = index <= last && term > last_term || index >= last && term < last_term;
+        let by_terms = self.terms.iter().filter_map(|it| it.contradiction((term, index)));
+        by_terms.chain(is_misplaced.then(|| index.min(last))).min()
+    }
+
+    pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
+        out.put_u64_le(self.commit.0 .0);
+        out.put_u64_le(self.commit.1 .0);
+        out.put_u32_le(self.terms.len() as u32);
+        for start in &self.terms {
+            out.put_u64_le(start.term.0);
+            out.put_u64_le(start.first.0);
+            out.put_u32_le(start.leader);
+        }
+    }
+
+    pub(in crate::types) fn decode(rest: &mut Reader) -> Result<Self, Malformed> {
+        let commit = (Term(rest.u64()?), LogIndex(rest.u64()?));
+        let terms = rest.list(TERM_BYTES, |it| {
+            Ok(TermStart { term: Term(it.u64()?), first: LogIndex(it.u64()?), leader: it.u32()? })
+        })?;
+        is_table(&terms).then_some(Self { terms, commit }).ok_or("an impossible table of terms")
+    }
+}
+
+fn is_table(terms: &[TermStart]) -> bool {
+    terms.len() <= TERMS_MAX && terms.is_sorted_by(|a, b| a.term < b.term && a.first < b.first)
+}
+
+/// What a data directory holds about its history besides the Raft log. Earlier releases ignore it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HistoryRecord {
+    /// The record is void if the Raft log belongs to another lineage.
+    pub lineage: u64,
+    /// See [`TermTable::terms`].
+    pub terms: Vec<TermStart>,
+    /// A leader's committed history has differed from this one at this entry.
+    pub contradicted_at: Option<LogIndex>,
+    /// The host has rejected the last snapshot that it was given, so a restart prefers a replay.
+    pub has_failed_load: bool,
+}
+
+impl HistoryRecord {
+    /// The name of the record's file in a data directory.
+    pub const FILE_NAME: &str = "HISTORY";
+}
+
+impl fmt::Display for HistoryRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut text = format!("lineage {:016x}\n", self.lineage);
+        for TermStart { term, first, leader } in &self.terms {
+            text += &format!("term {term} first {first} leader {leader:08x}\n");
+        }
+        text.extend(self.contradicted_at.map(|index| format!("contradicted_at {index}\n")));
+        text.extend(self.has_failed_load.then_some("failed_load\n"));
+        writeln!(f, "{text}crc32c {:08x}", crc32c(text.as_bytes()))
+    }
+}
+
+impl FromStr for HistoryRecord {
+    type Err = String;
+
+    /// Unknown lines are ignored, so that a later release can add some.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (body, checksum) = text.rsplit_once("crc32c ").ok_or("it has no checksum")?;
+        if u32::from_str_radix(checksum.trim_end(), 16) != Ok(crc32c(body.as_bytes())) {
+            return Err("its checksum is wrong".to_owned());
+        }
+        let number = |digits: &str, radix: u32| {
+            u64::from_str_radix(digits, radix).map_err(|_| format!("{digits:?} is not a number"))
+        };
+        let mut record = Self::default();
+        for line in body.lines() {
+            match line.split(' ').collect::<Vec<_>>()[..] {
+                ["lineage", id] => record.lineage = number(id, 16)?,
+                ["term", term, "first", first, "leader", leader] => record.terms.push(TermStart {
+                    term: Term(number(term, 10)?),
+                    first: LogIndex(number(first, 10)?),
+                    leader: number(leader, 16)? as u32,
+                }),
+                ["contradicted_at", index] => {
+                    record.contradicted_at = Some(LogIndex(number(index, 10)?));
+                }
+                ["failed_load"] => record.has_failed_load = true,
+                _ => {}
+            }
+        }
+        is_table(&record.terms).then_some(record).ok_or_else(|| "its terms are out of order".into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(terms: &[(u64, u64, u32)], commit: u64) -> TermTable {
+        let start =
+            |&(term, first, leader)| TermStart { term: Term(term), first: LogIndex(first), leader };
+        let terms: Vec<TermStart> = terms.iter().map(start).collect();
+        TermTable { commit: (terms.last().map_or(Term(0), |it| it.term), LogIndex(commit)), terms }
+    }
+
+    #[test]
+    fn histories_differ_in_the_end_of_a_term_or_in_its_leader() {
+        let restored = table(&[(1, 1, 7), (2, 401, 8)], 900);
+        let cases = [
+            (table(&[], 0), None),
+            (table(&[(1, 1, 7)], 400), None),
+            (table(&[(2, 401, 0)], 500), None),
+            (table(&[(1, 1, 0), (5, 901, 9)], 950), None),
+            (table(&[(1, 1, 7)], 800), Some(401)),
+            (table(&[(1, 1, 7), (2, 600, 0)], 800), Some(401)),
+            (table(&[(1, 1, 7), (2, 401, 9)], 800), Some(401)),
+            (table(&[(1, 1, 7), (3, 700, 9)], 800), Some(700)),
+        ];
+        for (other, expected) in cases {
+            let found = [restored.contradiction(&other), other.contradiction(&restored)];
+            assert_eq!(found, [expected.map(LogIndex); 2], "{other:?}");
+        }
+    }
+
+    #[test]
+    fn a_record_is_read_back_unless_it_is_damaged() {
+        let record = HistoryRecord {
+            lineage: 0xab,
+            terms: table(&[(1, 1, 0), (4, 20, u32::MAX)], 30).terms,
+            contradicted_at: Some(LogIndex(25)),
+            has_failed_load: true,
+        };
+        let text = record.to_string();
+        assert_eq!(text.parse(), Ok(record));
+        for damaged in [&text.replace("first 20", "first 21"), &text[..text.len() / 2], ""] {
+            assert!(damaged.parse::<HistoryRecord>().is_err(), "{damaged}");
+        }
+    }
+}
