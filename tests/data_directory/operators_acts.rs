@@ -94,13 +94,10 @@ fn a_data_directory_that_is_deleted_or_replaced_stops_the_replica() {
     // A copy in its place has everything of now and nothing of what comes: from then on it is an
     // old backup.
     let shard = lead_durably(&directory);
-    let copied = Command::new("cp")
-        .arg("-r")
-        .arg(&directory)
-        .arg(place.path().join("copy"))
-        .status()
-        .unwrap();
-    assert!(copied.success());
+    // The files beside the Raft log are renamed into place meanwhile, which makes `cp` fail.
+    let copy =
+        || Command::new("cp").arg("-rT").arg(&directory).arg(place.path().join("copy")).status();
+    assert!((0..10).any(|_| copy().unwrap().success()));
     std::fs::rename(&directory, place.path().join("original")).unwrap();
     std::fs::rename(place.path().join("copy"), &directory).unwrap();
     assert_stopped_for_its_directory(&shard, "META is");

@@ -123,8 +123,10 @@ fn a_quiet_shard_wakes_for_heartbeats_only_and_campaigns_no_later_for_it() {
     let woken = cluster.run_asleep_ms(10_000);
     let heartbeats = 10_000 / Timing::default().heartbeat_ms;
     assert!((heartbeats - 1..=heartbeats + 1).contains(&woken[&0]), "the leader: {woken:?}");
+    // Each follower also sends a standing twice a second, and receives that of the other.
+    let standings = 2 * 20;
     assert!(
-        (1..3).all(|p| woken.get(&p).is_none_or(|&n| n <= heartbeats)),
+        (1..3).all(|p| woken.get(&p).is_none_or(|&n| n <= heartbeats + standings)),
         "the followers: {woken:?}"
     );
     assert_eq!(cluster.hosts[&0].replica.status().term, term, "nobody missed a heartbeat");
