@@ -47,7 +47,7 @@ pub enum BackupStage {
     Ready,
 }
 
-/// Who takes part in the sender's epoch. Incarnations are given by their [tags](crate::ids::RunId::tag).
+/// The incarnations of the leaders in the sender's epoch, given by their [tags](crate::ids::RunId::tag).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Incarnations {
     /// The sender.
