@@ -81,8 +81,11 @@ fn a_host_that_rejects_every_snapshot_causes_few_saves(plan: Plan) {
     shard.start_with(sick, "fail_loads=1");
     await_note(&shard, sick, "the host keeps rejecting");
     let (before, began) = (shard.total("saves"), Instant::now());
+    // Each failed load causes one save. One may be running now and one may be due. The delay before
+    // the next is at least 400 ms, and doubles from there.
     shard.assert_stays("few saves", || {
-        shard.total("saves") - before <= 2 + began.elapsed().as_secs()
+        let saves = shard.total("saves") - before;
+        saves <= 2 + u64::from((1 + began.elapsed().as_millis() / 400).ilog2())
     });
     shard[sick].tell("fail_loads=0");
     shard.converge();
