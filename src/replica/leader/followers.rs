@@ -88,15 +88,22 @@ impl Followers<'_> {
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
             Some(report) => report.delivered.max(backlogged).min(matched),
         };
-        let silence_ms =
-            self.view.config.timing.slow_member_ms + self.leading.led_ms(self.view.now);
+        let timing = &self.view.config.timing;
+        let silence_ms = timing.slow_member_ms + self.leading.led_ms(self.view.now);
+        let stopped_ms = peer.progress.stopped_ms(self.view.now);
+        let has_stopped = stopped_ms >= self.view.election_ms;
+        // Its link or its disk has failed, although it answers heartbeats.
+        let takes_nothing = stopped_ms >= timing.absent_ms.max(timing.slow_member_ms)
+            && !report.and_then(|it| it.health).is_some_and(|it| it.has_stuck_callbacks);
         Some(Standpoint {
             member: member.id,
             has,
             matched,
-            is_awaited: peer.was_heard_as(member, self.view.now, self.view.config.timing.absent_ms),
-            votes: self.view.config.voters.contains(&member.process),
-            has_stopped: peer.progress.stopped_ms(self.view.now) >= self.view.election_ms,
+            is_awaited: peer.was_heard_as(member, self.view.now, timing.absent_ms)
+                && !takes_nothing,
+            is_dispensable: !self.view.config.voters.contains(&member.process)
+                || is_witness && has_stopped,
+            has_stopped,
             // Below that level it could never be given a log start.
             was_gone_before: node.level() >= Level::LOG_STARTS
                 && peer.run.is_none()
@@ -115,16 +122,14 @@ impl Followers<'_> {
 
     /// The followers that have been heard recently and lack entries up to `index`.
     pub fn lacking(&self, index: LogIndex) -> Vec<Laggard> {
+        let (timing, now) = (&self.view.config.timing, self.view.now);
         let laggard = |other: Standpoint| {
-            let process = self.node.members().get(other.member.get())?.process;
-            let stopped_ms = self.view.peers.get(process)?.progress.stopped_ms(self.view.now);
-            let has_stopped = stopped_ms >= self.view.config.timing.slow_member_ms;
-            let matched = self.node.matched(other.member);
-            (other.is_awaited && matched < index).then_some(Laggard {
-                process,
-                matched,
-                has_stopped,
-            })
+            let member = self.node.members().get(other.member.get())?;
+            let (process, matched) = (member.process, other.matched);
+            let peer = self.view.peers.get(process)?;
+            let has_stopped = peer.progress.stopped_ms(now) >= timing.slow_member_ms;
+            let lacks = peer.was_heard_as(member, now, timing.absent_ms) && matched < index;
+            lacks.then_some(Laggard { process, matched, has_stopped })
         };
         self.standpoints().into_iter().filter_map(laggard).collect()
     }

@@ -115,8 +115,9 @@ impl Leading {
         let (lineage, last, commit) = (node.lineage().id, node.last_index(), node.commit_index());
         for member in node.configured_members() {
             let Some(peer) = peers.get_mut(member.process) else { continue };
-            // During a replacement, a process has two members.
-            if peer.member_in(lineage) == Some(member.id) {
+            // During a replacement, a process has two members. A newcomer names its member only
+            // once that is on its disk.
+            if peer.member_in(lineage) == Some(member.id) || peer.run == Some(member.run) {
                 let matched = node.matched(member.id);
                 let keeps_up = matched >= self.first_index && self.keeps_up(matched);
                 let delivered = peer.report.map(|report| report.delivered);

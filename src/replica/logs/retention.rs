@@ -29,8 +29,8 @@ pub struct Standpoint {
     pub matched: LogIndex,
     /// It may still come for the rest: it was heard a while ago at most, and did not end since.
     pub is_awaited: bool,
-    /// Its process is a voter. A learner's database can never take over, so it is never indispensable.
-    pub votes: bool,
+    /// It has no database that could take over, and is not getting one: it is a learner, or a witness that has stopped.
+    pub is_dispensable: bool,
     /// It lacks entries, and has acknowledged none for an election timeout.
     pub has_stopped: bool,
     /// It had been silent for `raft.slow_member_ms` when this leader was elected, and still is.
@@ -151,9 +151,9 @@ impl Retention {
         complete.sort_unstable_by(|a, b| b.cmp(a));
         let without_it =
             complete.get(rule.companions.max(1) - 1).copied().filter(|&has| has > slowest.has);
-        let voters_have = others.iter().filter(|other| other.votes && other.is_awaited && is_served(other)).map(|other| other.has);
-        let without_learner = Some(voters_have.fold(own_delivered, Ord::min)).filter(|&has| !slowest.votes && has > slowest.has);
-        let without_it = without_learner.or(without_it);
+        let voters_have = others.iter().filter(|other| !other.is_dispensable && other.is_awaited && is_served(other)).map(|other| other.has);
+        let without_dispensable = Some(voters_have.fold(own_delivered, Ord::min)).filter(|&has| slowest.is_dispensable && has > slowest.has);
+        let without_it = without_dispensable.or(without_it);
         let has_kept_going = |had: LogIndex| slowest.is_close_behind && slowest.has > had;
         let before = self.holding.and_then(|before| before.full_since);
         let before = before.filter(|&(_, had)| !has_kept_going(had));
@@ -180,7 +180,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, votes: true, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, is_dispensable: false, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn a_learner_is_given_up_even_by_a_lone_voter() {
-        let (mut r, learner) = (Retention::default(), [Standpoint { votes: false, could_lead: false, ..at(2, 10) }]);
+        let (mut r, learner) = (Retention::default(), [Standpoint { is_dispensable: true, could_lead: false, ..at(2, 10) }]);
         assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, RULE, ms(0)), None);
         assert_eq!(r.decide(LogIndex(50), &learner, WHOLE, true, RULE, ms(1_000)), MemberId::new(2));
         assert_eq!(r.droppable(), LogIndex(50));
