@@ -33,6 +33,8 @@ pub struct Election {
     /// The commit index at which this member last left an election to a better one. It does so
     /// again only after another commit. Terms would not do: failed campaigns raise them for ever.
     deferred_at: Option<LogIndex>,
+    /// The last term in which a leader has told this member to take over.
+    called_in: Option<Term>,
     /// The timer must be checked at the next poll.
     is_check_due: bool,
 }
@@ -45,6 +47,7 @@ impl Election {
             new_follower: Some(NewFollower { waits_until, bootstrapped: false }),
             candidate: None,
             deferred_at: None,
+            called_in: None,
             is_check_due: false,
         }
     }
@@ -71,6 +74,16 @@ impl Election {
 
     pub fn tick(&mut self) {
         self.is_check_due = true;
+    }
+
+    /// The leader of `term` transfers leadership to this member.
+    pub fn called(&mut self, term: Term) {
+        self.called_in = Some(term);
+    }
+
+    /// Whether a transfer to this member has begun `term`.
+    pub fn is_transfer(&self, term: Term) -> bool {
+        self.called_in.is_some_and(|it| it.0.checked_add(1) == Some(term.0))
     }
 
     /// A leader is known, which may be this member.

@@ -155,6 +155,8 @@ impl Host {
     /// This member has become the Raft leader of a new term.
     pub fn elected(&mut self) {
         self.stops.forget_takeover();
+        // Whether the last clean database must be saved first has to be known before the announcement.
+        self.out.push(Action::PollSnapshots);
     }
 
     /// Follows the Raft role. The host of a leader may have to step down nevertheless, also while

@@ -304,7 +304,10 @@ impl Replica {
                 !self.on_vote_request(&message)
             }
             MessageType::MsgAppend => !message.entries.is_empty() && self.discards_appends(),
-            MessageType::MsgTimeoutNow => self.impediments().ignores_transfer(),
+            MessageType::MsgTimeoutNow => {
+                self.election.called(Term(message.term));
+                self.impediments().ignores_transfer()
+            }
             _ => false,
         };
         if self.links.is_suspected()

@@ -169,6 +169,8 @@ impl Replica {
             round_trip_ms: self.peers.round_trip_ms(),
             leader,
             is_about_to_lead: self.leads() && impediments.is_about_to_lead(),
+            has_deposed: self.leads()
+                && node.is_some_and(|it| !self.election.is_transfer(it.term())),
             is_leader_witness: leader
                 .and_then(|it| self.peers.get(it)?.standing.as_ref())
                 .is_some_and(|it| it.is_witness),

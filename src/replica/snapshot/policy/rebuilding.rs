@@ -31,7 +31,9 @@ impl Policy<'_> {
         // A leader that has paused for a transfer is speculative until it has stepped down.
         let is_source = |its: &Advert| {
             its.database == DatabaseState::Clean
-                || its.database == DatabaseState::Speculative && its.need.is_none()
+                || its.database == DatabaseState::Speculative
+                    && its.need.is_none()
+                    && !view.has_deposed
                 || its.snapshot.is_some_and(|id| id.index >= self.sources.entries_after(view))
         };
         // A whole Raft log rebuilds a process that starts, but not one that has diverged.
