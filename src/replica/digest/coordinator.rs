@@ -76,6 +76,11 @@ impl Checks {
         }
     }
 
+    /// Whether this leader has received the request before.
+    pub fn knows_request(&self, from: ProcessId, id: u64) -> bool {
+        self.scheduler.knows(from, id)
+    }
+
     pub fn request(&mut self, id: u64, view: &View) -> CheckProgress {
         self.requests.repeat(id, self.participant.is_active(), view, &mut self.out)
     }

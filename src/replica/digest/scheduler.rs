@@ -69,6 +69,10 @@ impl Scheduler {
         self.counters
     }
 
+    pub fn knows(&self, from: ProcessId, id: u64) -> bool {
+        self.requests.contains_key(&(from, id))
+    }
+
     pub fn requested(&mut self, from: ProcessId, id: u64, view: &View) -> CheckProgress {
         if let Some(reason) = view.refusal {
             return CheckProgress::Failed(reason.to_owned());

@@ -44,6 +44,8 @@ pub struct Host {
     stepped_down_at: Option<Time>,
     /// The cluster epoch of this leadership, unless the other shards do not execute it yet.
     epoch: Option<u64>,
+    /// The last cluster epoch for whose seal the host was to pause.
+    sealing: Option<u64>,
     changes: Changes,
     is_first_leader: bool,
     /// What the notifier has been told.
@@ -423,6 +425,11 @@ impl Host {
         self.pause.poll(is_wanted, view.moment)
     }
 
+    /// An operator's request does not wait out the delay after a late commit.
+    pub fn retry_pause(&mut self) {
+        self.pause.retry();
+    }
+
     /// Completes a pause once its stop is committed. A host that has stepped down does not wait.
     pub fn complete_pause(&mut self, view: &View) {
         if self.pause.awaits_clean_stop()
@@ -539,7 +546,12 @@ impl Host {
 
     /// The epoch should end with a seal, for which the host must pause.
     pub fn prepare_seal(&mut self, view: &View) {
-        if view.epoch().is_some() && self.pause.has_failed(view.moment) {
+        // A late commit in an earlier pause is no reason to drop transactions now.
+        let epoch = view.epoch().map(|it| it.opening.epoch);
+        if std::mem::replace(&mut self.sealing, epoch) != epoch {
+            self.pause.retry();
+        }
+        if epoch.is_some() && self.pause.has_failed(view.moment) {
             self.interrupt_epoch("the host has not stopped within raft.pause_timeout_ms", view);
         } else if !self.pause.is_active() {
             self.out.push(Action::PollSnapshots);

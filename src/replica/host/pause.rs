@@ -27,6 +27,8 @@ pub struct Pause {
     id: PauseId,
     stage: Stage,
     backoff: Backoff,
+    /// In the pause that failed last, the host stopped in time and only the commit was late.
+    was_commit_late: bool,
 }
 
 impl Pause {
@@ -86,11 +88,17 @@ impl Pause {
             Stage::Requested(since) | Stage::Committing(since)
                 if now.millis_since(since) >= self.timeout_ms =>
             {
+                self.was_commit_late = self.awaits_clean_stop();
                 self.end();
                 let delay_ms = self.backoff.fail(now, Cost::Pause(self.timeout_ms));
+                let cause = if self.was_commit_late {
+                    "the host paused, but its last transactions were not acknowledged"
+                } else {
+                    "the pause callback did not return"
+                };
                 return Some(format!(
-                    "the pause callback did not return within {} ms (raft.pause_timeout_ms); \
-                     cancelled the leadership transfer or save, retrying in {delay_ms} ms",
+                    "{cause} within {} ms (raft.pause_timeout_ms); cancelled the leadership \
+                     transfer or save, retrying in {delay_ms} ms",
                     self.timeout_ms
                 ));
             }
@@ -98,6 +106,13 @@ impl Pause {
             _ => {}
         }
         None
+    }
+
+    /// Allows one pause at once, unless the host was the cause of the last failure.
+    pub(super) fn retry(&mut self) {
+        if self.was_commit_late {
+            self.backoff.skip_delay();
+        }
     }
 
     pub(super) fn end(&mut self) {
@@ -130,7 +145,7 @@ impl Pause {
         match self.stage {
             _ if id != self.id => {}
             Stage::Requested(_) => {
-                self.stage = Stage::Running;
+                (self.stage, self.was_commit_late) = (Stage::Running, false);
                 self.backoff.fail(now, Cost::None);
             }
             Stage::Cancelled => self.stage = Stage::Running,

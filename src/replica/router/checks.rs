@@ -22,7 +22,14 @@ impl Replica {
     /// check is cancelled if the calls stop for a few seconds.
     pub fn check(&mut self, id: u64) -> CheckProgress {
         self.clock.mark_active();
+        self.note_check_request(self.config.me, id);
         self.with_checks(|checks, view| checks.request(id, view))
+    }
+
+    fn note_check_request(&mut self, from: ProcessId, id: u64) {
+        if !self.checks.knows_request(from, id) {
+            self.host.retry_pause();
+        }
     }
 
     /// Reports the result of a [`DigestTask::Start`].
@@ -176,6 +183,9 @@ impl Replica {
         message: CheckMessage,
     ) {
         if self.lineage_id() == Some(lineage) && self.config.levels.know(Level::WATERMARK) {
+            if let CheckMessage::Request(id) = message {
+                self.note_check_request(from, id);
+            }
             self.with_checks(|checks, view| checks.receive(from, message, view));
         }
     }

@@ -61,6 +61,11 @@ impl Backoff {
         }
     }
 
+    /// Ends the delay. The next failure still lengthens it.
+    pub fn skip_delay(&mut self) {
+        self.not_before = Time::default();
+    }
+
     pub fn reset(&mut self) {
         *self = Self::default();
     }

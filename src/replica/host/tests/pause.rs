@@ -21,5 +21,21 @@ fn the_timeout_includes_the_clean_stop() {
     pause.poll(true, at(0));
     pause.returned(pause.current().unwrap(), true);
     assert!(pause.awaits_clean_stop() && !pause.is_paused());
-    assert!(pause.poll(true, at(100)).is_some() && !pause.is_active());
+    assert!(pause.poll(true, at(100)).is_some_and(|it| it.starts_with("the host paused")));
+    assert!(!pause.is_active());
+}
+
+#[test]
+fn only_a_late_commit_is_retried_at_once() {
+    for has_returned in [false, true] {
+        let mut pause = Pause::new(100);
+        pause.poll(true, at(0));
+        if has_returned {
+            pause.returned(pause.current().unwrap(), true);
+        }
+        pause.poll(true, at(100));
+        assert!(pause.has_timed_out(at(101)));
+        pause.retry();
+        assert_eq!(pause.has_timed_out(at(101)), !has_returned);
+    }
 }
