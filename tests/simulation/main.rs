@@ -9,6 +9,7 @@ mod careless;
 mod cluster;
 mod dropped_links;
 mod histories;
+mod lasting_faults;
 mod loaded_links;
 mod long_ways;
 mod profiles;

@@ -76,3 +76,14 @@ pub fn step_until(world: &mut World, step_us: u64, is_done: impl Fn(&World) -> b
     }
     (world.now() - began_us) / 1_000
 }
+
+/// In how many of the next seconds every shard acknowledges something.
+pub fn seconds_served(world: &mut World, seconds: usize) -> Result<usize, Violation> {
+    let mut served = 0;
+    for _ in 0..seconds {
+        let before: Vec<u64> = world.cx.shards.iter().map(|it| it.served_us).collect();
+        world.run_ms(1_000)?;
+        served += usize::from(world.cx.shards.iter().zip(before).all(|(it, us)| it.served_us > us));
+    }
+    Ok(served)
+}

@@ -3,7 +3,7 @@
 use mako_raft::replica::Replica;
 use mako_raft::types::members::Verdict;
 
-use crate::script::{bank, gathered, refuse_next_log, serving, status};
+use crate::script::{bank, gathered, refuse_next_log, seconds_served, serving, status};
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
@@ -21,17 +21,6 @@ fn healthy(plan: Plan) -> Result<World, Violation> {
     let mut world = serving(Plan { latency_us: (12_500, 25_000), ..plan })?;
     world.expect("a new shard is healthy", |it| is_zero(it, 0) && it.executing(0) == Some(0))?;
     Ok(world)
-}
-
-/// In how many of the next seconds every shard acknowledges something.
-fn seconds_served(world: &mut World, seconds: usize) -> Result<usize, Violation> {
-    let mut served = 0;
-    for _ in 0..seconds {
-        let before: Vec<u64> = world.cx.shards.iter().map(|it| it.served_us).collect();
-        world.run_ms(1_000)?;
-        served += usize::from(world.cx.shards.iter().zip(before).all(|(it, us)| it.served_us > us));
-    }
-    Ok(served)
 }
 
 #[test]

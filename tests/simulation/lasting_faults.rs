@@ -1,0 +1,103 @@
+//! A faulty member, or an earlier failure, must not cost the others their service or their data.
+
+use mako_raft::replica::output::Status;
+use mako_raft::types::digest::CheckVerdict;
+
+use crate::script::{bank, gathered, process, seconds_served, serving, status};
+use crate::sim::checks::recovery::bank::is_healthy;
+use crate::sim::checks::{Checked, Violation};
+use crate::sim::coverage::Count;
+use crate::sim::faults::links::{both_ways, fail};
+use crate::sim::host::bank::Activity;
+use crate::sim::operator;
+use crate::sim::plan::Feature::{Disks, SmallLog, Snapshots};
+use crate::sim::plan::Plan;
+use crate::sim::world::network::Loss;
+use crate::sim::world::World;
+
+/// A shard that has dropped the beginning of its Raft log, and keeps no entries for a snapshot.
+fn compacted(mut plan: Plan) -> Result<World, Violation> {
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (32 << 10, 16 << 10);
+    (plan.timing.absent_ms, plan.spill_bytes) = (2_000, 0);
+    let mut world = serving(plan)?;
+    world.run_ms(10_000)?;
+    assert!(world.executing(0) == Some(0) && process(&world, 0).status.first_in_memory.0 > 1);
+    Ok(world)
+}
+
+#[test]
+fn a_newcomer_whose_disk_hangs_does_not_keep_the_leader_from_compacting() -> Checked {
+    let mut world = compacted(bank(0, &[Disks, SmallLog]))?;
+    world.wipe(2);
+    world.machines[2].defects.is_disk_hung = true;
+    world.start(2);
+    world.run_ms(3_000)?;
+    let end = process(&world, 0).status.commit.0;
+    world.expect("the leader compacts", |it| process(it, 0).holdings.start > end)
+}
+
+#[test]
+fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
+    let plan = bank(0, &[SmallLog]);
+    let mut world = compacted(Plan { features: plan.features.without(Snapshots), ..plan })?;
+    world.kill(2, "crash");
+    world.start(2);
+    world.expect("a witness votes", |it| process(it, 2).votes())?;
+    world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 40)?, 40);
+    Ok(())
+}
+
+#[test]
+fn the_last_clean_database_is_saved_although_a_deposed_leader_has_not_diverged_yet() -> Checked {
+    for seed in 0..16 {
+        let mut world = compacted(bank(seed, &[SmallLog]))?;
+        let deposed = process(&world, 0).id;
+        world.freeze(deposed);
+        let successor = |it: &World| [1, 2].into_iter().find(|&id| process(it, id).is_executing());
+        world.expect("another replica executes", |it| successor(it).is_some())?;
+        world.run_ms(4_000)?;
+        let lost = successor(&world).expect("it still executes");
+        world.kill(lost, "crash");
+        // Without a refused log, the former leader diverges only once it sees its successor.
+        world.cx.has_load = false;
+        world.run_ms(200)?;
+        let last = 3 - lost;
+        world.thaw(deposed);
+        world.expect("the last follower executes", |it| it.executing(0) == Some(last))?;
+        let Status { snapshot, first_in_memory, .. } = status(&world, last);
+        let is_usable = snapshot.stored.is_some_and(|it| it.index.0 + 1 >= first_in_memory.0);
+        assert!(is_usable, "seed {seed}: {snapshot:?}");
+        world.start(lost);
+        world.await_within("every replica recovers", 30_000, |it| is_healthy(it))?;
+    }
+    Ok(())
+}
+
+/// The leader of shard 0 has paused for a check, and the other shard has released nothing in time.
+fn after_a_late_commit() -> Result<World, Violation> {
+    let mut world = gathered(0, &[Disks])?;
+    world.cx.shards[1].activities.fill(Activity::Stalled);
+    world.after(1_500_000, |it| it.cx.shards[1].activities.fill(Activity::Busy));
+    world.run_ms(300)?;
+    assert_eq!(operator::check(&mut world, 0, 5_000)?, Some(CheckVerdict::Incomplete));
+    Ok(world)
+}
+
+#[test]
+fn a_check_is_not_refused_because_the_commit_in_an_earlier_pause_was_late() -> Checked {
+    let mut world = after_a_late_commit()?;
+    assert_eq!(operator::check(&mut world, 0, 5_000)?, Some(CheckVerdict::Equal));
+    Ok(())
+}
+
+#[test]
+fn a_move_drops_nothing_because_the_commit_in_an_earlier_pause_was_late() -> Checked {
+    let mut world = after_a_late_commit()?;
+    let undone = world.count(Count::UndoneTransfers);
+    operator::prefer(&mut world, 0, Some(1));
+    world.expect("the leaders move", |it| it.executing(0) == Some(1))?;
+    assert_eq!(world.count(Count::UndoneTransfers), undone);
+    Ok(())
+}
