@@ -28,19 +28,27 @@ pub(super) fn check_floor(world: &mut World, id: LifeId) -> Checked {
 
 /// Runs whenever the status of `id` is new.
 pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
-    let (life, cx) = (&world.lives[id], &mut world.cx);
-    let Some(bank) = life.host.bank() else { return Ok(()) };
+    let (life, cx) = (&mut world.lives[id], &mut world.cx);
     if let Some(held) = &life.status.watermark {
         let (limits, fragment_bytes) = (&cx.plan.limits, cx.plan.load.fragment_bytes);
         let (memory_bytes, in_flight) =
             (limits.log_memory_bytes, limits.queue_bytes + 5 * fragment_bytes);
-        let holds = held.held_bytes <= 2 * memory_bytes + 3 * cx.plan.partitions * in_flight;
-        ensure(holds, "the memory of held logs is bounded", || {
+        let usual = 2 * memory_bytes + 3 * cx.plan.partitions * in_flight;
+        // A replica that catches up applies a whole pass of entries, whose size is not scaled down.
+        let (before, burst) = life.seen.held_bytes;
+        let burst = match held.held_bytes.saturating_sub(before) {
+            growth if growth > usual / 2 => (burst + growth).min(limits.committed_bytes as usize),
+            _ => burst.min(held.held_bytes),
+        };
+        life.seen.held_bytes = (held.held_bytes, burst);
+        ensure(held.held_bytes <= usual + burst, "the memory of held logs is bounded", || {
             format!("p{}: {held:?}", life.machine)
         })?;
         cx.count_if(held.spilled_bytes > 0, Count::Spilled);
         cx.count_if(held.held_bytes > memory_bytes / 4, Count::HeldFull);
     }
+    let life = &world.lives[id];
+    let Some(bank) = life.host.bank() else { return Ok(()) };
     let is_clean = life.status.snapshot.database == DatabaseState::Clean;
     if bank.has_undone() && is_clean && life.applier.database_user().is_none() {
         cx.count(Count::CleanAfterUndo);
@@ -94,7 +102,10 @@ pub fn is_wrong(life: &Process) -> bool {
     life.host.bank().is_some_and(|it| it.accounts.database().is_wrong())
 }
 
-pub(super) fn check_difference_is_reported(world: &World, shard: usize) -> Checked {
+pub(super) fn check_difference_is_reported(world: &mut World, shard: usize) -> Checked {
+    let has_agreed = |it: &Process| it.status.check.is_some_and(|it| it.counters.equal > 0);
+    world.cx.shards[shard].has_confirmed_error |= world.running(shard).any(has_agreed)
+        && world.voters(shard).into_iter().all(|it| world.process(it).is_some_and(is_wrong));
     let is_known =
         world.cx.shards[shard].has_seen_difference && world.cx.shards[shard].is_tolerated;
     let is_hidden = is_known && world.running(shard).any(is_wrong) && status::is_zero(world, shard);

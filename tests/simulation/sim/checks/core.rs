@@ -24,6 +24,11 @@ pub const CORE_SERVES: &str = "a working core acknowledges in nine seconds of te
 pub const MEMORY_IS_BOUNDED: &str = "a faulty member does not fill the others' memory";
 
 const WINDOW_SECONDS: usize = 20;
+/// A fault that comes and goes may take most of a minute to cost the leadership, and leadership must
+/// have failed three times before it stays away for a whole window.
+const INTERMITTENT_MS: u64 = 240_000;
+/// What the Raft log in memory counts for each entry, besides its data.
+const ENTRY_OVERHEAD_BYTES: usize = 272;
 const COMPACTION_MS: u64 = 90_000;
 /// A hung save cannot be told from a slow one, so the leader waits this long for it.
 const HUNG_SAVE_MS: u64 = 250_000;
@@ -46,10 +51,13 @@ pub fn check(world: &mut World) -> Checked {
     let Some(core) = await_core(world)? else { return Ok(()) };
     world.cx.note(|| format!("the core is {core:?}"));
     let is_on = Rc::new(Cell::new(true));
-    infect(world, &core, &is_on)?;
-    await_service(world, &core)?;
+    let is_intermittent = infect(world, &core, &is_on)?;
+    // Each shard may have a faulty voter that attracts the leaders, and they take turns.
+    let settle_ms = u64::from(world.cx.plan.shards)
+        * if is_intermittent { INTERMITTENT_MS } else { LIVENESS_MS };
+    await_service(world, &core, settle_ms)?;
     if world.cx.random.chance(500) && unseat_leader(world, &core)? {
-        await_service(world, &core)?;
+        await_service(world, &core, settle_ms)?;
     }
     check_compaction(world, &core)?;
     world.cx.count(Count::CoreTested);
@@ -127,7 +135,9 @@ fn may_stay(world: &World, core: &[MachineId], scope: &Scope) -> bool {
     }
 }
 
-fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Checked {
+/// Returns whether some fault comes and goes.
+fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Result<bool, Violation> {
+    let mut is_intermittent = false;
     let keep = |world: &mut World, core: &Core| {
         world.keep_faults(|world, scope| may_stay(world, core, scope))
     };
@@ -143,6 +153,7 @@ fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Checked {
             continue;
         }
         let (fault, core, is_on) = (faults::choose_lasting(world), core.clone(), is_on.clone());
+        is_intermittent = true;
         let period_us = world.cx.random.within(2_000_000, 6_000_000);
         world.every(period_us, move |world| {
             if is_on.get() && !world.repairs.values().any(|it| it.scope.is_on(machine)) {
@@ -153,7 +164,7 @@ fn infect(world: &mut World, core: &Core, is_on: &Rc<Cell<bool>>) -> Checked {
         });
     }
     keep(world, core);
-    Ok(())
+    Ok(is_intermittent)
 }
 
 /// A leader within the core restarts, hands over, or loses a log while another database is clean.
@@ -180,11 +191,10 @@ fn unseat_leader(world: &mut World, core: &[MachineId]) -> Result<bool, Violatio
     faults::strike(world, fault, leader)
 }
 
-/// Runs until the last [`WINDOW_SECONDS`] were good enough. Each shard may have a faulty voter that
-/// attracts the leaders until its pause has grown, and they take turns.
-fn await_service(world: &mut World, core: &[MachineId]) -> Checked {
+/// Runs until the last [`WINDOW_SECONDS`] were good enough.
+fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Checked {
     let mut window = VecDeque::new();
-    for _ in 0..u64::from(world.cx.plan.shards) * LIVENESS_MS / 1_000 {
+    for _ in 0..settle_ms / 1_000 {
         let served =
             |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
         let before = served(world);
@@ -215,7 +225,9 @@ fn await_service(world: &mut World, core: &[MachineId]) -> Checked {
 
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {
     let plan = &world.cx.plan;
-    let in_flight = plan.partitions * (plan.limits.queue_bytes + 8 * plan.load.fragment_bytes);
+    let fragment_bytes = plan.load.fragment_bytes;
+    let fragments = plan.partitions * (plan.limits.queue_bytes / fragment_bytes + 8);
+    let in_flight = fragments * (fragment_bytes + ENTRY_OVERHEAD_BYTES);
     let is_full =
         |it: &&Process| it.status.log_bytes > 2 * (plan.limits.log_memory_bytes + in_flight);
     let full = core
@@ -262,13 +274,14 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     let ms = COMPACTION_MS + u64::from(may_hang) * HUNG_SAVE_MS;
     world.await_within("a faulty member does not fill the others' disks", ms, |world| {
         let lives = || core.iter().filter_map(|&it| world.process(it));
-        let has_source = |shard| lives().any(|it| it.shard == shard && can_save(world, it));
+        // A leader outside the core may send nothing to one of its members.
+        let grows = |it: &Process| {
+            it.status.commit.0 + 100 > world.shard_of(it).log.commit_index(it.lineage)
+                && it.status.leader.is_some()
+        };
+        let has_source =
+            |shard| lives().any(|it| it.shard == shard && can_save(world, it) && grows(it));
         let is_late = |&(&it, &end): &(&MachineId, &u64)| {
-            // A leader outside the core may send nothing to one of its members.
-            let grows = |it: &Process| {
-                it.status.commit.0 + 100 > world.shard_of(it).log.commit_index(it.lineage)
-                    && it.status.leader.is_some()
-            };
             // Only its reports show where its log starts, and it sends none while it is alone.
             let has_compacted = world.machines[it].disk().compactions() > compactions[&it] + 1;
             world.process(it).is_some_and(|it| {

@@ -35,6 +35,8 @@ pub struct Holdings {
     complete_us: Option<u64>,
     /// When it last held entries for a save or a load.
     backlog_us: Option<u64>,
+    /// How far its Raft log reached while its leader could take it to hold such entries.
+    backlog_end: u64,
     droppable: u64,
     /// Since when each peer has been heard without a long pause, and when last.
     heard: BTreeMap<ProcessId, (u64, u64)>,
@@ -97,7 +99,7 @@ impl Holdings {
             || self.backlog_us.is_some_and(|at| now_us - at < HEARD_US);
         match has_backlog || status.watermark.is_some() {
             true => self.through(status),
-            false => status.delivered.0,
+            false => status.delivered.0.max(self.backlog_end),
         }
     }
 }
@@ -135,6 +137,9 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     let occupies_host = |it: &Progress| matches!(it.activity, Activity::Saving | Activity::Loading);
     if status.snapshot.backlog_entries > 0 || status.snapshot.progress.iter().any(occupies_host) {
         holdings.backlog_us = Some(now);
+    }
+    if holdings.backlog_us.is_some_and(|at| now - at < HEARD_US) {
+        holdings.backlog_end = holdings.through(status);
     }
     let dropped = std::mem::replace(&mut holdings.droppable, status.droppable.0);
     let becomes_witness =
@@ -245,7 +250,11 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     }
     // The leader takes a process for dead once its twin has connected.
     let counts = |it: &&Process| {
-        it.lineage == leader.lineage && it.has_vote() && world.machines[it.machine].twin.is_none()
+        it.lineage == leader.lineage
+            && it.has_vote()
+            && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
+            && world.machines[it.machine].twin.is_none()
+            && !world.machines[it.machine].defects.is_disk_hung
     };
     let voters = world.running(leader.shard).filter(counts);
     let statuses =

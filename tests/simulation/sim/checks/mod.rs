@@ -77,6 +77,8 @@ pub struct Seen {
     pub clock_offset_ms: u64,
     pub is_empty: bool,
     pub watermark: u64,
+    /// The bytes of its held logs, and how many of them have arrived in a single burst.
+    pub held_bytes: (usize, usize),
     pub seal: Option<Seal>,
     pub reads: reads::Reads,
 

@@ -44,8 +44,13 @@ pub fn check(world: &mut World) -> Checked {
     }
     let aims_at_leader = world.cx.random.chance(750);
     let victim = |world: &World| world.executing(shard).filter(|_| aims_at_leader).unwrap_or(any);
-    let is_allowed =
-        |world: &mut World| world.is_serving() && status::allows_loss(world, victim(world));
+    let is_allowed = |world: &mut World| {
+        // The guard lets a replica stop that a stalled shard does not need. That repairs nothing.
+        let is_promised = world.has_served_since(world.now() - 1_000 * DETECTION_MS / 2)
+            || world.executing(shard) == Some(victim(world))
+            || world.shards().all(|it| status::is_zero(world, it));
+        world.is_serving() && is_promised && status::allows_loss(world, victim(world))
+    };
     if world.poll(PATIENCE_MS, is_allowed)? {
         take_away(world, victim(world))?;
     }

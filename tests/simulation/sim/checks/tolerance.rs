@@ -3,7 +3,7 @@
 //! A shard keeps its promises while a majority of its voters keep their memory, and one database
 //! can become complete. Faults stay within that, unless the run is reckless.
 
-use mako_raft::ids::MemberId;
+use mako_raft::ids::{Level, MemberId};
 use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::members::MemberChange;
 use mako_raft::types::snapshot::DatabaseState;
@@ -104,7 +104,14 @@ fn keeps_its_vote(
     let view = life.replica.status();
     let family =
         world.incarnations(life.shard).filter(|it| it.lineage == leader.lineage && !is_durable);
+    // Without log starts, an acknowledgement that is still on its way may let the leader compact
+    // past a member that it does not reach.
+    let may_be_outrun = !is_durable
+        && world.cx.plan.may_compact()
+        && status.level < Some(Level::LOG_STARTS)
+        && status.absent.contains(&member);
     life.id != lost.id
+        && !may_be_outrun
         && (is_written(life.machine) || !world.machines[life.machine].has_disk)
         && (is_durable || !life.is_leaving() && !life.applier.has_met_cut())
         && world.shard_of(lost).members.contains(&life.machine)

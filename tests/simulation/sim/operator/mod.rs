@@ -302,7 +302,8 @@ pub fn check(
     let is_leader_wrong =
         world.running(number).any(|it| it.me == comparison.leader && is_wrong(it));
     ensure(verdict != CheckVerdict::Different || shard.may_differ(), DATABASES_ARE_EQUAL, text)?;
-    ensure(!is_leader_wrong || outvoted.is_empty(), "a right database is never outvoted", text)?;
+    let is_just = !is_leader_wrong || outvoted.is_empty() || shard.has_confirmed_error;
+    ensure(is_just, "a right database is never outvoted", text)?;
     ensure(
         !(is_leader_wrong && verdict == CheckVerdict::Equal && shard.has_seen_difference),
         WRONG_IS_REPORTED,

@@ -88,6 +88,7 @@ fn can_survive(world: &mut World, survivor: MachineId, away: Option<MachineId>) 
         let can_execute = !world.cx.plan.has(Feature::Watermark) || !it.software.blocks_the_bank();
         let is_seated = !world.machines[survivor].has_disk || disk.member().is_some();
         it.votes()
+            && it.lineage.is_some()
             && it.lineage == shard.log.newest()
             && has_complete_database(world, it)
             && can_execute

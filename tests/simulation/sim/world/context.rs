@@ -92,6 +92,8 @@ pub struct Shard {
     pub has_wrong_replay: bool,
     /// A check has recorded a difference, and the operator has not adopted a database since.
     pub has_seen_difference: bool,
+    /// A check has agreed while every database was wrong, so nobody can know of that error.
+    pub has_confirmed_error: bool,
     /// A host with a watermark has been announced, so the log may have timestamps.
     pub has_timestamps: bool,
     /// The entry of the newest takeover, and the number of transactions executed before it.
@@ -127,6 +129,7 @@ impl Shard {
             has_damaged_snapshot: false,
             has_wrong_replay: false,
             has_seen_difference: false,
+            has_confirmed_error: false,
             has_timestamps: false,
             last_takeover: None,
             served_us: 0,

@@ -333,23 +333,37 @@ impl Disk {
         } else if fails {
             self.files.fail_write(1);
         }
+        let known = self.begin_writing(&batch);
         let log = self.log.as_mut().expect("a running process has its log open");
-        batch.iter().for_each(|write| self.written.apply(write));
         log.append(&batch).map_err(|error| error.to_string())?;
         // The real writer does this once a second.
         if through.is_multiple_of(16) && !self.armed {
             log.mark_synced();
         }
-        for entry in batch.iter().flat_map(|write| &write.entries) {
-            self.entries.insert(entry.index, digest(&entry.data) ^ entry.term);
-        }
-        self.entries.split_off(&(self.written.last_index + 1));
+        self.entries.extend(known);
         let compactions = batch.iter().filter(|write| write.cut.is_some()).count() as u64;
         self.compactions += compactions;
         if self.os || batch.iter().any(|write| write.must_sync) {
             self.safe = self.written.clone();
         }
         Ok(compactions)
+    }
+
+    /// Forgets the entries that `batch` replaces or discards, even if it fails. Returns the digests
+    /// of those that are in the log if it succeeds.
+    fn begin_writing(&mut self, batch: &[Write]) -> BTreeMap<u64, u64> {
+        let mut added = BTreeMap::new();
+        for write in batch {
+            // A log start discards the uncommitted entries, and then commits their indexes.
+            let uncommitted = write.start.as_ref().map(|_| self.written.hard_state.commit + 1);
+            self.written.apply(write);
+            let replaced = write.entries.first().map_or(self.written.last_index + 1, |it| it.index);
+            let first = uncommitted.map_or(replaced, |it| it.min(replaced));
+            self.entries.split_off(&first);
+            added.split_off(&first);
+            added.extend(write.entries.iter().map(|it| (it.index, digest(&it.data) ^ it.term)));
+        }
+        added
     }
 
     /// True when the log through `index` survives a crash; in an older term, when it once did.
@@ -413,17 +427,16 @@ impl Disk {
     pub fn crash(&mut self, random: &mut Random) {
         // A failure that did not strike is forgotten by the next boot only.
         let mut power_fails = std::mem::take(&mut self.armed) || random.chance(700);
+        let batch = std::mem::take(&mut self.pending);
         if let Some(log) =
-            self.log.as_mut().filter(|_| !self.pending.is_empty() && random.chance(500))
+            self.log.take().as_mut().filter(|_| !batch.is_empty() && random.chance(500))
         {
             power_fails = true;
             self.files.stop_at(random.within(1, 4));
-            self.pending.iter().for_each(|write| self.written.apply(write));
+            self.begin_writing(&batch);
             // How far it came is for the crash to say.
-            let _ = log.append(&self.pending);
+            let _ = log.append(&batch);
         }
-        self.log = None;
-        self.pending.clear();
         if power_fails && !self.os {
             self.files.crash(random.next());
         } else {

@@ -61,6 +61,13 @@ impl World {
         let mut config = self.replica_config(id, &table, me, &clock);
         let recovered = self.open_disk(id, &mut config)?;
         let machine = &mut self.machines[id];
+        if recovered.as_ref().is_some_and(|it| machine.is_foreign(&table, &it.lineage))
+            && self.cx.plan.has(Feature::Careless)
+        {
+            machine.storage.disk.close();
+            self.cx.tell(id, || "does not start: another lineage has written its file".into());
+            return Ok(());
+        }
         machine.storage.owner = Some((table.shard, me));
         let found = recovered.as_ref().map_or("nothing".into(), |found| {
             format!("{} with a log through {}", found.member, found.last_index)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use mako_raft::ids::{Level, Levels, ProcessId};
 use mako_raft::replica::RestoreOrder;
 use mako_raft::types::lineage::introduction::LineageRecord;
+use mako_raft::types::lineage::Lineage;
 use mako_raft::types::members::{MemberTable, ShardId};
 
 use super::disk::Disk;
@@ -142,6 +143,13 @@ impl Machine {
     /// The name with which its next process starts.
     pub fn effective_name(&self) -> Option<Name> {
         self.shard_name.filter(|_| self.software.knows_inquiries())
+    }
+
+    /// Whether `table` is from a lineage that its data directory has never known.
+    pub fn is_foreign(&self, table: &MemberTable, lineage: &Lineage) -> bool {
+        let known = lineage.ancestors.iter().chain([&lineage.id]).map(|&it| it as u32);
+        let mut known = known.chain(self.storage.record.and_then(|it| it.table_owner));
+        table.owner().is_some_and(|owner| known.all(|it| it != owner))
     }
 
     /// The table and the id of its next process, or why the library would refuse to start. The

@@ -188,7 +188,10 @@ fn repair_difference(world: &mut World, shard: usize) -> Result<bool, Violation>
             return Ok(true);
         }
     }
-    if std::mem::take(&mut world.cx.shards[shard].has_seen_difference) {
+    // A forced cluster may have inherited a difference.
+    let check = world.leader(shard).and_then(|it| it.status.check);
+    let is_reported = check.is_some_and(|it| it.difference.is_some());
+    if std::mem::take(&mut world.cx.shards[shard].has_seen_difference) || is_reported {
         let adoptions = world.count(Count::Adoption);
         // The error of a failed adoption says to transfer leadership first.
         let mut transfer_at_us = Some(world.now() + ADOPTION_US);
