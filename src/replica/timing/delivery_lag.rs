@@ -56,6 +56,8 @@ pub struct DeliveryLag {
     moved_at: Time,
     /// Since it last kept up: the time with progress, and when it last delivered something.
     busy: (u64, Time),
+    /// The last measurement with progress: so many entries in so many milliseconds, and when.
+    rate: Option<(u64, u64, Time)>,
     is_prompt: bool,
     /// It was already lagging when its save began, so the save does not explain the lag.
     lagged_before_save: bool,
@@ -71,27 +73,42 @@ impl DeliveryLag {
         if sample.delivered != std::mem::replace(&mut self.last, sample).delivered {
             self.busy = (self.busy.0 + now.millis_since(self.busy.1).min(ESTIMATE_MS), now);
         }
-        if sample.keeps_up {
-            (self.older, self.newer, self.busy) = (None, Some((sample, now)), (0, now));
-            // An idle shard gives a hung save or digest no backlog.
-            self.is_prompt = now.millis_since(self.moved_at) < LAGGING_MS;
-            return;
-        }
-        if self.newer.is_none_or(|(_, at)| now.millis_since(at) >= WINDOW_MS) {
+        if !sample.keeps_up && self.newer.is_none_or(|(_, at)| now.millis_since(at) >= WINDOW_MS) {
             self.older = self.newer.replace((sample, now));
         }
-        // The host has been busy since it fell behind, so its rate since then is all that it can do.
+        let measured = self.measure(now);
+        if let Some((entries, ms)) = measured {
+            self.rate = (entries > 0).then_some((entries, ms, now));
+        }
+        if sample.keeps_up {
+            (self.older, self.newer, self.busy) = (None, Some((sample, now)), (0, now));
+            // Logs may be waiting for the watermark or a commit, and a takeover releases them all.
+            let rate = self.rate.filter(|&(_, _, at)| now.millis_since(at) < 2 * WINDOW_MS);
+            let is_short = rate.is_none_or(|(entries, ms, _)| self.could_deliver(entries, ms));
+            // An idle shard gives a hung save or digest no backlog.
+            self.is_prompt = is_short && now.millis_since(self.moved_at) < LAGGING_MS;
+        } else if let Some((entries, ms)) = measured {
+            self.is_prompt = self.could_deliver(entries, ms);
+        }
+    }
+
+    /// The entries that the host has delivered since it fell behind, and in how many milliseconds. It
+    /// has been busy since then, so this is all that it can do.
+    fn measure(&self, now: Time) -> Option<(u64, u64)> {
         let (first, elapsed_ms) = match (self.older, self.newer) {
             (Some((older, since)), _) => (older, now.millis_since(since)),
             (None, Some((newer, _))) if self.is_prompt && self.busy.0 > ESTIMATE_MS => {
                 (newer, self.busy.0)
             }
-            _ => return,
+            _ => return None,
         };
-        let progress = sample.delivered.0.saturating_sub(first.delivered.0);
+        Some((self.last.delivered.0.saturating_sub(first.delivered.0), elapsed_ms))
+    }
+
+    /// Whether the backlog is short enough for a host that delivers `entries` in `elapsed_ms`.
+    fn could_deliver(&self, entries: u64, elapsed_ms: u64) -> bool {
         let limit_ms = if self.is_prompt { LAGGING_MS } else { RECOVERED_MS };
-        self.is_prompt =
-            sample.backlog().saturating_mul(elapsed_ms) <= progress.saturating_mul(limit_ms);
+        self.last.backlog().saturating_mul(elapsed_ms) <= entries.saturating_mul(limit_ms)
     }
 
     fn follow_save(&mut self, sample: Sample, now: Time) {
@@ -162,6 +179,19 @@ mod tests {
         let first = lagged.iter().position(|it| !it).unwrap() as u64 + 1;
         assert!((1_500..=1_650).contains(&(5_000 - 10 * first)), "{first}");
         assert!(!lagged[first as usize..].contains(&true));
+    }
+
+    #[test]
+    fn logs_that_wait_for_the_watermark_count_at_the_recent_rate() {
+        for (held, lags) in [(1_000, false), (4_000, true)] {
+            let mut follower = Follower::default();
+            follower.run(1, 100, None);
+            assert_eq!(follower.run(4, 70, None).last(), Some(&false));
+            let Follower { mut lag, sample, now } = follower;
+            let commit = LogIndex(sample.delivered.0 + held);
+            lag.observe(Sample { commit, keeps_up: true, ..sample }, now.plus_millis(100));
+            assert_eq!(lag.is_lagging(), lags);
+        }
     }
 
     #[test]

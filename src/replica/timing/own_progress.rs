@@ -42,7 +42,9 @@ impl OwnProgress {
             Observation { matched, last, commit, keeps_up, delivered: Some(delivered) };
         self.progress.observe(observation, now);
         let keeps_delivering = self.marks.keeps_delivering(delivered);
-        self.progress.observe_delivery(Sample::new(commit, applied, keeps_delivering, advert), now);
+        // A takeover commits what this log has.
+        let end = commit.max(matched);
+        self.progress.observe_delivery(Sample::new(end, applied, keeps_delivering, advert), now);
     }
 
     /// The host would need too long for its backlog. Unlike its leader, a follower also knows how much
