@@ -7,7 +7,7 @@ use crate::script::{bank, gathered, process, seconds_served, serving, status};
 use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
-use crate::sim::faults::links::{both_ways, fail};
+use crate::sim::faults::links::{block, both_ways, fail};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
 use crate::sim::plan::Feature::{Disks, SmallLog, Snapshots};
@@ -46,6 +46,16 @@ fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
     world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
     world.run_ms(10_000)?;
     assert_eq!(seconds_served(&mut world, 40)?, 40);
+    Ok(())
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_gives_way_although_it_reaches_only_one_follower() -> Checked {
+    let mut world = compacted(bank(0, &[Disks, SmallLog]))?;
+    block(&mut world, &both_ways(&[0], &[2]));
+    world.machines[0].defects.is_disk_hung = true;
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 10)?, 10);
     Ok(())
 }
 

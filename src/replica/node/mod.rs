@@ -899,6 +899,13 @@ impl Node {
         is_held_up.then_some(LogIndex(log.persisted))
     }
 
+    /// The last entry on this leader's disk, if another voter has acknowledged a later one.
+    pub fn outrun_at(&self) -> Option<LogIndex> {
+        let (raft, persisted) = (&self.raw.raft, self.raw.raft.raft_log.persisted);
+        let is_ahead = |(&id, progress): (&u64, &raft::Progress)| progress.matched > persisted && raft.prs().conf().voters().contains(id);
+        (self.is_leader() && raft.prs().iter().any(is_ahead)).then_some(LogIndex(persisted))
+    }
+
     /// Older entries that this leader could not read for others since the last call. They are tried again.
     pub fn take_unread(&self) -> Option<Unread> {
         self.log().take_unread()

@@ -84,9 +84,11 @@ impl Replica {
     }
 
     pub(super) fn check_disk_writes(&mut self) {
-        let Some(held_up_at) = self.node().map(Node::held_up_at) else { return };
-        self.disk.tick(held_up_at);
-        let reason = self.disk.reason_to_step_down(self.election_timeout.ms());
+        let Some(node) = self.node() else { return };
+        let (held_up_at, outrun_at) = (node.held_up_at(), node.outrun_at());
+        self.disk.tick(held_up_at.or(outrun_at));
+        let minority_ms = held_up_at.is_none().then_some(self.config.timing.absent_ms);
+        let reason = self.disk.reason_to_step_down(self.election_timeout.ms(), minority_ms);
         if let Some(text) = reason.filter(|_| self.leads()) {
             self.log(Severity::Warning, text);
             self.step_down();

@@ -50,10 +50,19 @@ impl DiskMonitor {
 
     /// The message to log if a leader must step down. Its heartbeats continue during a stall, so no
     /// follower would take over, yet raft-rs applies nothing that is not on the local disk.
-    pub fn reason_to_step_down(&self, election_ms: u64) -> Option<String> {
-        let ms = self.stalled_ms().filter(|&ms| ms >= STALL_TIMEOUTS * election_ms)?;
+    ///
+    /// If only a minority is ahead, that minority may still reach voters that this leader does not.
+    /// It may also need this disk to form a majority, so the leader waits `minority_ms` for it.
+    pub fn reason_to_step_down(
+        &self,
+        election_ms: u64,
+        minority_ms: Option<u64>,
+    ) -> Option<String> {
+        let limit_ms = minority_ms.unwrap_or(0).max(STALL_TIMEOUTS * election_ms);
+        let ms = self.stalled_ms().filter(|&ms| ms >= limit_ms)?;
+        let ahead = if minority_ms.is_some() { "another voter" } else { "a majority" };
         Some(format!(
-            "the disk has not finished a write for {ms} ms, and a majority is ahead of it: stepping \
+            "the disk has not finished a write for {ms} ms, and {ahead} is ahead of it: stepping \
              down; check the disk of raft.data_dir"
         ))
     }
@@ -94,9 +103,10 @@ mod tests {
     fn a_leader_steps_down_only_if_the_disk_makes_no_progress() {
         let mut disk = DiskMonitor::new(10);
         (0..1_000).for_each(|tick| disk.tick(Some(LogIndex(tick / 100))));
-        assert!(disk.has_stalled_for(990) && disk.reason_to_step_down(300).is_none());
+        assert!(disk.has_stalled_for(990) && disk.reason_to_step_down(300, None).is_none());
         (0..21).for_each(|_| disk.tick(Some(LogIndex(9))));
-        assert!(disk.reason_to_step_down(300).is_some_and(|text| text.contains("1200 ms")));
+        assert!(disk.reason_to_step_down(300, None).is_some_and(|text| text.contains("1200 ms")));
+        assert_eq!(disk.reason_to_step_down(300, Some(2_000)), None);
         disk.tick(None);
         assert!(!disk.has_stalled_for(0));
     }
