@@ -158,7 +158,9 @@ impl Peer {
         let waits_for_disk = self.report.and_then(|report| report.health).is_some_and(|health| health.waits_for_disk);
         // The link's backlog may be other traffic, while the transport has dropped every append.
         let is_queued = self.link.has_backlog && !self.flow.has_dropped_all();
-        (is_queued || self.flow.is_paused() || waits_for_disk) && !stands_still
+        // A release without credit discards what it cannot take, and would be sent a full append with every heartbeat.
+        let discards = self.report.is_some_and(|report| report.credit.is_none()) && self.progress.stopped_ms(now) >= stands_still_ms;
+        (is_queued || self.flow.is_paused() || waits_for_disk || discards) && !stands_still
     }
 
     /// Whether to tell it again what it seems not to have heard. True counts as told.
