@@ -112,6 +112,13 @@ pub struct Report {
     pub judgement: Option<Result<(), Shortfall>>,
 }
 
+impl Report {
+    /// The follower has space for entries, or lacks it only because of its disk.
+    pub(crate) fn wants_entries(&self) -> bool {
+        self.credit.is_some_and(|it| it.bytes > 0) || self.health.is_some_and(|it| it.waits_for_disk)
+    }
+}
+
 /// How much a follower can take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Credit {

@@ -90,11 +90,9 @@ impl Followers<'_> {
         };
         let timing = &self.view.config.timing;
         let silence_ms = timing.slow_member_ms + self.leading.led_ms(self.view.now);
-        let stopped_ms = peer.progress.stopped_ms(self.view.now);
-        let has_stopped = stopped_ms >= self.view.election_ms;
-        // Its link or its disk has failed, although it answers heartbeats.
-        let takes_nothing = stopped_ms >= timing.absent_ms.max(timing.slow_member_ms)
-            && !report.and_then(|it| it.health).is_some_and(|it| it.has_stuck_callbacks);
+        let has_stopped = peer.progress.stopped_ms(self.view.now) >= self.view.election_ms;
+        // It answers heartbeats, but is as useless as a silent member.
+        let takes_nothing = peer.progress.starved_ms(self.view.now) >= timing.absent_ms;
         Some(Standpoint {
             member: member.id,
             has,
@@ -111,7 +109,7 @@ impl Followers<'_> {
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
-                && report.is_some()
+                && report.is_some_and(|it| it.delivered >= peer.progress.log_start())
                 && !is_witness
                 // An advert arrives at once, and the next report only with a heartbeat.
                 && advert.is_none_or(|its| its.database != DatabaseState::Loading)

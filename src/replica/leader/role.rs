@@ -123,6 +123,9 @@ impl Leading {
                 let delivered = peer.report.map(|report| report.delivered);
                 peer.progress
                     .observe(Observation { matched, last, commit, keeps_up, delivered }, now);
+                if peer.report.is_some_and(|it| !it.wants_entries()) {
+                    peer.progress.observe_refusal(now);
+                }
                 if let Some(delivered) = delivered {
                     let keeps_up = self.keeps_up(delivered);
                     let sample =

@@ -370,7 +370,7 @@ impl Replica {
         let processes = members.iter().filter_map(|it| node.members().get(it.get()));
         for process in processes.map(|member| member.process) {
             if let Some(peer) = self.peers.get_mut(process) {
-                peer.progress.expect_replay(start.index);
+                peer.progress.log_start_sent(start.index);
             }
         }
         node.offer_start(start, members);

@@ -26,10 +26,13 @@ pub struct FollowerProgress {
     matched: LogIndex,
     /// Since when entries have been outstanding without any acknowledgement.
     waiting_since: Option<Time>,
+    /// The last time that its host held entries back.
+    refused_at: Time,
     kept_up_at: Option<Time>,
     /// The commit index at the first observation.
     replay_target: Option<LogIndex>,
     has_replayed: bool,
+    log_start: LogIndex,
     delivery: DeliveryLag,
 }
 
@@ -45,6 +48,16 @@ impl FollowerProgress {
         self.has_replayed |= seen.delivered >= Some(target);
     }
 
+    /// It wants no entries now, because its host is behind.
+    pub fn observe_refusal(&mut self, now: Time) {
+        self.refused_at = now;
+    }
+
+    /// For how long its link or its disk has kept it from acknowledging anything.
+    pub fn starved_ms(&self, now: Time) -> u64 {
+        now.millis_since(self.refused_at).min(self.stopped_ms(now))
+    }
+
     pub fn observe_delivery(&mut self, sample: Sample, now: Time) {
         self.delivery.observe(sample, now);
     }
@@ -53,7 +66,17 @@ impl FollowerProgress {
         &self.delivery
     }
 
-    /// It is given a log start, so its host has to reach `index` before it counts again.
+    pub fn log_start_sent(&mut self, index: LogIndex) {
+        self.log_start = index;
+        self.expect_replay(index);
+    }
+
+    /// The last log start that it was given. An earlier report says nothing about its database.
+    pub fn log_start(&self) -> LogIndex {
+        self.log_start
+    }
+
+    /// Its host has to reach `index` before it counts again.
     pub fn expect_replay(&mut self, index: LogIndex) {
         (self.replay_target, self.has_replayed) = (Some(index), false);
     }
