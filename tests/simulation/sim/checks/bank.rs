@@ -1,5 +1,6 @@
 //! What must hold for a process whose host is a bank, after each of its turns.
 
+use mako_raft::ids::Level;
 use mako_raft::ids::ProcessId;
 use mako_raft::types::snapshot::DatabaseState;
 
@@ -106,6 +107,11 @@ pub(super) fn check_difference_is_reported(world: &mut World, shard: usize) -> C
     let has_agreed = |it: &Process| it.status.check.is_some_and(|it| it.counters.equal > 0);
     world.cx.shards[shard].has_confirmed_error |= world.running(shard).any(has_agreed)
         && world.voters(shard).into_iter().all(|it| world.process(it).is_some_and(is_wrong));
+    // Below that level a log start has no findings, so they are lost with the last replica that has them.
+    let is_forgotten = world.cx.shards[shard].level < Level::ORIGINS
+        && !world.cx.plan.is_durable()
+        && !world.incarnations(shard).any(|it| it.is_alive() && it.seen.has_recorded_difference);
+    world.cx.shards[shard].has_seen_difference &= !is_forgotten;
     let is_known =
         world.cx.shards[shard].has_seen_difference && world.cx.shards[shard].is_tolerated;
     let is_hidden = is_known && world.running(shard).any(is_wrong) && status::is_zero(world, shard);

@@ -22,7 +22,12 @@ pub(super) fn check(world: &mut World, shard: usize) -> Checked {
     };
     let mut witness = None;
     for id in world.members(shard).into_iter().filter(|&it| it != at) {
-        let entry = world.machines[id].disk().contradicts(world.machines[at].disk());
+        let (own, leaders) = (world.machines[id].disk(), world.machines[at].disk());
+        // An earlier release compares only indexes and terms.
+        let is_visible = |&index: &u64| {
+            !world.has_earlier_release() || own.written_term(index) != leaders.written_term(index)
+        };
+        let entry = own.contradicts(leaders).filter(is_visible);
         if entry.is_some()
             && !std::mem::replace(&mut world.machines[id].storage.disk.has_contradicted, true)
         {

@@ -11,6 +11,7 @@ use crate::sim::coverage::Count;
 use crate::sim::host::Contents;
 use crate::sim::plan::{position, Feature};
 use crate::sim::process::Process;
+use crate::sim::world::files::machine_at;
 use crate::sim::world::{LifeId, World};
 
 /// What a leader may have in flight to one follower: 48 messages of 1 MiB.
@@ -175,8 +176,9 @@ fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
     let life = &world.lives[id];
     // An adoption, a halt, a removal or the end of a host's execution needs no known successor.
     let adopts = world.incarnations(life.shard).any(|it| it.snapshots.may_adopt(&it.status));
-    let is_excluded =
-        life.replica.role() == Role::Halted || world.shard_of(life).table.get(life.me).is_none();
+    let is_excluded = life.replica.role() == Role::Halted
+        || world.shard_of(life).table.get(life.me).is_none()
+        || life.table.get(life.me).is_some_and(|it| machine_at(it.address.port) != life.machine);
     let may_step_down = adopts || life.host.has_watermark() || is_excluded;
     world.lives[id].intakes.account.announce(change, may_step_down)?;
     let life = &world.lives[id];
@@ -215,7 +217,9 @@ fn reach(world: &mut World, id: LifeId, milestone: Milestone) -> Checked {
         Milestone::StaleLogsKept => life.seen.has_stale_log = true,
         // A rebuild would otherwise hide a difference that an unattended check has found.
         Milestone::DigestsDiffer => ensure(shard.may_differ(), DATABASES_ARE_EQUAL, text)?,
-        Milestone::DifferenceRecorded => shard.has_seen_difference = true,
+        Milestone::DifferenceRecorded => {
+            (shard.has_seen_difference, life.seen.has_recorded_difference) = (true, true);
+        }
         Milestone::TimestampDidNotRise => {
             Violation::new("a host is started above all timestamps", text())?
         }
