@@ -117,7 +117,7 @@ fn every_rare_situation_is_reached() {
         (LoneSurvivor, Rescue, 0..100, "", ""),
         (BlankMajority, Reckless, 0..100, "", ""),
         (SmallMixedShard, Mixed, 1..100, "", ""),
-        (LeavingElected, Careless, 12..400, "", ""),
+        (LeavingElected, Careless, 71..400, "", ""),
         (UnreportedWitness, Bank, 0..100, "", ""),
         (FarAheadOfLearners, Mixed, 0..100, "", ""),
         (EarlierLearner, Moving, 0..100, "", ""),
@@ -130,8 +130,8 @@ fn every_rare_situation_is_reached() {
             "cut,isolate,faulty-hosts,stray-log",
             "snapshots,lasting-faults,take-away,heavy-load",
         ),
-        (ReloadBesideLevel0, Durable, 20..400, "", ""),
-        (ReloadUnderWitness, Adoption, 25..400, "", ""),
+        (ReloadBesideLevel0, Durable, 81..400, "", ""),
+        (ReloadUnderWitness, Adoption, 36..400, "", ""),
         (LastBacklog, Mixed, 0..100, "", ""),
         (StaleLogIsLast, Moving, 14..400, "", ""),
         (LastResortAtLevel2, Moving, 8..400, "", ""),
@@ -152,7 +152,7 @@ fn every_rare_situation_is_reached() {
         (TwoLossyLeaders, Sick, 5..400, "", ""),
         (LossySuccessor, Sick, 7..100, "", ""),
         (OutrunSuccessor, Bank, 0..100, "", ""),
-        (LossySource, Sick, 5..400, "", ""),
+        (LossySource, Sick, 20..400, "", ""),
         (
             LossyRecovery,
             Sick,
@@ -163,7 +163,7 @@ fn every_rare_situation_is_reached() {
         (RebuildWhenIdle, Adoption, 4..100, "", ""),
         (ReloadBesideStalledLog, Memory, 3..100, "", ""),
         (StalledSaver, Rescue, 0..100, "", ""),
-        (HungCleanSave, OldCopy, 4..400, "", ""),
+        (HungCleanSave, OldCopy, 45..400, "", ""),
     ];
     let mut awaited = Set::of(&ranges.clone().map(|it| it.0));
     for (situation, profile, seeds, with, without) in ranges {
