@@ -204,6 +204,15 @@ fn response(receipt: Result<Pending<Applied>, Error>) -> String {
     String::from_utf8(receipt.unwrap().wait_timeout(TIMEOUT).unwrap().response).unwrap()
 }
 
+/// The watermark moves only once the start callback has returned, which may be after a delivery.
+fn await_watermark(expected: u64, watermark: impl Fn() -> u64) {
+    let deadline = Instant::now() + TIMEOUT;
+    while watermark() != expected {
+        assert!(Instant::now() < deadline, "the watermark is {}", watermark());
+        std::thread::yield_now();
+    }
+}
+
 #[test]
 fn a_shard_releases_logs_at_the_watermark_or_a_clean_stop() {
     let (host, next_call) = Executor::new();
@@ -216,7 +225,8 @@ fn a_shard_releases_logs_at_the_watermark_or_a_clean_stop() {
     drop(worker);
     released.wait_timeout(TIMEOUT).unwrap();
     assert_eq!(next_call(), "apply 0 1 true Some(5) None");
-    assert_eq!((shard.watermark(), shard.report().watermark.unwrap().timestamp), (5, 5));
+    await_watermark(5, || shard.watermark());
+    assert_eq!(shard.report().watermark.unwrap().timestamp, 5);
 
     let held = shard.submit(0, &[6]).unwrap();
     shard.shutdown().unwrap();
@@ -244,12 +254,7 @@ fn the_global_functions_serve_a_host_with_a_watermark() {
     helper::submit(&[7], 1).unwrap();
     helper::promise(0, 7).unwrap();
     assert_eq!(next_call(), "apply 1 1 [7] true Some(7) None");
-    // The watermark moves once the start callback has returned.
-    let deadline = Instant::now() + TIMEOUT;
-    while helper::watermark() != 7 {
-        assert!(Instant::now() < deadline, "the watermark is {}", helper::watermark());
-        std::thread::yield_now();
-    }
+    await_watermark(7, helper::watermark);
     helper::shutdown().unwrap();
     assert_eq!(next_call(), "stop");
 }

@@ -111,7 +111,7 @@ fn a_transaction_is_acknowledged_once_every_shard_has_passed_it_and_undone_other
     assert_eq!(shards[0].watermark(), 0);
     shards[1].promise(0, 15).unwrap();
     kept.wait_timeout(SOON).unwrap();
-    assert_eq!(shards[0].watermark(), 15);
+    eventually(|| (shards[0].watermark() == 15).then_some(()).ok_or(shards[0].watermark()));
 
     cluster.call_failed(1);
     assert!(!cluster.is_running(1));

@@ -166,7 +166,8 @@ fn replay_receipts_and_reads_wait_for_the_promise_of_an_idle_partition() {
     assert_eq!(receipt.wait_timeout(SOON).unwrap().slot, 2);
     b.shard.read_barrier(SOON).wait().unwrap();
     assert_eq!(*b.host.all.lock(), [1, 2].into());
-    assert_eq!((a.shard.watermark(), b.shard.watermark()), (2, 0));
+    eventually(|| (a.shard.watermark() == 2).then_some(()).ok_or(a.shard.watermark()));
+    assert_eq!(b.shard.watermark(), 0);
     stop(replicas);
 }
 
