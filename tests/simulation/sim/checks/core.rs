@@ -28,7 +28,7 @@ const WINDOW_SECONDS: usize = 20;
 /// have failed three times before it stays away for a whole window.
 const INTERMITTENT_MS: u64 = 240_000;
 /// What the Raft log in memory counts for each entry, besides its data.
-const ENTRY_OVERHEAD_BYTES: usize = 272;
+pub(super) const ENTRY_OVERHEAD_BYTES: usize = 272;
 const COMPACTION_MS: u64 = 90_000;
 /// A hung save cannot be told from a slow one, so the leader waits this long for it.
 const HUNG_SAVE_MS: u64 = 250_000;
@@ -228,8 +228,11 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
     let fragment_bytes = plan.load.fragment_bytes;
     let fragments = plan.partitions * (plan.limits.queue_bytes / fragment_bytes + 8);
     let in_flight = fragments * (fragment_bytes + ENTRY_OVERHEAD_BYTES);
-    let is_full =
-        |it: &&Process| it.status.log_bytes > 2 * (plan.limits.log_memory_bytes + in_flight);
+    // One append may exceed a follower's credit, and its size is not scaled down.
+    let is_full = |it: &&Process| {
+        it.status.log_bytes
+            > 2 * (plan.limits.log_memory_bytes + in_flight) + it.seen.largest_append_bytes
+    };
     let full = core
         .iter()
         .filter_map(|&it| world.process(it))

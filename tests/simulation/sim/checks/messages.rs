@@ -7,6 +7,7 @@ use mako_raft::replica::wire;
 use mako_raft::types::snapshot::SnapshotMessage;
 use raft::eraftpb::{Message, MessageType};
 
+use super::core::ENTRY_OVERHEAD_BYTES;
 use super::{ensure, Checked};
 use crate::sim::host::logs::digest;
 use crate::sim::process::Process;
@@ -24,6 +25,8 @@ pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, 
                 MessageType::MsgAppend | MessageType::MsgHeartbeat
             );
             account.knew_other_leader |= leads && message.term >= account.term;
+            let bytes = message.entries.iter().map(|it| it.data.len() + ENTRY_OVERHEAD_BYTES).sum();
+            life.seen.largest_append_bytes = life.seen.largest_append_bytes.max(bytes);
         }
         PeerMessage::Standing(standing) => {
             let mut ancestors = standing.member.iter().flat_map(|(it, _)| &it.ancestors);

@@ -79,6 +79,7 @@ pub struct Seen {
     pub watermark: u64,
     /// The bytes of its held logs, and how many of them have arrived in a single burst.
     pub held_bytes: (usize, usize),
+    pub largest_append_bytes: usize,
     pub seal: Option<Seal>,
     pub reads: reads::Reads,
 
