@@ -1,7 +1,6 @@
 //! What must hold for a process whose host is a bank, after each of its turns.
 
-use mako_raft::ids::Level;
-use mako_raft::ids::ProcessId;
+use mako_raft::ids::{Level, ProcessId};
 use mako_raft::types::snapshot::DatabaseState;
 
 use super::{ensure, formats, Checked};

@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use mako_raft::ids::Level;
+use mako_raft::storage::memory::cost;
 use mako_raft::types::snapshot::{Activity, DatabaseState};
+use raft::eraftpb::Entry;
 
 use super::recovery::ledger::can_save;
 use super::{ensure, reads, tolerance, Checked, Violation};
@@ -27,8 +29,6 @@ const WINDOW_SECONDS: usize = 20;
 /// A fault that comes and goes may take most of a minute to cost the leadership, and leadership must
 /// have failed three times before it stays away for a whole window.
 const INTERMITTENT_MS: u64 = 240_000;
-/// What the Raft log in memory counts for each entry, besides its data.
-pub(super) const ENTRY_OVERHEAD_BYTES: usize = 272;
 const COMPACTION_MS: u64 = 90_000;
 /// A hung save cannot be told from a slow one, so the leader waits this long for it.
 const HUNG_SAVE_MS: u64 = 250_000;
@@ -227,7 +227,7 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
     let plan = &world.cx.plan;
     let fragment_bytes = plan.load.fragment_bytes;
     let fragments = plan.partitions * (plan.limits.queue_bytes / fragment_bytes + 8);
-    let in_flight = fragments * (fragment_bytes + ENTRY_OVERHEAD_BYTES);
+    let in_flight = fragments * (fragment_bytes + cost(&Entry::default()));
     // One append may exceed a follower's credit, and its size is not scaled down.
     let is_full = |it: &&Process| {
         it.status.log_bytes

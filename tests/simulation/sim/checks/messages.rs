@@ -4,10 +4,10 @@ use bytes::Bytes;
 use mako_raft::ids::{Level, Levels, ProcessId};
 use mako_raft::replica::message::{PeerMessage, Standing};
 use mako_raft::replica::wire;
+use mako_raft::storage::memory::cost;
 use mako_raft::types::snapshot::SnapshotMessage;
 use raft::eraftpb::{Message, MessageType};
 
-use super::core::ENTRY_OVERHEAD_BYTES;
 use super::{ensure, Checked};
 use crate::sim::host::logs::digest;
 use crate::sim::process::Process;
@@ -25,7 +25,7 @@ pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, 
                 MessageType::MsgAppend | MessageType::MsgHeartbeat
             );
             account.knew_other_leader |= leads && message.term >= account.term;
-            let bytes = message.entries.iter().map(|it| it.data.len() + ENTRY_OVERHEAD_BYTES).sum();
+            let bytes = message.entries.iter().map(cost).sum();
             life.seen.largest_append_bytes = life.seen.largest_append_bytes.max(bytes);
         }
         PeerMessage::Standing(standing) => {
