@@ -75,7 +75,7 @@ impl Local {
                 Some("it leads, and its host cannot pause: register pause callbacks")
             }
             _ if pause.has_timed_out(view.now) => {
-                Some("its host did not pause within raft.pause_timeout_ms")
+                Some("its last pause exceeded raft.pause_timeout_ms")
             }
             _ if pause.has_returned() && !pause.is_paused() => {
                 Some("its host submitted a log while it was paused")

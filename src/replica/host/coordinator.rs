@@ -8,7 +8,7 @@ use super::gate::{Conditions, RaftView, SubmissionGate};
 use super::held_logs::{self, Overflow};
 use super::impediments::Impediments;
 use super::notifier::{Changes, Directive, HostReport};
-use super::pause::Pause;
+use super::pause::{Demand, Pause};
 use super::stop::{self, Retirement, Stop, Stops};
 use super::tenure::Tenures;
 use super::undo::{self, Undo};
@@ -417,12 +417,18 @@ impl Host {
         // A transfer ends before the host is told that it has stepped down.
         let may_step_down =
             view.is_transferring || takes_part && view.node.is_some_and(|it| !it.is_leader());
-        let is_useful = is_requested
-            || view.dispatcher.needs_watermark()
-            || may_step_down && self.pause.has_returned();
-        let is_wanted = view.claims.holds_pause
-            || is_useful && self.database.can_pause() && self.database.is_leading();
-        self.pause.poll(is_wanted, view.moment)
+        let is_overfull = view.dispatcher.needs_watermark();
+        let is_useful = is_requested || is_overfull || may_step_down && self.pause.has_returned();
+        let is_possible = self.database.can_pause() && self.database.is_leading();
+        // The shards of a cluster are not throttled.
+        let demand = if is_possible && is_overfull && view.epoch().is_none() {
+            Demand::Required
+        } else if view.claims.holds_pause || is_possible && is_useful {
+            Demand::Wanted
+        } else {
+            Demand::None
+        };
+        self.pause.poll(demand, view.moment)
     }
 
     /// An operator's request does not wait out the delay after a late commit.
@@ -552,7 +558,7 @@ impl Host {
             self.pause.retry();
         }
         if epoch.is_some() && self.pause.has_failed(view.moment) {
-            self.interrupt_epoch("the host has not stopped within raft.pause_timeout_ms", view);
+            self.interrupt_epoch("the pause has exceeded raft.pause_timeout_ms", view);
         } else if !self.pause.is_active() {
             self.out.push(Action::PollSnapshots);
         }

@@ -20,6 +20,16 @@ enum Stage {
     Cancelled,
 }
 
+/// How much the replica needs a pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Demand {
+    None,
+    /// The shard serves without it, so a pause that has failed is repeated only after a delay.
+    Wanted,
+    /// The shard commits nothing until the host has paused, so a delay would protect nothing.
+    Required,
+}
+
 /// One pause at a time.
 #[derive(Debug, Default)]
 pub struct Pause {
@@ -80,9 +90,14 @@ impl Pause {
     }
 
     /// Begins or ends the pause. Returns a warning if it has timed out.
-    pub(super) fn poll(&mut self, is_wanted: bool, now: Time) -> Option<String> {
+    pub(super) fn poll(&mut self, demand: Demand, now: Time) -> Option<String> {
+        let is_due = match demand {
+            Demand::None => false,
+            Demand::Wanted => self.backoff.is_ready(now),
+            Demand::Required => true,
+        };
         match self.stage {
-            Stage::Running if is_wanted && self.backoff.is_ready(now) => {
+            Stage::Running if is_due => {
                 (self.id, self.stage) = (PauseId(self.id.0 + 1), Stage::Requested(now));
             }
             Stage::Requested(since) | Stage::Committing(since)
@@ -96,13 +111,17 @@ impl Pause {
                 } else {
                     "the pause callback did not return"
                 };
+                let next = if demand == Demand::Required {
+                    "retrying, because the logs that wait for the watermark fill the memory".into()
+                } else {
+                    format!("cancelled the leadership transfer or save, retrying in {delay_ms} ms")
+                };
+                let timeout_ms = self.timeout_ms;
                 return Some(format!(
-                    "{cause} within {} ms (raft.pause_timeout_ms); cancelled the leadership \
-                     transfer or save, retrying in {delay_ms} ms",
-                    self.timeout_ms
+                    "{cause} within {timeout_ms} ms (raft.pause_timeout_ms); {next}"
                 ));
             }
-            _ if !is_wanted => self.end(),
+            _ if demand == Demand::None => self.end(),
             _ => {}
         }
         None

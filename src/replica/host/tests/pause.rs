@@ -1,4 +1,5 @@
 use crate::ids::Time;
+use crate::replica::host::pause::Demand::{Required, Wanted};
 use crate::replica::host::Pause;
 
 fn at(ms: u64) -> Time {
@@ -8,7 +9,7 @@ fn at(ms: u64) -> Time {
 #[test]
 fn a_late_pause_does_not_count_and_ends_only_when_its_callback_has_returned() {
     let mut pause = Pause::new(100);
-    let warnings = [0, 99, 100, 60_000].map(|ms| pause.poll(true, at(ms)).is_some());
+    let warnings = [0, 99, 100, 60_000].map(|ms| pause.poll(Wanted, at(ms)).is_some());
     assert_eq!(warnings, [false, false, true, false]);
     let id = pause.current().expect("the replica does not know the last batches yet");
     pause.returned(id, false);
@@ -18,10 +19,10 @@ fn a_late_pause_does_not_count_and_ends_only_when_its_callback_has_returned() {
 #[test]
 fn the_timeout_includes_the_clean_stop() {
     let mut pause = Pause::new(100);
-    pause.poll(true, at(0));
+    pause.poll(Wanted, at(0));
     pause.returned(pause.current().unwrap(), true);
     assert!(pause.awaits_clean_stop() && !pause.is_paused());
-    assert!(pause.poll(true, at(100)).is_some_and(|it| it.starts_with("the host paused")));
+    assert!(pause.poll(Wanted, at(100)).is_some_and(|it| it.starts_with("the host paused")));
     assert!(!pause.is_active());
 }
 
@@ -29,13 +30,25 @@ fn the_timeout_includes_the_clean_stop() {
 fn only_a_late_commit_is_retried_at_once() {
     for has_returned in [false, true] {
         let mut pause = Pause::new(100);
-        pause.poll(true, at(0));
+        pause.poll(Wanted, at(0));
         if has_returned {
             pause.returned(pause.current().unwrap(), true);
         }
-        pause.poll(true, at(100));
+        pause.poll(Wanted, at(100));
         assert!(pause.has_timed_out(at(101)));
         pause.retry();
         assert_eq!(pause.has_timed_out(at(101)), !has_returned);
+    }
+}
+
+#[test]
+fn a_pause_that_the_shard_waits_for_is_repeated_as_soon_as_the_callback_has_returned() {
+    for (demand, is_repeated) in [(Wanted, false), (Required, true)] {
+        let mut pause = Pause::new(100);
+        pause.poll(demand, at(0));
+        pause.poll(demand, at(100));
+        pause.returned(pause.current().unwrap(), true);
+        pause.poll(demand, at(101));
+        assert_eq!(pause.is_active(), is_repeated);
     }
 }
