@@ -80,15 +80,17 @@ impl DeliveryLag {
         if let Some((entries, ms)) = measured {
             self.rate = (entries > 0).then_some((entries, ms, now));
         }
+        // Logs may be waiting for the watermark or a commit, and a takeover releases them all.
+        let rate = self.rate.filter(|&(_, _, at)| now.millis_since(at) < 2 * WINDOW_MS);
+        let is_short = rate.is_none_or(|(entries, ms, _)| self.could_deliver(entries, ms));
         if sample.keeps_up {
             (self.older, self.newer, self.busy) = (None, Some((sample, now)), (0, now));
-            // Logs may be waiting for the watermark or a commit, and a takeover releases them all.
-            let rate = self.rate.filter(|&(_, _, at)| now.millis_since(at) < 2 * WINDOW_MS);
-            let is_short = rate.is_none_or(|(entries, ms, _)| self.could_deliver(entries, ms));
             // An idle shard gives a hung save or digest no backlog.
             self.is_prompt = is_short && now.millis_since(self.moved_at) < LAGGING_MS;
         } else if let Some((entries, ms)) = measured {
             self.is_prompt = self.could_deliver(entries, ms);
+        } else {
+            self.is_prompt &= is_short;
         }
     }
 
@@ -191,6 +193,18 @@ mod tests {
             let commit = LogIndex(sample.delivered.0 + held);
             lag.observe(Sample { commit, keeps_up: true, ..sample }, now.plus_millis(100));
             assert_eq!(lag.is_lagging(), lags);
+        }
+    }
+
+    #[test]
+    fn a_follower_that_has_just_fallen_behind_again_counts_at_the_recent_rate() {
+        for (burst, lags) in [(1_000, false), (4_000, true)] {
+            let mut follower = Follower::default();
+            follower.run(1, 100, None);
+            follower.run(3, 70, None);
+            follower.run(1, 1_000, None);
+            follower.sample.commit.0 += burst;
+            assert_eq!(follower.run(1, 0, None), [lags; 10]);
         }
     }
 
