@@ -17,6 +17,9 @@ pub fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<F
     if !view.config.levels.know(LEVEL) {
         return (0, Some(FormatObstacle::OwnLevel));
     }
+    if view.is_removed() {
+        return (0, Some(FormatObstacle::Removed));
+    }
     let of_peer = |(process, peer): (ProcessId, &Peer)| match peer.levels {
         None => (0, FormatObstacle::Unheard(process)),
         Some(levels) if !levels.know(LEVEL) => (0, FormatObstacle::Level(process)),

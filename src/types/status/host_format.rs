@@ -15,6 +15,8 @@ pub enum FormatObstacle {
     Format(ProcessId, u32),
     /// Every member is ready, and the shard has not committed the level yet.
     Uncommitted,
+    /// This process has been removed, and no longer hears the members.
+    Removed,
 }
 
 /// The formats of a host that has declared one.
@@ -44,6 +46,7 @@ impl HostFormatStatus {
                 format!("the host of {} reads only format {format}", it.name())
             }
             FormatObstacle::Uncommitted => format!("the shard has not committed {level} yet"),
+            FormatObstacle::Removed => "this process has been removed from the shard".to_owned(),
         };
         let Self { declared, writable, .. } = self;
         Some(format!("The host writes format {writable} instead of {declared}, because {cause}"))
