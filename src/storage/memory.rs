@@ -152,6 +152,11 @@ impl MemoryLog {
         self.offered = Some((start.into_snapshot(), members));
     }
 
+    /// Ends the offer of a log start.
+    pub fn withdraw_offer(&mut self) {
+        self.offered = None;
+    }
+
     /// A recovered log, which begins behind `start` where there is one. `conf_state` is the configuration before entry 1; a log
     /// start brings its own. `tail` is the log's end, in order; everything before it is read through `older`.
     pub fn recovered(

@@ -944,6 +944,8 @@ impl Node {
         let ids: BTreeSet<u64> = members.into_iter().map(MemberId::get).collect();
         self.raw.mut_store().offer(start, ids.clone());
         ids.into_iter().for_each(|id| self.raw.raft.send_append(id));
+        // The reasons for the offer may not hold when raft-rs next asks, so the caller repeats it.
+        self.raw.mut_store().withdraw_offer();
     }
 
     /// Takes the log out, to start another lineage from it.
