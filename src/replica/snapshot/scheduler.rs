@@ -89,6 +89,13 @@ impl Scheduler {
         let unmet = needs.filter(|need| Some(need.index) > newest && need.index <= view.applied);
         let starved_since = self.starved_since.take().unwrap_or(view.now);
         let is_urgent = unmet.map(|need| need.is_urgent).max()?;
+        // The retries of a replica whose saves fail must not postpone the fallback for ever.
+        let is_promising = |it: &Advert| {
+            !it.has_failed_save && matches!(it.ability, SaveAbility::Now | SaveAbility::Later)
+        };
+        if adverts().any(|it| it.has_failed_save) && !adverts().any(is_promising) {
+            self.starved_since = Some(starved_since);
+        }
 
         let longest_save_ms = adverts().map(|advert| advert.last_save_ms).max().unwrap_or(0);
         let patience_ms = STALLED_SAVE_MS.max(longest_save_ms.saturating_mul(2));

@@ -52,6 +52,14 @@ fn followers_save_one_at_a_time_and_take_turns() {
 }
 
 #[test]
+fn the_retries_of_a_failing_replica_do_not_postpone_the_last_resort() {
+    let shard = |it| [able(Unable), Advert { has_failed_save: true, ..it }, able(LastResort)];
+    let (waits, retries) = (shard(able(Unable)), shard(saving(0)));
+    let chosen = choices([(0, waits), (4_000, retries), (4_100, waits), (5_000, waits)]);
+    assert_eq!(chosen, [None, None, None, Some(SECOND)]);
+}
+
+#[test]
 fn only_a_save_without_progress_gets_a_substitute() {
     let shard = |bytes| [able(Unable), saving(bytes), able(Now)];
     let chosen =
