@@ -25,8 +25,8 @@ impl Policy<'_> {
         index.is_some_and(|index| self.backfill.reach(index) >= view.entries_after)
     }
 
-    /// The host cannot undo, and its database is the last one from which any could be rebuilt. It is
-    /// therefore saved before the host executes on it, for as long as a save can succeed.
+    /// The host's database is the last one from which any could be rebuilt, and an undo may not keep it
+    /// clean. It is therefore saved before the host executes on it, for as long as a save can succeed.
     pub fn must_save_first(&self, view: &View) -> bool {
         // A leader that has paused for a transfer is speculative until it has stepped down.
         let is_source = |its: &Advert| {
@@ -36,11 +36,11 @@ impl Policy<'_> {
                     && !view.has_deposed
                 || its.snapshot.is_some_and(|id| id.index >= self.sources.entries_after(view))
         };
-        // A whole Raft log rebuilds a process that starts, but not one that has diverged.
+        // A whole Raft log rebuilds a process that starts, but not one that has diverged. If a host with
+        // an undo has diverged, this one may do so too, and has to be saved for that peer anyway.
         let has_diverged_peer = self.sources.any(|its| its.database == DatabaseState::Diverged);
         self.database.reloads_after_step_down()
-            && !self.database.has_undo()
-            && (has_diverged_peer || !self.is_log_whole(view))
+            && (has_diverged_peer || !self.database.has_undo() && !self.is_log_whole(view))
             && !self.catalog.is_usable(view)
             && !self.sources.any(is_source)
             && self.level2.followers(view).next().is_none()

@@ -56,6 +56,17 @@ fn the_entries_of_a_stalled_peer_are_relied_on_only_if_there_is_no_alternative()
 }
 
 #[test]
+fn the_last_database_is_not_given_up_for_the_empty_log_of_a_newcomer() {
+    let oldest = [false, true].map(|is_only_candidate| {
+        let view = View { entries_after: LogIndex(100), is_only_candidate, ..at(0) };
+        let mut sources = Sources::default();
+        sources.record(FIRST, Advert { ability: SaveAbility::Now, ..Advert::default() }, &view);
+        Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
+    });
+    assert_eq!(oldest, [1, 100]);
+}
+
+#[test]
 fn the_delay_after_an_overflow_ends_once_no_entry_has_arrived_for_ten_seconds() {
     let (mut loader, mut out) = (Loader::default(), Actions::default());
     loader.fail("no space", Cost::Overflow(160_000, at(0).applied), &at(0), &mut out);
