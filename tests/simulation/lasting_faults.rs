@@ -60,6 +60,20 @@ fn a_leader_whose_disk_hangs_gives_way_although_it_reaches_only_one_follower() -
 }
 
 #[test]
+fn a_new_leader_with_a_full_log_does_not_wait_for_its_silent_predecessor() -> Checked {
+    let mut plan = bank(0, &[SmallLog]);
+    (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
+    plan.limits.log_memory_bytes = 32 << 10;
+    let mut world = serving(plan)?;
+    world.run_ms(5_000)?;
+    let predecessor = process(&world, 0).id;
+    world.freeze(predecessor);
+    world.run_ms(2_000)?;
+    assert_eq!(seconds_served(&mut world, 10)?, 10);
+    Ok(())
+}
+
+#[test]
 fn the_last_clean_database_is_saved_although_a_deposed_leader_has_not_diverged_yet() -> Checked {
     for seed in 0..16 {
         let mut world = compacted(bank(seed, &[SmallLog]))?;
@@ -82,6 +96,20 @@ fn the_last_clean_database_is_saved_although_a_deposed_leader_has_not_diverged_y
         world.start(lost);
         world.await_within("every replica recovers", 30_000, |it| is_healthy(it))?;
     }
+    Ok(())
+}
+
+#[test]
+fn a_shard_whose_held_logs_fill_the_memory_serves_although_every_pause_is_late() -> Checked {
+    let mut plan = bank(0, &[Disks, SmallLog]);
+    (plan.limits.log_memory_bytes, plan.spill_bytes) = (32 << 10, 0);
+    (plan.timing.pause_timeout_ms, plan.load.gap_us) = (300, 20_000);
+    let mut world = serving(plan)?;
+    world.machines.iter_mut().for_each(|it| it.defects.disk_delay_us = 200_000);
+    world.cx.shards[0].activities[0] = Activity::Untimed;
+    world.run_ms(20_000)?;
+    let served = seconds_served(&mut world, 20)?;
+    assert!(served >= 6, "{served} of 20 seconds");
     Ok(())
 }
 

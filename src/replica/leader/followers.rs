@@ -6,6 +6,7 @@ use crate::replica::flow::FlowController;
 use crate::replica::host::{Database, Impediment, Impediments};
 use crate::replica::lineage::Member;
 use crate::replica::logs::retention::Standpoint;
+use crate::replica::membership::peers::Peer;
 use crate::replica::membership::View;
 use crate::replica::node::Node;
 
@@ -38,6 +39,8 @@ pub struct Followers<'a> {
     /// The leader's own. The replicas of a shard run the same host.
     pub database: &'a Database,
     pub preferred_leader: Option<ProcessId>,
+    /// The last leader other than this replica.
+    pub predecessor: Option<ProcessId>,
     /// The leader's own.
     pub impediments: Impediments<'a>,
     /// The leader's own, unless `raft.level_max` keeps the voters from reporting theirs.
@@ -54,15 +57,18 @@ fn keeps_database(advert: &Advert) -> bool {
 impl Followers<'_> {
     /// What each other member needs of the log.
     pub fn standpoints(&self) -> Vec<Standpoint> {
+        let flows = self.view.peers.connected().map(|(_, peer)| &peer.flow);
+        let fastest = flows.max_by_key(|flow| flow.capacity());
+        self.members().filter_map(|member| self.standpoint(member, fastest)).collect()
+    }
+
+    /// The other voters and learners.
+    fn members(&self) -> impl Iterator<Item = &Member> {
         let node = self.node;
         let conf = node.log().conf_state();
         let only_outgoing = conf.voters_outgoing.iter().filter(|id| !conf.voters.contains(id));
         let ids = conf.voters.iter().chain(only_outgoing).chain(&conf.learners);
-        let others =
-            ids.filter_map(|&id| node.members().get(id)).filter(|member| member.id != node.id());
-        let flows = self.view.peers.connected().map(|(_, peer)| &peer.flow);
-        let fastest = flows.max_by_key(|flow| flow.capacity());
-        others.filter_map(|member| self.standpoint(member, fastest)).collect()
+        ids.filter_map(|&id| node.members().get(id)).filter(|member| member.id != node.id())
     }
 
     fn standpoint(&self, member: &Member, fastest: Option<&FlowController>) -> Option<Standpoint> {
@@ -89,7 +95,6 @@ impl Followers<'_> {
             Some(report) => report.delivered.max(backlogged).min(matched),
         };
         let timing = &self.view.config.timing;
-        let silence_ms = timing.slow_member_ms + self.leading.led_ms(self.view.now);
         let has_stopped = peer.progress.stopped_ms(self.view.now) >= self.view.election_ms;
         let is_learner = !self.view.config.voters.contains(&member.process);
         // It answers heartbeats, but is as useless as a silent member. A learner or a witness is
@@ -106,9 +111,7 @@ impl Followers<'_> {
             is_dispensable: is_learner || is_witness && has_stopped,
             has_stopped,
             // Below that level it could never be given a log start.
-            was_gone_before: node.level() >= Level::LOG_STARTS
-                && peer.run.is_none()
-                && !peer.was_heard_as(member, self.view.now, silence_ms),
+            was_gone_before: node.level() >= Level::LOG_STARTS && self.was_gone(member, peer),
             // Its log is unknown until it has acknowledged anything to this leader.
             could_lead: in_reach
                 && votes
@@ -121,18 +124,30 @@ impl Followers<'_> {
         })
     }
 
+    /// Whether the member was already silent at the election, and waiting for it would only lengthen
+    /// the failover.
+    fn was_gone(&self, member: &Member, peer: &Peer) -> bool {
+        let (view, led_ms) = (&self.view, self.leading.led_ms(self.view.now));
+        let is_silent_for = |ms| !peer.was_heard_as(member, view.now, ms);
+        // A leader that vanishes while its host executes first has probably lost its database anyway.
+        let has_vanished = self.predecessor == Some(member.process)
+            && self.database.executes_first()
+            && is_silent_for(led_ms + view.election_ms / 2);
+        has_vanished
+            || peer.run.is_none() && is_silent_for(led_ms + view.config.timing.slow_member_ms)
+    }
+
     /// The followers that have been heard recently and lack entries up to `index`.
     pub fn lacking(&self, index: LogIndex) -> Vec<Laggard> {
         let (timing, now) = (&self.view.config.timing, self.view.now);
-        let laggard = |other: Standpoint| {
-            let member = self.node.members().get(other.member.get())?;
-            let (process, matched) = (member.process, other.matched);
+        let laggard = |member: &Member| {
+            let (process, matched) = (member.process, self.node.matched(member.id));
             let peer = self.view.peers.get(process)?;
             let has_stopped = peer.progress.stopped_ms(now) >= timing.slow_member_ms;
             let lacks = peer.was_heard_as(member, now, timing.absent_ms) && matched < index;
             lacks.then_some(Laggard { process, matched, has_stopped })
         };
-        self.standpoints().into_iter().filter_map(laggard).collect()
+        self.members().filter_map(laggard).collect()
     }
 
     /// What the link monitor needs, or `None` if every entry is committed.

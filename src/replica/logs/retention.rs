@@ -33,7 +33,7 @@ pub struct Standpoint {
     pub is_dispensable: bool,
     /// It lacks entries, and has acknowledged none for an election timeout.
     pub has_stopped: bool,
-    /// It had been silent for `raft.slow_member_ms` when this leader was elected, and still is.
+    /// It was silent when this leader was elected, and is not expected back soon.
     pub was_gone_before: bool,
     /// It could lead in this one's place: it is connected, votes, and its database is complete.
     pub could_lead: bool,

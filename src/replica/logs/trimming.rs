@@ -65,6 +65,10 @@ impl Trimmer {
         }
     }
 
+    pub fn predecessor(&self) -> Option<ProcessId> {
+        self.predecessor
+    }
+
     /// Every other process could be given a log start and load a snapshot. The level is not raised
     /// for this, because that would end the chance to roll back.
     pub fn can_all_load(&self, node: &Node, peers: &Peers) -> bool {

@@ -325,6 +325,7 @@ impl Replica {
             has_stalled_disk,
             database: self.host.database(),
             preferred_leader: self.preferred(),
+            predecessor: self.trimmer.predecessor(),
             impediments: self.impediments(),
             links: self.shares_observations().then_some(&self.link_report),
         })
