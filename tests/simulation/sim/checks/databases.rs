@@ -245,7 +245,9 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     let (now, after) = (world.now(), leader.status.droppable.0);
     let grows = leader.status.role_kind == Role::Leader && after > before;
     // After a fault the leader's view may lag, and an old report may overtake a newer one.
-    if !grows || world.cx.plan.has(Feature::Datagrams) || !world.is_quiet() {
+    // Its own twin keeps taking its connections, so its followers appear to crash.
+    let is_calm = world.is_quiet() && world.machines[leader.machine].twin.is_none();
+    if !grows || world.cx.plan.has(Feature::Datagrams) || !is_calm {
         return Ok(());
     }
     // The leader takes a process for dead once its twin has connected.

@@ -100,8 +100,11 @@ pub(super) fn check_event(world: &mut World, id: LifeId, event: &Event) -> Check
         Event::Leader { term, leader }
             if leader == Some(life.me) && life.status.role_kind == Role::Leader =>
         {
+            // A crash may still undo a lineage that is not on disk, and nobody has seen it.
+            let machine = &world.machines[life.machine];
+            let is_lasting = !machine.has_disk || machine.disk().lineage() == life.lineage;
             if let Some((lineage, member)) =
-                life.lineage.zip(life.member).filter(|_| term == life.status.term)
+                life.lineage.zip(life.member).filter(|_| is_lasting && term == life.status.term)
             {
                 world.cx.shards[shard].log.leads(lineage, term.0, member.get())?;
             }
@@ -154,9 +157,10 @@ fn check_bootstrap(world: &World, creator: &Process, origin: Origin) -> Checked 
         format!("p{}: {origin:?}", creator.machine)
     })?;
     // The command overrides the silence of a frozen voter, and of an earlier release with other files.
+    // A voter that has announced its shutdown is as good as stopped.
     let counts = |voter: &&Process| {
         let is_unknown = !voter.inquires && !are_acquainted(creator, voter);
-        !(has_command && (!voter.is_running() || is_unknown))
+        !(voter.replica.status().leaving || has_command && (!voter.is_running() || is_unknown))
     };
     // A majority of an earlier release needs no help, and names every empty process as a founder.
     // A founder that has only just learned the voter's address has had no time to warn the others.

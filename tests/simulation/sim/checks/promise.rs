@@ -110,9 +110,17 @@ pub fn await_failover(world: &mut World) -> Checked {
     let steps = if plan.shards > 1 { 24 } else { 12 };
     let usual_us =
         election_us + steps * (way_us + disk_us / 2) + plan.table_us + 2 * plan.load.gap_us;
+    let leaders = |world: &World| world.shards().map(|it| world.executing(it)).collect::<Vec<_>>();
+    let before = leaders(world);
     let has_served = |world: &mut World| world.has_served_since(began_us);
-    let is_in_time = world.poll(usual_us / 1_000 + 3_000, has_served)?;
-    ensure(is_in_time, FAILS_OVER, || {
+    let mut is_in_time = world.poll(usual_us / 1_000, has_served)?;
+    // A leader that is paced by a slow follower acknowledges all the time, but only older logs.
+    let served: Vec<u64> = world.cx.shards.iter().map(|it| it.served_us).collect();
+    is_in_time = is_in_time || world.poll(3_000, has_served)?;
+    let has_continued = leaders(world) == before
+        && !before.contains(&None)
+        && world.cx.shards.iter().zip(served).all(|(it, us)| it.served_us > us);
+    ensure(is_in_time || has_continued, FAILS_OVER, || {
         format!("after {} ms: {}", (world.now() - began_us) / 1_000, world.summary())
     })
 }

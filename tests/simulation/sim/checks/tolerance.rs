@@ -172,7 +172,9 @@ pub fn usable_databases<'a>(
             let is_usable = life.host.ledger().is_some()
                 || life.replica.database_state() == DatabaseState::Clean
                     && !(life.software.is_old_host && shard.has_timestamps);
+            // A replica needs every entry after its snapshot, even if none of them has a log.
             is_complete(life)
+                && !life.status.is_witness
                 && is_usable
                 && !life.is_leaving()
                 && matched.max(life.account().commit) >= needed

@@ -114,6 +114,8 @@ pub(super) fn hang_up(
 
 pub(super) fn time_out(world: &mut World) {
     for conn in world.network.timed_out(world.now()) {
+        // The fault that swallowed its frames has lasted until now for this connection.
+        world.cx.disturbed_us = world.now();
         world.network.forget(conn, &mut world.cx.schedule);
     }
 }

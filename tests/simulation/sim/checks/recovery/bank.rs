@@ -133,14 +133,17 @@ pub fn have_gathered(world: &World) -> bool {
 }
 
 /// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
-/// the command if any snapshot source remains. A shard on disk must recover by itself.
+/// the command if any snapshot source remains. A shard on disk must recover by itself, unless the saves
+/// of the last database kept failing, in which case it executes without a snapshot.
 pub fn adopt_last_databases(world: &mut World) {
-    for shard in world.shards().filter(|_| !world.cx.plan.is_durable()).collect::<Vec<_>>() {
+    for shard in world.shards().collect::<Vec<_>>() {
+        let could_not_save = |it: &&Process| it.status.snapshot.counters.failed_saves >= 2;
         let last_term = |it: &&Process| it.host.bank().and_then(|it| it.accounts.last_term());
         if let Some(machine) = world
             .running(shard)
             .filter(|it| is_diverged(it))
             .max_by_key(last_term)
+            .filter(|it| !world.cx.plan.is_durable() || could_not_save(it))
             .map(|it| it.machine)
         {
             let is_accepted = operator::adopt(world, machine);

@@ -221,8 +221,9 @@ fn adopt_if_needed(world: &mut World) -> Checked {
             operator::reinstall(world, id);
             world.await_within(CHECK, SETTLE_MS, |world| {
                 let is_back = |it: &Process| {
+                    // The preferred leader may be clean for only a moment.
                     has_complete_database(world, it)
-                        && state(it) == DatabaseState::Clean
+                        && (state(it) == DatabaseState::Clean || it.is_announced())
                         && it.has_seat()
                 };
                 world.process(id).is_some_and(is_back).then_some(()).ok_or_else(|| world.summary())
