@@ -97,17 +97,12 @@ impl Followers<'_> {
         let timing = &self.view.config.timing;
         let has_stopped = peer.progress.stopped_ms(self.view.now) >= self.view.election_ms;
         let is_learner = !self.view.config.voters.contains(&member.process);
-        // It answers heartbeats, but is as useless as a silent member. A learner or a witness is
-        // given up in the usual way, which also remembers not to wait for it again.
-        let takes_nothing = peer.progress.starved_ms(self.view.now) >= timing.absent_ms
-            && !is_learner
-            && !is_witness;
         Some(Standpoint {
             member: member.id,
             has,
             matched,
-            is_awaited: peer.was_heard_as(member, self.view.now, timing.absent_ms)
-                && !takes_nothing,
+            is_awaited: peer.was_heard_as(member, self.view.now, timing.absent_ms),
+            is_starved: peer.progress.starved_ms(self.view.now) >= timing.absent_ms,
             is_dispensable: is_learner || is_witness && has_stopped,
             has_stopped,
             // Below that level it could never be given a log start.

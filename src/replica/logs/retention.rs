@@ -29,6 +29,8 @@ pub struct Standpoint {
     pub matched: LogIndex,
     /// It may still come for the rest: it was heard a while ago at most, and did not end since.
     pub is_awaited: bool,
+    /// It answers heartbeats, but its link or its disk has taken no entries for `raft.absent_ms`.
+    pub is_starved: bool,
     /// It has no database that could take over, and is not getting one: it is a learner, or a witness that has stopped.
     pub is_dispensable: bool,
     /// It lacks entries, and has acknowledged none for an election timeout.
@@ -78,7 +80,7 @@ impl Rule {
             Self { companions: 1, patience_ms: timing.slow_member_ms }
         } else if !node.log().has_older() && view.can_raise_the_level(node) {
             // In a moment every member can be given a log start, so none is cut off before.
-            others.iter_mut().for_each(|other| other.is_awaited = true);
+            others.iter_mut().for_each(|other| (other.is_awaited, other.is_starved) = (true, false));
             Self { companions: 1, patience_ms: u64::MAX }
         } else {
             // A member that cannot be given a log start would be lost to the majority.
@@ -133,7 +135,10 @@ impl Retention {
         // The last other database is awaited as long as it can follow the log, even if its callbacks lag behind the log's start.
         let successors = others.iter().filter(|other| other.could_lead).count();
         let is_last = |other: &Standpoint| other.could_lead && successors == 1;
-        let is_served = |other: &Standpoint| other.has >= gone || (other.has >= droppable || is_last(other)) && may_have_log(other);
+        let can_follow = |other: &Standpoint| other.has >= gone || (other.has >= droppable || is_last(other)) && may_have_log(other);
+        // A starved member is as useless as a silent one. A log start looks like progress, so it is remembered as given up.
+        let is_served = |other: &Standpoint| can_follow(other) && !other.is_starved;
+        self.abandoned.extend(others.iter().filter(|other| is_full && other.is_starved).map(|other| (other.member, now)));
         let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
@@ -180,7 +185,7 @@ mod tests {
 
     fn at(member: u64, has: u64) -> Standpoint {
         let member = MemberId::new(member).unwrap();
-        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, is_dispensable: false, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
+        Standpoint { member, has: LogIndex(has), matched: LogIndex(has), is_awaited: true, is_starved: false, is_dispensable: false, has_stopped: false, was_gone_before: false, could_lead: true, is_close_behind: false }
     }
 
     fn ms(ms: u64) -> Time {
@@ -194,6 +199,17 @@ mod tests {
     /// Nothing of the log is gone.
     const WHOLE: LogIndex = LogIndex(0);
     const RULE: Rule = Rule { companions: 1, patience_ms: 1_000 };
+
+    #[test]
+    fn a_starved_member_is_given_up_and_gets_no_second_wait_after_its_log_start() {
+        let mut r = Retention::default();
+        let starved = Standpoint { is_starved: true, ..at(3, 30) };
+        r.decide(LogIndex(100), &[at(2, 100), starved], WHOLE, true, RULE, ms(0));
+        assert_eq!(r.droppable(), LogIndex(100));
+        let witness = Standpoint { has_stopped: true, could_lead: false, ..at(3, 100) };
+        r.decide(LogIndex(200), &[at(2, 200), witness], LogIndex(100), true, RULE, ms(500));
+        assert_eq!(r.droppable(), LogIndex(200));
+    }
 
     #[test]
     fn a_rebuilt_leader_waits_for_callbacks_that_are_behind_its_log_start() {
