@@ -128,8 +128,9 @@ impl Leading {
                 }
                 if let Some(delivered) = delivered {
                     let keeps_up = self.keeps_up(delivered);
+                    // A takeover may commit the whole log, even what is only on its way.
                     let sample =
-                        Sample::new(commit, delivered, keeps_up, sources.get(member.process));
+                        Sample::new(last, delivered, keeps_up, sources.get(member.process));
                     peer.progress.observe_delivery(sample, now);
                 }
             }

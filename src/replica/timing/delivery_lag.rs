@@ -18,7 +18,8 @@ const AFTER_SAVE_MS: u64 = 5_000;
 /// One tick's observation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sample {
-    commit: LogIndex,
+    /// The last entry that it would have to deliver after a takeover.
+    end: LogIndex,
     delivered: LogIndex,
     /// It has delivered what was committed a moment ago.
     keeps_up: bool,
@@ -30,18 +31,18 @@ pub struct Sample {
 
 impl Sample {
     pub fn new(
-        commit: LogIndex,
+        end: LogIndex,
         delivered: LogIndex,
         keeps_up: bool,
         advert: Option<&Advert>,
     ) -> Self {
         let is_held = advert.is_some_and(Advert::holds_backlog);
         let saved_bytes = advert.and_then(|it| Some(it.saving?.bytes));
-        Self { commit, delivered, keeps_up, is_held, saved_bytes }
+        Self { end, delivered, keeps_up, is_held, saved_bytes }
     }
 
     fn backlog(&self) -> u64 {
-        self.commit.0.saturating_sub(self.delivered.0)
+        self.end.0.saturating_sub(self.delivered.0)
     }
 }
 
@@ -155,13 +156,13 @@ mod tests {
         /// Returns whether it lagged, at each observation.
         fn run(&mut self, seconds: u64, delivers: u64, saves: Option<u64>) -> Vec<bool> {
             let step = |_| {
-                let Sample { commit, delivered, saved_bytes, .. } = self.sample;
-                let commit = LogIndex(commit.0 + 100);
-                let delivered = commit.min(LogIndex(delivered.0 + delivers));
+                let Sample { end, delivered, saved_bytes, .. } = self.sample;
+                let end = LogIndex(end.0 + 100);
+                let delivered = end.min(LogIndex(delivered.0 + delivers));
                 self.sample = Sample {
-                    commit,
+                    end,
                     delivered,
-                    keeps_up: delivered.0 + 400 >= commit.0,
+                    keeps_up: delivered.0 + 400 >= end.0,
                     is_held: saves.is_some(),
                     saved_bytes: saves.map(|bytes| saved_bytes.unwrap_or(0) + bytes),
                 };
@@ -176,7 +177,7 @@ mod tests {
     #[test]
     fn a_follower_that_barely_gains_counts_once_it_is_close_and_then_stays() {
         let mut follower = Follower::default();
-        follower.sample.commit = LogIndex(5_000);
+        follower.sample.end = LogIndex(5_000);
         let lagged = follower.run(60, 110, None);
         let first = lagged.iter().position(|it| !it).unwrap() as u64 + 1;
         assert!((1_500..=1_650).contains(&(5_000 - 10 * first)), "{first}");
@@ -190,8 +191,8 @@ mod tests {
             follower.run(1, 100, None);
             assert_eq!(follower.run(4, 70, None).last(), Some(&false));
             let Follower { mut lag, sample, now } = follower;
-            let commit = LogIndex(sample.delivered.0 + held);
-            lag.observe(Sample { commit, keeps_up: true, ..sample }, now.plus_millis(100));
+            let end = LogIndex(sample.delivered.0 + held);
+            lag.observe(Sample { end, keeps_up: true, ..sample }, now.plus_millis(100));
             assert_eq!(lag.is_lagging(), lags);
         }
     }
@@ -203,7 +204,7 @@ mod tests {
             follower.run(1, 100, None);
             follower.run(3, 70, None);
             follower.run(1, 1_000, None);
-            follower.sample.commit.0 += burst;
+            follower.sample.end.0 += burst;
             assert_eq!(follower.run(1, 0, None), [lags; 10]);
         }
     }
@@ -222,7 +223,7 @@ mod tests {
         for (burst, lags) in [(2_000, false), (8_000, true)] {
             let mut follower = Follower::default();
             follower.run(5, 140, None);
-            follower.sample.commit.0 += burst;
+            follower.sample.end.0 += burst;
             assert_eq!(follower.run(1, 140, None)[3..], [lags; 7]);
         }
     }
