@@ -126,8 +126,8 @@ impl LinkMonitor {
         } else {
             self.leaderless_at = now;
         }
-        // The successor must first learn of the suspicion from this replica's reports.
-        if self.has_received_logs && now.millis_since(self.leaderless_at) >= election_ms {
+        // The first logs may all be small enough to pass, so they end no suspicion by themselves.
+        if self.has_received_logs && now.millis_since(self.leaderless_at) >= PATIENCE_MS {
             self.suspected = None;
         }
         if !(has_leader && has_log_end) {
@@ -209,9 +209,9 @@ mod tests {
         assert!(!monitor.is_suspected());
         seconds(&mut monitor, true, 0).unwrap();
         monitor.logs_received();
-        monitor.tick_follower(true, false, 300, Time(0).plus_millis(299));
-        assert!(monitor.is_suspected(), "until the new leader has had a report");
-        monitor.tick_follower(true, false, 300, Time(0).plus_millis(300));
+        monitor.tick_follower(true, false, 300, Time(0).plus_millis(5_999));
+        assert!(monitor.is_suspected(), "until larger logs have had time to fail");
+        monitor.tick_follower(true, false, 300, Time(0).plus_millis(6_000));
         assert!(!monitor.is_suspected());
     }
 }
