@@ -255,6 +255,11 @@ fn explain_blank(view: &View, node: &Node) -> String {
         |process: ProcessId| view.shard.peers.get(process).is_some_and(|peer| peer.run.is_none());
     let away = list(voters.iter().copied().filter(|&process| is_away(process)));
     let what = match away.as_str() {
+        "" if view.shard.config.former.is_some() => {
+            "; if their files differ, start them all with the same one, without data and without \
+             raft.moved_from"
+                .to_owned()
+        }
         "" => String::new(),
         away => format!(
             "; start {away}, or check the addresses; if they are lost, run \

@@ -167,8 +167,21 @@ impl Move {
     }
 }
 
-/// Only the leader's database is sound, and it cannot save, so it can never be restarted.
 pub(super) fn is_stuck(world: &World, shard: usize) -> bool {
+    world.cx.shards[shard].is_moving && (lacks_database(world, shard) || never_began(world, shard))
+}
+
+/// The files changed twice before the first election, and the replicas advise starting afresh.
+fn never_began(world: &World, shard: usize) -> bool {
+    let has_earlier_move = |it: &Process| {
+        it.table != world.cx.shards[shard].table && world.machines[it.machine].former.is_some()
+    };
+    world.running(shard).all(|it| it.status.term.0 == 0)
+        && world.running(shard).any(has_earlier_move)
+}
+
+/// Only the leader's database is sound, and it cannot save, so it can never be restarted.
+fn lacks_database(world: &World, shard: usize) -> bool {
     let is_spare = |it: &Process| {
         it.has_seat()
             && !it.is_announced()
@@ -182,7 +195,5 @@ pub(super) fn is_stuck(world: &World, shard: usize) -> bool {
     let mut staying = machines_in(&world.cx.shards[shard].table).filter_map(|it| world.process(it));
     let keeps_none =
         !world.cx.plan.has(Feature::Snapshots) && staying.all(|it| may_be_witness(world, it));
-    world.cx.shards[shard].is_moving
-        && !world.cx.plan.is_durable()
-        && (has_last_database || keeps_none)
+    !world.cx.plan.is_durable() && (has_last_database || keeps_none)
 }
