@@ -135,7 +135,11 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
         holdings.complete_us = Some(now);
     }
     let occupies_host = |it: &Progress| matches!(it.activity, Activity::Saving | Activity::Loading);
-    if status.snapshot.backlog_entries > 0 || status.snapshot.progress.iter().any(occupies_host) {
+    let is_hashing = status.check.as_ref().is_some_and(|it| it.hashing_ms.is_some());
+    if status.snapshot.backlog_entries > 0
+        || is_hashing
+        || status.snapshot.progress.iter().any(occupies_host)
+    {
         holdings.backlog_us = Some(now);
     }
     if holdings.backlog_us.is_some_and(|at| now - at < HEARD_US) {

@@ -176,7 +176,7 @@ fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
     let life = &world.lives[id];
     // An adoption, a halt, a removal or the end of a host's execution needs no known successor.
     let adopts = world.incarnations(life.shard).any(|it| it.snapshots.may_adopt(&it.status));
-    let is_excluded = life.replica.role() == Role::Halted
+    let is_excluded = matches!(life.replica.role(), Role::Halted | Role::Removed)
         || world.shard_of(life).table.get(life.me).is_none()
         || life.table.get(life.me).is_some_and(|it| machine_at(it.address.port) != life.machine);
     let may_step_down = adopts || life.host.has_watermark() || is_excluded;

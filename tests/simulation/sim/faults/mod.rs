@@ -124,6 +124,7 @@ impl World {
     /// For a while now, every message has arrived promptly and no process was frozen.
     pub fn is_quiet(&self) -> bool {
         !self.repairs.values().any(|it| it.scope.is_network())
+            && !self.network.has_stalled_connection()
             && self.lives.iter().all(|it| it.is_running() || !it.is_alive())
             && self.now() - self.cx.disturbed_us > QUIET_US
     }

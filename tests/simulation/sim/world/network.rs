@@ -331,6 +331,14 @@ impl Network {
         self.open.iter().copied().filter(|_| self.has_timeouts).filter(has_timed_out).collect()
     }
 
+    /// A connection has lost a frame, and delivers no later one until it times out.
+    pub fn has_stalled_connection(&self) -> bool {
+        self.open
+            .iter()
+            .flat_map(|&id| &self.conns[id].inbound)
+            .any(|it| it.stalled_since.is_some())
+    }
+
     // Frames.
 
     /// Returns false if the transport would report that it has dropped the frame.
