@@ -120,16 +120,24 @@ impl Sources {
     }
 
     /// The adverts by which saves are scheduled. A stalled follower offers to save, but would never
-    /// reach the requested entry. A save that has already started may still finish.
-    pub fn for_scheduling(&self, view: &View) -> impl Iterator<Item = (ProcessId, Advert)> + '_ {
+    /// reach the requested entry, and may never send its snapshot. A save that has already started may
+    /// still finish. The same holds for a `silent` peer, from which this replica could fetch nothing.
+    pub fn for_scheduling(
+        &self,
+        silent: Option<ProcessId>,
+        view: &View,
+    ) -> impl Iterator<Item = (ProcessId, Advert)> + '_ {
         let stalled = if view.is_leader() { &self.stalled[..] } else { &[] };
         self.all().map(move |(process, &advert)| {
             let is_saving = advert.saving.is_some_and(|save| save.index.is_some());
-            if stalled.contains(&process) && !is_saving {
-                (process, Advert { ability: SaveAbility::Unable, saving: None, ..advert })
-            } else {
-                (process, advert)
-            }
+            let advert = match stalled.contains(&process) || silent == Some(process) {
+                true if is_saving => Advert { snapshot: None, ..advert },
+                true => {
+                    Advert { ability: SaveAbility::Unable, saving: None, snapshot: None, ..advert }
+                }
+                false => advert,
+            };
+            (process, advert)
         })
     }
 
@@ -144,6 +152,11 @@ impl Sources {
         for received in self.received.values_mut() {
             received.advert.snapshot.take_if(|id| !epoch.includes(*id));
         }
+    }
+
+    /// The entry of the last adoption. An advert from before it says nothing about the peer's database.
+    pub fn adopted_at(&self) -> LogIndex {
+        self.epoch.entry
     }
 
     /// The peer that asks for its snapshot to be adopted.

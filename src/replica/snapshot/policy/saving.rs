@@ -166,7 +166,9 @@ impl Policy<'_> {
         view: &View,
     ) -> (Vec<(ProcessId, Advert)>, Vec<Need>) {
         let own = self.advert(view);
-        let adverts: Vec<_> = self.sources.for_scheduling(view).chain([(view.me, own)]).collect();
+        let silent = self.receiver.recently_silent_source(view);
+        let adverts: Vec<_> =
+            self.sources.for_scheduling(silent, view).chain([(view.me, own)]).collect();
         let needs = match view.leader {
             Some(leader) if leader == view.me => {
                 let is_last = self.is_last_database

@@ -6,7 +6,7 @@ use crate::replica::snapshot::sources::Sources;
 use crate::replica::timing::backoff::Cost;
 use crate::types::snapshot::SaveAbility::{self, *};
 use crate::types::snapshot::{
-    Advert, Draft, Job, Need, SaveMode, SaveProgress, SnapshotTask, StoreTask,
+    Advert, Draft, Job, Need, SaveMode, SaveProgress, SnapshotId, SnapshotTask, StoreTask,
 };
 
 use super::{at, drain, log_start, Action, Actions, FIRST, LEADER, SECOND};
@@ -86,7 +86,7 @@ fn a_stalled_follower_delays_the_fallback_only_if_its_save_has_started() {
         sources.record(FIRST, follower, &at(0));
         sources.set_stalled(vec![stalled]);
         let shard =
-            [able(WithPause), sources.for_scheduling(&at(0)).next().unwrap().1, able(Unable)];
+            [able(WithPause), sources.for_scheduling(None, &at(0)).next().unwrap().1, able(Unable)];
         choices([(0, shard), (2_000, shard)])[1]
     };
     let pending = Advert { saving: Some(SaveProgress { index: None, bytes: 0 }), ..able(Later) };
@@ -96,6 +96,19 @@ fn a_stalled_follower_delays_the_fallback_only_if_its_save_has_started() {
         [Some(LEADER), Some(LEADER), None, Some(LEADER)]
     );
     assert_eq!(followers.map(|it| chosen(it, SECOND)), [Some(FIRST), None, None, None]);
+}
+
+#[test]
+fn a_snapshot_that_cannot_be_fetched_does_not_prevent_the_fallback() {
+    let snapshot = Some(SnapshotId { index: LogIndex(90), ..SnapshotId::default() });
+    let chosen = [None, Some(FIRST)].map(|silent| {
+        let mut sources = Sources::default();
+        sources.record(FIRST, Advert { snapshot, ..able(Now) }, &at(0));
+        let follower = sources.for_scheduling(silent, &at(0)).next().unwrap().1;
+        let shard = [able(WithPause), follower, able(Unable)];
+        choices([(0, shard), (2_000, shard)])[1]
+    });
+    assert_eq!(chosen, [None, Some(LEADER)]);
 }
 
 #[test]

@@ -138,6 +138,11 @@ impl Receiver {
         self.silent_source.filter(|_| self.silences >= SILENCES_MAX)
     }
 
+    /// The same, unless no attempt has been made for so long that its fault may have ended.
+    pub fn recently_silent_source(&self, view: &View) -> Option<ProcessId> {
+        self.silent_source().filter(|_| view.ms_since(self.last_progress) < RESUME_MS)
+    }
+
     /// The snapshot of which a part has already arrived.
     pub fn resumable(&self) -> Option<SnapshotId> {
         self.download.as_ref()?.draft.expected_id
