@@ -328,7 +328,8 @@ impl Followers<'_> {
                 }
                 _ => Replication::Behind,
             },
-            is_replaying: !has_replayed && !is_delayed_by_save,
+            is_replaying: !has_replayed && !is_delayed_by_save
+                || report.delivered < self.sources.adopted_at(),
             awaits_reload: self.database.reloads_after_step_down()
                 && health.database == DatabaseState::Speculative
                 && !advert.is_some_and(keeps_database),
