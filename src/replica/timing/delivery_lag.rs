@@ -3,8 +3,11 @@
 use crate::ids::{LogIndex, Time};
 use crate::types::snapshot::Advert;
 
-/// A follower lags once it would need longer than this for its backlog, at its recent rate.
-const LAGGING_MS: u64 = 3_000;
+/// A follower lags once it would need longer than this for its backlog, at its recent rate. The
+/// status promises three seconds, and the estimate can be a sixth too low.
+const LAGGING_MS: u64 = 2_500;
+/// A save, a load or a digest that shows no progress for this long may have hung.
+const HELD_MS: u64 = 3_000;
 /// It must then get below this, so that the status of a working shard does not flap.
 const RECOVERED_MS: u64 = 1_500;
 /// The rate is measured over one to two times this.
@@ -87,7 +90,7 @@ impl DeliveryLag {
         if sample.keeps_up {
             (self.older, self.newer, self.busy) = (None, Some((sample, now)), (0, now));
             // An idle shard gives a hung save or digest no backlog.
-            self.is_prompt = is_short && now.millis_since(self.moved_at) < LAGGING_MS;
+            self.is_prompt = is_short && now.millis_since(self.moved_at) < HELD_MS;
         } else if let Some((entries, ms)) = measured {
             self.is_prompt = self.could_deliver(entries, ms);
         } else {
@@ -121,7 +124,7 @@ impl DeliveryLag {
         }
         let extension_ms = match (self.last.saved_bytes, sample.saved_bytes) {
             _ if self.lagged_before_save => return,
-            (before, Some(bytes)) if before != Some(bytes) => LAGGING_MS,
+            (before, Some(bytes)) if before != Some(bytes) => HELD_MS,
             (before, None) if self.is_excused(now) && (before.is_some() || is_shrinking) => {
                 AFTER_SAVE_MS
             }
