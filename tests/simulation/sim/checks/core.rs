@@ -91,8 +91,9 @@ fn choose(world: &mut World) -> Option<Core> {
             !world.cx.plan.has(Feature::Watermark) || it.status.level >= Some(Level::WATERMARK)
         };
         let leader = world.leader(shard).filter(|it| it.votes()).filter(can_execute)?;
-        let (all, needed) =
-            (&leader.status.voter_members, leader.status.voter_members.len() / 2 + 1);
+        // A voter that is still joining may be promoted just as its fault begins.
+        let all = &leader.status.voter_members;
+        let needed = all.len().max(voters.len()) / 2 + 1;
         let is_settled = |it: &Process| {
             it.votes() && it.lineage == leader.lineage && it.status.voter_members == *all
         };

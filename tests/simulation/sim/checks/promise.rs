@@ -60,9 +60,12 @@ pub fn check(world: &mut World) -> Checked {
 /// The replica is lost with its disk. If the status was 0, it must also be rebuilt.
 pub fn take_away(world: &mut World, victim: MachineId) -> Checked {
     let shard = world.machines[victim].shard;
-    let is_promised = status::is_zero(world, shard) && can_be_rebuilt(world, shard);
+    // The status says nothing about the links of a learner.
+    let is_covered = world.machines[victim].is_voter() || world.is_quiet();
+    let is_promised = status::is_zero(world, shard) && is_covered && can_be_rebuilt(world, shard);
     world.cx.count(Count::PromiseTested);
     world.wipe(victim);
+    operator::refresh_file(world, victim);
     await_failover(world)?;
     if !is_promised {
         return Ok(());

@@ -109,12 +109,16 @@ fn tend(world: &mut World, number: usize) {
 
 /// Starts a member with the current file and software.
 pub fn reinstall(world: &mut World, id: MachineId) {
+    refresh_file(world, id);
+    world.start(id);
+}
+
+pub fn refresh_file(world: &mut World, id: MachineId) {
     let machine = &mut world.machines[id];
     let shard = &world.cx.shards[machine.shard];
     if !shard.is_moving {
         (machine.file, machine.former) = (Some(shard.table.clone()), None);
     }
-    world.start(id);
 }
 
 /// No procedure is under way, and no process is about to end.

@@ -191,9 +191,9 @@ fn lacks_database(world: &World, shard: usize) -> bool {
     let survives = world.leader(shard).and_then(|it| it.status.survives);
     let has_last_database =
         survives.is_some_and(|it| it.databases == 0) && !world.running(shard).any(is_spare);
-    // Without snapshots, the databases cannot move to the processes that stay.
+    // Without snapshots, the last follower's database cannot move to a process that stays.
     let mut staying = machines_in(&world.cx.shards[shard].table).filter_map(|it| world.process(it));
-    let keeps_none =
-        !world.cx.plan.has(Feature::Snapshots) && staying.all(|it| may_be_witness(world, it));
-    !world.cx.plan.is_durable() && (has_last_database || keeps_none)
+    let keeps_none = !world.cx.plan.has(Feature::Snapshots)
+        && staying.all(|it| it.is_announced() || may_be_witness(world, it));
+    has_last_database && !world.cx.plan.is_durable() || keeps_none
 }

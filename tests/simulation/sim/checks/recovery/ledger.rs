@@ -215,11 +215,16 @@ fn adopt_if_needed(world: &mut World) -> Checked {
     // It was refused because a snapshot exists, which is too old for a host that must not see a slot
     // twice. The status then advises a restart.
     const CHECK: &str = "a restart repairs the database";
+    let has_no_source =
+        |world: &World| world.leader(SHARD).is_some_and(|it| it.status.snapshot.sources == 0);
     for id in world.members(SHARD) {
         if world.process(id).is_some_and(should_load) {
             world.wipe(id);
             operator::reinstall(world, id);
             world.await_within(CHECK, SETTLE_MS, |world| {
+                if has_no_source(world) {
+                    return Ok(());
+                }
                 let is_back = |it: &Process| {
                     // The preferred leader may be clean for only a moment.
                     has_complete_database(world, it)
@@ -228,6 +233,10 @@ fn adopt_if_needed(world: &mut World) -> Checked {
                 };
                 world.process(id).is_some_and(is_back).then_some(()).ok_or_else(|| world.summary())
             })?;
+            // It had the only entries for that snapshot, and the status now advises an adoption.
+            if has_no_source(world) {
+                return adopt_if_needed(world);
+            }
         }
     }
     world.await_within(CHECK, SETTLE_MS, is_repaired)
