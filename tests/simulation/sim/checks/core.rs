@@ -13,6 +13,7 @@ use mako_raft::storage::memory::cost;
 use mako_raft::types::snapshot::{Activity, DatabaseState};
 use raft::eraftpb::Entry;
 
+use super::completeness::has_complete_database;
 use super::recovery::ledger::can_save;
 use super::{ensure, reads, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
@@ -217,11 +218,27 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
             window.pop_front();
         }
     }
+    if world.shards().any(|shard| has_blocked_last_spare(world, core, shard)) {
+        return Ok(());
+    }
     let seconds: String = window.iter().map(|it| if it.0 { '+' } else { '-' }).collect();
     Violation::new(
         CORE_SERVES,
         format!("the core {core:?} ends with {seconds}: {}", world.summary()),
     )
+}
+
+/// Without snapshots, a leader waits for ever for the last database besides its own, even if the
+/// callbacks of that replica hang. Giving it up could not be undone.
+fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bool {
+    let is_spare = |it: &&Process| {
+        world.machines[it.machine].is_voter()
+            && !it.is_announced()
+            && has_complete_database(world, it)
+    };
+    let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
+    !world.cx.plan.has(Feature::Snapshots)
+        && matches!(spares[..], [it] if !core.contains(&it.machine) && it.applier.is_blocked())
 }
 
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {
