@@ -124,7 +124,7 @@ impl Followers<'_> {
     fn was_gone(&self, member: &Member, peer: &Peer) -> bool {
         let (view, led_ms) = (&self.view, self.leading.led_ms(self.view.now));
         let is_silent_for = |ms| !peer.was_heard_as(member, view.now, ms);
-        // A leader that vanishes while its host executes first has probably lost its database anyway.
+        // The database of a vanished leader that executes first needs an undo or a reload anyway.
         let has_vanished = self.predecessor == Some(member.process)
             && self.database.executes_first()
             && is_silent_for(led_ms + view.election_ms / 2);
