@@ -120,8 +120,9 @@ fn lose(
     count: u32,
     is_certain: bool,
 ) -> Checked {
-    let is_superseded =
-        snapshots::has_adopted(world, world.lives[id].shard) && world.lives[id].status.is_witness;
+    let life = &world.lives[id];
+    let is_superseded = snapshots::has_adopted(world, life.shard) && life.status.is_witness
+        || is_excluded(world, life);
     let (life, cx) = (&mut world.lives[id], &mut world.cx);
     let logs = life.threads.intakes.account.lose(position(partition), count as usize)?;
     cx.story(|| format!("loses {count} logs of partition {partition}"));
@@ -172,14 +173,18 @@ pub fn check_event(world: &mut World, id: LifeId, event: &Event) -> Checked {
     Ok(())
 }
 
+/// The process has been halted, removed, or moved to another machine.
+fn is_excluded(world: &World, life: &Process) -> bool {
+    matches!(life.replica.role(), Role::Halted | Role::Removed)
+        || world.shard_of(life).table.get(life.me).is_none()
+        || life.table.get(life.me).is_some_and(|it| machine_at(it.address.port) != life.machine)
+}
+
 fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
     let life = &world.lives[id];
     // An adoption, a halt, a removal or the end of a host's execution needs no known successor.
     let adopts = world.incarnations(life.shard).any(|it| it.snapshots.may_adopt(&it.status));
-    let is_excluded = matches!(life.replica.role(), Role::Halted | Role::Removed)
-        || world.shard_of(life).table.get(life.me).is_none()
-        || life.table.get(life.me).is_some_and(|it| machine_at(it.address.port) != life.machine);
-    let may_step_down = adopts || life.host.has_watermark() || is_excluded;
+    let may_step_down = adopts || life.host.has_watermark() || is_excluded(world, life);
     world.lives[id].intakes.account.announce(change, may_step_down)?;
     let life = &world.lives[id];
     let name = || format!("p{}", life.machine);

@@ -23,6 +23,7 @@ use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
 use super::checks::audit::DATABASES_ARE_EQUAL;
 use super::checks::bank::{is_wrong, WRONG_IS_REPORTED};
+use super::checks::recovery::bank::adopt_last_databases;
 use super::checks::{ensure, reads, tolerance, Checked, Violation};
 use super::coverage::Count;
 use super::faults::{self, Fault, Scope, Struck};
@@ -144,6 +145,9 @@ pub fn complete(world: &mut World) -> Struck {
         .any(|shard| software::is_stuck(world, shard) || moving::is_stuck(world, shard))
     {
         return Ok(false);
+    }
+    if world.cx.plan.has(Feature::Watermark) {
+        adopt_last_databases(world);
     }
     // With little space to spill, a rebuild may need a pause of the load, and the replicas say so.
     world.cx.has_load = !world.cx.plan.has(Feature::SmallSpill);

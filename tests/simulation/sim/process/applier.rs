@@ -14,6 +14,7 @@ use mako_raft::types::snapshot::{Job, SaveMode, SnapshotEvent, SnapshotId, Store
 use crate::sim::checks::floor::{Floor, Use};
 use crate::sim::checks::{ensure, Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::host::bank::database::logged_rows;
 use crate::sim::host::{Contents, Host};
 use crate::sim::plan::{partition_id, position};
 use crate::sim::world::machine::Defects;
@@ -391,7 +392,7 @@ impl Applier {
             }
             Operation::Hash => unreachable!("a digest has no part"),
         };
-        if it.at_start.get(table).is_some_and(|before| *before != part) {
+        if it.at_start.get(table).is_some_and(|before| logged_rows(before) != logged_rows(&part)) {
             self.blurred_scans.insert(job);
         }
         let append = |piece| self.store.append(job, partition_id(table), piece);

@@ -60,6 +60,11 @@ pub fn decode_log(mut log: &[u8]) -> Vec<Transaction> {
     (0..count).map(decode).collect()
 }
 
+/// A saved table without the row of [`Database::corrupt`], which no entry could supply.
+pub fn logged_rows(part: &[u8]) -> &[u8] {
+    part.strip_suffix(&WRONG_ROW.to_le_bytes()).unwrap_or(part)
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Account {
     pub balance: i64,
