@@ -340,8 +340,8 @@ fn check_survives(world: &World, leader: &Process, survives: Survives, commit: u
     )
 }
 
-/// Some database can still get every committed log from the members' Raft logs. With all voters on
-/// disk, `durability.rs` demands more.
+/// Some database or snapshot can still get every committed log from the members' Raft logs. With all
+/// voters on disk, `durability.rs` demands more.
 pub(super) fn check_every_log_is_somewhere(world: &World, number: usize) -> Checked {
     let shard = &world.cx.shards[number];
     if !shard.is_tolerated || shard.has_lost_majority || world.cx.plan.is_durable() {
@@ -358,7 +358,10 @@ pub(super) fn check_every_log_is_somewhere(world: &World, number: usize) -> Chec
     };
     let logs: Vec<(u64, u64, bool)> =
         world.incarnations(number).filter(is_there).map(log_of).collect();
-    let mut reach = logs.iter().filter(|it| !it.2).map(|it| it.1).max().unwrap_or(0);
+    let stored =
+        world.incarnations(number).filter(is_there).flat_map(|it| it.status.snapshot.stored);
+    let databases = logs.iter().filter(|it| !it.2).map(|it| it.1);
+    let mut reach = databases.chain(stored.map(|it| it.index.0)).max().unwrap_or(0);
     while let Some(&(_, further, _)) =
         logs.iter().find(|&&(first, last, _)| first <= reach + 1 && last > reach)
     {

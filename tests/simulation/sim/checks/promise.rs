@@ -3,11 +3,14 @@
 //! Once every fault is older than [`DETECTION_MS`], a replica that the status covers is taken away.
 //! Every shard must then serve within the usual failover time plus three seconds.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use mako_raft::types::snapshot::DatabaseState;
 
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
-use crate::sim::faults::{self, Fault, Scope};
+use crate::sim::faults::{self, Fault, Scope, Struck};
 use crate::sim::operator::{self, status};
 use crate::sim::plan::Feature;
 use crate::sim::world::{MachineId, World};
@@ -17,6 +20,8 @@ pub const IS_REBUILT: &str = "a lost replica is rebuilt without an operator";
 
 /// The longest of the library's timeouts for a silent link and for a slow member, and a margin.
 const DETECTION_MS: u64 = 7_000;
+/// Lost large frames and a slow replay show only in traffic, and are detected after this much of it.
+const TRAFFIC_MS: u64 = 1_500;
 const PATIENCE_MS: u64 = 8_000;
 /// A leader pauses its own host for a save only after another save has hung for 250 seconds.
 const REBUILD_MS: u64 = 400_000;
@@ -39,8 +44,8 @@ pub fn check(world: &mut World) -> Checked {
     let shard = world.cx.random.below(world.cx.shards.len());
     let any = world.any_member(shard);
     let may_burst = Fault::Burst.is_possible(world.cx.plan.features);
-    if may_burst && world.cx.random.chance(300) {
-        world.for_good(|world| faults::strike(world, Fault::Burst, any))?;
+    if may_burst && world.cx.random.chance(300) && !burst(world, any)? {
+        return Ok(());
     }
     let aims_at_leader = world.cx.random.chance(750);
     let victim = |world: &World| world.executing(shard).filter(|_| aims_at_leader).unwrap_or(any);
@@ -57,8 +62,22 @@ pub fn check(world: &mut World) -> Checked {
     Ok(())
 }
 
+/// A burst also slows the replay. Returns once the followers have had logs that show their new rate,
+/// or false if a stall keeps those from them.
+fn burst(world: &mut World, machine: MachineId) -> Struck {
+    let (began_us, is_stalled) = (world.now(), Rc::new(Cell::new(false)));
+    let stall = is_stalled.clone();
+    world.after(1_000 * TRAFFIC_MS, move |world| stall.set(!world.has_served_since(began_us)));
+    world.for_good(|world| faults::strike(world, Fault::Burst, machine))?;
+    if !is_stalled.get() {
+        return Ok(true);
+    }
+    let has_served = world.poll(PATIENCE_MS, |world| world.has_served_since(began_us))?;
+    world.run_ms(TRAFFIC_MS).map(|()| has_served)
+}
+
 /// The replica is lost with its disk. If the status was 0, it must also be rebuilt.
-pub fn take_away(world: &mut World, victim: MachineId) -> Checked {
+fn take_away(world: &mut World, victim: MachineId) -> Checked {
     let shard = world.machines[victim].shard;
     // The status says nothing about the links of a learner.
     let is_covered = world.machines[victim].is_voter() || world.is_quiet();
@@ -66,7 +85,12 @@ pub fn take_away(world: &mut World, victim: MachineId) -> Checked {
     world.cx.count(Count::PromiseTested);
     world.wipe(victim);
     operator::refresh_file(world, victim);
-    await_failover(world)?;
+    let known_us = world.now() - 1_000 * TRAFFIC_MS;
+    let is_unforeseen = |world: &World| world.network.revealed_us > Some(known_us);
+    match await_failover(world) {
+        Err(it) if it.check == FAILS_OVER && is_unforeseen(world) => return Ok(()),
+        result => result?,
+    }
     if !is_promised {
         return Ok(());
     }

@@ -107,13 +107,17 @@ fn plan(world: &mut World, survivor: MachineId, away: Option<MachineId>) -> Resc
     let (parent, last) = (life.lineage.expect("it votes"), life.replica.status().last);
     let (others, is_durable) =
         (world.members(SHARD).into_iter().filter(|&it| it != survivor), world.cx.plan.is_durable());
-    let random = &mut world.cx.random;
+    let (voters, random) = (world.voters(SHARD), &mut world.cx.random);
+    let returning = away.or(random.choose(others).filter(|_| random.chance(400)));
+    let way =
+        random.pick(&[Way::Command, Way::Order, Way::OwnOrder][..2 + usize::from(is_durable)]);
+    let has_empty_voter = voters.iter().any(|&it| it != survivor && Some(it) != returning);
     Rescue {
         survivor,
         parent,
         last,
-        returning: away.or(random.choose(others).filter(|_| random.chance(400))),
-        way: random.pick(&[Way::Command, Way::Order, Way::OwnOrder][..2 + usize::from(is_durable)]),
+        returning,
+        way: if way == Way::Order && !has_empty_voter { Way::Command } else { way },
         dies_in_between: is_durable && random.chance(300),
     }
 }

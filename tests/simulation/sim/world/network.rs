@@ -26,6 +26,8 @@ const SMALL_FRAME_BYTES: usize = 1_400;
 /// The transport closes a connection that is silent, or whose bulk frames stall, for this long.
 const SILENCE_US: u64 = 5_000_000;
 const STALL_US: u64 = 3_000_000;
+/// A replica suspects its link for this long, and must then assume that it has been repaired.
+const SUSPICION_US: u64 = 6_000_000;
 
 /// The two ends of a connection. The arrays are indexed by [`Side`].
 #[derive(Clone, Copy, Debug)]
@@ -83,6 +85,8 @@ struct Path {
     faults: [u32; 2],
     /// When it was last blocked or freed.
     since_us: u64,
+    /// When it last lost a large frame.
+    lost_large_us: Option<u64>,
 }
 
 pub struct Network {
@@ -99,6 +103,8 @@ pub struct Network {
     pub lines: Vec<Line>,
     /// By machine: the bytes that were sent to it.
     pub sent_bytes: Vec<u64>,
+    /// When a path that nobody had a reason to suspect last lost a large frame.
+    pub revealed_us: Option<u64>,
     pub datagram: Datagram,
     /// It may take long until a side learns that its connection is gone.
     pub tells_late: bool,
@@ -122,6 +128,7 @@ impl Network {
             usual_line,
             lines: Vec::new(),
             sent_bytes: Vec::new(),
+            revealed_us: None,
             datagram,
             tells_late: true,
             has_timeouts: true,
@@ -360,6 +367,10 @@ impl Network {
         let (direction, now) = (&mut self.conns[id].inbound[side], schedule.now);
         if lane != Lane::Control && (is_too_large || direction.stalled_since.is_some()) {
             direction.stalled_since.get_or_insert(now);
+            let path = &mut self.paths[ends.machines[1 - side]][ends.machines[side]];
+            if path.lost_large_us.replace(now).is_none_or(|at| now - at > SUSPICION_US) {
+                self.revealed_us = Some(now);
+            }
             return true;
         }
         if lane != Lane::Control && direction.bytes + frame.len() > BACKLOG_BYTES_MAX {
