@@ -17,7 +17,7 @@ enum Stage {
     Violated,
     /// The pause is no longer wanted, but the host continues only after its callback has returned.
     /// The replica then knows whether the last batches were accepted.
-    Cancelled,
+    Cancelled(Time),
 }
 
 /// How much the replica needs a pause.
@@ -67,12 +67,14 @@ impl Pause {
 
     /// A pause timed out, and no other is attempted yet.
     pub fn is_backing_off(&self, now: Time) -> bool {
-        self.has_timed_out(now) || self.stage == Stage::Cancelled
+        self.has_timed_out(now) || matches!(self.stage, Stage::Cancelled(_))
     }
 
-    /// Unlike [`Pause::is_backing_off`], this ignores a pause that was merely no longer wanted.
+    /// Unlike [`Pause::is_backing_off`], this ignores a pause that was merely no longer wanted,
+    /// unless its callback is overdue. No other pause can begin until that has returned.
     pub fn has_timed_out(&self, now: Time) -> bool {
         !self.backoff.is_ready(now)
+            || matches!(self.stage, Stage::Cancelled(at) if now.millis_since(at) >= self.timeout_ms)
     }
 
     /// The host has not stopped in time, or has not stayed stopped.
@@ -136,7 +138,7 @@ impl Pause {
 
     pub(super) fn end(&mut self) {
         self.stage = match self.stage {
-            Stage::Requested(_) | Stage::Cancelled => Stage::Cancelled,
+            Stage::Requested(since) | Stage::Cancelled(since) => Stage::Cancelled(since),
             Stage::Running | Stage::Committing(_) | Stage::Paused | Stage::Violated => {
                 Stage::Running
             }
@@ -149,7 +151,7 @@ impl Pause {
             _ if id != self.id => {}
             Stage::Requested(since) if needs_clean_stop => self.stage = Stage::Committing(since),
             Stage::Requested(_) => self.complete(),
-            Stage::Cancelled => self.stage = Stage::Running,
+            Stage::Cancelled(_) => self.stage = Stage::Running,
             _ => {}
         }
     }
@@ -167,7 +169,7 @@ impl Pause {
                 (self.stage, self.was_commit_late) = (Stage::Running, false);
                 self.backoff.fail(now, Cost::None);
             }
-            Stage::Cancelled => self.stage = Stage::Running,
+            Stage::Cancelled(_) => self.stage = Stage::Running,
             _ => {}
         }
     }

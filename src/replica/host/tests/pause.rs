@@ -1,5 +1,5 @@
 use crate::ids::Time;
-use crate::replica::host::pause::Demand::{Required, Wanted};
+use crate::replica::host::pause::Demand::{self, Required, Wanted};
 use crate::replica::host::Pause;
 
 fn at(ms: u64) -> Time {
@@ -14,6 +14,21 @@ fn a_late_pause_does_not_count_and_ends_only_when_its_callback_has_returned() {
     let id = pause.current().expect("the replica does not know the last batches yet");
     pause.returned(id, false);
     assert_eq!((pause.is_paused(), pause.current()), (false, None));
+}
+
+#[test]
+fn a_callback_that_hangs_stays_timed_out_whether_or_not_its_pause_is_still_wanted() {
+    for demand in [Demand::None, Wanted] {
+        let mut pause = Pause::new(100);
+        pause.poll(Wanted, at(0));
+        let verdicts = [99, 100, 60_000].map(|ms| {
+            pause.poll(demand, at(ms));
+            pause.has_timed_out(at(ms))
+        });
+        assert_eq!(verdicts, [false, true, true]);
+        pause.returned(pause.current().unwrap(), true);
+        assert!(!pause.has_timed_out(at(60_000)));
+    }
 }
 
 #[test]
