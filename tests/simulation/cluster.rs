@@ -1,6 +1,6 @@
 //! Several shards of the bank, with transfers between them.
 
-use crate::script::{gathered, status};
+use crate::script::{gathered, process, status, step_until};
 use crate::sim::checks::recovery::bank::{await_service, have_gathered};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{ensure, Checked};
@@ -118,4 +118,20 @@ pub fn seal_without_a_majority(seed: u64) -> Checked {
     unblock(&mut world, &paths);
     world.run_ms(1_000)?;
     finish(&mut world)
+}
+
+#[test]
+fn the_shutdown_of_an_idle_leader_waits_until_its_seal_is_committed() -> Checked {
+    let mut world = gathered(0, &[])?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    world.with(0, |threads, _| threads.shut_down());
+    step_until(&mut world, 1_000, |it| {
+        process(it, 0).is_draining() && !process(it, 0).is_announced()
+    });
+    let seal = status(&world, 0).last;
+    assert!(status(&world, 0).commit < seal);
+    step_until(&mut world, 1_000, |it| process(it, 0).replica.has_decided_all());
+    assert!(status(&world, 0).commit >= seal);
+    Ok(())
 }

@@ -483,6 +483,15 @@ impl Replica {
         self.out.writes.extend(self.phase.node_mut().and_then(|node| node.commit_write()));
     }
 
+    /// Whether a shutdown has nothing left to commit. Even an idle leader in a cluster waits for its
+    /// seal, because its successor's takeover would drop the other shards' transactions.
+    pub fn has_decided_all(&self) -> bool {
+        let awaits_seal = self.leads()
+            && self.cluster_epoch().is_some()
+            && self.host.takeover() > self.node().map(Node::commit_index);
+        self.undecided_logs() == 0 && !awaits_seal
+    }
+
     /// Whether the undecided logs can no longer be committed, so that waiting for them is useless.
     pub fn drain_is_hopeless(&self) -> bool {
         let Some(node) = self.node().filter(|_| !self.is_excluded()) else { return true };

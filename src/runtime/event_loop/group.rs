@@ -218,9 +218,8 @@ impl Group {
     /// Every accepted log is decided or abandoned, and every committed one is delivered.
     pub(super) fn is_drained(&self, is_abandoned: bool) -> bool {
         let (replica, partitions) = (&self.replica, &self.around.partitions);
-        let is_decided =
-            (is_abandoned || replica.undecided_logs() == 0 || replica.drain_is_hopeless())
-                && !partitions.has_queued_logs();
+        let is_decided = (is_abandoned || replica.has_decided_all() || replica.drain_is_hopeless())
+            && !partitions.has_queued_logs();
         // At exit the deliveries have ended, and the host's destructors wait for this drain. It
         // continues only while logs can still reach the other replicas.
         if partitions.iter().all(|it| it.apply_queue().is_stopping()) {

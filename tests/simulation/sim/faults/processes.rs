@@ -105,8 +105,10 @@ pub fn shut_down(world: &mut World, machine: MachineId) -> Struck {
     let period_us = world.cx.random.within(5_000, POLL_US);
     world.every(period_us, move |world| {
         let life = &world.lives[id];
-        let is_drained =
-            life.is_draining() && life.account().undecided() == 0 && !life.is_announced();
+        let is_drained = life.is_draining()
+            && life.account().undecided() == 0
+            && life.replica.has_decided_all()
+            && !life.is_announced();
         if !life.is_alive() || !(is_drained || world.now() >= end_us) || !may_crash(world, id) {
             return life.is_alive();
         }
