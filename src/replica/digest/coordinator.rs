@@ -135,6 +135,10 @@ impl Checks {
         self.findings.database_replaced();
     }
 
+    pub fn log_start_sent(&mut self) {
+        self.findings.log_start_sent();
+    }
+
     pub fn log_restarted(&mut self, history: CheckHistory) {
         self.findings.restart(history);
         self.participant.give_up("it has fallen too far behind the leader");

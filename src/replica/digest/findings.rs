@@ -7,8 +7,8 @@ use crate::types::digest::{
 
 use super::context::{Action, View};
 
-/// Below level 8 a log start has no findings. The leader then records an open difference again at
-/// this interval, so that it outlasts compaction and reaches replicas whose Raft log starts later.
+/// Below level 8 a log start has no findings. The leader then records an open difference again after
+/// each log start that it sends, and at this interval so that it outlasts compaction.
 const RECORD_AGAIN_MS: u64 = 5_000;
 
 /// The origin of each compared database. A replica below level 8 reports none.
@@ -17,7 +17,7 @@ pub type Origins<'a> = &'a dyn Fn(ProcessId) -> Option<DatabaseOrigin>;
 #[derive(Debug, Default)]
 pub struct Findings {
     history: CheckHistory,
-    recorded_at: Time,
+    record_again_at: Time,
     /// In this term, the leader's database was entitled to outvote when it was compared.
     reference: Option<Term>,
 }
@@ -30,7 +30,7 @@ impl Findings {
     pub fn apply(&mut self, finding: Finding, now: Time) {
         self.history.apply(finding);
         if let Finding::Different(..) = finding {
-            self.recorded_at = now;
+            self.record_again_at = now.plus_millis(RECORD_AGAIN_MS);
         }
     }
 
@@ -43,6 +43,11 @@ impl Findings {
         self.history = history;
     }
 
+    /// Its receiver may lead next, and would close a difference that it has never heard of.
+    pub fn log_start_sent(&mut self) {
+        self.record_again_at = Time(0);
+    }
+
     pub fn database_replaced(&mut self) {
         self.reference = None;
     }
@@ -51,8 +56,8 @@ impl Findings {
         let Some(index) = self.history.difference().filter(|_| !view.records_origins) else {
             return;
         };
-        if view.is_established && view.ms_since(self.recorded_at) >= RECORD_AGAIN_MS {
-            self.recorded_at = view.now;
+        if view.is_established && view.now >= self.record_again_at {
+            self.record_again_at = view.now.plus_millis(RECORD_AGAIN_MS);
             let finding = Finding::Different(index, self.history.exempt());
             out.push(Action::ProposeFindings(vec![finding]));
         }

@@ -259,4 +259,7 @@ fn the_leader_records_an_unresolved_difference_again() {
     assert_eq!(checks.poll(&view), []);
     view.now = view.now.plus_millis(60_000);
     assert_eq!(checks.poll(&view), [Action::ProposeFindings(vec![finding])]);
+    assert_eq!(checks.poll(&view), []);
+    checks.log_start_sent();
+    assert_eq!(checks.poll(&view), [Action::ProposeFindings(vec![finding])]);
 }

@@ -374,6 +374,7 @@ impl Replica {
             }
         }
         node.offer_start(start, members);
+        self.checks.log_start_sent();
     }
 
     /// Called on each tick of a member.
