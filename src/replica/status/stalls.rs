@@ -61,10 +61,12 @@ fn lagging_voters(node: &Node) -> impl Iterator<Item = &Member> {
 }
 
 fn follower(view: &View, process: ProcessId, usual: &'static str) -> Stall {
+    let peer = view.shard.peers.get(process).filter(|peer| peer.run.is_some());
+    let health = peer.and_then(|it| it.report?.health);
     let reason = match view.snapshots.sources.get(process) {
-        _ if view.shard.peers.get(process).is_none_or(|peer| peer.run.is_none()) => {
-            "is not connected"
-        }
+        _ if peer.is_none() => "is not connected",
+        // It has taken the entries, so a backlog is not the cause.
+        _ if health.is_some_and(|it| it.waits_for_disk) => usual,
         Some(Advert { database: DatabaseState::Loading, .. }) => {
             "is loading a snapshot or replaying after it, and does not keep up with the log"
         }
