@@ -54,17 +54,21 @@ fn start(plan: Plan) -> Shard {
         .start_compacted()
 }
 
-/// The same load without faults, with slow saves. The shard must never be degraded.
+/// The same load without faults, with slow saves. The shard must never be degraded, and must keep its
+/// leader with the default election timeout.
 pub fn run_without_faults(plan: Plan, minutes: u64) {
-    let mut shard = start(plan);
+    let mut shard = start(plan.unset(&["election_ms"]));
     shard.set_knobs(&format!("save_ms={}", SAVE_MS[0]));
     shard.await_status();
     let (leader, end) = (shard.leader(), Instant::now() + Duration::from_secs(60 * minutes));
+    let term = || shard[leader].part(|it| it.replica).term;
+    let first_term = term();
     while Instant::now() < end {
+        shard.tool(0, "status -f shard.yml", 0);
         shard.assert_stays("a healthy shard", || {
             let report = shard[leader].report();
             assert!(report.health == Health::Healthy, "{:?}", report.problems);
-            true
+            term() == first_term
         });
     }
     let saves = shard.total("saves");

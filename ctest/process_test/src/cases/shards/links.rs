@@ -108,6 +108,7 @@ impl Cluster {
             self.await_stoppable(paths[0]);
             if self.can_stop(end) {
                 failovers.push((end, self.survive_stop(end).as_millis()));
+                self.await_return(end, paths[0]);
             }
         }
         self.shards.say(&format!(
@@ -155,6 +156,17 @@ impl Cluster {
         self.shards.wait_for("the guard to allow stopping an end of the link", || {
             link.into_iter().find(|&end| self.can_stop(end))
         })
+    }
+
+    /// Until a restarted replica counts again, the guard refuses every other stop in its shard. That
+    /// lasts for as long as the broken link separates it from its leader.
+    fn await_return(&self, end: End, link: [End; 2]) {
+        let others = [1, 2].map(|step| (end.0, (end.1 + step) % 3));
+        self.shards.wait_for("the restarted replica to count", || {
+            let leader = (end.0, self.shards[end.0].leader());
+            let is_cut_off = link == [end, leader] || link == [leader, end];
+            (is_cut_off || others.iter().any(|&it| self.can_stop(it))).then_some(())
+        });
     }
 
     /// Kills a replica, and starts it again once the cluster serves without it.
