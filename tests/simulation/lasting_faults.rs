@@ -1,5 +1,6 @@
 //! A faulty member, or an earlier failure, must not cost the others their service or their data.
 
+use mako_raft::ids::Level;
 use mako_raft::replica::output::Status;
 use mako_raft::types::digest::CheckVerdict;
 
@@ -10,10 +11,11 @@ use crate::sim::coverage::Count;
 use crate::sim::faults::links::{block, both_ways, fail};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
-use crate::sim::plan::Feature::{Disks, SmallLog, Snapshots};
+use crate::sim::plan::Feature::{Disks, MixedDisks, SmallLog, Snapshots};
 use crate::sim::plan::Plan;
+use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
-use crate::sim::world::World;
+use crate::sim::world::{Software, World};
 
 /// A shard that has dropped the beginning of its Raft log, and keeps no entries for a snapshot.
 fn compacted(mut plan: Plan) -> Result<World, Violation> {
@@ -36,16 +38,47 @@ fn a_newcomer_whose_disk_hangs_does_not_keep_the_leader_from_compacting() -> Che
     world.expect("the leader compacts", |it| process(it, 0).holdings.start > end)
 }
 
-#[test]
-fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
+/// Replica 1 has the last database besides the leader's, and nothing could rebuild it.
+fn beside_a_witness() -> Result<World, Violation> {
     let plan = bank(0, &[SmallLog]);
     let mut world = compacted(Plan { features: plan.features.without(Snapshots), ..plan })?;
     world.kill(2, "crash");
     world.start(2);
     world.expect("a witness votes", |it| process(it, 2).votes())?;
+    Ok(world)
+}
+
+#[test]
+fn the_last_other_database_is_kept_while_its_stalled_link_is_reopened() -> Checked {
+    let mut world = beside_a_witness()?;
+    (world.cx.plan.load.gap_us, world.cx.plan.load.log_bytes) = (40_000, 4_000);
+    fail(&mut world, vec![(0, 1)], Loss::LargeFrames, (1_000, 1_000), None)?;
+    world.run_ms(10_000)?;
+    assert!(!status(&world, 1).is_witness);
+    Ok(())
+}
+
+#[test]
+fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
+    let mut world = beside_a_witness()?;
     world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
     world.run_ms(10_000)?;
     assert_eq!(seconds_served(&mut world, 40)?, 40);
+    Ok(())
+}
+
+#[test]
+fn a_hung_callback_on_the_last_other_database_does_not_prevent_a_rebuild() -> Checked {
+    let mut world = compacted(bank(0, &[SmallLog]))?;
+    world.cx.plan.load.gap_us /= 4;
+    world.kill(2, "crash");
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(1_500)?;
+    assert!(!status(&world, 1).is_witness, "it is waited for until raft.absent_ms");
+    world.start(2);
+    world.expect("the newcomer is rebuilt", |it| process(it, 2).snapshots.has_loaded)?;
+    world.run_ms(5_000)?;
+    assert_eq!(seconds_served(&mut world, 10)?, 10);
     Ok(())
 }
 
@@ -60,16 +93,60 @@ fn a_leader_whose_disk_hangs_gives_way_although_it_reaches_only_one_follower() -
 }
 
 #[test]
-fn a_new_leader_with_a_full_log_does_not_wait_for_its_silent_predecessor() -> Checked {
-    let mut plan = bank(0, &[SmallLog]);
-    (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
-    plan.limits.log_memory_bytes = 32 << 10;
-    let mut world = serving(plan)?;
-    world.run_ms(5_000)?;
-    let predecessor = process(&world, 0).id;
-    world.freeze(predecessor);
+fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit() -> Checked {
+    let mut plan = Plan::fixed(0, &[]);
+    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    (1..3).for_each(|it| world.machines[it].software = Software::at(Level::HOST_STATE));
+    (0..3).for_each(|it| world.start(it));
     world.run_ms(2_000)?;
-    assert_eq!(seconds_served(&mut world, 10)?, 10);
+    assert_eq!(world.executing(0), Some(0));
+    world.for_good(|it| fail(it, both_ways(&[0], &[1, 2]), Loss::LargeFrames, (1, 1), None))?;
+    world.run_ms(20_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
+    Ok(())
+}
+
+#[test]
+fn a_new_leader_with_a_full_log_does_not_wait_for_its_silent_predecessor() -> Checked {
+    let with_watermark = bank(0, &[SmallLog]);
+    let features = Plan::fixed(0, &[Snapshots, SmallLog]).features;
+    for mut plan in [Plan { features, ..with_watermark.clone() }, with_watermark] {
+        (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
+        plan.limits.log_memory_bytes = 32 << 10;
+        let mut world = serving(plan)?;
+        world.run_ms(5_000)?;
+        let predecessor = process(&world, 0).id;
+        world.freeze(predecessor);
+        world.run_ms(2_000)?;
+        assert_eq!(seconds_served(&mut world, 10)?, 10);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_witness_without_a_disk_keeps_a_bounded_log_for_a_member_whose_callback_hangs() -> Checked {
+    let plan = bank(0, &[Disks, MixedDisks, SmallLog]);
+    let mut plan = Plan { features: plan.features.without(Snapshots), ..plan };
+    plan.limits.log_memory_bytes = 32 << 10;
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..3 {
+        world.machines[machine].has_disk = machine == 1;
+        world.start(machine);
+    }
+    world.run_ms(10_000)?;
+    world.kill(2, "crash");
+    world.start(2);
+    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
+    operator::prefer(&mut world, 0, Some(1));
+    world.expect("the replica with a disk leads", |it| it.executing(0) == Some(1))?;
+    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(30_000)?;
+    let bytes = status(&world, 2).log_bytes;
+    assert!((64 << 10..96 << 10).contains(&bytes), "{bytes}");
+    world.with(0, |threads, _| threads.applier.set_blocked(0, false));
+    world.run_ms(2_000)?;
+    assert_eq!((seconds_served(&mut world, 5)?, status(&world, 0).is_witness), (5, false));
     Ok(())
 }
 

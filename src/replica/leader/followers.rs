@@ -102,8 +102,8 @@ impl Followers<'_> {
             has,
             matched,
             is_awaited: peer.was_heard_as(member, self.view.now, timing.absent_ms),
-            is_starved: peer.progress.starved_ms(self.view.now) >= timing.absent_ms,
-            is_dispensable: is_learner || is_witness && has_stopped,
+            is_starved: self.is_starved(peer),
+            is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
             has_stopped,
             // Below that level it could never be given a log start.
             was_gone_before: node.level() >= Level::LOG_STARTS && self.was_gone(member, peer),
@@ -119,14 +119,33 @@ impl Followers<'_> {
         })
     }
 
+    /// The fault may be this leader's, so a stalled link is first reopened. A leader whose own
+    /// callbacks hang gains nothing from compacting, and needs a successor.
+    fn is_starved(&self, peer: &Peer) -> bool {
+        let limit_ms = self.view.config.timing.absent_ms.max(link_monitor::PATIENCE_MS);
+        peer.progress.starved_ms(self.view.now) >= limit_ms && !self.health.has_stuck_callbacks
+    }
+
+    /// Its callbacks have hung for as long as a silent member is waited for, and this leader could
+    /// save the snapshot that rebuilds it. That save needs a commit, which a full log would prevent.
+    fn can_replace_hung(&self, peer: &Peer) -> bool {
+        peer.report.and_then(|it| it.health).is_some_and(|it| it.has_stuck_callbacks)
+            && peer.progress.delivery().stalled_ms(self.view.now)
+                >= self.view.config.timing.absent_ms
+            && !self.health.has_stuck_callbacks
+            && self.database.has_snapshots()
+            && self.database.can_save_as_leader()
+    }
+
     /// Whether the member was already silent at the election, and waiting for it would only lengthen
     /// the failover.
     fn was_gone(&self, member: &Member, peer: &Peer) -> bool {
         let (view, led_ms) = (&self.view, self.leading.led_ms(self.view.now));
         let is_silent_for = |ms| !peer.was_heard_as(member, view.now, ms);
-        // The database of a vanished leader that executes first needs an undo or a reload anyway.
+        // The database of a vanished leader that executes first needs an undo or a reload anyway,
+        // and a snapshot can replace any other.
         let has_vanished = self.predecessor == Some(member.process)
-            && self.database.executes_first()
+            && (self.database.executes_first() || self.database.has_snapshots())
             && is_silent_for(led_ms + view.election_ms / 2);
         has_vanished
             || peer.run.is_none() && is_silent_for(led_ms + view.config.timing.slow_member_ms)
@@ -157,7 +176,8 @@ impl Followers<'_> {
             let is_heard =
                 peer.heard.is_some_and(|at| self.view.ms_since(at) < self.view.election_ms);
             let can_take = peer.report.is_some_and(|report| {
-                let Some(credit) = report.credit else { return false };
+                // An earlier release grants no credit, but has space once its host has caught up.
+                let Some(credit) = report.credit else { return report.delivered >= matched };
                 let waits_for_disk =
                     report.health.map_or(credit.received > matched, |it| it.waits_for_disk);
                 credit.bytes > 0 && !waits_for_disk

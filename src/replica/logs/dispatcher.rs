@@ -218,6 +218,16 @@ impl Dispatcher {
         let lags = || history.is_blocked() || self.held_index() < node.commit_index();
         let is_full = || self.memory(Some(node)).is_full() && lags();
         !node.is_leader() && (self.backlog.is_outpaced() || self.held.awaits_spill() || is_full())
+            || self.is_filled_for_others(node)
+    }
+
+    /// This witness can keep no more committed entries for a slow member.
+    pub fn is_filled_for_others(&self, node: &Node) -> bool {
+        !self.streams.is_complete()
+            && !node.is_leader()
+            && !node.log().has_older()
+            && self.memory(Some(node)).is_doubled()
+            && node.log().first_in_memory() <= node.commit_index().0
     }
 
     /// Entries on disk wait until the apply workers need more, and after a failed read. Those in

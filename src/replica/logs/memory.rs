@@ -33,6 +33,11 @@ impl Usage {
         self.bytes() < self.limit + self.limit / 2
     }
 
+    /// Only a leader with a disk or with more memory lets a follower's log grow this far.
+    pub fn is_doubled(self) -> bool {
+        self.bytes() / 2 >= self.limit
+    }
+
     /// Entries are dropped from a sixteenth below the bound, so that a shard that keeps up never waits.
     pub fn threshold(self) -> usize {
         self.limit - self.limit / 16

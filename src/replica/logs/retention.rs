@@ -31,7 +31,8 @@ pub struct Standpoint {
     pub is_awaited: bool,
     /// It answers heartbeats, but its link or its disk has taken no entries for `raft.absent_ms`.
     pub is_starved: bool,
-    /// It has no database that could take over, and is not getting one: it is a learner, or a witness that has stopped.
+    /// It has no database that could take over, and is not getting one: it is a learner, a witness that has stopped, or a
+    /// replica that hangs and can be rebuilt.
     pub is_dispensable: bool,
     /// It lacks entries, and has acknowledged none for an election timeout.
     pub has_stopped: bool,

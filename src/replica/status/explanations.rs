@@ -356,6 +356,10 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
                  catch up. Check what blocks them"
             )
         }
+        WaitsFor::SlowMember if !node.is_leader() => format!(
+            "this witness keeps twice raft.log_memory_bytes ({bound} bytes) for a member that has \
+             not delivered them; refusing entries until it has. mako-raft status names that member"
+        ),
         WaitsFor::SlowMember => format!(
             "the log is at its memory limit ({bound} bytes, raft.log_memory_bytes) and {} has \
              not delivered it; submitters wait until it has, or for raft.slow_member_ms ({}). \

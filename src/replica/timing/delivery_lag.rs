@@ -133,6 +133,11 @@ impl DeliveryLag {
         self.excused_until = now.plus_millis(extension_ms);
     }
 
+    /// For how long it has been behind and has delivered nothing.
+    pub fn stalled_ms(&self, now: Time) -> u64 {
+        now.millis_since(self.busy.1)
+    }
+
     pub fn is_lagging(&self) -> bool {
         !self.is_prompt
     }

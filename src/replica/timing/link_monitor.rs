@@ -7,7 +7,7 @@ use crate::ids::{LogIndex, ProcessId, Time};
 
 /// The transport replaces a link whose bulk connections have stalled for three seconds, and that
 /// deserves a chance first.
-const PATIENCE_MS: u64 = 6_000;
+pub const PATIENCE_MS: u64 = 6_000;
 const PATIENCE_TIMEOUTS: u64 = 8;
 
 /// No entries flow under a leader with a faulty link, so its successor's link is untested and may

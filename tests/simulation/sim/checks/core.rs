@@ -14,7 +14,7 @@ use mako_raft::types::snapshot::{Activity, DatabaseState};
 use raft::eraftpb::Entry;
 
 use super::completeness::has_complete_database;
-use super::recovery::ledger::can_save;
+use super::recovery::ledger::{can_save, can_save_as_leader};
 use super::{ensure, reads, tolerance, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::{self, Fault, Scope};
@@ -228,7 +228,7 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
     )
 }
 
-/// Without snapshots, a leader waits for ever for the last database besides its own, even if the
+/// A leader that cannot save waits for ever for the last database besides its own, even if the
 /// callbacks of that replica hang. Giving it up could not be undone.
 fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bool {
     let is_spare = |it: &&Process| {
@@ -237,7 +237,7 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
             && has_complete_database(world, it)
     };
     let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
-    !world.cx.plan.has(Feature::Snapshots)
+    !world.leader(shard).is_some_and(|it| can_save_as_leader(world, it))
         && matches!(spares[..], [it] if !core.contains(&it.machine) && it.applier.is_blocked())
 }
 
@@ -271,7 +271,13 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
     let allowed = |machine: MachineId| {
         let started = world.lives[start.lives..].iter().filter(|it| it.machine == machine);
         let empty_starts = started.filter(|it| it.seen.is_empty).count() as u64;
-        3 * usual + WINDOW_SECONDS as u64 * repeated + empty_starts * history
+        // Without credit, what exceeds the follower's memory is discarded and sent again.
+        let mut members = world.members(world.machines[machine].shard).into_iter();
+        let has_credit =
+            members.all(|it| world.machines[it].software.max_level >= Level::SNAPSHOTS);
+        let excess = (plan.limits.window_min_bytes / plan.limits.log_memory_bytes) as u64;
+        let copies = if has_credit { 3 } else { 3 + excess };
+        copies * usual + WINDOW_SECONDS as u64 * repeated + empty_starts * history
     };
     let flooded = (0..start.sent_bytes.len()).find(|&it| sent(it) > allowed(it));
     ensure(flooded.is_none(), "a faulty member is sent little", || {

@@ -10,6 +10,7 @@ use mako_raft::types::snapshot::{Activity, Progress};
 use raft::eraftpb::{Message, MessageType};
 
 use super::completeness::Completeness;
+use super::recovery::ledger::can_save_as_leader;
 use super::{durability, ensure, snapshots, Checked};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
@@ -254,6 +255,7 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     if !grows || world.cx.plan.has(Feature::Datagrams) || !is_calm {
         return Ok(());
     }
+    let has_hung = |it: &Process| it.applier.is_blocked() || it.applier.has_met_cut();
     // The leader takes a process for dead once its twin has connected.
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
@@ -261,6 +263,7 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
             && world.machines[it.machine].twin.is_none()
             && !world.machines[it.machine].defects.is_disk_hung
+            && !(has_hung(it) && can_save_as_leader(world, leader))
     };
     let voters = world.running(leader.shard).filter(counts);
     let statuses =

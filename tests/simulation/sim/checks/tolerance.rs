@@ -71,7 +71,9 @@ pub fn may_lose(world: &World, id: LifeId) -> bool {
     let others = world.voters(life.shard).into_iter().filter(|&it| it != life.machine);
     let mut spares =
         usable_databases(world, leader, others.filter(|&it| !is_being_moved(world, it)).collect());
-    !plan.may_compact() || keeping.iter().any(is_whole) && spares.nth(is_shrinking.into()).is_some()
+    // An old host that has stopped at a cut has no database left to lose.
+    let has_spare = life.applier.has_met_cut() || spares.nth(is_shrinking.into()).is_some();
+    !plan.may_compact() || keeping.iter().any(is_whole) && has_spare
 }
 
 /// The leader in the highest term, unless another process knows more than it does.

@@ -28,6 +28,7 @@ use super::checks::{ensure, reads, tolerance, Checked, Violation};
 use super::coverage::Count;
 use super::faults::{self, Fault, Scope, Struck};
 use super::plan::Feature;
+use super::world::files::voters_in;
 use super::world::{MachineId, World, LIVENESS_MS, POLL_US};
 
 /// Starts every process, and often waits for a leader before the faults begin.
@@ -75,6 +76,11 @@ fn tend(world: &mut World, number: usize) {
     }
     members::tend(world, number);
     for machine in world.members(number) {
+        // With a stale file that lists no other voter, a restart could bootstrap a second lineage.
+        let file = world.machines[machine].file.as_ref();
+        if world.is_calm && file.is_some_and(|it| voters_in(it).count() == 1) {
+            refresh_file(world, machine);
+        }
         software::tend(world, machine);
         let Some(life) = world.awake(machine).filter(|it| !it.is_leaving()) else { continue };
         let is_superseded = life.status.role_kind == Role::Superseded

@@ -119,6 +119,12 @@ pub fn can_save(world: &World, life: &Process) -> bool {
     }
 }
 
+/// The same for a leader. A bank that executes is paused for its save.
+pub fn can_save_as_leader(world: &World, leader: &Process) -> bool {
+    let can_pause = leader.host.bank().is_some() && state(leader) == DatabaseState::Speculative;
+    world.cx.plan.has(Feature::Snapshots) && (can_pause || can_save(world, leader))
+}
+
 fn all_know(world: &World, level: Level) -> bool {
     world.running(SHARD).all(|it| it.software.max_level >= level)
 }
