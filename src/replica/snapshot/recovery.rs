@@ -104,12 +104,10 @@ impl Recovery {
     /// save would be quicker than fetching those entries, the snapshot does not count.
     pub fn oldest_usable(&self, allowed: LogIndex, sources: &Sources, view: &View) -> LogIndex {
         let mut available = allowed.max(sources.entries_after(view));
-        // A peer with a clean database may be a newcomer whose Raft log is still empty. If it is not,
-        // it can save, so the last database is not given up for the entries that it advertises.
+        // An advert does not say where a Raft log ends, so the last database is never given up for a
+        // peer's entries. A peer that does have them all can load the snapshot itself, and then save.
         if view.is_only_candidate && !view.has_gap {
-            let others = sources.all().filter(|(_, its)| its.database != DatabaseState::Clean);
-            let held = others.map(|(_, its)| its.entries_after).fold(view.entries_after, Ord::min);
-            available = available.max(held);
+            available = available.max(view.entries_after);
         }
         if sources.any(|its| can_provide(its, self.unobtainable_through)) {
             available = available.max(self.unobtainable_through);

@@ -4,7 +4,7 @@ use crate::replica::snapshot::loader::Loader;
 use crate::replica::snapshot::recovery::Recovery;
 use crate::replica::snapshot::sources::Sources;
 use crate::replica::timing::backoff::Cost;
-use crate::types::snapshot::{Advert, SaveAbility};
+use crate::types::snapshot::{Advert, DatabaseState, SaveAbility};
 
 use super::transfer::snapshot;
 use super::{at, drain, Action, Actions, View, FIRST, SECOND};
@@ -56,14 +56,16 @@ fn the_entries_of_a_stalled_peer_are_relied_on_only_if_there_is_no_alternative()
 }
 
 #[test]
-fn the_last_database_is_not_given_up_for_the_empty_log_of_a_newcomer() {
-    let oldest = [false, true].map(|is_only_candidate| {
-        let view = View { entries_after: LogIndex(100), is_only_candidate, ..at(0) };
-        let mut sources = Sources::default();
-        sources.record(FIRST, Advert { ability: SaveAbility::Now, ..Advert::default() }, &view);
-        Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
-    });
-    assert_eq!(oldest, [1, 100]);
+fn the_last_database_is_not_given_up_for_a_peers_log_that_may_end_early() {
+    for database in [DatabaseState::Clean, DatabaseState::Diverged, DatabaseState::Loading] {
+        let oldest = [false, true].map(|is_only_candidate| {
+            let view = View { entries_after: LogIndex(100), is_only_candidate, ..at(0) };
+            let mut sources = Sources::default();
+            sources.record(FIRST, Advert { database, ..Advert::default() }, &view);
+            Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
+        });
+        assert_eq!(oldest, [1, 100], "{database:?}");
+    }
 }
 
 #[test]

@@ -137,7 +137,10 @@ pub fn await_failover(world: &mut World) -> Checked {
     let steps = if plan.shards > 1 { 24 } else { 12 };
     let usual_us =
         election_us + steps * (way_us + disk_us / 2) + plan.table_us + 2 * plan.load.gap_us;
-    let leaders = |world: &World| world.shards().map(|it| world.executing(it)).collect::<Vec<_>>();
+    let leaders = |world: &World| {
+        let announced = |shard| world.leader(shard).filter(|it| it.is_announced()).map(|it| it.id);
+        world.shards().map(announced).collect::<Vec<_>>()
+    };
     let before = leaders(world);
     let has_served = |world: &mut World| world.has_served_since(began_us);
     let mut is_in_time = world.poll(usual_us / 1_000, has_served)?;
