@@ -1,7 +1,7 @@
 //! A faulty member, or an earlier failure, must not cost the others their service or their data.
 
 use mako_raft::ids::Level;
-use mako_raft::replica::output::Status;
+use mako_raft::replica::output::{Status, WaitsFor};
 use mako_raft::types::digest::CheckVerdict;
 
 use crate::script::{bank, gathered, process, seconds_served, serving, status};
@@ -71,11 +71,14 @@ fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
 fn a_hung_callback_on_the_last_other_database_does_not_prevent_a_rebuild() -> Checked {
     let mut world = compacted(bank(0, &[SmallLog]))?;
     world.cx.plan.load.gap_us /= 4;
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = true);
     world.kill(2, "crash");
-    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(1_500)?;
-    assert!(!status(&world, 1).is_witness, "it is waited for until raft.absent_ms");
     world.start(2);
+    world.expect("a witness votes", |it| process(it, 2).votes())?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(1_900)?;
+    assert_eq!(status(&world, 0).waits_for, WaitsFor::NeededMember);
+    world.machines[0].defects.saves_fail = false;
     world.expect("the newcomer is rebuilt", |it| process(it, 2).snapshots.has_loaded)?;
     world.run_ms(5_000)?;
     assert_eq!(seconds_served(&mut world, 10)?, 10);

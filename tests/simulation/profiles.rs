@@ -41,7 +41,7 @@ macro_rules! profiles {
 profiles! {
     anything_together: Default, 0..30, Takeover, Load, Compaction, CoreTested, PromiseTested;
     logs_in_memory: Memory, 40..60, Lost, Load, Read, Compressed;
-    logs_on_disk: Durable, 70..95, Compaction, ReplaySkipped, DamageFound;
+    logs_on_disk: Durable, 70..100, Compaction, ReplaySkipped, DamageFound;
     more_is_lost_than_a_shard_tolerates: Reckless, 100..140, ForcedCluster, Lost;
     a_survivor_forces_a_new_cluster: Rescue, 140..165, ForcedCluster;
     members_return_from_old_copies: OldCopy, 170..195, Forgotten, LossWatched;
