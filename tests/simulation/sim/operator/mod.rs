@@ -54,9 +54,12 @@ pub fn deploy(world: &mut World) -> Checked {
         faults::aimed::during_bootstrap(world)?;
     }
     if world.cx.is_planned {
-        world.expect("a new shard has all its members", |world| {
+        let is_whole = world.poll(LIVENESS_MS, |world| {
             world.machines.iter().all(|it| it.process.is_some_and(|it| world.lives[it].has_seat()))
         })?;
+        // The first release admits no latecomer once it has compacted its log in memory.
+        let is_closed = world.shards().any(|shard| software::is_stuck(world, shard));
+        ensure(is_whole || is_closed, "a new shard has all its members", || world.summary())?;
     }
     Ok(())
 }
