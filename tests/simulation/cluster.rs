@@ -135,3 +135,17 @@ fn the_shutdown_of_an_idle_leader_waits_until_its_seal_is_committed() -> Checked
     assert!(status(&world, 0).commit >= seal);
     Ok(())
 }
+
+#[test]
+fn a_shutdown_that_overtakes_the_pause_for_a_seal_drops_nothing() -> Checked {
+    for seed in 0..4 {
+        let mut world = gathered(seed, &[])?;
+        let undone = world.count(Count::UndoneTransfers);
+        world.with(0, |threads, _| threads.shut_down());
+        step_until(&mut world, 50, |it| !status(it, 3).stalls.is_empty());
+        world.with(3, |threads, _| threads.shut_down());
+        world.run_ms(1_000)?;
+        assert_eq!(world.count(Count::UndoneTransfers), undone, "seed {seed}");
+    }
+    Ok(())
+}

@@ -258,7 +258,9 @@ impl Notifier {
         if self.workers == Workers::Unmanaged && self.is_leader && is_told {
             return Some(Call::Pause);
         }
-        self.report_pause(is_told && matches!(self.workers, Workers::Paused | Workers::Stopped));
+        // A stop for a shutdown counts too, or a cluster would drop transactions for a failed pause.
+        let is_stopped = self.workers == Workers::Stopped;
+        self.report_pause(is_stopped || is_told && self.workers == Workers::Paused);
         None
     }
 

@@ -116,8 +116,11 @@ fn through(life: &Process) -> u64 {
 
 /// Whether a host that had a complete database is loading a stored snapshot.
 fn is_reloading(life: &Process) -> bool {
-    let loads = |progress: &Progress| progress.activity == Activity::Loading;
-    life.holdings.complete_us.is_some() && life.status.snapshot.progress.iter().any(loads)
+    life.holdings.complete_us.is_some() && is_loading(life)
+}
+
+fn is_loading(life: &Process) -> bool {
+    life.status.snapshot.progress.iter().any(|it| it.activity == Activity::Loading)
 }
 
 /// Runs whenever the status of `id` is new.
@@ -301,7 +304,10 @@ fn check_another_database(world: &World, gives_up: &Process) -> Checked {
     };
     // A bank's database that has diverged is of no use, and it reloads as soon as there is a snapshot.
     let has_snapshot = gives_up.host.bank().is_some() && is_reloading(gives_up);
-    let holds = has_snapshot || world.incarnations(gives_up.shard).any(has_one);
+    // The adopter may have crashed, and left its database with those that load its snapshot.
+    let is_adopted = snapshots::has_adopted(world, gives_up.shard)
+        && world.running(gives_up.shard).any(|it| it.id != gives_up.id && is_loading(it));
+    let holds = has_snapshot || is_adopted || world.incarnations(gives_up.shard).any(has_one);
     ensure(holds, "the last complete database is never thrown away", || {
         format!("p{}", gives_up.machine)
     })
