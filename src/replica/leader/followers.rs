@@ -128,6 +128,7 @@ impl Followers<'_> {
 
     /// Its callbacks have hung for as long as a silent member is waited for, and this leader could
     /// save the snapshot that rebuilds it. That save needs a commit, which a full log would prevent.
+    /// A failed save is therefore no reason to wait: its retry could never succeed.
     fn can_replace_hung(&self, peer: &Peer) -> bool {
         peer.report.and_then(|it| it.health).is_some_and(|it| it.has_stuck_callbacks)
             && peer.progress.delivery().stalled_ms(self.view.now)
