@@ -192,9 +192,9 @@ table! {
         LateWorkers "the workers of an undeclared host keep running during an adoption" =>
             |it| it.life.snapshots.may_adopt(it.status) && it.life.host.ledger().is_some_and(|it| it.runs_late()),
         LostAdopter "an adopter ends after it has stored its candidate" =>
-            |it| it.world.lives.iter().any(|it| !it.is_alive() && it.snapshots.has_stored_candidate),
+            |it| it.world.lives.iter().any(|it| !it.is_alive() && it.snapshots.has_stored_candidate()),
         WithdrawnAdoption "an adoption commits after its adopter has withdrawn it" => |it| {
-            matches!(it.status.snapshot.request, RequestState::Failed(_)) && it.is_witness() && it.life.snapshots.has_stored_candidate
+            matches!(it.status.snapshot.request, RequestState::Failed(_)) && it.is_witness() && it.life.snapshots.has_stored_candidate()
         },
 
         // Snapshots and compaction.

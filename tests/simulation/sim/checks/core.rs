@@ -237,7 +237,7 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
             && has_complete_database(world, it)
     };
     let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
-    !world.leader(shard).is_some_and(|it| can_save_as_leader(world, it))
+    world.leader(shard).is_some_and(|it| !can_save_as_leader(world, it))
         && matches!(spares[..], [it] if !core.contains(&it.machine) && it.applier.is_blocked())
 }
 

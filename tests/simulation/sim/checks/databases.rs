@@ -123,6 +123,13 @@ fn is_loading(life: &Process) -> bool {
     life.status.snapshot.progress.iter().any(|it| it.activity == Activity::Loading)
 }
 
+/// Whether it loads a snapshot that was stored for an adoption.
+fn loads_candidate(world: &World, life: &Process) -> bool {
+    let stored = life.status.snapshot.stored.map(|it| it.index);
+    let mut candidates = world.incarnations(life.shard).flat_map(|it| &it.snapshots.candidates);
+    is_loading(life) && candidates.any(|&it| Some(it) == stored)
+}
+
 /// Runs whenever the status of `id` is new.
 pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     let (now, life) = (world.now(), &mut world.lives[id]);
@@ -305,8 +312,8 @@ fn check_another_database(world: &World, gives_up: &Process) -> Checked {
     // A bank's database that has diverged is of no use, and it reloads as soon as there is a snapshot.
     let has_snapshot = gives_up.host.bank().is_some() && is_reloading(gives_up);
     // The adopter may have crashed, and left its database with those that load its snapshot.
-    let is_adopted = snapshots::has_adopted(world, gives_up.shard)
-        && world.running(gives_up.shard).any(|it| it.id != gives_up.id && is_loading(it));
+    let is_adopted =
+        world.running(gives_up.shard).any(|it| it.id != gives_up.id && loads_candidate(world, it));
     let holds = has_snapshot || is_adopted || world.incarnations(gives_up.shard).any(has_one);
     ensure(holds, "the last complete database is never thrown away", || {
         format!("p{}", gives_up.machine)

@@ -86,9 +86,10 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
     world.wipe(victim);
     operator::refresh_file(world, victim);
     let known_us = world.now() - 1_000 * TRAFFIC_MS;
-    let is_unforeseen = |world: &World| world.network.revealed_us > Some(known_us);
     match await_failover(world) {
-        Err(it) if it.check == FAILS_OVER && is_unforeseen(world) => return Ok(()),
+        Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, known_us) => {
+            return Ok(())
+        }
         result => result?,
     }
     if !is_promised {
@@ -107,6 +108,17 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
     let is_whole = world.poll(REBUILD_MS, is_rebuilt)?;
     world.cx.has_load = true;
     ensure(is_whole, IS_REBUILT, || world.summary())
+}
+
+/// Whether a path between two remaining voters of a shard has only just turned out to lose large
+/// frames. The loss may move the leaders of the other shards too.
+fn is_unforeseen(world: &World, victim: MachineId, known_us: u64) -> bool {
+    world.shards().any(|shard| {
+        let mut voters = world.voters(shard);
+        voters.retain(|&it| it != victim);
+        let is_revealed = |from, to| world.network.is_revealed_after(from, to, known_us);
+        voters.iter().any(|&from| voters.iter().any(|&to| is_revealed(from, to)))
+    })
 }
 
 /// The manual promises nothing if the Raft log may be compacted without a snapshot, and the status

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use mako_raft::ids::{PartitionId, Slot};
+use mako_raft::ids::{LogIndex, PartitionId, Slot};
 use mako_raft::replica::milestone::Milestone;
 use mako_raft::replica::output::{Event, Severity, Status};
 use mako_raft::types::snapshot::{
@@ -38,7 +38,8 @@ pub struct SnapshotAccount {
     pub has_loaded: bool,
     /// What had happened to the database that the last load replaced.
     pub exposure_at_load: Exposure,
-    pub has_stored_candidate: bool,
+    /// The last entry of each snapshot that it has stored for an adoption.
+    pub candidates: Vec<LogIndex>,
     adoption: Option<Job>,
     last_resort: Option<Job>,
 }
@@ -47,6 +48,10 @@ impl SnapshotAccount {
     /// Whether the operator has asked for an adoption here, directly or by `force-new-cluster`.
     pub fn may_adopt(&self, status: &Status) -> bool {
         self.is_asked_to_adopt || status.restored
+    }
+
+    pub fn has_stored_candidate(&self) -> bool {
+        !self.candidates.is_empty()
     }
 
     pub fn has_saved_as_last_resort(&self) -> bool {
@@ -61,7 +66,7 @@ impl SnapshotAccount {
 
 /// Whether an adoption may have superseded the other databases at some time.
 pub fn has_adopted(world: &World, shard: usize) -> bool {
-    world.incarnations(shard).any(|it| it.snapshots.has_stored_candidate)
+    world.incarnations(shard).any(|it| it.snapshots.has_stored_candidate())
 }
 
 fn equals_replay(shard: &Shard, lineage: Option<u64>, partition: usize, table: Table) -> bool {
@@ -211,7 +216,7 @@ fn check_snapshot(world: &mut World, id: LifeId, job: Job, manifest: &Manifest) 
     let life = &mut world.lives[id];
     let is_candidate = life.snapshots.adoption == Some(job);
     if is_candidate {
-        life.snapshots.has_stored_candidate = true;
+        life.snapshots.candidates.push(manifest.start.index);
         life.holdings.database.offers(manifest.id());
         world.cx.count(Count::Candidate);
     }

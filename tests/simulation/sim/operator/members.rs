@@ -89,7 +89,7 @@ pub(super) fn tend(world: &mut World, number: usize) {
         }
         match world.cx.shards[number].members.contains(&machine) {
             true if world.machines[machine].file.is_none() => install(world, machine),
-            true => refresh_file(world, machine),
+            true => reinstall_if_cut_off(world, machine),
             false if !is_needed(world, machine) => world.kill(machine, "it is no member any more"),
             false => {}
         }
@@ -125,7 +125,7 @@ fn install(world: &mut World, new: MachineId) {
 }
 
 /// A process that can reach no present member needs the current file, as the manual says.
-fn refresh_file(world: &mut World, machine: MachineId) {
+fn reinstall_if_cut_off(world: &mut World, machine: MachineId) {
     let shard = &world.cx.shards[world.machines[machine].shard];
     let Some(life) = world.process(machine) else {
         // It may be down because its file or its saved table is of no use.

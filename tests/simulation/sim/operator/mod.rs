@@ -57,8 +57,7 @@ pub fn deploy(world: &mut World) -> Checked {
         let is_whole = world.poll(LIVENESS_MS, |world| {
             world.machines.iter().all(|it| it.process.is_some_and(|it| world.lives[it].has_seat()))
         })?;
-        // The first release admits no latecomer once it has compacted its log in memory.
-        let is_closed = world.shards().any(|shard| software::is_stuck(world, shard));
+        let is_closed = world.shards().any(|shard| software::admits_nobody(world, shard));
         ensure(is_whole || is_closed, "a new shard has all its members", || world.summary())?;
     }
     Ok(())

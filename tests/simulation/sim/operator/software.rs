@@ -65,9 +65,13 @@ pub(super) fn upgrade_blocking(world: &mut World) -> bool {
 /// The manual has the operator begin again if a shard in memory can spare none of the processes that
 /// need an upgrade: it has fewer than three voters, or compacted its log at level 0.
 pub(super) fn is_stuck(world: &World, shard: usize) -> bool {
+    let is_small = !world.cx.plan.is_durable() && world.voters(shard).len() < 3;
+    is_blocking(world) && (is_small || admits_nobody(world, shard))
+}
+
+/// The first release admits no latecomer once it has compacted its log in memory.
+pub(super) fn admits_nobody(world: &World, shard: usize) -> bool {
     let is_cut = world.running(shard).any(|it| it.status.first_in_memory.0 > 1);
     let has_first = world.running(shard).any(|it| it.software == Software::FIRST);
-    !world.cx.plan.is_durable()
-        && is_blocking(world)
-        && (world.voters(shard).len() < 3 || is_cut && has_first)
+    !world.cx.plan.is_durable() && is_cut && has_first
 }

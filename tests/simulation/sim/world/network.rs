@@ -87,6 +87,8 @@ struct Path {
     since_us: u64,
     /// When it last lost a large frame.
     lost_large_us: Option<u64>,
+    /// When it last did so while nobody had a reason to suspect it.
+    revealed_us: Option<u64>,
 }
 
 pub struct Network {
@@ -103,8 +105,6 @@ pub struct Network {
     pub lines: Vec<Line>,
     /// By machine: the bytes that were sent to it.
     pub sent_bytes: Vec<u64>,
-    /// When a path that nobody had a reason to suspect last lost a large frame.
-    pub revealed_us: Option<u64>,
     pub datagram: Datagram,
     /// It may take long until a side learns that its connection is gone.
     pub tells_late: bool,
@@ -128,12 +128,16 @@ impl Network {
             usual_line,
             lines: Vec::new(),
             sent_bytes: Vec::new(),
-            revealed_us: None,
             datagram,
             tells_late: true,
             has_timeouts: true,
             shared_queue_bytes: 0,
         }
+    }
+
+    /// Whether lost large frames have revealed a fault of this path only after `us`.
+    pub fn is_revealed_after(&self, from: MachineId, to: MachineId, us: u64) -> bool {
+        self.paths[from][to].revealed_us > Some(us)
     }
 
     pub fn add_machine(&mut self) {
@@ -369,7 +373,7 @@ impl Network {
             direction.stalled_since.get_or_insert(now);
             let path = &mut self.paths[ends.machines[1 - side]][ends.machines[side]];
             if path.lost_large_us.replace(now).is_none_or(|at| now - at > SUSPICION_US) {
-                self.revealed_us = Some(now);
+                path.revealed_us = Some(now);
             }
             return true;
         }
