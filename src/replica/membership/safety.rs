@@ -246,12 +246,13 @@ fn check_absence(
         ));
     }
     // It may only be cut off. A move remains possible, because its data directory can move with it.
+    // A learner's database is no substitute, because a learner never leads.
     let may_be_last = health.iter().any(|it| it.process == target.id && !it.is_witness)
-        && health.iter().all(|it| !it.is_reachable || it.is_witness);
+        && health.iter().all(|it| !it.votes || !it.is_reachable || it.is_witness);
     if may_be_last && !still_counts {
         return Err(format!(
             "{name} cannot be reached and may have the last complete database; reconnect or \
-             restart it, or wait until another replica has loaded a snapshot"
+             restart it, or wait until another voter has loaded a snapshot"
         ));
     }
     Ok(())

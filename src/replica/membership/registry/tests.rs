@@ -110,6 +110,10 @@ fn an_unreachable_voter_is_not_removed_while_all_others_are_witnesses() {
     }
     assert_refused(&registry, &remove("p2"), &view, "may have the last complete database");
     assert!(matches!(registry.decide(&update("p2"), &view), Decision::Propose(_)));
+    let learner = MemberHealth { votes: false, ..healthy(3) };
+    view.members.push(learner);
+    assert_refused(&registry, &remove("p2"), &view, "may have the last complete database");
+    view.members.pop();
 
     view.members[1] = healthy(1);
     commit(&mut registry, &remove("p2"), &view);
