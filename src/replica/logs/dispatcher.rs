@@ -401,7 +401,9 @@ impl Dispatcher {
 
     /// Passes held logs to the apply workers, up to the next marker.
     pub fn release(&mut self, release: Release, out: &mut Outputs) -> io::Result<Option<Marker>> {
-        let processed = self.lags_since.take().unwrap_or(self.streams.applied());
+        // The entry that releases them is processed only once the host has applied them.
+        let previous = LogIndex(self.streams.applied().0.saturating_sub(1));
+        let processed = self.lags_since.take().unwrap_or(previous);
         while self.can_release(release) {
             match self.held.pop()? {
                 Some((index, Item::Logs(logs))) => {

@@ -121,3 +121,16 @@ fn without_a_spill_desired_entries_are_given_up_and_required_ones_stay() {
     assert!(read(1).is_err_and(|why| why.contains("compacted")));
     assert_eq!(read(2).unwrap().len(), 2);
 }
+
+#[test]
+fn an_entry_is_not_processed_before_the_logs_that_it_has_released() {
+    let ((mut dispatcher, _, entries), mut out) = (three_logs(), Outputs::default());
+    for entry in &entries {
+        dispatcher.begin_entry(entry, false);
+        dispatcher.apply(entry, true, Release::Nothing).unwrap();
+    }
+    dispatcher.release(Release::Everything, &mut out).unwrap();
+    assert_eq!((work(&out).len(), dispatcher.processed_index()), (3, LogIndex(3)));
+    dispatcher.delivered(PARTITION, Slot(3));
+    assert_eq!(dispatcher.processed_index(), LogIndex(4));
+}

@@ -245,6 +245,7 @@ impl Replica {
             preferred: self.preferred().filter(|_| !self.checks.delays_transfer()),
             term: node.term(),
             log_start: node.log().start(),
+            delivered: self.dispatcher.processed_index(),
             commit: node.commit_index(),
             last_index: node.last_index(),
             is_idle: self.leading.as_ref().and_then(Leading::recent_end) == Some(node.last_index()),

@@ -14,6 +14,8 @@ pub struct View {
     pub term: Term,
     /// The log begins after this entry.
     pub log_start: LogIndex,
+    /// By the same measure as in a follower's report.
+    pub delivered: LogIndex,
     pub commit: LogIndex,
     pub last_index: LogIndex,
     /// No entry has been appended recently.
@@ -38,7 +40,7 @@ pub struct View {
     pub is_held_up_by_host: bool,
     /// A callback does not return, and the Raft log has also used the reserve for a transfer.
     pub is_stuck_without_memory: bool,
-    /// The first entry of the term. A follower that has delivered it could be announced at once.
+    /// The first entry of the term.
     pub first_index: LogIndex,
     /// The hosts use a watermark, so a takeover follows that entry.
     pub has_takeovers: bool,

@@ -45,6 +45,13 @@ impl Successor<'_> {
         !view.has_takeovers || self.report.lost_accepted || self.report.delivered >= takeover
     }
 
+    /// It has delivered the logs of earlier terms, and the entry that holds the leader up. A single
+    /// entry can release seconds of logs that have waited for the watermark.
+    fn would_serve_sooner(&self, view: &View) -> bool {
+        self.report.delivered >= view.first_index
+            && (self.report.delivered > view.delivered || view.delivered >= view.commit)
+    }
+
     /// A follower that lost accepted logs ignores the request to campaign.
     fn may_be_asked(&self, view: &View, stages: &Stages) -> bool {
         !self.report.lost_accepted && !stages.must_wait(self.follower.member, view.now)
@@ -85,7 +92,7 @@ pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
     view.reason_to_yield?;
     successors(view)
         .filter(|it| it.is_caught_up && !it.report.is_witness && !it.follower.has_backlog)
-        .filter(|it| !view.is_held_up_by_host || it.report.delivered >= view.first_index)
+        .filter(|it| !view.is_held_up_by_host || it.would_serve_sooner(view))
         .filter(|it| it.may_be_asked(view, stages))
         .filter(|it| !(it.follower.is_being_removed && view.is_being_removed))
         .filter(|it| !it.follower.is_drained || view.cannot_serve)

@@ -36,6 +36,7 @@ fn view() -> View {
         preferred: Some(ProcessId(2)),
         term: Term(3),
         log_start: LogIndex(50),
+        delivered: LAST,
         commit: LAST,
         last_index: LAST,
         is_idle: false,
@@ -210,4 +211,15 @@ fn a_witness_steps_down_if_every_follower_would_ignore_a_transfer() {
     assert_eq!(first_plan(&view).last(), Some(&Action::StepDown));
     view.followers.iter_mut().for_each(|it| it.matched = Some(LogIndex(99)));
     assert_eq!(first_plan(&view), [], "no follower could win yet");
+}
+
+#[test]
+fn a_leader_with_a_backlog_yields_only_to_a_follower_that_is_ahead_of_it() {
+    let (delivered, reason_to_yield) = (LogIndex(LAST.0 - 2), Some("its callbacks are slow"));
+    let mut view =
+        View { delivered, reason_to_yield, is_held_up_by_host: true, preferred: None, ..view() };
+    report(&mut view.followers[0]).delivered = delivered;
+    assert_eq!(first_plan(&view), [Action::Prepare(Some(target(2)))]);
+    report(&mut view.followers[1]).delivered = delivered;
+    assert_eq!(first_plan(&view), [Action::Prepare(None)]);
 }
