@@ -181,7 +181,9 @@ impl Streams {
             let Some(stream) = self.streams.get_mut(&place.partition) else { continue };
             let is_as_it_was = stream.last_slot == place.last_slot && stream.open.as_ref().map(OpenLog::start) == place.open;
             if !is_as_it_was {
-                let host_has_it = place.required_slot() <= stream.host_has;
+                // A new term may merely have discarded the fragments of the open log.
+                let skips_nothing = place.open.is_none() && place.last_slot == stream.last_slot;
+                let host_has_it = skips_nothing || place.required_slot() <= stream.host_has;
                 self.has_gap |= stream.is_own && !host_has_it;
                 stream.last_slot = place.last_slot;
                 stream.open = place.open.map(|OpenLogStart { origin, total, length }| {
@@ -476,6 +478,18 @@ mod tests {
         assert!(a.apply(2, &cut[1]).is_none(), "its beginning was discarded");
         assert!(a.apply(2, &cut[2]).is_none());
         assert!(cut.iter().filter_map(|c| a.apply(2, c)).count() == 1);
+    }
+
+    #[test]
+    fn a_log_start_leaves_a_gap_if_it_completes_an_open_log_but_not_if_it_discards_it() {
+        let has_gap = [1, 0].map(|slot| {
+            let mut a = Applier::new();
+            a.apply(1, &fragments(HERE, P, &[5; 10], 4).next().unwrap());
+            let streams = vec![StreamStart { partition: P, last_slot: Slot(slot), open: None }];
+            a.streams.restart(&LogStart { streams, ..sample(5, 2) });
+            a.streams.has_gap
+        });
+        assert_eq!(has_gap, [true, false]);
     }
 
     #[test]
