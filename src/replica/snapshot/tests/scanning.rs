@@ -103,6 +103,24 @@ fn a_fetched_snapshot_replaces_the_stored_one_only_together_with_its_entries() {
 }
 
 #[test]
+fn a_snapshot_from_level_2_is_stored_beyond_the_log_only_for_a_missing_database() {
+    for has_gap in [false, true] {
+        let (mut receiver, mut out) = (Receiver::default(), Actions::default());
+        let view = |applied| View { is_durable: true, has_gap, ..view(applied, applied) };
+        receiver.fetch(FIRST, Wanted::Level2(LogIndex(100)), &view(100), &mut out);
+        let begins = StateMessage::Begins(Box::new(log_start(120, 5)), vec![PART]);
+        receiver.step((FIRST, 1), begins, &view(100), &mut out);
+        drain(&mut out);
+        receiver.step((FIRST, 1), StateMessage::Ends(PART, 0), &view(119), &mut out);
+        if !has_gap {
+            assert_eq!(store_tasks(&mut out), []);
+            receiver.poll(&view(120), &mut out);
+        }
+        assert_eq!(store_tasks(&mut out), [Commit(Job(2))]);
+    }
+}
+
+#[test]
 fn a_load_is_complete_only_when_the_host_has_applied_the_end_of_the_scan() {
     let (mut loader, mut out) = (Loader::default(), Actions::default());
     loader.start(&dependent(), &[PART], &at(0), &mut out);

@@ -66,7 +66,16 @@ impl Download {
     }
 
     fn try_commit(&mut self, view: &View, out: &mut Actions) {
-        self.awaits_commit = !out.try_commit(self.job, &self.draft.start, view);
+        self.awaits_commit =
+            self.awaits_entries(view) || !out.try_commit(self.job, &self.draft.start, view);
+    }
+
+    /// A peer of level 2 may have saved beyond the local log. A data directory that relied on that
+    /// snapshot could not rebuild its database if this replica had to continue alone.
+    fn awaits_entries(&self, view: &View) -> bool {
+        let Draft { start, expected_id, .. } = &self.draft;
+        let must_join_log = expected_id.is_none() && view.is_durable && !view.has_gap;
+        start.complete_at > view.applied || must_join_log && start.index > view.applied
     }
 
     fn received(&self) -> u64 {
@@ -107,8 +116,7 @@ impl Receiver {
 
     /// The snapshot has arrived, and depends on entries that this replica has not applied.
     pub fn awaits_entries(&self, view: &View) -> bool {
-        let awaits = |it: &Download| it.awaits_commit && it.draft.start.complete_at > view.applied;
-        self.download.as_ref().is_some_and(awaits)
+        self.download.as_ref().is_some_and(|it| it.awaits_commit && it.awaits_entries(view))
     }
 
     pub fn is_ready(&self, view: &View) -> bool {
