@@ -232,7 +232,9 @@ impl Policy<'_> {
         }
         // A peer of level 2 does not know whether it has diverged, so it is asked last.
         let is_source = |ability| ability >= SaveAbility::WithPause;
-        if self.sources.any(|advert| is_source(advert.ability)) || is_source(self.ability(view)) {
+        let mut savers =
+            self.sources.for_scheduling(self.receiver.recently_silent_source(view), view);
+        if savers.any(|(_, its)| is_source(its.ability)) || is_source(self.ability(view)) {
             return None;
         }
         Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
