@@ -77,15 +77,18 @@ impl Rule {
     /// The rule at the shard's present level. `others` are changed if none of them may be cut off.
     pub fn of(node: &Node, others: &mut [Standpoint], view: &View) -> Self {
         let timing = &view.config.timing;
+        let companions = node.log().conf_state().voters.len() / 2;
+        let lacks_majority = others.iter().filter(|other| other.could_lead).count() < companions;
         if node.level() >= Level::LOG_STARTS {
             Self { companions: 1, patience_ms: timing.slow_member_ms }
-        } else if !node.log().has_older() && view.can_raise_the_level(node) {
+        } else if !node.log().has_older() && (view.can_raise_the_level(node) || lacks_majority) {
             // In a moment every member can be given a log start, so none is cut off before.
+            // Without a majority, an absent member may be the only one that can restore it.
             others.iter_mut().for_each(|other| (other.is_awaited, other.is_starved) = (true, false));
             Self { companions: 1, patience_ms: u64::MAX }
         } else {
             // A member that cannot be given a log start would be lost to the majority.
-            Self { companions: node.log().conf_state().voters.len() / 2, patience_ms: timing.absent_ms }
+            Self { companions, patience_ms: timing.absent_ms }
         }
     }
 }

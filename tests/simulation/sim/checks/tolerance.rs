@@ -5,6 +5,7 @@
 
 use mako_raft::ids::{Level, MemberId};
 use mako_raft::replica::output::{Role, Status};
+use mako_raft::types::assessment::Shortfall;
 use mako_raft::types::members::MemberChange;
 use mako_raft::types::snapshot::DatabaseState;
 
@@ -107,11 +108,12 @@ fn keeps_its_vote(
     let family =
         world.incarnations(life.shard).filter(|it| it.lineage == leader.lineage && !is_durable);
     // Without log starts, an acknowledgement that is still on its way may let the leader compact
-    // past a member that it does not reach.
+    // past a member that it does not reach. So may a loss that it has not noticed yet.
+    let mut voters = status.assessment.iter().flat_map(|it| &it.voters);
     let may_be_outrun = !is_durable
         && world.cx.plan.may_compact()
         && status.level < Some(Level::LOG_STARTS)
-        && status.absent.contains(&member);
+        && voters.any(|it| it.process == life.me && it.shortfall == Some(Shortfall::NotConnected));
     life.id != lost.id
         && !may_be_outrun
         && (is_written(life.machine) || !world.machines[life.machine].has_disk)
