@@ -219,3 +219,39 @@ fn a_move_drops_nothing_because_the_commit_in_an_earlier_pause_was_late() -> Che
     assert_eq!(world.count(Count::UndoneTransfers), undone);
     Ok(())
 }
+
+#[test]
+fn a_leader_at_level_0_without_a_majority_keeps_the_log_for_an_absent_member() -> Checked {
+    let mut plan = Plan::fixed(0, &[SmallLog]);
+    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (16 << 10, 1_000);
+    plan.timing.absent_ms = 3_000;
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines[1].software = Software::FIRST;
+    (0..3).for_each(|it| world.start(it));
+    world.run_ms(2_000)?;
+    let absent = process(&world, 2).id;
+    world.freeze(absent);
+    world.run_ms(2_800)?;
+    assert!(status(&world, 0).commit > status(&world, 2).last);
+    world.close(1);
+    world.run_ms(2_000)?;
+    world.thaw(absent);
+    world.run_ms(3_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
+    Ok(())
+}
+
+#[test]
+fn a_leader_whose_callback_hangs_gives_way_to_a_database_that_only_a_witness_reaches() -> Checked {
+    let plan = bank(0, &[SmallLog]);
+    let mut world = compacted(Plan { features: Plan::fixed(0, &[SmallLog]).features, ..plan })?;
+    world.kill(2, "crash");
+    world.start(2);
+    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
+    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(300)?;
+    block(&mut world, &both_ways(&[0], &[1]));
+    world.run_ms(15_000)?;
+    assert_eq!((world.executing(0), seconds_served(&mut world, 5)?), (Some(1), 5));
+    Ok(())
+}

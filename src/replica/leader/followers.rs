@@ -165,10 +165,11 @@ impl Followers<'_> {
         self.members().filter_map(laggard).collect()
     }
 
-    /// What the link monitor needs, or `None` if every entry is committed.
+    /// What the link monitor needs, or `None` if this leader waits for no link.
     pub fn replication(&self) -> Option<link_monitor::Observation> {
         let (node, commit) = (self.node, self.node.commit_index());
-        if commit == node.last_index() {
+        let hidden_successor = self.hidden_successor();
+        if commit == node.last_index() && hidden_successor.is_none() {
             return None;
         }
         let (mut ready, mut arrived_bytes) = (usize::from(node.is_written()), Vec::new());
@@ -187,7 +188,32 @@ impl Followers<'_> {
             arrived_bytes.extend((matched <= commit).then_some((process, peer.link.arrived_bytes)));
         }
         let is_majority_ready = ready >= majority_of(node.log().conf_state().voters.len());
-        Some(link_monitor::Observation { commit, is_majority_ready, arrived_bytes })
+        Some(link_monitor::Observation {
+            commit,
+            is_majority_ready,
+            arrived_bytes,
+            hidden_successor,
+        })
+    }
+
+    /// If this leader cannot serve: a voter that may have a database, and that only other voters hear.
+    fn hidden_successor(&self) -> Option<ProcessId> {
+        use Impediment::{AheadOfLog, NoDatabase, StuckCallback};
+        let (voters, own) = (&self.view.config.voters, self.links?);
+        let is_hidden = |voter: &ProcessId| {
+            let may_lead = |it: &Peer| !it.report.is_some_and(|it| it.is_witness);
+            !own.heard.contains(voter)
+                && self.view.peers.get(*voter).is_some_and(may_lead)
+                && voters
+                    .iter()
+                    .filter_map(|&it| self.links_of(it))
+                    .any(|it| it.heard.contains(voter))
+        };
+        let hidden = voters.iter().copied().find(is_hidden)?;
+        [StuckCallback, NoDatabase, AheadOfLog]
+            .into_iter()
+            .any(|it| self.impediments.has(it))
+            .then_some(hidden)
     }
 
     /// The number of voters that report a faulty link, and the number of all voters.

@@ -1,5 +1,6 @@
 //! Detects a leader whose heartbeats arrive and whose entries do not, as on a path that drops large
-//! packets. Raft alone would keep such a leader for ever.
+//! packets, or that must hand over and has no link to its successor. Raft alone would keep such a
+//! leader for ever.
 
 use std::collections::BTreeMap;
 
@@ -24,13 +25,15 @@ const PROGRESS_BYTES: u64 = 64 << 10;
 /// If no other replica leads within this many election timeouts, this one campaigns again.
 const ABSTENTION_TIMEOUTS: u64 = 10;
 
-/// One tick of a leader that has uncommitted entries.
+/// One tick of a leader that has uncommitted entries, or needs a successor.
 pub struct Observation {
     pub commit: LogIndex,
     /// A majority is connected, grants credit and does not wait for a disk.
     pub is_majority_ready: bool,
     /// What has arrived on the link to each voter that lacks the next entry to commit.
     pub arrived_bytes: Vec<(ProcessId, u64)>,
+    /// The leader cannot serve, and only its followers hear this voter, which might.
+    pub hidden_successor: Option<ProcessId>,
 }
 
 /// Outlives a term, because a leader that loses its links is usually elected again.
@@ -96,7 +99,7 @@ impl LinkMonitor {
         }
         if has_progress {
             self.stalled_ms = 0;
-        } else if seen.is_majority_ready {
+        } else if seen.is_majority_ready || seen.hidden_successor.is_some() {
             self.stalled_ms += elapsed_ms;
         }
         if self.stalled_ms < self.patience_ms(election_ms, now) {
@@ -104,11 +107,18 @@ impl LinkMonitor {
         }
         (self.step_downs, self.suspected, self.behind_at) = (self.step_downs + 1, Some(now), now);
         (self.has_received_logs, self.leaderless_at) = (false, now);
-        Some(format!(
-            "stepping down: no entry has reached a majority for {} ms, although heartbeats arrive; \
-             check the MTU of the paths from this machine, and firewalls that drop large packets",
-            std::mem::take(&mut self.stalled_ms)
-        ))
+        let ms = std::mem::take(&mut self.stalled_ms);
+        Some(match seen.hidden_successor {
+            Some(voter) => format!(
+                "stepping down: this process cannot serve, and has no link to {voter}, which other \
+                 voters hear; check the network between them"
+            ),
+            None => format!(
+                "stepping down: no entry has reached a majority for {ms} ms, although heartbeats \
+                 arrive; check the MTU of the paths from this machine, and firewalls that drop \
+                 large packets"
+            ),
+        })
     }
 
     /// `has_log_end`: no connected member has a longer log.
@@ -158,8 +168,12 @@ mod tests {
     fn seconds(monitor: &mut LinkMonitor, is_ready: bool, bytes_per_s: u64) -> Option<u64> {
         (1..60).find(|second| {
             let arrived_bytes = vec![(ProcessId(1), second * bytes_per_s)];
-            let seen =
-                Observation { commit: LogIndex(0), is_majority_ready: is_ready, arrived_bytes };
+            let seen = Observation {
+                hidden_successor: None,
+                commit: LogIndex(0),
+                is_majority_ready: is_ready,
+                arrived_bytes,
+            };
             let message = monitor.tick_leader(Some(seen), (1_000, 300), Time(0));
             message.inspect(|it| assert!(it.contains("MTU"), "{it}")).is_some()
         })
