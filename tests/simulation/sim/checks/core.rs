@@ -299,7 +299,14 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     let compactions: BTreeMap<MachineId, u64> =
         core.iter().map(|&it| (it, world.machines[it].disk().compactions())).collect();
     let ms = COMPACTION_MS + u64::from(may_hang) * HUNG_SAVE_MS;
+    // A member that is slow, but does not stop, is waited for until the leader's disk is nearly full.
+    let is_slow = world.machines.iter().any(|it| it.defects.disk_delay_us > 0);
+    let full_at_us = is_slow.then_some(world.now() + 1_000 * COMPACTION_MS * 2 / 3);
+    let is_full = |world: &World| full_at_us.is_some_and(|at| world.now() >= at);
     world.await_within("a faulty member does not fill the others' disks", ms, |world| {
+        if is_full(world) {
+            report_free_space(world, core, Some(0));
+        }
         let lives = || core.iter().filter_map(|&it| world.process(it));
         // A leader outside the core may send nothing to one of its members.
         let grows = |it: &Process| {
@@ -324,5 +331,15 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
             .zip(&ends)
             .find(is_late)
             .map_or(Ok(()), |(it, end)| Err(format!("p{it} still has entry {end}")))
-    })
+    })?;
+    if is_full(world) {
+        report_free_space(world, core, None);
+    }
+    Ok(())
+}
+
+fn report_free_space(world: &mut World, machines: &[MachineId], bytes: Option<u64>) {
+    for &machine in machines {
+        world.ask(machine, |replica| replica.set_free_disk_bytes(bytes));
+    }
 }
