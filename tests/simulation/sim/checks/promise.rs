@@ -6,6 +6,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use mako_raft::ids::ProcessId;
+use mako_raft::replica::output::WaitsFor;
 use mako_raft::types::snapshot::DatabaseState;
 
 use super::{ensure, Checked};
@@ -13,6 +15,7 @@ use crate::sim::coverage::Count;
 use crate::sim::faults::{self, Fault, Scope, Struck};
 use crate::sim::operator::{self, status};
 use crate::sim::plan::Feature;
+use crate::sim::process::Process;
 use crate::sim::world::{MachineId, World};
 
 pub const FAILS_OVER: &str = "every shard serves in time after a loss that the status has allowed";
@@ -22,6 +25,8 @@ pub const IS_REBUILT: &str = "a lost replica is rebuilt without an operator";
 const DETECTION_MS: u64 = 7_000;
 /// Lost large frames and a slow replay show only in traffic, and are detected after this much of it.
 const TRAFFIC_MS: u64 = 1_500;
+/// What the promise adds to the usual failover time.
+const MARGIN_MS: u64 = 3_000;
 const PATIENCE_MS: u64 = 8_000;
 /// A leader pauses its own host for a save only after another save has hung for 250 seconds.
 const REBUILD_MS: u64 = 400_000;
@@ -50,10 +55,14 @@ pub fn check(world: &mut World) -> Checked {
     let aims_at_leader = world.cx.random.chance(750);
     let victim = |world: &World| world.executing(shard).filter(|_| aims_at_leader).unwrap_or(any);
     let is_allowed = |world: &mut World| {
-        // The guard lets a replica stop that a stalled shard does not need. That repairs nothing.
+        // The guard lets a replica stop that a stalled shard does not need. That repairs nothing,
+        // and nor does a new leader if another shard is the cause.
+        let is_sound = |it| {
+            it == shard && world.executing(shard) == Some(victim(world))
+                || status::is_zero(world, it)
+        };
         let is_promised = world.has_served_since(world.now() - 1_000 * DETECTION_MS / 2)
-            || world.executing(shard) == Some(victim(world))
-            || world.shards().all(|it| status::is_zero(world, it));
+            || world.shards().all(is_sound);
         world.is_serving() && is_promised && status::allows_loss(world, victim(world))
     };
     if world.poll(PATIENCE_MS, is_allowed)? {
@@ -83,12 +92,17 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
     let is_covered = world.machines[victim].is_voter() || world.is_quiet();
     let is_promised = status::is_zero(world, shard) && is_covered && can_be_rebuilt(world, shard);
     world.cx.count(Count::PromiseTested);
+    let awaited = world.process(victim).filter(|it| may_be_awaited(world, it)).map(|it| it.me);
     world.wipe(victim);
     operator::refresh_file(world, victim);
     let known_us = world.now() - 1_000 * TRAFFIC_MS;
     match await_failover(world) {
         Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, known_us) => {
             return Ok(())
+        }
+        Err(it) if it.check == FAILS_OVER && keeps_log_for(world, shard, awaited) => {
+            world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
+            await_failover(world)?;
         }
         result => result?,
     }
@@ -108,6 +122,21 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
     let is_whole = world.poll(REBUILD_MS, is_rebuilt)?;
     world.cx.has_load = true;
     ensure(is_whole, IS_REBUILT, || world.summary())
+}
+
+/// A member that falls silent may return, so a full Raft log in memory is kept for `slow_member_ms`.
+/// A former leader is not waited for if its database can or must be replaced.
+fn may_be_awaited(world: &World, life: &Process) -> bool {
+    let plan = &world.cx.plan;
+    let is_replaced = plan.features.has_any(&[Feature::Snapshots, Feature::Watermark]);
+    !(plan.is_durable() || life.is_announced() && is_replaced)
+}
+
+fn keeps_log_for(world: &World, shard: usize, member: Option<ProcessId>) -> bool {
+    world.leader(shard).is_some_and(|leader| {
+        leader.status.waits_for == WaitsFor::SlowMember
+            && leader.status.stalls.iter().any(|it| Some(it.process) == member)
+    })
 }
 
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
@@ -158,7 +187,7 @@ pub fn await_failover(world: &mut World) -> Checked {
     let mut is_in_time = world.poll(usual_us / 1_000, has_served)?;
     // A leader that is paced by a slow follower acknowledges all the time, but only older logs.
     let served: Vec<u64> = world.cx.shards.iter().map(|it| it.served_us).collect();
-    is_in_time = is_in_time || world.poll(3_000, has_served)?;
+    is_in_time = is_in_time || world.poll(MARGIN_MS, has_served)?;
     let has_continued = leaders(world) == before
         && !before.contains(&None)
         && world.cx.shards.iter().zip(served).all(|(it, us)| it.served_us > us);
