@@ -28,6 +28,7 @@ pub(super) fn check_floor(world: &mut World, id: LifeId) -> Checked {
 
 /// Runs whenever the status of `id` is new.
 pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
+    note_agreement(world, id);
     let (life, cx) = (&mut world.lives[id], &mut world.cx);
     if let Some(held) = &life.status.watermark {
         let (limits, fragment_bytes) = (&cx.plan.limits, cx.plan.load.fragment_bytes);
@@ -102,17 +103,23 @@ pub fn is_wrong(life: &Process) -> bool {
     life.host.bank().is_some_and(|it| it.accounts.database().is_wrong())
 }
 
+/// Notes a check that has just agreed, although no voter has a right database.
+fn note_agreement(world: &mut World, id: LifeId) {
+    let life = &mut world.lives[id];
+    let (shard, equal) = (life.shard, life.status.check.map_or(0, |it| it.counters.equal));
+    if std::mem::replace(&mut life.seen.equal_checks, equal) < equal {
+        world.cx.shards[shard].has_confirmed_error |= !world.cx.shards[shard].has_seen_difference
+            && world.voters(shard).into_iter().filter_map(|it| world.process(it)).all(is_wrong);
+    }
+}
+
 pub(super) fn check_difference_is_reported(world: &mut World, shard: usize) -> Checked {
-    let has_agreed = |it: &Process| it.status.check.is_some_and(|it| it.counters.equal > 0);
-    world.cx.shards[shard].has_confirmed_error |= world.running(shard).any(has_agreed)
-        && world.voters(shard).into_iter().all(|it| world.process(it).is_some_and(is_wrong));
     // Below that level a log start has no findings, so they are lost with the last replica that has them.
     let is_forgotten = world.cx.shards[shard].level < Level::ORIGINS
         && !world.cx.plan.is_durable()
         && !world.incarnations(shard).any(|it| it.is_alive() && it.seen.has_recorded_difference);
     world.cx.shards[shard].has_seen_difference &= !is_forgotten;
-    let is_known =
-        world.cx.shards[shard].has_seen_difference && world.cx.shards[shard].is_tolerated;
+    let is_known = world.cx.shards[shard].knows_error() && world.cx.shards[shard].is_tolerated;
     let is_hidden = is_known && world.running(shard).any(is_wrong) && status::is_zero(world, shard);
     ensure(!is_hidden, WRONG_IS_REPORTED, || "the status is 0".into())
 }

@@ -86,6 +86,7 @@ pub struct Seen {
     pub found_snapshot_ahead: bool,
     pub has_skipped_replay: bool,
     pub has_recorded_difference: bool,
+    pub equal_checks: u64,
     /// It has kept an early log that was executed on stale data.
     pub has_stale_log: bool,
 

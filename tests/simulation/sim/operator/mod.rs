@@ -321,7 +321,7 @@ pub fn check(
     let is_just = !is_leader_wrong || outvoted.is_empty() || shard.has_confirmed_error;
     ensure(is_just, "a right database is never outvoted", text)?;
     ensure(
-        !(is_leader_wrong && verdict == CheckVerdict::Equal && shard.has_seen_difference),
+        !(is_leader_wrong && verdict == CheckVerdict::Equal && shard.knows_error()),
         WRONG_IS_REPORTED,
         text,
     )?;

@@ -2,7 +2,6 @@
 //!
 //! - `features.rs`: what the shards and their hosts are like
 //! - `profiles.rs`: named sets of weights for the features and the faults
-//! - `known.rs`: the situations that the library does not survive yet
 
 mod features;
 mod profiles;

@@ -142,6 +142,11 @@ impl Shard {
         self.has_wrong_replay || !self.log.must_agree() || self.clean.has_unmarked_snapshot
     }
 
+    /// A check has found a difference, and no earlier one has vouched for the wrong databases.
+    pub fn knows_error(&self) -> bool {
+        self.has_seen_difference && !self.has_confirmed_error
+    }
+
     /// From now on, committed logs may be lost, and a second lineage may arise.
     pub fn exceed_tolerance(&mut self) {
         self.is_tolerated = false;
