@@ -54,6 +54,7 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
     let is_stuck = is_needed && !is_under_way && view.leader.is_some() && !policy.has_saver(view);
     let is_clean = |advert: &Advert| advert.database == DatabaseState::Clean;
     let is_any_clean = is_clean(&own) || policy.sources.any(is_clean);
+    let lacks_source = is_stuck && policy.source_count(view) == 0 && !is_any_clean;
     Some(match own.database {
         _ if view.is_retired => return None,
         _ if database.undo().running().is_some() => {
@@ -68,7 +69,11 @@ pub(super) fn advice(policy: Policy<'_>, view: &View) -> Option<&'static str> {
             "the host cannot load the stored snapshot, but the Raft log is complete: restart this \
              process, and it replays the log instead"
         }
-        _ if is_stuck && policy.source_count(view) == 0 && !is_any_clean => {
+        DatabaseState::Diverged if lacks_source && view.compacts_by_snapshot && policy.is_log_whole(view) => {
+            "no snapshot source remains, but the Raft log is complete: restart this process, and it \
+             replays the log"
+        }
+        _ if lacks_source => {
             "no snapshot source remains: start a replica with a clean database, or make one \
              database authoritative with `mako-raft snapshot --adopt`"
         }

@@ -21,8 +21,11 @@ pub fn may_crash(world: &World, id: LifeId) -> bool {
     let life = &world.lives[id];
     let is_seated = || world.machines[life.machine].disk().member().is_some();
     // After a rescue many may be empty, and those that could tell them of the shard must stay.
-    let is_known =
-        || !world.shard_of(life).has_lost_majority || is_seated() && !may_bootstrap(world, life);
+    let is_alone = || world.members(life.shard).len() == 1;
+    let is_known = || {
+        !world.shard_of(life).has_lost_majority
+            || is_seated() && (is_alone() || !may_bootstrap(world, life))
+    };
     world.cx.plan.is_durable() && is_known() || may_lose(world, id)
 }
 
