@@ -1,14 +1,16 @@
 //! A faulty member, or an earlier failure, must not cost the others their service or their data.
 
+use std::collections::BTreeSet;
+
 use mako_raft::ids::Level;
 use mako_raft::replica::output::{Status, WaitsFor};
 use mako_raft::types::digest::CheckVerdict;
 
-use crate::script::{bank, gathered, process, seconds_served, serving, status};
+use crate::script::{bank, gathered, process, refuse_next_log, seconds_served, serving, status};
 use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
-use crate::sim::faults::links::{block, both_ways, fail};
+use crate::sim::faults::links::{around, block, both_ways, fail};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
 use crate::sim::plan::Feature::{Disks, MixedDisks, SmallLog, Snapshots};
@@ -254,4 +256,37 @@ fn a_leader_whose_callback_hangs_gives_way_to_a_database_that_only_a_witness_rea
     world.run_ms(15_000)?;
     assert_eq!((world.executing(0), seconds_served(&mut world, 5)?), (Some(1), 5));
     Ok(())
+}
+
+#[test]
+fn the_last_of_three_leaders_whose_entries_were_lost_is_not_elected_for_ever() -> Checked {
+    let mut plan = Plan::fixed(0, &[]);
+    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
+    let mut world = serving(plan)?;
+    let paths = [both_ways(&[0], &[1, 2]), both_ways(&[1], &[2])].concat();
+    fail(&mut world, paths, Loss::LargeFrames, (60_000, 60_000), None)?;
+    let mut leaders = BTreeSet::new();
+    world.expect("each replica leads", |world| {
+        leaders.extend(world.executing(0));
+        leaders.len() == 3
+    })?;
+    let last = world.executing(0).expect("it has just begun");
+    world.repair_all();
+    let paths = around(&world, &[last]);
+    world.for_good(|it| fail(it, paths, Loss::LargeFrames, (1, 1), None))?;
+    world.run_ms(20_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
+    Ok(())
+}
+
+#[test]
+fn a_sole_voter_with_a_complete_log_is_told_to_restart_and_not_to_adopt() -> Checked {
+    let mut world = serving(Plan { voters: 1, ..bank(0, &[Disks]) })?;
+    refuse_next_log(&mut world, 0);
+    world.run_ms(3_000)?;
+    let advice = status(&world, 0).snapshot.advice;
+    assert!(advice.is_some_and(|it| it.contains("restart this process")), "{advice:?}");
+    world.kill(0, "its database has diverged");
+    world.start(0);
+    world.await_within("it serves again", 10_000, |it| is_healthy(it))
 }

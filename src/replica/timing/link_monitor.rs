@@ -24,6 +24,9 @@ const PROGRESS_BYTES: u64 = 64 << 10;
 
 /// If no other replica leads within this many election timeouts, this one campaigns again.
 const ABSTENTION_TIMEOUTS: u64 = 10;
+/// The same once it has followed another leader. If all have failed in turn, the last must not be
+/// the first to campaign again.
+const LATER_ABSTENTION_TIMEOUTS: u64 = 5;
 
 /// One tick of a leader that has uncommitted entries, or needs a successor.
 pub struct Observation {
@@ -43,7 +46,7 @@ pub struct LinkMonitor {
     stalled_ms: u64,
     arrived_bytes: BTreeMap<ProcessId, u64>,
     step_downs: u32,
-    /// While the link is suspected: when a leader was last known.
+    /// While the link is suspected: when that ends, unless a leader is known by then.
     suspected: Option<Time>,
     /// When this replica last lacked entries that a peer has, or had no leader.
     behind_at: Time,
@@ -105,7 +108,8 @@ impl LinkMonitor {
         if self.stalled_ms < self.patience_ms(election_ms, now) {
             return None;
         }
-        (self.step_downs, self.suspected, self.behind_at) = (self.step_downs + 1, Some(now), now);
+        (self.step_downs, self.behind_at) = (self.step_downs + 1, now);
+        self.suspected = Some(now.plus_millis(ABSTENTION_TIMEOUTS * election_ms));
         (self.has_received_logs, self.leaderless_at) = (false, now);
         let ms = std::mem::take(&mut self.stalled_ms);
         Some(match seen.hidden_successor {
@@ -132,7 +136,8 @@ impl LinkMonitor {
         (self.followed_at, self.faulty_voters) = (now, 0);
         if has_leader {
             self.stalled_ms = 0;
-            self.suspected = self.suspected.map(|_| now);
+            self.suspected =
+                self.suspected.map(|_| now.plus_millis(LATER_ABSTENTION_TIMEOUTS * election_ms));
         } else {
             self.leaderless_at = now;
         }
@@ -145,8 +150,7 @@ impl LinkMonitor {
         }
         // An idle shard sends no logs that could clear the suspicion.
         let is_idle = now.millis_since(self.behind_at) >= PATIENCE_MS;
-        self.suspected
-            .take_if(|at| is_idle || now.millis_since(*at) >= ABSTENTION_TIMEOUTS * election_ms);
+        self.suspected.take_if(|until| is_idle || now >= *until);
     }
 
     /// Logs have arrived from another leader.
@@ -217,9 +221,9 @@ mod tests {
         let mut monitor = LinkMonitor::default();
         seconds(&mut monitor, true, 0).unwrap();
         monitor.tick_follower(true, false, 300, Time(0).plus_millis(60_000));
-        monitor.tick_follower(false, false, 300, Time(0).plus_millis(62_000));
+        monitor.tick_follower(false, false, 300, Time(0).plus_millis(61_499));
         assert!(monitor.is_suspected());
-        monitor.tick_follower(false, false, 300, Time(0).plus_millis(63_000));
+        monitor.tick_follower(false, false, 300, Time(0).plus_millis(61_500));
         assert!(!monitor.is_suspected());
         seconds(&mut monitor, true, 0).unwrap();
         monitor.logs_received();
