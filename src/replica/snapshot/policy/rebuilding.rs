@@ -39,8 +39,11 @@ impl Policy<'_> {
         // A whole Raft log rebuilds a process that starts, but not one that has diverged. If a host with
         // an undo has diverged, this one may do so too, and has to be saved for that peer anyway.
         let has_diverged_peer = self.sources.any(|its| its.database == DatabaseState::Diverged);
+        // Without an undo, a former leader may be about to find that it has diverged.
+        let has_former_leader = self.sources.any(|its| its.database == DatabaseState::Speculative);
+        let needs_snapshot = has_former_leader || !self.is_log_whole(view);
         self.database.reloads_after_step_down()
-            && (has_diverged_peer || !self.database.has_undo() && !self.is_log_whole(view))
+            && (has_diverged_peer || !self.database.has_undo() && needs_snapshot)
             && !self.catalog.is_usable(view)
             && !self.sources.any(is_source)
             && self.level2.followers(view).next().is_none()
