@@ -7,13 +7,14 @@ use mako_raft::replica::output::{Status, WaitsFor};
 use mako_raft::types::digest::CheckVerdict;
 
 use crate::script::{bank, gathered, process, refuse_next_log, seconds_served, serving, status};
+use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
-use crate::sim::faults::links::{around, block, both_ways, fail};
+use crate::sim::faults::links::{around, block, both_ways, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
-use crate::sim::plan::Feature::{Disks, MixedDisks, SmallLog, Snapshots};
+use crate::sim::plan::Feature::{Disks, MixedDisks, SavesAsLeader, SmallLog, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
@@ -289,4 +290,22 @@ fn a_sole_voter_with_a_complete_log_is_told_to_restart_and_not_to_adopt() -> Che
     world.kill(0, "its database has diverged");
     world.start(0);
     world.await_within("it serves again", 10_000, |it| is_healthy(it))
+}
+
+#[test]
+fn a_leader_that_has_lost_logs_does_not_wait_for_a_follower_that_has_too() -> Checked {
+    let mut world = serving(Plan::fixed(0, &[Snapshots, SavesAsLeader]))?;
+    for _ in 0..2 {
+        let leader = world.executing(0).expect("the shard serves");
+        let paths = around(&world, &[leader]);
+        block(&mut world, &paths);
+        world.run_ms(2_000)?;
+        unblock(&mut world, &paths);
+        world.expect("its logs are lost", |it| status(it, leader).lost_accepted)?;
+        world.run_ms(1_000)?;
+    }
+    let last = world.executing(0).expect("the shard serves");
+    assert!(!status(&world, last).lost_accepted);
+    world.kill(last, "crash");
+    await_failover(&mut world)
 }

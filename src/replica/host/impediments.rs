@@ -407,11 +407,11 @@ impl<'a> Impediments<'a> {
                 None => {
                     !self.host.has_snapshots()
                         && peer.heard.is_some_and(|at| shard.ms_since(at) < shard.election_ms)
-                        && !report.is_some_and(is_unfit)
                 }
             };
             let member = view.node.and_then(|node| peer.member_in(node.lineage().id));
             is_clean
+                && !report.is_some_and(is_unfit)
                 && shard.config.voters.contains(&process)
                 && !peer.is_leaving()
                 && !report.and_then(|it| it.health).is_some_and(is_sick)
