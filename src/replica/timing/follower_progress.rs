@@ -29,6 +29,8 @@ pub struct FollowerProgress {
     /// The last time that its host held entries back.
     refused_at: Time,
     kept_up_at: Option<Time>,
+    /// A log start has ended a stall, so keeping up shows nothing about its link before this time.
+    unproven_until: Time,
     /// The commit index at the first observation.
     replay_target: Option<LogIndex>,
     has_replayed: bool,
@@ -38,10 +40,14 @@ pub struct FollowerProgress {
 
 impl FollowerProgress {
     pub fn observe(&mut self, seen: Observation, now: Time) {
+        let has_restarted_log = self.matched < self.log_start && self.log_start <= seen.matched;
+        if has_restarted_log && self.starved_ms(now) >= GRACE_MS {
+            self.unproven_until = now.plus_millis(GRACE_MS);
+        }
         let unchanged = self.waiting_since.filter(|_| seen.matched == self.matched);
         self.waiting_since = (seen.matched < seen.last).then(|| unchanged.unwrap_or(now));
         self.matched = seen.matched;
-        if seen.keeps_up {
+        if seen.keeps_up && now >= self.unproven_until {
             self.kept_up_at = Some(now);
         }
         let target = *self.replay_target.get_or_insert(seen.commit);
@@ -117,6 +123,16 @@ mod tests {
         let delivered = Some(LogIndex(matched.0 / 2));
         progress.observe(Observation { matched, last, commit: last, keeps_up, delivered }, now);
         progress.replication(300, now)
+    }
+
+    #[test]
+    fn a_log_start_does_not_show_that_a_stalled_link_works_again() {
+        let mut it = FollowerProgress::default();
+        after(&mut it, 0, 50, 100);
+        it.log_start_sent(LogIndex(900));
+        assert_eq!(after(&mut it, 5_000, 900, 900), Replication::Behind);
+        assert_eq!(after(&mut it, 6_499, 990, 990), Replication::Behind);
+        assert_eq!(after(&mut it, 6_500, 999, 999), Replication::Current);
     }
 
     #[test]
