@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use mako_raft::ids::{MemberId, ProcessId};
 use mako_raft::replica::message::PeerMessage;
 use mako_raft::replica::output::{Role, Status, Survives};
+use mako_raft::types::assessment::Shortfall;
 use mako_raft::types::snapshot::{Activity, Progress};
 use raft::eraftpb::{Message, MessageType};
 
@@ -14,7 +15,7 @@ use super::recovery::ledger::can_save_as_leader;
 use super::{durability, ensure, snapshots, Checked};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
-use crate::sim::world::{LifeId, World};
+use crate::sim::world::{LifeId, Software, World};
 
 /// A leader that has run for this long has heard of everything that happened before.
 pub(super) const TOLD_US: u64 = 3_000_000;
@@ -265,7 +266,15 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     if !grows || world.cx.plan.has(Feature::Datagrams) || !is_calm {
         return Ok(());
     }
-    let has_hung = |it: &Process| it.applier.is_blocked() || it.applier.has_met_cut();
+    // A faulty host's callback may be so late that it cannot be told from a hung one.
+    let is_late = |life: &Process| {
+        let mut voters = leader.status.assessment.iter().flat_map(|it| &it.voters);
+        world.cx.plan.has(Feature::FaultyHosts)
+            && voters
+                .any(|it| it.process == life.me && it.shortfall == Some(Shortfall::StuckCallbacks))
+    };
+    let has_hung =
+        |it: &Process| it.applier.is_blocked() || it.applier.has_met_cut() || is_late(it);
     // The leader takes a process for dead once its twin has connected.
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
@@ -349,8 +358,11 @@ fn check_survives(world: &World, leader: &Process, survives: Survives, commit: u
         "the log survives as many failures as its leader says",
         text,
     )?;
+    // A report to the first release cannot say that its sender has no database.
     ensure(
-        survives.databases == 0 || databases > survives.databases,
+        leader.software == Software::FIRST
+            || survives.databases == 0
+            || databases > survives.databases,
         "a database survives as many failures as the leader says",
         text,
     )
