@@ -20,6 +20,7 @@ pub(super) fn check(world: &mut World, shard: usize) -> Checked {
     let Some((leader, at)) = world.leader(shard).map(|it| (it.id, it.machine)) else {
         return Ok(());
     };
+    let (term, commit) = (world.lives[leader].status.term.0, world.lives[leader].status.commit.0);
     let mut witness = None;
     for id in world.members(shard).into_iter().filter(|&it| it != at) {
         let (own, leaders) = (world.machines[id].disk(), world.machines[at].disk());
@@ -27,7 +28,9 @@ pub(super) fn check(world: &mut World, shard: usize) -> Checked {
         let is_visible = |&index: &u64| {
             !world.has_earlier_release() || own.written_term(index) != leaders.written_term(index)
         };
-        let entry = own.contradicts(leaders).filter(is_visible);
+        // A deposed leader that has not noticed yet appends entries which will never commit.
+        let is_superseded = |&index: &u64| index > commit && own.written_term(index) > Some(term);
+        let entry = own.contradicts(leaders).filter(|it| is_visible(it) && !is_superseded(it));
         if entry.is_some()
             && !std::mem::replace(&mut world.machines[id].storage.disk.has_contradicted, true)
         {
