@@ -309,3 +309,24 @@ fn a_leader_that_has_lost_logs_does_not_wait_for_a_follower_that_has_too() -> Ch
     world.kill(last, "crash");
     await_failover(&mut world)
 }
+
+#[test]
+fn a_follower_without_a_disk_keeps_a_bounded_log_at_level_0() -> Checked {
+    let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
+    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 1_000);
+    (plan.timing.absent_ms, plan.load.gap_us) = (20_000, 40_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..3 {
+        world.machines[machine].has_disk = machine == 0;
+        world.start(machine);
+    }
+    world.run_ms(1_000)?;
+    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(15_000)?;
+    let Status { level, log_bytes, .. } = status(&world, 1);
+    assert_eq!((world.executing(0), level), (Some(0), Some(Level(0))));
+    assert!((64 << 10..96 << 10).contains(&log_bytes), "{log_bytes}");
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
+    Ok(())
+}

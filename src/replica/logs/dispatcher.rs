@@ -199,11 +199,9 @@ impl Dispatcher {
             true if node.applies_from_disk() => node.persisted_and_committed(),
             true => self.held_index(),
             // A leader with a disk or more memory keeps proposing while it waits for a slow member.
-            // A witness may have the only other copy of what that member needs.
             false
                 if !node.is_leader()
-                    && self.streams.is_complete()
-                    && node.level() >= Level::LOG_STARTS
+                    && !self.keeps_entries_for_others(node)
                     && !self.memory(Some(node)).has_reserve() =>
             {
                 self.held_index()
@@ -221,9 +219,15 @@ impl Dispatcher {
             || self.is_filled_for_others(node)
     }
 
-    /// This witness can keep no more committed entries for a slow member.
+    /// A witness may have the only other copy of what a slow member needs, and at level 0 that
+    /// member could not be given a log start.
+    fn keeps_entries_for_others(&self, node: &Node) -> bool {
+        !self.streams.is_complete() || node.level() < Level::LOG_STARTS
+    }
+
+    /// This follower can keep no more committed entries for a slow member.
     pub fn is_filled_for_others(&self, node: &Node) -> bool {
-        !self.streams.is_complete()
+        self.keeps_entries_for_others(node)
             && !node.is_leader()
             && !node.log().has_older()
             && self.memory(Some(node)).is_doubled()
