@@ -96,10 +96,11 @@ impl Holdings {
     }
 
     /// It needs no entries up to here from its leader: they are delivered, held, or in its backlog.
-    fn secured(&self, status: &Status, now_us: u64) -> u64 {
+    /// Logs with timestamps are held for an old host too.
+    fn secured(&self, status: &Status, has_timestamps: bool, now_us: u64) -> u64 {
         let has_backlog = status.snapshot.backlog_entries > 0
             || self.backlog_us.is_some_and(|at| now_us - at < HEARD_US);
-        match has_backlog || status.watermark.is_some() {
+        match has_backlog || has_timestamps || status.watermark.is_some() {
             true => self.through(status),
             false => status.delivered.0.max(self.backlog_end),
         }
@@ -287,8 +288,10 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
     let voters = world.running(leader.shard).filter(counts);
     let statuses =
         voters.map(|it| (it, it.replica.status())).filter(|(_, status)| !status.is_witness);
-    let databases: Vec<_> =
-        statuses.map(|(it, status)| (it.me, it.holdings.secured(&status, now))).collect();
+    let has_timestamps = world.shard_of(leader).has_timestamps;
+    let databases: Vec<_> = statuses
+        .map(|(it, status)| (it.me, it.holdings.secured(&status, has_timestamps, now)))
+        .collect();
     let is_cut = |(process, has): &(ProcessId, u64)| {
         let speaks = |&(since, last): &(u64, u64)| now - last < HEARD_US && now - since > HEARD_US;
         leader.holdings.heard.get(process).is_some_and(speaks) && (before..after).contains(has)
