@@ -149,7 +149,11 @@ impl Pause {
     pub(super) fn returned(&mut self, id: PauseId, needs_clean_stop: bool) {
         match self.stage {
             _ if id != self.id => {}
-            Stage::Requested(since) if needs_clean_stop => self.stage = Stage::Committing(since),
+            Stage::Requested(since) if needs_clean_stop => {
+                self.stage = Stage::Committing(since);
+                // The host stops in time again, and this pause may be ended before its commit.
+                self.backoff.skip_delay();
+            }
             Stage::Requested(_) => self.complete(),
             Stage::Cancelled(_) => self.stage = Stage::Running,
             _ => {}

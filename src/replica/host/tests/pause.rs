@@ -67,3 +67,16 @@ fn a_pause_that_the_shard_waits_for_is_repeated_as_soon_as_the_callback_has_retu
         assert_eq!(pause.is_active(), is_repeated);
     }
 }
+
+#[test]
+fn a_callback_that_returns_in_time_ends_the_delay_even_if_its_pause_is_not_completed() {
+    let mut pause = Pause::new(100);
+    pause.poll(Required, at(0));
+    pause.poll(Required, at(100));
+    pause.returned(pause.current().unwrap(), true);
+    pause.poll(Required, at(101));
+    assert!(pause.has_timed_out(at(101)));
+    pause.returned(pause.current().unwrap(), true);
+    pause.poll(Demand::None, at(102));
+    assert!(!pause.is_active() && !pause.has_timed_out(at(102)));
+}
