@@ -283,7 +283,7 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
             && world.machines[it.machine].twin.is_none()
             && !world.machines[it.machine].defects.is_disk_hung
-            && !(has_hung(it) && can_save_as_leader(world, leader))
+            && !(it.id != leader.id && has_hung(it) && can_save_as_leader(world, leader))
     };
     let voters = world.running(leader.shard).filter(counts);
     let statuses =
