@@ -560,6 +560,9 @@ impl Transport {
             }
             self.errors.insert(peer, reason.clone());
             self.events.push(TransportEvent::Down { peer, reason });
+            if link.has_stalled() {
+                self.events.push(TransportEvent::Stalled { peer });
+            }
         }
     }
 }

@@ -42,6 +42,11 @@ pub enum TransportEvent {
         /// The cause, for the operator.
         reason: String,
     },
+    /// Follows `Down` if the link was closed because its bulk connections delivered nothing.
+    Stalled {
+        /// The process that received nothing.
+        peer: ProcessId,
+    },
     /// Follows `Down` if the process seems to be dead: it has closed the link, and its port, which
     /// used to accept connections, refuses them.
     Gone {

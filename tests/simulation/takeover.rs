@@ -8,9 +8,9 @@ use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::faults::links::{self, block, both_ways};
-use crate::sim::operator::prefer;
 use crate::sim::operator::status::{allows_stop, is_zero, problem};
-use crate::sim::plan::Feature::{Disks, Snapshots};
+use crate::sim::operator::{prefer, request_snapshot};
+use crate::sim::plan::Feature::{Disks, Pause, Snapshots};
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run;
 use crate::sim::trace::Detail;
@@ -30,6 +30,46 @@ fn a_broken_link_between_followers_is_named_and_only_its_ends_may_stop() -> Chec
     world.run_ms(4_000)?;
     assert!(problem(&world, 0).contains("p1 has no link to p2"), "{}", problem(&world, 0));
     assert_eq!([0, 1, 2].map(|it| allows_stop(&world, it)), [false, true, true]);
+    Ok(())
+}
+
+/// Replica 1 has tried to send its snapshot to the last replica, on a path that loses large frames.
+fn after_a_stalled_transfer(seed: u64, voters: u16) -> Result<World, Violation> {
+    let mut plan = Plan { voters, part_bytes: 4_000, ..Plan::fixed(seed, &[Snapshots, Pause]) };
+    (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
+    let mut world = healthy(plan)?;
+    world.run_ms(5_000)?;
+    let others = 2..usize::from(voters);
+    let paths = others.clone().map(|it| (1, it)).collect();
+    world.for_good(|it| links::fail(it, paths, Loss::LargeFrames, (1, 1), None))?;
+    world.machines.iter_mut().enumerate().for_each(|(id, it)| it.defects.saves_fail = id != 1);
+    for machine in others {
+        request_snapshot(&mut world, machine)?;
+    }
+    world.run_ms(8_000)?;
+    Ok(world)
+}
+
+#[test]
+fn a_link_between_followers_is_missing_while_its_transfers_stall() -> Checked {
+    let mut world = after_a_stalled_transfer(0, 3)?;
+    assert!(problem(&world, 0).contains("p1 has no link to p2"), "{}", problem(&world, 0));
+    assert!(!allows_stop(&world, 0));
+    world.repair_all();
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = false);
+    world.await_within("the status returns to 0", 20_000, |it| {
+        is_zero(it, 0).then_some(()).ok_or_else(|| problem(it, 0))
+    })
+}
+
+#[test]
+fn a_follower_whose_links_stall_does_not_succeed_a_leader_that_is_lost() -> Checked {
+    for seed in 0..8 {
+        let mut world = after_a_stalled_transfer(seed, 5)?;
+        world.kill(0, "crash");
+        await_failover(&mut world)?;
+        assert_ne!(world.executing(0), Some(1), "seed {seed}");
+    }
     Ok(())
 }
 

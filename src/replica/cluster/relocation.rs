@@ -99,7 +99,10 @@ mod tests {
     /// What a voter reaches of shard 1.
     fn links(leader: LeaderLink, unlinked: Option<usize>) -> LinkReport {
         let unlinked = unlinked.map(|count| vec![String::new(); count]);
-        LinkReport { heard: Vec::new(), shards: vec![ShardReach { shard: 1, unlinked, leader }] }
+        LinkReport {
+            shards: vec![ShardReach { shard: 1, unlinked, leader }],
+            ..LinkReport::default()
+        }
     }
 
     fn seconds_until_move(own_shard: u16, own: &LinkReport, follower: &LinkReport) -> Option<u64> {

@@ -46,6 +46,8 @@ pub struct View<'a> {
     pub callback_stall_ms: u64,
     /// This replica has stepped down because its entries did not arrive.
     pub has_faulty_link: bool,
+    /// See [`crate::types::message::LinkReport::stalls_without`].
+    pub has_stalled_links: bool,
     /// It has had no link to the leader of another shard for a while.
     pub is_cut_off_from_shard: bool,
     /// It has been restored, and may not lead yet.

@@ -283,6 +283,9 @@ impediments! {
     }
     /// It has stepped down because its entries did not arrive, and another member may do better.
     FaultyLink: Counts::No(Shortfall::FaultyLink) => { abstains: true, transfer: Transfer::Ignored }
+    /// Its entries would not reach a majority of the remaining voters. The assessment judges links
+    /// separately.
+    StalledLinks: Counts::Yes => { candidacy: Candidacy::Behind }
     /// It has no link to the leader of another shard. The assessment judges links separately.
     CutOffFromShard: Counts::Yes => { candidacy: Candidacy::Slow }
     /// Before a campaign, raft-rs would scan all unapplied entries, which may be a whole log on disk.
@@ -353,6 +356,7 @@ impl<'a> Impediments<'a> {
             StuckCallback => view.callback_stall_ms >= shard.config.timing.stuck_ms(),
             HeldUpByHost => self.is_held_up_by_host(),
             FaultyLink => view.has_faulty_link,
+            StalledLinks => view.has_stalled_links,
             CutOffFromShard => view.is_cut_off_from_shard,
             ReplayingLog => view.node.is_some_and(Node::applies_from_disk),
             UnsettledLogs => !view.outbox.is_settled(),

@@ -14,12 +14,8 @@ pub fn missing(voters: &[(ProcessId, Option<&LinkReport>)]) -> Vec<MissingLink> 
     let mut missing = Vec::new();
     for (at, &(from, report)) in voters.iter().enumerate() {
         for &(to, theirs) in &voters[at + 1..] {
-            let is_unheard =
-                |it: Option<&LinkReport>, end| it.is_some_and(|it| !it.heard.contains(&end));
-            if (is_unheard(report, to) || is_unheard(theirs, from))
-                && is_running(from)
-                && is_running(to)
-            {
+            let misses = |it: Option<&LinkReport>, end| it.is_some_and(|it| !it.reaches(end));
+            if (misses(report, to) || misses(theirs, from)) && is_running(from) && is_running(to) {
                 missing.push(MissingLink { from, to: LinkEnd::Voter(to) });
             }
         }
@@ -45,7 +41,8 @@ mod tests {
     fn report(heard: &[u16], unlinked: Option<&[&str]>) -> LinkReport {
         let unlinked = unlinked.map(|names| names.iter().map(|&it| it.to_owned()).collect());
         let shards = vec![ShardReach { shard: 1, unlinked, leader: LeaderLink::Working }];
-        LinkReport { heard: heard.iter().copied().map(ProcessId).collect(), shards }
+        let heard = heard.iter().copied().map(ProcessId).collect();
+        LinkReport { heard, stalled: Vec::new(), shards }
     }
 
     fn found(reports: [Option<LinkReport>; 3]) -> Vec<(u16, LinkEnd)> {

@@ -67,6 +67,8 @@ pub struct Peer {
     pub has_ended: bool,
     /// What the transport has measured. The round trip outlasts the connection.
     pub link: LinkStatus,
+    /// When a link to it was last closed because its bulk connections delivered nothing.
+    pub stalled_at: Option<Time>,
     /// What may be on its way to it.
     pub flow: FlowController,
     /// The commit index in the last append to it.
@@ -234,6 +236,7 @@ impl Peers {
                 progress: if peer.last_run == Some(run) { peer.progress } else { FollowerProgress::default() },
                 round_trips: peer.round_trips.on_a_new_connection(),
                 link: peer.link_without_connection(),
+                stalled_at: peer.stalled_at,
                 ..Peer::default()
             };
         }
@@ -254,6 +257,7 @@ impl Peers {
                 progress: peer.progress,
                 round_trips: peer.round_trips.on_a_new_connection(),
                 link: peer.link_without_connection(),
+                stalled_at: peer.stalled_at,
                 ..Peer::default()
             };
         }

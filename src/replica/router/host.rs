@@ -40,6 +40,9 @@ macro_rules! host_view {
             is_hashing: check.is_in_callbacks(),
             callback_stall_ms: $replica.callbacks.stalled_ms(),
             has_faulty_link: $replica.links.is_suspected(),
+            has_stalled_links: $replica
+                .link_report
+                .stalls_without($replica.trimmer.predecessor(), &$replica.config.voters),
             is_on_hold: $replica.hold.is_some(),
             is_drained: $replica.drain.is_drained(),
             is_cut_off_from_shard: $replica.relocation.is_cut_off($replica.now()),

@@ -6,13 +6,25 @@ use crate::replica::cluster::{Move, Reach};
 use crate::replica::config::STANDING_MS;
 use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::output::Severity;
+use crate::replica::timing::link_monitor::PROGRESS_BYTES;
 use crate::types::cluster::Heartbeat;
 use crate::types::message::LinkReport;
 
 /// A link is missing after this many standings or heartbeats have failed to arrive.
 const SILENT_INTERVALS: u64 = 4;
+/// A stalled link is missing for this long, unless entries arrive on the next one. That spans the
+/// pause before a transfer is repeated and the time in which it stalls again.
+const STALLED_MS: u64 = 10_000;
 
 impl Replica {
+    /// After [`Replica::peer_down`]: the link carried heartbeats, but no entries or snapshots to `peer`.
+    pub fn link_stalled(&mut self, peer: ProcessId) {
+        let now = self.now();
+        if let Some(peer) = self.peers.get_mut(peer) {
+            peer.stalled_at = Some(now);
+        }
+    }
+
     /// Takes a heartbeat of the voter `from` of another shard.
     pub fn cluster_heartbeat(&mut self, shard: u16, from: String, heartbeat: Heartbeat) {
         self.shard_links.receive(shard, from, heartbeat, self.clock.moment());
@@ -29,6 +41,14 @@ impl Replica {
         let mut has_changed = !heard().eq(report.heard.iter().copied());
         if has_changed {
             report.heard = heard().collect();
+        }
+        let is_stalled = |(_, it): &(ProcessId, &Peer)| {
+            it.stalled_at.is_some_and(|at| now.millis_since(at) < STALLED_MS)
+                && it.link.arrived_bytes < PROGRESS_BYTES
+        };
+        let stalled = || self.peers.all().filter(is_stalled).map(|(process, _)| process);
+        if !stalled().eq(report.stalled.iter().copied()) {
+            (report.stalled, has_changed) = (stalled().collect(), true);
         }
         if !self.shard_links.is_empty() && self.view().may_vote() && !self.is_excluded() {
             if self.shard_links.tick(silence_ms, now) {
@@ -79,7 +99,7 @@ impl Replica {
                     && peer.member_in(lineage).is_some_and(|it| !self.transfer.must_wait(it, now))
             };
             assessment.counts(process)
-                && self.hears_quorum(links, assessment.quorum)
+                && self.reaches_quorum(links, assessment.quorum)
                 && self.peers.get(process).is_some_and(is_able)
         };
         let mut candidates: Vec<Reach> = others.iter().copied().filter(can_take_over).collect();
@@ -89,8 +109,8 @@ impl Replica {
         self.relocation.choose(own, &candidates, |it| cluster.runs_with(it, now), (led_ms, now))
     }
 
-    fn hears_quorum(&self, links: &LinkReport, quorum: usize) -> bool {
-        1 + links.heard.iter().filter(|it| self.config.voters.contains(it)).count() >= quorum
+    fn reaches_quorum(&self, links: &LinkReport, quorum: usize) -> bool {
+        1 + self.config.voters.iter().filter(|&&it| links.reaches(it)).count() >= quorum
     }
 
     /// Whether `voter` could lead together with the voters of its name in the other shards.
@@ -101,7 +121,7 @@ impl Replica {
         };
         links.is_none_or(|links| {
             let is_linked = |shard| links.is_linked_to(shard, Some(name));
-            self.hears_quorum(links, quorum) && links.shards.iter().all(|it| is_linked(it.shard))
+            self.reaches_quorum(links, quorum) && links.shards.iter().all(|it| is_linked(it.shard))
         })
     }
 

@@ -20,7 +20,7 @@ const PROBATION_TIMEOUTS: u64 = 3;
 const DOUBLINGS_MAX: u32 = 4;
 
 /// This much of an entry that is still arriving counts as progress. Less may be small packets only.
-const PROGRESS_BYTES: u64 = 64 << 10;
+pub const PROGRESS_BYTES: u64 = 64 << 10;
 
 /// If no other replica leads within this many election timeouts, this one campaigns again.
 const ABSTENTION_TIMEOUTS: u64 = 10;

@@ -70,6 +70,8 @@ pub struct Follower {
     pub is_being_removed: bool,
     /// The operator is about to stop it.
     pub is_drained: bool,
+    /// Its entries would not reach a majority without this leader.
+    pub has_stalled_links: bool,
     /// The last entry that it has acknowledged. `None` if it is not in the Raft configuration.
     pub matched: Option<LogIndex>,
     /// It needs entries from before the start of the leader's log.

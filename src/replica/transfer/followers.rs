@@ -29,6 +29,9 @@ pub fn followers(
             is_shutting_down: peer.is_leaving(),
             is_being_removed: view.registry.is_leaving(process),
             is_drained: peer.is_drained(),
+            has_stalled_links: peer.observations().is_some_and(|it| {
+                it.links.stalls_without(Some(view.config.me), &view.config.voters)
+            }),
             matched: node.progress(member).map(|progress| LogIndex(progress.matched)),
             is_outrun: node.has_outrun(member),
             was_abandoned: retention.has_abandoned(member),

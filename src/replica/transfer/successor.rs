@@ -28,6 +28,11 @@ impl Successor<'_> {
         self.follower.matched.unwrap_or_default()
     }
 
+    /// A follower that is about to stop, or whose entries may not arrive, is the last choice.
+    fn is_last_choice(&self) -> bool {
+        self.follower.is_drained || self.follower.has_stalled_links
+    }
+
     /// A log start brings a follower close to the end of the log even if no entry can reach it.
     fn receives_entries(&self, view: &View) -> bool {
         let start = self.report.start.0;
@@ -98,7 +103,7 @@ pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
         .filter(|it| !it.follower.is_drained || view.cannot_serve)
         .min_by_key(|it| {
             let is_preferred = view.preferred == Some(it.follower.process);
-            (it.follower.is_drained, !is_preferred, !it.follower.is_paused_for)
+            (it.is_last_choice(), !is_preferred, !it.follower.is_paused_for)
         })
         .map(|it| it.target())
 }
@@ -111,7 +116,7 @@ pub fn after_resignation(view: &View, stages: &Stages) -> Option<Target> {
         .max_by_key(|it| {
             let process = it.follower.process;
             let is_preferred = view.preferred == Some(process);
-            (!it.follower.is_drained, it.is_caught_up, is_preferred, it.matched(), Reverse(process))
+            (!it.is_last_choice(), it.is_caught_up, is_preferred, it.matched(), Reverse(process))
         });
     best.map(|it| it.target()).or_else(|| witness_with_older_entries(view, stages))
 }

@@ -28,6 +28,7 @@ fn view() -> View {
         has_watermark: false,
         is_paused_for: false,
         is_drained: false,
+        has_stalled_links: false,
     };
     View {
         now: Time(0),

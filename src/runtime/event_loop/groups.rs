@@ -91,6 +91,9 @@ impl Groups {
                 TransportEvent::Down { peer, .. } => {
                     self.shared_with(peer, |it| it.peer_down(peer))
                 }
+                TransportEvent::Stalled { peer } => {
+                    self.shared_with(peer, |it| it.link_stalled(peer))
+                }
                 TransportEvent::Gone { peer } => self.shared_with(peer, |it| it.peer_gone(peer)),
                 TransportEvent::ClusterReport { shard, report } => {
                     self.primary().replica_mut().cluster_report(shard, *report);

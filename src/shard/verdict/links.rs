@@ -18,12 +18,12 @@ pub(super) fn explain(link: &MissingLink, answers: &Answers<'_, impl Answer>) ->
         let error = answer.link_errors.iter().find(is_of_link);
         errors.extend(error.map(|it| format!("{name}: {}", printable(&it.error))));
     }
-    let errors =
-        if errors.is_empty() { String::new() } else { format!(" ({})", errors.join("; ")) };
-    format!(
-        "{}{errors}. Check the network between them, their files and their certificates.",
-        word(link)
-    )
+    // A link that is refused has an error. One that stalls is opened again, and then has none.
+    let (errors, advice) = match errors.is_empty() {
+        true => (String::new(), "also with large packets"),
+        false => (format!(" ({})", errors.join("; ")), "their files and their certificates"),
+    };
+    format!("{}{errors}. Check the network between them, {advice}.", word(link))
 }
 
 /// The replicas with a link to another shard that works only because it is old, each with the

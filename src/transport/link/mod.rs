@@ -256,6 +256,11 @@ impl Link {
         self.control.ending || self.has_bulk_failure
     }
 
+    /// Its bulk connections deliver nothing to the peer, although the control connection works.
+    pub fn has_stalled(&self) -> bool {
+        self.striping.as_ref().is_some_and(Striping::has_stalled)
+    }
+
     /// Entries or snapshot data are queued that no connection has taken.
     fn has_backlog(&self) -> bool {
         let waits = |striping: &Striping| {

@@ -279,14 +279,23 @@ impl Striping {
         // A peer that was stopped for a while has not been waiting for a segment.
         let waited_ms = elapsed_ms.unwrap_or(0).min(2 * self.config.limits.keep_alive_ms);
         self.sender.acknowledge(&feedback, waited_ms)?;
-        let limit_ms = self.config.limits.stall_ms.max(STALL_ROUND_TRIPS * self.round_trip.ms());
-        if self.sender.stalled_ms() >= limit_ms {
+        if self.has_stalled() {
             return Err(format!(
-                "a bulk connection has delivered nothing for {limit_ms} ms; check firewalls, \
-                 proxies and the MTU of the path"
+                "a bulk connection has delivered nothing for {} ms; check firewalls, proxies and \
+                 the MTU of the path",
+                self.stall_limit_ms()
             ));
         }
         Ok(())
+    }
+
+    /// The peer keeps reporting that it lacks a segment which was sent long ago.
+    pub fn has_stalled(&self) -> bool {
+        self.sender.stalled_ms() >= self.stall_limit_ms()
+    }
+
+    fn stall_limit_ms(&self) -> u64 {
+        self.config.limits.stall_ms.max(STALL_ROUND_TRIPS * self.round_trip.ms())
     }
 
     /// Receives one turn's worth from the bulk connections. An error ends the link.

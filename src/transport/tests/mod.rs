@@ -175,6 +175,7 @@ impl Node {
                 }
                 TransportEvent::Frame { from, .. } => assert!(up[from.0 as usize], "frame while down"),
                 TransportEvent::OtherFiles { peer, .. } => assert!(up[peer.0 as usize], "of nobody"),
+                TransportEvent::Stalled { peer } => assert!(!up[peer.0 as usize], "stalled while up"),
                 TransportEvent::Gone { peer } => assert!(!up[peer.0 as usize], "gone while up"),
                 TransportEvent::Notice(..) | TransportEvent::ClusterReport { .. } | TransportEvent::ClusterHeartbeat { .. } => {}
             }

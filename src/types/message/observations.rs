@@ -34,11 +34,25 @@ pub struct Observations {
 pub struct LinkReport {
     /// The processes of its own shard that it has heard recently, in ascending order.
     pub heard: Vec<ProcessId>,
+    /// Those to which its entries or snapshots have recently stalled, in ascending order.
+    pub stalled: Vec<ProcessId>,
     /// The other shards, except those to whose leader and voters it has links.
     pub shards: Vec<ShardReach>,
 }
 
 impl LinkReport {
+    /// Whether it has a working link to this process of its own shard.
+    pub fn reaches(&self, process: ProcessId) -> bool {
+        self.heard.contains(&process) && !self.stalled.contains(&process)
+    }
+
+    /// Whether stalled links would keep its entries from a majority of `voters` if `leader` vanished.
+    pub fn stalls_without(&self, leader: Option<ProcessId>, voters: &[ProcessId]) -> bool {
+        let others = || voters.iter().copied().filter(|&it| Some(it) != leader);
+        others().any(|it| self.stalled.contains(&it))
+            && others().filter(|&it| self.reaches(it)).count() < voters.len() / 2
+    }
+
     /// `None` if every link to that shard works.
     pub fn reach(&self, shard: u16) -> Option<&ShardReach> {
         self.shards.iter().find(|it| it.shard == shard)
@@ -92,9 +106,11 @@ impl Observations {
         for &number in &self.drain_grants {
             out.put_u64_le(number);
         }
-        out.put_u32_le(self.links.heard.len() as u32);
-        for process in &self.links.heard {
-            out.put_u16_le(process.0);
+        for processes in [&self.links.heard, &self.links.stalled] {
+            out.put_u32_le(processes.len() as u32);
+            for process in processes {
+                out.put_u16_le(process.0);
+            }
         }
         out.put_u32_le(self.links.shards.len() as u32);
         for reach in &self.links.shards {
@@ -124,6 +140,7 @@ impl Observations {
             drain_grants: rest.list(8, Reader::u64)?,
             links: LinkReport {
                 heard: rest.list(2, |it| it.u16().map(ProcessId))?,
+                stalled: rest.list(2, |it| it.u16().map(ProcessId))?,
                 shards: rest.cluster_shards(reach)?,
             },
         })

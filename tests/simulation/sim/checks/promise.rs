@@ -16,6 +16,7 @@ use crate::sim::faults::{self, Fault, Scope, Struck};
 use crate::sim::operator::{self, status};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
+use crate::sim::world::network::STALL_US;
 use crate::sim::world::{MachineId, World};
 
 pub const FAILS_OVER: &str = "every shard serves in time after a loss that the status has allowed";
@@ -93,11 +94,17 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
     let is_promised = status::is_zero(world, shard) && is_covered && can_be_rebuilt(world, shard);
     world.cx.count(Count::PromiseTested);
     let awaited = world.process(victim).filter(|it| may_be_awaited(world, it)).map(|it| it.me);
+    // A leader misses the acknowledgements. A follower waits until the transport closes the link.
+    let known_us: Vec<u64> = (0..world.machines.len())
+        .map(|id| {
+            let leads = world.leader(world.machines[id].shard).is_some_and(|it| it.machine == id);
+            world.now() - 1_000 * TRAFFIC_MS - if leads { 0 } else { STALL_US }
+        })
+        .collect();
     world.wipe(victim);
     operator::refresh_file(world, victim);
-    let known_us = world.now() - 1_000 * TRAFFIC_MS;
     match await_failover(world) {
-        Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, known_us) => {
+        Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, &known_us) => {
             return Ok(())
         }
         Err(it) if it.check == FAILS_OVER && keeps_log_for(world, shard, awaited) => {
@@ -140,12 +147,12 @@ fn keeps_log_for(world: &World, shard: usize, member: Option<ProcessId>) -> bool
 }
 
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
-/// frames. The loss may move the leaders of the other shards too.
-fn is_unforeseen(world: &World, victim: MachineId, known_us: u64) -> bool {
+/// frames, after its sender's time in `known_us`. The loss may move the leaders of other shards too.
+fn is_unforeseen(world: &World, victim: MachineId, known_us: &[u64]) -> bool {
     world.shards().any(|shard| {
         let mut voters = world.voters(shard);
         voters.retain(|&it| it != victim);
-        let is_revealed = |from, to| world.network.is_revealed_after(from, to, known_us);
+        let is_revealed = |from, to| world.network.is_revealed_after(from, to, known_us[from]);
         voters.iter().any(|&from| voters.iter().any(|&to| is_revealed(from, to)))
     })
 }

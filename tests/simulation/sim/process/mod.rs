@@ -52,6 +52,8 @@ const SMALL_INBOX: usize = 256;
 pub enum Input {
     Up(ProcessId, RunId, Software, Files),
     Down(ProcessId),
+    /// The link was closed because large frames did not reach the peer.
+    Stalled(ProcessId),
     /// The peer's port refuses connections.
     Gone(ProcessId),
     Frame(ProcessId, Bytes),
@@ -411,6 +413,7 @@ impl Process {
                 self.seen.just_disconnected.push(peer);
                 replica.peer_down(peer);
             }
+            Input::Stalled(peer) => replica.link_stalled(peer),
             Input::Gone(peer) => replica.peer_gone(peer),
             Input::Frame(from, frame) => {
                 let (_, message) = wire::decode(frame)

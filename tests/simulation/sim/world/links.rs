@@ -116,6 +116,13 @@ pub(super) fn time_out(world: &mut World) {
     for conn in world.network.timed_out(world.now()) {
         // The fault that swallowed its frames has lasted until now for this connection.
         world.cx.disturbed_us = world.now();
+        let Ends { lives, ids, .. } = world.network.ends(conn);
+        for side in 0..2 {
+            let has_observations = world.lives[lives[side]].software.has_observations();
+            if has_observations && world.network.has_stalled(conn, side, world.now()) {
+                world.give(lives[side], Input::Stalled(ids[1 - side]));
+            }
+        }
         world.network.forget(conn, &mut world.cx.schedule);
     }
 }

@@ -25,7 +25,7 @@ const BACKLOG_BYTES_MAX: usize = 8 << 20;
 const SMALL_FRAME_BYTES: usize = 1_400;
 /// The transport closes a connection that is silent, or whose bulk frames stall, for this long.
 const SILENCE_US: u64 = 5_000_000;
-const STALL_US: u64 = 3_000_000;
+pub const STALL_US: u64 = 3_000_000;
 /// A replica suspects its link for this long, and must then assume that it has been repaired.
 const SUSPICION_US: u64 = 6_000_000;
 
@@ -330,16 +330,19 @@ impl Network {
     /// The connections that the transport would have given up by now.
     pub fn timed_out(&self, now: u64) -> Vec<ConnId> {
         let has_timed_out = |id: &ConnId| {
-            let Conn { ends: Ends { machines: [a, b], .. }, inbound, .. } = &self.conns[*id];
+            let [a, b] = self.conns[*id].ends.machines;
             let is_silent = |from: MachineId, to: MachineId| {
                 self.loses(from, to, Loss::AllFrames)
                     && now - self.paths[from][to].since_us > SILENCE_US
             };
-            let has_stalled =
-                |it: &Direction| it.stalled_since.is_some_and(|at| now - at > STALL_US);
-            is_silent(*a, *b) || is_silent(*b, *a) || inbound.iter().any(has_stalled)
+            is_silent(a, b) || is_silent(b, a) || (0..2).any(|it| self.has_stalled(*id, it, now))
         };
         self.open.iter().copied().filter(|_| self.has_timeouts).filter(has_timed_out).collect()
+    }
+
+    /// What `side` sends has been held up for longer than the transport waits.
+    pub fn has_stalled(&self, conn: ConnId, side: Side, now: u64) -> bool {
+        self.conns[conn].inbound[1 - side].stalled_since.is_some_and(|at| now - at > STALL_US)
     }
 
     /// A connection has lost a frame, and delivers no later one until it times out.
