@@ -59,9 +59,7 @@ pub fn may_lose(world: &World, id: LifeId) -> bool {
         shard.request.as_ref().is_some_and(|it| matches!(it.change, MemberChange::Remove(_)));
     let is_shrinking = is_removing || shard.table.members.iter().any(|it| it.is_leaving);
     // A new voter may be promoted just as it is lost.
-    let is_joining = !shard.table.is_seed()
-        && status.learners.contains(&life.me)
-        && !status.voters.contains(&life.me);
+    let is_joining = status.learners.contains(&life.me) && !status.voters.contains(&life.me);
     let needs_spare = awaits_upgrade(world, life)
         || (is_shrinking || is_joining) && status.voter_members.len() % 2 == 1;
     if keeping.len() <= status.voter_members.len() / 2 + usize::from(needs_spare) {
