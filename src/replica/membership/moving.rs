@@ -6,21 +6,31 @@
 
 use crate::ids::{Files, MemberId, ProcessId};
 
+use super::peers::Peer;
 use super::{Leader, View};
 
-/// A leader may admit `process`: it is in the files of every connected process that stays.
+/// A leader may admit `process`: it is in the files of every running process that stays.
 pub(super) fn may_be_admitted(view: &View, process: ProcessId) -> bool {
-    let is_known = || {
-        !view.config.is_new(process)
-            || who_has_files(view, |files| files == Files::Former).is_none()
-    };
-    view.config.belongs(process) && is_known()
+    view.config.belongs(process)
+        && !(view.config.is_new(process) && who_may_have_former_files(view).is_some())
 }
 
-/// A connected process that stays and has such files.
-fn who_has_files(view: &View, such: fn(Files) -> bool) -> Option<ProcessId> {
+/// Such a process could not reach a new one, even if its own link is only down for a moment.
+fn who_may_have_former_files(view: &View) -> Option<ProcessId> {
+    let config = view.config;
+    let may_have = |&(process, peer): &(ProcessId, &Peer)| {
+        let silent_ms = view.ms_since(peer.heard.unwrap_or(config.now));
+        let may_run = peer.run.is_some() || !peer.has_ended && silent_ms < config.timing.absent_ms;
+        let is_unknown = peer.last_run.is_none() && !config.is_new(process);
+        config.belongs(process) && may_run && (peer.files == Files::Former || is_unknown)
+    };
+    view.peers.all().find(may_have).map(|(process, _)| process)
+}
+
+/// A connected process that stays and has other files than this one.
+fn who_has_other_files(view: &View) -> Option<ProcessId> {
     let mut stay = view.peers.connected().filter(|(process, _)| view.config.belongs(*process));
-    stay.find(|(_, peer)| such(peer.files)).map(|(process, _)| process)
+    stay.find(|(_, peer)| peer.files != Files::Same).map(|(process, _)| process)
 }
 
 /// A member whose process is no longer in the files. It is removed once all remaining voters are
@@ -56,9 +66,7 @@ fn what_keeps(leader: &Leader, gone: (MemberId, ProcessId)) -> Option<String> {
     };
     let others = || view.config.voters.iter().copied().filter(|&process| process != view.config.me);
     // A later leader with other files would admit it again if it is connected.
-    let other =
-        who_has_files(view, |files| files != Files::Same).filter(|_| is_there(leader, gone));
-    if let Some(process) = other {
+    if let Some(process) = who_has_other_files(view).filter(|_| is_there(leader, gone)) {
         return Some(format!("{process} has the new files"));
     }
     if let Some(process) = others().find(|&process| !votes(process)) {
@@ -107,11 +115,32 @@ pub fn leader_notice(leader: &Leader) -> Option<(String, String)> {
         let peer = view.peers.get(*process);
         view.config.is_new(*process) && peer.is_some_and(|peer| peer.may_be_admitted_to(lineage))
     };
-    let (newcomer, former) =
-        connected().find(waits).zip(who_has_files(view, |files| files == Files::Former))?;
+    let (newcomer, former) = connected().find(waits).zip(who_may_have_former_files(view))?;
     let text = format!(
-        "{newcomer} cannot be admitted yet: {former} still has the former files; restart it \
+        "{newcomer} cannot be admitted yet: {former} may still have the former files; restart it \
              with the new ones"
     );
     Some((text.clone(), text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::config::FormerMembers;
+    use crate::replica::membership::fixture::{standing, World};
+
+    #[test]
+    fn a_new_process_waits_for_one_with_the_former_files_although_its_link_is_down() {
+        let (mut world, old, new) = (World::new(0), ProcessId(1), ProcessId(2));
+        let voters = vec![ProcessId(0), old];
+        world.config.former = Some(FormerMembers { voters, learners: Vec::new() });
+        assert!(!may_be_admitted(&world.view(), new), "its files are not known yet");
+        world.connect(1, standing(None));
+        assert!(may_be_admitted(&world.view(), new));
+        world.peers.connected_mut(old).unwrap().files = Files::Former;
+        world.peers.down(old);
+        assert!(!may_be_admitted(&world.view(), new));
+        world.pass_ms(world.config.timing.absent_ms);
+        assert!(may_be_admitted(&world.view(), new));
+    }
 }

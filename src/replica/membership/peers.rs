@@ -59,7 +59,7 @@ pub struct Peer {
     pub levels: Option<Levels>,
     /// From its last standing, which may have come on an earlier connection.
     pub declarations: Declarations,
-    /// Those that the connected run was started with.
+    /// Those that the run that was connected last was started with.
     pub files: Files,
     /// It said goodbye and its connection is gone.
     pub departed: bool,
@@ -253,6 +253,7 @@ impl Peers {
                 report: peer.report,
                 heard: peer.heard,
                 former_heard: peer.former_heard,
+                files: peer.files,
                 departed: peer.is_leaving(),
                 progress: peer.progress,
                 round_trips: peer.round_trips.on_a_new_connection(),
