@@ -11,6 +11,7 @@ use crate::ids::{Level, LogIndex, PartitionId, Slot, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
 use crate::replica::log_start::{LogStart, Timestamps};
+use crate::replica::membership::peers::Peers;
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Delivery, Event, Outputs, WorkItem};
 use crate::replica::payload::{Origin, Payload};
@@ -199,9 +200,11 @@ impl Dispatcher {
             true if node.applies_from_disk() => node.persisted_and_committed(),
             true => self.held_index(),
             // A leader with a disk or more memory keeps proposing while it waits for a slow member.
+            // A witness may have the only other copy of what that member needs.
             false
                 if !node.is_leader()
-                    && !self.keeps_entries_for_others(node)
+                    && self.streams.is_complete()
+                    && node.level() >= Level::LOG_STARTS
                     && !self.memory(Some(node)).has_reserve() =>
             {
                 self.held_index()
@@ -212,26 +215,26 @@ impl Dispatcher {
 
     /// A follower grants no credit until its callbacks have freed memory. A log that is full for any
     /// other reason has an uncommitted tail, which only the leader's entries can replace.
-    pub fn refuses_appends(&self, node: &Node, history: &History) -> bool {
+    pub fn refuses_appends(&self, node: &Node, history: &History, peers: &Peers) -> bool {
         let lags = || history.is_blocked() || self.held_index() < node.commit_index();
         let is_full = || self.memory(Some(node)).is_full() && lags();
         !node.is_leader() && (self.backlog.is_outpaced() || self.held.awaits_spill() || is_full())
-            || self.is_filled_for_others(node)
-    }
-
-    /// A witness may have the only other copy of what a slow member needs, and at level 0 that
-    /// member could not be given a log start.
-    fn keeps_entries_for_others(&self, node: &Node) -> bool {
-        !self.streams.is_complete() || node.level() < Level::LOG_STARTS
+            || self.is_filled_for_others(node, peers)
     }
 
     /// This follower can keep no more committed entries for a slow member.
-    pub fn is_filled_for_others(&self, node: &Node) -> bool {
-        self.keeps_entries_for_others(node)
-            && !node.is_leader()
+    pub fn is_filled_for_others(&self, node: &Node, peers: &Peers) -> bool {
+        // A leader without a disk stops by itself, and at level 0 it needs a commit to continue.
+        let is_leader_on_disk = || {
+            let leader = peers.leader_of(node).and_then(|it| peers.get(it)?.observations());
+            leader.is_some_and(|it| it.has_disk)
+        };
+        !node.is_leader()
             && !node.log().has_older()
             && self.memory(Some(node)).is_doubled()
             && node.log().first_in_memory() <= node.commit_index().0
+            && (!self.streams.is_complete()
+                || node.level() < Level::LOG_STARTS && is_leader_on_disk())
     }
 
     /// Entries on disk wait until the apply workers need more, and after a failed read. Those in

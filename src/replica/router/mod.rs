@@ -445,6 +445,7 @@ impl Replica {
             term: node.term(),
             history: self.histories.table(node),
             is_contradicted: self.histories.contradicted_at().is_some(),
+            has_disk: node.log().has_older(),
             links: self.link_report.clone(),
             is_drained: self.drain.is_drained(),
             drain_request: self.drain.request(),

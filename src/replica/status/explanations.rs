@@ -357,7 +357,7 @@ fn explain_member(view: &View, what: WaitsFor, node: &Node, lasted_ms: u64) -> S
             )
         }
         WaitsFor::SlowMember if !node.is_leader() => format!(
-            "this witness keeps twice raft.log_memory_bytes ({bound} bytes) for a member that has \
+            "this follower keeps twice raft.log_memory_bytes ({bound} bytes) for a member that has \
              not delivered them; refusing entries until it has. mako-raft status names that member"
         ),
         WaitsFor::SlowMember => format!(

@@ -19,6 +19,8 @@ pub struct Observations {
     pub history: TermTable,
     /// That history contradicts a leader's, so the member takes no part in the shard.
     pub is_contradicted: bool,
+    /// Its Raft log is on disk, so as a leader it does not stop at `raft.log_memory_bytes`.
+    pub has_disk: bool,
     /// Its links.
     pub links: LinkReport,
     /// The operator is about to stop it.
@@ -97,7 +99,8 @@ impl Observations {
     pub(in crate::types) fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.term.0);
         self.history.encode(out);
-        let flags = [self.is_contradicted, self.is_drained, self.drain_request.is_some()];
+        let flags =
+            [self.is_contradicted, self.has_disk, self.is_drained, self.drain_request.is_some()];
         out.put_slice(&flags.map(u8::from));
         if let Some(number) = self.drain_request {
             out.put_u64_le(number);
@@ -135,6 +138,7 @@ impl Observations {
             term: Term(rest.u64()?),
             history: TermTable::decode(rest)?,
             is_contradicted: rest.flag()?,
+            has_disk: rest.flag()?,
             is_drained: rest.flag()?,
             drain_request: rest.optional(Reader::u64)?,
             drain_grants: rest.list(8, Reader::u64)?,
