@@ -260,6 +260,17 @@ fn a_leader_whose_callback_hangs_gives_way_to_a_database_that_only_a_witness_rea
 }
 
 #[test]
+fn a_leader_whose_callback_hangs_keeps_the_log_for_a_database_that_it_does_not_hear() -> Checked {
+    let mut world = beside_a_witness()?;
+    block(&mut world, &both_ways(&[0], &[1]));
+    world.run_ms(500)?;
+    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(20_000)?;
+    assert_eq!((world.executing(0), seconds_served(&mut world, 5)?), (Some(1), 5));
+    Ok(())
+}
+
+#[test]
 fn the_last_of_three_leaders_whose_entries_were_lost_is_not_elected_for_ever() -> Checked {
     let mut plan = Plan::fixed(0, &[]);
     (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);

@@ -94,14 +94,13 @@ impl Followers<'_> {
             Some(_) if is_witness || advert.is_some_and(|its| its.holds_backlog()) => matched,
             Some(report) => report.delivered.max(backlogged).min(matched),
         };
-        let timing = &self.view.config.timing;
         let has_stopped = peer.progress.stopped_ms(self.view.now) >= self.view.election_ms;
         let is_learner = !self.view.config.voters.contains(&member.process);
         Some(Standpoint {
             member: member.id,
             has,
             matched,
-            is_awaited: peer.was_heard_as(member, self.view.now, timing.absent_ms),
+            is_awaited: peer.was_heard_as(member, self.view.now, self.silence_limit_ms()),
             is_starved: self.is_starved(peer),
             is_dispensable: is_learner || is_witness && has_stopped || self.can_replace_hung(peer),
             has_stopped,
@@ -119,10 +118,18 @@ impl Followers<'_> {
         })
     }
 
-    /// The fault may be this leader's, so a stalled link is first reopened. A leader whose own
-    /// callbacks hang gains nothing from compacting, and needs a successor.
+    /// How long the log is kept for a member that makes no progress. A leader whose own callback may
+    /// hang gains nothing from compacting, and may need that member as its successor.
+    fn silence_limit_ms(&self) -> u64 {
+        match self.impediments.has(Impediment::SlowCallback) {
+            true => u64::MAX,
+            false => self.view.config.timing.absent_ms,
+        }
+    }
+
+    /// The fault may be this leader's, so a stalled link is first reopened.
     fn is_starved(&self, peer: &Peer) -> bool {
-        let limit_ms = self.view.config.timing.absent_ms.max(link_monitor::PATIENCE_MS);
+        let limit_ms = self.silence_limit_ms().max(link_monitor::PATIENCE_MS);
         peer.progress.starved_ms(self.view.now) >= limit_ms && !self.health.has_stuck_callbacks
     }
 
