@@ -218,7 +218,9 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
             window.pop_front();
         }
     }
-    if world.shards().any(|shard| has_blocked_last_spare(world, core, shard)) {
+    let is_impossible =
+        |shard| has_blocked_last_spare(world, core, shard) || has_lost_database(world, core, shard);
+    if world.shards().any(is_impossible) {
         return Ok(());
     }
     let seconds: String = window.iter().map(|it| if it.0 { '+' } else { '-' }).collect();
@@ -239,6 +241,22 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
     let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
     world.leader(shard).is_some_and(|it| !can_save_as_leader(world, it))
         && matches!(spares[..], [it] if !core.contains(&it.machine) && it.applier.is_blocked())
+}
+
+/// A leader outside the core has compacted its log in memory past every clean database of the core,
+/// because it had no link to them. If it fails before it has rebuilt one, that data is lost.
+fn has_lost_database(world: &World, core: &[MachineId], shard: usize) -> bool {
+    let (inside, outside): (Vec<&Process>, Vec<&Process>) =
+        world.running(shard).partition(|it| core.contains(&it.machine));
+    let is_given_up = |it: &&Process| {
+        outside.iter().any(|leader| {
+            leader.account().announcements > 0
+                && leader.status.droppable > it.status.last
+                && world.network.is_cut(leader.machine, it.machine)
+        })
+    };
+    let mut clean = inside.into_iter().filter(|it| is_clean(world, it.machine)).peekable();
+    !world.cx.plan.is_durable() && clean.peek().is_some() && clean.all(|it| is_given_up(&it))
 }
 
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {
