@@ -11,6 +11,7 @@ use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
+use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, both_ways, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
@@ -340,4 +341,15 @@ fn a_follower_without_a_disk_keeps_a_bounded_log_at_level_0() -> Checked {
     world.run_ms(10_000)?;
     assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
+}
+
+#[test]
+fn an_adoption_waits_for_the_save_of_a_replica_in_doubt() -> Checked {
+    let mut world = compacted(Plan { voters: 2, ..bank(0, &[Disks, SmallLog]) })?;
+    replay_wrongly(&mut world, 1)?;
+    assert_eq!(operator::check(&mut world, 0, 5_000)?, Some(CheckVerdict::Different));
+    world.cx.plan.table_us = 1_000_000;
+    world.expect("the leader saves", |it| !status(it, 0).snapshot.progress.is_empty())?;
+    assert!(operator::adopt(&mut world, 0));
+    world.expect("its database is adopted", |it| it.count(Count::Adoption) == 1)
 }

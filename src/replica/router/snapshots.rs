@@ -45,7 +45,7 @@ impl Replica {
                 Level::EPOCHS
             ));
         }
-        self.with_snapshots(|snapshots, _, view| snapshots.request_snapshot(adopt, view));
+        self.with_snapshots(|snapshots, host, view| snapshots.request_snapshot(host, adopt, view));
         Ok(())
     }
 

@@ -8,6 +8,8 @@ use super::context::View;
 
 /// The request fails if no replica is able to save for this long.
 const NO_SOURCE_MS: u64 = 2_000;
+/// An adoption waits this long for a save, a transfer or a check to end.
+const DEFERRAL_MS: u64 = 300_000;
 
 /// The last request and its result.
 #[derive(Debug, Default)]
@@ -19,11 +21,28 @@ pub struct Request {
     /// stream of requests cannot make every snapshot too old to be fetched.
     next_need: Option<LogIndex>,
     source_seen: Time,
+    /// Since when an adoption has been waiting for this replica to be free.
+    deferred_since: Option<Time>,
 }
 
 impl Request {
     pub fn start(&mut self, need: Option<LogIndex>, view: &View) {
-        *self = Self { state: RequestState::Running, need, next_need: None, source_seen: view.now };
+        *self =
+            Self { state: RequestState::Running, need, source_seen: view.now, ..Self::default() };
+    }
+
+    /// The requested adoption begins later. No other save does until then.
+    pub fn defer(&mut self, view: &View) {
+        self.deferred_since = Some(view.now);
+    }
+
+    pub fn is_deferred(&self) -> bool {
+        self.deferred_since.is_some()
+    }
+
+    /// Returns whether the request was deferred.
+    pub fn resume(&mut self) -> bool {
+        self.deferred_since.take().is_some()
     }
 
     /// Keeps the running request open until a snapshot also includes everything applied by now.
@@ -40,6 +59,9 @@ impl Request {
     }
 
     pub fn poll(&mut self, catalog: &Catalog, has_source: bool, view: &View) {
+        if self.deferred_since.is_some_and(|since| view.ms_since(since) >= DEFERRAL_MS) {
+            self.fail("this replica is still busy with a snapshot or a check; see its status");
+        }
         if self.need.is_none() || catalog.is_verifying() {
             return;
         }
@@ -65,7 +87,7 @@ impl Request {
 
     fn end(&mut self, state: RequestState) {
         if self.state == RequestState::Running {
-            (self.state, self.need) = (state, None);
+            (self.state, self.need, self.deferred_since) = (state, None, None);
         }
     }
 }

@@ -330,18 +330,9 @@ impl Plan {
     /// Does what `mako-raft snapshot --adopt` does.
     pub fn adopt(&self, member: &Member) -> Result<(), String> {
         let socket = self.socket(&member.shard.report().process);
-        // A replica in doubt saves by itself, and asks to repeat the command afterwards.
-        let (head, body) = eventually(|| {
-            let (head, body) = exchange(&socket, "POST /snapshot/adopt", "");
-            let body = String::from_utf8(body).unwrap();
-            if body.contains("is busy with a snapshot") {
-                Err(body)
-            } else {
-                Ok((head, body))
-            }
-        });
+        let (head, body) = exchange(&socket, "POST /snapshot/adopt", "");
         if !head.contains(" 200 ") {
-            return Err(body);
+            return Err(String::from_utf8(body).unwrap());
         }
         eventually(|| {
             let request = member.shard.report().snapshot.unwrap().request;

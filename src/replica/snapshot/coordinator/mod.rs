@@ -525,8 +525,12 @@ impl Snapshots {
     }
 
     /// Starts a command that [`Policy::check_request`] has allowed.
-    pub fn request_snapshot(&mut self, adopt: bool, view: &View) {
-        if adopt && view.check.has_difference {
+    pub fn request_snapshot(&mut self, host: &Host, adopt: bool, view: &View) {
+        if adopt && view.check.has_difference && !self.policy(host).is_free(view) {
+            // Replicas in doubt save for themselves, and under load may never be idle otherwise.
+            self.request.start(None, view);
+            return self.request.defer(view);
+        } else if adopt && view.check.has_difference {
             self.adoption = Some(Adoption::after_difference(view));
         } else if adopt {
             self.adoption = Some(Adoption::by_operator(view));

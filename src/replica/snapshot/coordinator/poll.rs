@@ -104,6 +104,12 @@ impl Snapshots {
     fn poll_adoption(&mut self, host: &Host, view: &View) {
         let save_failure = self.saver.take_failure();
         let is_free = self.policy(host).is_free(view);
+        if is_free && self.request.resume() {
+            match self.policy(host).check_request(true, view) {
+                Ok(()) => self.request_snapshot(host, true, view),
+                Err(reason) => self.request.fail(reason),
+            }
+        }
         // A peer offers the candidate as its snapshot once it has applied the adoption, which this
         // replica may not have done yet.
         let is_committed = |id| self.sources.any(|advert| advert.snapshot == Some(id));

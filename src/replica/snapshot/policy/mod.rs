@@ -122,6 +122,11 @@ impl Policy<'_> {
         }
     }
 
+    /// This replica's database is being adopted, or will be once the replica is free.
+    fn is_adopting(&self) -> bool {
+        self.adoption.is_some() || self.request.is_deferred()
+    }
+
     /// The snapshot whose adoption is being prepared, here or on a peer.
     pub fn pending_adoption(&self) -> Option<SnapshotId> {
         self.adoption.and_then(Adoption::candidate).or(self.sources.adopter().map(|(_, id)| id))
@@ -190,17 +195,14 @@ impl Policy<'_> {
             _ if !self.database.has_snapshots() => "the host has no snapshot callbacks",
             _ if view.is_retired => "this process is not an active member of the shard",
             _ if view.leader.is_none() || view.applied == LogIndex(0) => "the shard has no leader",
-            _ if self.adoption.is_some() || self.pending_adoption().is_some() => {
+            _ if self.is_adopting() || self.pending_adoption().is_some() => {
                 "an adoption is already in progress"
             }
             _ if !adopt => return Ok(()),
             _ if view.has_gap || self.loader.is_active() || !view.has_all_partitions => {
                 "this replica has no complete database; adopt the database of another replica"
             }
-            _ if view.check.has_difference && self.is_free(view) => return Ok(()),
-            _ if view.check.has_difference => {
-                "this replica is busy with a snapshot or a check; repeat the command afterwards"
-            }
+            _ if view.check.has_difference => return Ok(()),
             _ if self.has_clean_source(view)
                 || self.sources.any(|its| its.saving.is_some())
                 || !self.saver.is_idle() =>

@@ -41,7 +41,7 @@ impl Policy<'_> {
         };
         let backoff = self.saver.backoff();
         let is_backing_off = !backoff.is_ready(view.now);
-        let is_occupied = !self.is_free(view) || self.adoption.is_some() || view.is_about_to_lead;
+        let is_occupied = !self.is_free(view) || self.is_adopting() || view.is_about_to_lead;
         match ability {
             Unable => Unable,
             WithPause if self.pause.is_backing_off(view.now) => Unable,
