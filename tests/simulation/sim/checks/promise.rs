@@ -17,7 +17,7 @@ use crate::sim::operator::{self, status};
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::network::STALL_US;
-use crate::sim::world::{MachineId, World};
+use crate::sim::world::{MachineId, World, POLL_US};
 
 pub const FAILS_OVER: &str = "every shard serves in time after a loss that the status has allowed";
 pub const IS_REBUILT: &str = "a lost replica is rebuilt without an operator";
@@ -103,11 +103,12 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
         .collect();
     world.wipe(victim);
     operator::refresh_file(world, victim);
+    let has_waited = watch_wait(world, shard, awaited);
     match await_failover(world) {
         Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, &known_us) => {
             return Ok(())
         }
-        Err(it) if it.check == FAILS_OVER && keeps_log_for(world, shard, awaited) => {
+        Err(it) if it.check == FAILS_OVER && has_waited.get() => {
             world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
             await_failover(world)?;
         }
@@ -139,11 +140,19 @@ fn may_be_awaited(world: &World, life: &Process) -> bool {
     !(plan.is_durable() || life.is_announced() && is_replaced)
 }
 
-fn keeps_log_for(world: &World, shard: usize, member: Option<ProcessId>) -> bool {
-    world.leader(shard).is_some_and(|leader| {
-        leader.status.waits_for == WaitsFor::SlowMember
-            && leader.status.stalls.iter().any(|it| Some(it.process) == member)
-    })
+/// The result turns true once the leader keeps its full log for `member`. That wait may end just
+/// before the promised time does.
+fn watch_wait(world: &mut World, shard: usize, member: Option<ProcessId>) -> Rc<Cell<bool>> {
+    let has_waited = Rc::new(Cell::new(false));
+    let flag = Rc::downgrade(&has_waited);
+    world.every(POLL_US, move |world| {
+        let waits = world.leader(shard).is_some_and(|leader| {
+            leader.status.waits_for == WaitsFor::SlowMember
+                && leader.status.stalls.iter().any(|it| Some(it.process) == member)
+        });
+        flag.upgrade().inspect(|it| it.set(waits)).is_some() && !waits
+    });
+    has_waited
 }
 
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
