@@ -195,6 +195,8 @@ fn probe(world: &mut World) -> Checked {
 
 /// If no source remains, the operator adopts the leader's database, and the others load it.
 fn adopt_if_needed(world: &mut World) -> Checked {
+    // An empty replica can use a snapshot that is too old for the others.
+    world.poll(SETTLE_MS, |it| it.running(SHARD).all(|it| state(it) != DatabaseState::Loading))?;
     // A recovery can be followed by a leadership transfer, and that by a reload.
     world.await_within("databases recover", SETTLE_MS, |it| is_settled(it))?;
     let is_needed = |world: &World| {
