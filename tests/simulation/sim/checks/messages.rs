@@ -30,7 +30,10 @@ pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, 
         }
         PeerMessage::Standing(standing) => {
             let mut ancestors = standing.member.iter().flat_map(|(it, _)| &it.ancestors);
-            life.seen.met_descendant |= ancestors.any(|&it| life.lineage == Some(it));
+            // Two lineages may have given one id to different machines, and a stranger has no say.
+            let is_stranger = life.table.has_replaced(from, standing.address(), None);
+            life.seen.met_descendant |=
+                !is_stranger && ancestors.any(|&it| life.lineage == Some(it));
             account.knew_other_leader |= life.seen.met_descendant;
             life.seen.old_hosts.remove(&from);
             let votes = life.table.get(from).is_some_and(|it| it.is_voter()) && !standing.leaving;
