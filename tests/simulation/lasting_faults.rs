@@ -272,6 +272,23 @@ fn a_leader_whose_callback_hangs_keeps_the_log_for_a_database_that_it_does_not_h
 }
 
 #[test]
+fn a_leader_whose_callback_hangs_gives_up_no_slow_member() -> Checked {
+    let plan = bank(0, &[SmallLog]);
+    let mut world = compacted(Plan { features: Plan::fixed(0, &[SmallLog]).features, ..plan })?;
+    let slow = process(&world, 1).id;
+    world.freeze(slow);
+    world.run_ms(300)?;
+    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
+    // Replica 2 could not take over yet.
+    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(3_000)?;
+    world.thaw(slow);
+    world.run_ms(5_000)?;
+    assert_eq!(world.executing(0), Some(1));
+    Ok(())
+}
+
+#[test]
 fn the_last_of_three_leaders_whose_entries_were_lost_is_not_elected_for_ever() -> Checked {
     let mut plan = Plan::fixed(0, &[]);
     (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);

@@ -2,6 +2,7 @@
 
 use super::{shard_view, Replica};
 use crate::ids::LogIndex;
+use crate::replica::host::Impediment;
 use crate::replica::logs::history::{self, Retained};
 use crate::replica::logs::retention::Rule;
 use crate::replica::output::Severity;
@@ -35,6 +36,8 @@ impl Replica {
             self.dispatcher.memory(Some(node)).pressure(is_on_disk, dropped, followers.droppable);
         // Every member compacts its disk only as far as this allows, however much memory it has.
         let is_full = is_full || self.compactor.is_far_behind(followers.droppable);
+        // A leader whose callback may hang gives up nobody, because it may need a successor.
+        let is_full = is_full && !followers.impediments.has(Impediment::SlowCallback);
         let mut others = followers.standpoints();
         let rule = Rule::of(node, &mut others, &followers.view);
         let (own, now) = (self.dispatcher.held_index(), self.now());
