@@ -7,10 +7,11 @@ use mako_raft::ids::{Level, MemberId};
 use mako_raft::replica::output::{Role, Status};
 use mako_raft::types::assessment::Shortfall;
 use mako_raft::types::members::MemberChange;
-use mako_raft::types::snapshot::DatabaseState;
+use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
 
 use super::completeness::has_complete_database;
 use super::durability::disk_rebuilds_through;
+use super::excuses::promise_of;
 use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::files::{lists, voters_in};
@@ -181,10 +182,20 @@ pub fn usable_databases<'a>(
             is_complete(life)
                 && !life.status.is_witness
                 && is_usable
+                && (life.id == leader.id || !reloads_with_entries_of_others(world, life))
                 && !life.is_leaving()
                 && matched.max(life.account().commit) >= needed
         })
     })
+}
+
+/// A former leader may give up its database at any moment, for a snapshot whose later entries it no
+/// longer has. It cannot know at once that the replica which has them is lost.
+fn reloads_with_entries_of_others(world: &World, life: &Process) -> bool {
+    let mut stored = world.running(life.shard).filter_map(|it| it.status.snapshot.stored);
+    promise_of(life) == OnStepDown::Reload
+        && life.replica.database_state() != DatabaseState::Clean
+        && stored.any(|it| it.index.0 + 1 < life.status.first_in_memory.0)
 }
 
 /// Nobody gets a log start beside the first release, and an old host will stop at a cut. The shard
