@@ -233,13 +233,15 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
 /// A leader that cannot save waits for ever for the last database besides its own, even if the
 /// callbacks of that replica hang. Giving it up could not be undone.
 fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bool {
+    let Some(leader) = world.leader(shard) else { return false };
     let is_spare = |it: &&Process| {
         world.machines[it.machine].is_voter()
             && !it.is_announced()
+            && it.status.last >= leader.status.droppable
             && has_complete_database(world, it)
     };
     let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
-    world.leader(shard).is_some_and(|it| !can_save_as_leader(world, it))
+    !can_save_as_leader(world, leader)
         && matches!(spares[..], [it] if !core.contains(&it.machine) && it.applier.is_blocked())
 }
 
