@@ -108,6 +108,9 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
         Err(it) if it.check == FAILS_OVER && is_unforeseen(world, victim, &known_us) => {
             return Ok(())
         }
+        Err(it) if it.check == FAILS_OVER && is_paced_by_second_voter(world, shard) => {
+            return Ok(())
+        }
         Err(it) if it.check == FAILS_OVER && has_waited.get() => {
             world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
             await_failover(world)?;
@@ -153,6 +156,17 @@ fn watch_wait(world: &mut World, shard: usize, member: Option<ProcessId>) -> Rc<
         flag.upgrade().inspect(|it| it.set(waits)).is_some() && !waits
     });
     has_waited
+}
+
+/// Two voters tolerate no loss, so the status does not judge their backlog, and only a learner was
+/// taken away. Every commit waits for the follower's replay, with or without that learner.
+fn is_paced_by_second_voter(world: &World, shard: usize) -> bool {
+    let is_behind = |&id: &MachineId| {
+        let waits = |it: &Process| !it.is_announced() && it.status.waits_for == WaitsFor::Callbacks;
+        world.machines[id].defects.replay_us.is_some() && world.process(id).is_some_and(waits)
+    };
+    let voters = world.voters(shard);
+    voters.len() == 2 && voters.iter().any(is_behind)
 }
 
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
