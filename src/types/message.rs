@@ -110,6 +110,9 @@ pub struct Report {
     /// Between processes of level 10 and later: whether the follower counts. A follower judges by its impediments, and a
     /// leader by everything. A new leader sends none until it has observed its followers.
     pub judgement: Option<Result<(), Shortfall>>,
+    /// Together with `judgement`: this many entries before `delivered` count as delivered only because their logs have
+    /// waited for the watermark. The host has not applied them yet.
+    pub held_entries: u64,
 }
 
 impl Report {

@@ -409,6 +409,7 @@ impl Encoder {
                 }
                 if let Some(judgement) = report.judgement {
                     w.tail.put_u8(judgement.err().map_or(0, Shortfall::code));
+                    w.tail.put_u64_le(report.held_entries);
                 }
             }
             PeerMessage::Prefer(wish) => {
@@ -707,7 +708,8 @@ pub fn decode(body: Bytes) -> Result<(GroupId, PeerMessage), WireError> {
             let health = if flags & HAS_HEALTH != 0 { Some(r.health()?) } else { None };
             let (accepts_no_logs, is_drained) = (flags & ACCEPTS_NO_LOGS != 0, flags & IS_DRAINED != 0);
             let judgement = if flags & HAS_JUDGEMENT != 0 { Some(Shortfall::from_code(r.u8()?).ok_or(WireError("an unknown shortfall"))?) } else { None };
-            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health, accepts_no_logs, is_drained, judgement })
+            let held_entries = if judgement.is_some() { r.u64()? } else { 0 };
+            PeerMessage::Report(Report { delivered, lost_accepted, droppable, start, is_witness, credit, health, accepts_no_logs, is_drained, judgement, held_entries })
         }
         STATE => PeerMessage::State(r.u64()?, r.state()?),
         SNAPSHOT => PeerMessage::Snapshot(r.u64()?, Box::new(SnapshotMessage::decode(&mut r)?)),

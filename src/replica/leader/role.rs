@@ -126,11 +126,11 @@ impl Leading {
                 if peer.report.is_some_and(|it| !it.wants_entries()) {
                     peer.progress.observe_refusal(now);
                 }
-                if let Some(delivered) = delivered {
-                    let keeps_up = self.keeps_up(delivered);
+                if let Some(report) = peer.report {
+                    let keeps_up = self.keeps_up(report.delivered);
+                    let applied = LogIndex(report.delivered.0.saturating_sub(report.held_entries));
                     // A takeover may commit the whole log, even what is only on its way.
-                    let sample =
-                        Sample::new(last, delivered, keeps_up, sources.get(member.process));
+                    let sample = Sample::new(last, applied, keeps_up, sources.get(member.process));
                     peer.progress.observe_delivery(sample, now);
                 }
             }

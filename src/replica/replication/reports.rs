@@ -105,6 +105,11 @@ impl Reporter {
             accepts_no_logs: node.is_leader() && !own.accepts_logs,
             is_drained: own.is_drained,
             judgement: is_observed.then(|| own.shortfall.map_or(Ok(()), Err)),
+            held_entries: if is_observed {
+                delivered.0 - dispatcher.delivered_index().0
+            } else {
+                0
+            },
         };
         if node.is_leader() {
             view.peers.connected().map(|(process, _)| (process, report)).collect()
