@@ -70,8 +70,15 @@ pub fn begin(world: &mut World, _: MachineId) -> Struck {
 impl Move {
     /// Returns whether anything is left to do.
     fn step(&mut self, world: &mut World) -> bool {
+        // An empty process with the former file cannot reach a leader that only the new one lists.
+        let is_empty = |&it: &MachineId| world.process(it).is_some_and(|it| it.member.is_none());
+        let empty = self.left.iter().position(is_empty).filter(|_| self.waited > PATIENCE);
+        if let Some(at) = empty {
+            let last = self.left.len() - 1;
+            self.left.swap(at, last);
+        }
         match self.left.last() {
-            Some(&machine) => self.restart(world, machine),
+            Some(&machine) => self.restart(world, machine, empty.is_some()),
             None => self.start_new(world),
         }
         self.stop_going(world);
@@ -93,7 +100,7 @@ impl Move {
         world.start_after(delay_us, machine);
     }
 
-    fn restart(&mut self, world: &mut World, machine: MachineId) {
+    fn restart(&mut self, world: &mut World, machine: MachineId, is_stuck: bool) {
         self.waited += 1;
         let mut staying = machines_in(&self.former).filter(|&it| lists(&self.file, it));
         let all_vote = staying.all(|it| world.process(it).is_some_and(Process::has_seat));
@@ -101,7 +108,7 @@ impl Move {
         let are_complete = world.cx.plan.is_durable()
             || world.running(SHARD).all(|it| has_complete_database(world, it));
         let Some(id) = available(world, machine)
-            .filter(|_| all_vote && (are_complete || self.waited > PATIENCE))
+            .filter(|_| (all_vote || is_stuck) && (are_complete || self.waited > PATIENCE))
         else {
             return;
         };
