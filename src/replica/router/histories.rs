@@ -28,6 +28,11 @@ impl Replica {
         let observations = standing.observations.as_ref().filter(|_| is_ours);
         self.histories.set_peer(from, observations.map(|it| &it.history));
         self.compare_histories();
+        // Otherwise the status would be 0 until this leader's next heartbeat.
+        let is_leader = standing.details.is_some_and(|it| it.quorum_checks.is_some());
+        if is_leader && self.histories.contradicted_at().is_none() {
+            self.leave_if_contradicted_by(from);
+        }
     }
 
     /// Called when either side has news, and so before this leader proposes logs in a new term.
@@ -67,11 +72,18 @@ impl Replica {
     /// Returns whether the Raft message comes from another history, and must be dropped.
     pub(super) fn is_from_other_history(&mut self, from: ProcessId, message: &Message) -> bool {
         use MessageType::{MsgAppend, MsgHeartbeat, MsgSnapshot};
-        let Some(index) = self.histories.contradiction(from) else { return false };
-        let is_from_leader =
-            matches!(message.get_msg_type(), MsgAppend | MsgHeartbeat | MsgSnapshot);
+        let is_other = self.histories.contradiction(from).is_some();
+        if is_other && matches!(message.get_msg_type(), MsgAppend | MsgHeartbeat | MsgSnapshot) {
+            self.leave_if_contradicted_by(from);
+        }
+        is_other
+    }
+
+    /// `from` says that it leads.
+    fn leave_if_contradicted_by(&mut self, from: ProcessId) {
+        let Some(index) = self.histories.contradiction(from) else { return };
         // While this history has a leader too, the sender may just not know that it was deposed.
-        if is_from_leader && self.leader_process().is_none_or(|leader| leader == from) {
+        if self.leader_process().is_none_or(|leader| leader == from) {
             self.histories.set_contradicted(index);
             self.record_conflict(from, index);
             self.store_history();
@@ -79,7 +91,6 @@ impl Replica {
             self.poll_snapshots();
             self.announce_standing();
         }
-        true
     }
 
     /// Notices a leader whose log lacks entries that are committed here. That leader's own entries

@@ -40,7 +40,8 @@ pub(super) fn check(world: &mut World, shard: usize) -> Checked {
         else {
             continue;
         };
-        let since = world.network.free_since(id, at).map(|it| it.max(life.seen.started_us));
+        let started_us = life.seen.started_us.max(world.lives[leader].seen.started_us);
+        let since = world.network.free_since(id, at).map(|it| it.max(started_us));
         let is_connected = world.network.peer(leader, life.me) == Some(life.id);
         witness = witness
             .or(since.filter(|it| is_connected && world.now() - it > DETECTION_US).map(|_| id));
