@@ -130,7 +130,14 @@ pub fn retry_refused_log(world: &mut World, machine: MachineId) -> Struck {
         world.run_until(2_000_000, |it| it.executing(shard) != leader)?;
     }
     world.cx.plan.table_us = usual_us;
-    world.await_within(CHECK, LIVENESS_MS, |it| bank::is_healthy(it)).map(|()| true)
+    // With little space to spill, a rebuild may need a pause of the load, and the replicas say so.
+    let had_load = world.cx.has_load;
+    if world.cx.plan.has(Feature::SmallSpill) {
+        world.cx.has_load &= world.poll(LIVENESS_MS, |it| bank::is_healthy(it).is_ok())?;
+    }
+    world.await_within(CHECK, LIVENESS_MS, |it| bank::is_healthy(it))?;
+    world.cx.has_load = had_load;
+    Ok(true)
 }
 
 fn set_activity(
