@@ -91,6 +91,13 @@ pub(super) fn tend(world: &mut World, number: usize) {
             true if world.machines[machine].file.is_none() => install(world, machine),
             true => reinstall_if_cut_off(world, machine),
             false if !is_needed(world, machine) => world.kill(machine, "it is no member any more"),
+            // Some members already take the new machine for this process, and do not hear the old one.
+            false
+                if world.is_calm
+                    && world.leader(number).is_some_and(|it| it.machine == machine) =>
+            {
+                super::hand_over(world, machine);
+            }
             false => {}
         }
     }
