@@ -238,6 +238,8 @@ fn reach(world: &mut World, id: LifeId, milestone: Milestone) -> Checked {
             bank::count_takeover(index.0, cx);
         }
         Milestone::Adopted => {
+            // A follower may have applied the last finding after the operator's command.
+            shard.has_seen_difference = false;
             cx.count(Count::Adoption);
             let is_diverged = life.host.bank().is_some_and(|it| it.has_lost_log());
             ensure(
