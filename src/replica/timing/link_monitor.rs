@@ -143,7 +143,8 @@ impl LinkMonitor {
         }
         // The first logs may all be small enough to pass, so they end no suspicion by themselves.
         if self.has_received_logs && now.millis_since(self.leaderless_at) >= PATIENCE_MS {
-            self.suspected = None;
+            // Another leader commits, so more patience here would only lengthen the next outage.
+            (self.suspected, self.step_downs) = (None, 0);
         }
         if !(has_leader && has_log_end) {
             self.behind_at = now;
@@ -202,6 +203,15 @@ mod tests {
             assert_eq!(monitor.patience_ms(300, Time(0).plus_millis(6_000)), 6_000);
             assert_eq!(seconds(&mut monitor, true, 0), Some(expected), "{faulty} of {voters}");
         }
+    }
+
+    #[test]
+    fn the_patience_does_not_double_once_another_leader_has_worked() {
+        let mut monitor = LinkMonitor::default();
+        assert_eq!(seconds(&mut monitor, true, 0), Some(6));
+        monitor.logs_received();
+        monitor.tick_follower(true, false, 300, Time(0).plus_millis(6_000));
+        assert_eq!(seconds(&mut monitor, true, 0), Some(6));
     }
 
     #[test]
