@@ -118,10 +118,10 @@ impl Followers<'_> {
         })
     }
 
-    /// How long the log is kept for a member that makes no progress. A leader whose own callback may
-    /// hang gains nothing from compacting, and may need that member as its successor.
+    /// How long the log is kept for a member that makes no progress. A leader that shuts down, or
+    /// whose own callback may hang, gains nothing from compacting and may need that member to succeed it.
     fn silence_limit_ms(&self) -> u64 {
-        match self.impediments.has(Impediment::SlowCallback) {
+        match self.view.is_leaving || self.impediments.has(Impediment::SlowCallback) {
             true => u64::MAX,
             false => self.view.config.timing.absent_ms,
         }
