@@ -14,6 +14,15 @@ use crate::sim::process::Process;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::{Context, LifeId, Software, World};
 
+fn descends_from(standing: &Standing, lineage: Option<u64>) -> bool {
+    standing.member.iter().flat_map(|(it, _)| &it.ancestors).any(|&it| lineage == Some(it))
+}
+
+/// An inquiry may reveal a later generation before any link does.
+pub fn note_introduction(life: &mut Process, standing: &Standing) {
+    life.threads.intakes.account.knew_other_leader |= descends_from(standing, life.lineage);
+}
+
 /// A leadership may come and go within one turn, so the replica's events do not show all of them.
 pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, cx: &Context) {
     life.holdings.hears(from, message, cx.now());
@@ -29,11 +38,9 @@ pub fn note_arrival(life: &mut Process, from: ProcessId, message: &PeerMessage, 
             life.seen.largest_append_bytes = life.seen.largest_append_bytes.max(bytes);
         }
         PeerMessage::Standing(standing) => {
-            let mut ancestors = standing.member.iter().flat_map(|(it, _)| &it.ancestors);
             // Two lineages may have given one id to different machines, and a stranger has no say.
             let is_stranger = life.table.has_replaced(from, standing.address(), None);
-            life.seen.met_descendant |=
-                !is_stranger && ancestors.any(|&it| life.lineage == Some(it));
+            life.seen.met_descendant |= !is_stranger && descends_from(standing, life.lineage);
             account.knew_other_leader |= life.seen.met_descendant;
             life.seen.old_hosts.remove(&from);
             let votes = life.table.get(from).is_some_and(|it| it.is_voter()) && !standing.leaving;

@@ -422,7 +422,10 @@ impl Process {
                 messages::note_arrival(self, from, &message, cx);
                 self.replica.receive(from, message);
             }
-            Input::Introduced(from, introduction) => replica.introduced(from, *introduction),
+            Input::Introduced(from, introduction) => {
+                messages::note_introduction(self, &introduction.standing);
+                self.replica.introduced(from, *introduction);
+            }
             Input::InquiryEnded(peer, presence) => replica.inquiry_ended(peer, presence),
             Input::Stranger(process) => replica.stranger_dialled(process),
             Input::Report(shard, report) => replica.cluster_report(shard, *report),
