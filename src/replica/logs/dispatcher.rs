@@ -11,7 +11,7 @@ use crate::ids::{Level, LogIndex, PartitionId, Slot, Term, Time};
 use crate::replica::config::ReplicaConfig;
 use crate::replica::control::Control;
 use crate::replica::log_start::{LogStart, Timestamps};
-use crate::replica::membership::peers::Peers;
+use crate::replica::membership::peers::{Peer, Peers};
 use crate::replica::node::{Applying, Node};
 use crate::replica::output::{Delivery, Event, Outputs, WorkItem};
 use crate::replica::payload::{Origin, Payload};
@@ -224,17 +224,25 @@ impl Dispatcher {
 
     /// This follower can keep no more committed entries for a slow member.
     pub fn is_filled_for_others(&self, node: &Node, peers: &Peers) -> bool {
-        // A leader without a disk stops by itself, and at level 0 it needs a commit to continue.
-        let is_leader_on_disk = || {
-            let leader = peers.leader_of(node).and_then(|it| peers.get(it)?.observations());
-            leader.is_some_and(|it| it.has_disk)
-        };
         !node.is_leader()
             && !node.log().has_older()
             && self.memory(Some(node)).is_doubled()
             && node.log().first_in_memory() <= node.commit_index().0
-            && (!self.streams.is_complete()
-                || node.level() < Level::LOG_STARTS && is_leader_on_disk())
+            && peers
+                .leader_of(node)
+                .and_then(|it| peers.get(it))
+                .is_some_and(|it| self.must_stop(it, node))
+    }
+
+    /// Whether this follower can drop nothing, and `leader` would keep proposing. A leader without a
+    /// disk or a database stops by itself, and may need a commit before anything can be dropped.
+    fn must_stop(&self, leader: &Peer, node: &Node) -> bool {
+        let is_witness = !self.streams.is_complete();
+        // An earlier release does not say whether it has a disk.
+        let has_disk = leader.observations().map_or(is_witness, |it| it.has_disk);
+        (is_witness || node.level() < Level::LOG_STARTS)
+            && has_disk
+            && leader.standing.as_ref().is_some_and(|it| !it.is_witness)
     }
 
     /// Entries on disk wait until the apply workers need more, and after a failed read. Those in
