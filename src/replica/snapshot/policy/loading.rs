@@ -219,10 +219,20 @@ impl Policy<'_> {
         // An adopted snapshot that is already stored becomes usable when the log reaches its adoption.
         let is_new = |id: &SnapshotId| self.catalog.candidate() != Some(*id);
         let offered = self.offers(view).filter(|id| useful.contains(&id.index) && is_new(id));
-        let attempt = self.receiver.attempts();
         let resumable = self.receiver.resumable().filter(|_| self.receiver.withheld().is_none());
         // A peer that saves but cannot send may always have the newest snapshot.
         let silent = self.receiver.silent_source();
+        let from_level2 = |attempt| {
+            Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
+        };
+        // A peer of level 2 offers nothing, so it gets every other attempt while the offers fail.
+        let mut attempt = self.receiver.attempts();
+        if silent.is_some() && self.level2.followers(view).next().is_some() {
+            if attempt.is_multiple_of(2) {
+                return from_level2(attempt / 2);
+            }
+            attempt /= 2;
+        }
         let has_other_source =
             |id| self.sources.all().any(|(it, its)| Some(it) != silent && its.snapshot == Some(id));
         let rank = |&id: &SnapshotId| (Some(id) == resumable, has_other_source(id), id);
@@ -237,6 +247,6 @@ impl Policy<'_> {
         if savers.any(|(_, its)| is_source(its.ability)) || is_source(self.ability(view)) {
             return None;
         }
-        Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
+        from_level2(attempt)
     }
 }
