@@ -107,6 +107,10 @@ impl Pause {
             {
                 self.was_commit_late = self.awaits_clean_stop();
                 self.end();
+                // These attempts follow each other at once, so their number says nothing.
+                if demand == Demand::Required {
+                    self.backoff.reset();
+                }
                 let delay_ms = self.backoff.fail(now, Cost::Pause(self.timeout_ms));
                 let cause = if self.was_commit_late {
                     "the host paused, but its last transactions were not acknowledged"

@@ -80,3 +80,14 @@ fn a_callback_that_returns_in_time_ends_the_delay_even_if_its_pause_is_not_compl
     pause.poll(Demand::None, at(102));
     assert!(!pause.is_active() && !pause.has_timed_out(at(102)));
 }
+
+#[test]
+fn pauses_that_the_shard_waits_for_do_not_lengthen_the_delay_of_others() {
+    let mut pause = Pause::new(100);
+    for ms in (0..1_000).step_by(100) {
+        pause.poll(Required, at(ms));
+        pause.poll(Required, at(ms + 100));
+        pause.returned(pause.current().unwrap(), true);
+    }
+    assert!(pause.has_timed_out(at(1_099)) && !pause.has_timed_out(at(1_100)));
+}
