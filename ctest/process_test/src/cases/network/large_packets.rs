@@ -39,6 +39,10 @@ fn the_status_names_a_follower_that_receives_no_large_packets(plan: Plan) {
         !status.is_ok() && status.verdict().contains(shard[follower].name())
     });
     shard.say("the status names the follower");
+    // The link is open again then, and has no error.
+    shard.wait("the status to name the stalled link", || {
+        shard.status().verdict().contains("also with large packets")
+    });
     // Long enough for the link to be reset and to connect again.
     let last = shard[leader].get("log_bytes") + 10 * MIB;
     shard.wait("more commits", || {
