@@ -370,3 +370,46 @@ fn an_adoption_waits_for_the_save_of_a_replica_in_doubt() -> Checked {
     assert!(operator::adopt(&mut world, 0));
     world.expect("its database is adopted", |it| it.count(Count::Adoption) == 1)
 }
+
+/// The queues are committed in the memory's reserve, which the followers must hold too.
+#[test]
+fn a_transfer_from_a_leader_with_a_full_log_costs_no_slow_member_its_database() -> Checked {
+    let mut fullest = 0;
+    for kibibytes in 4..12 {
+        let mut plan = Plan { features: Plan::fixed(0, &[SmallLog]).features, ..bank(0, &[]) };
+        (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
+        (plan.limits.log_memory_bytes, plan.limits.queue_bytes) = (32 << 10, kibibytes << 10);
+        let mut world = serving(plan)?;
+        world.run_ms(3_000)?;
+        let slow = process(&world, 1).id;
+        world.freeze(slow);
+        world.run_ms(2_000)?;
+        operator::prefer(&mut world, 0, Some(2));
+        world.run_ms(2_000)?;
+        fullest = fullest.max(status(&world, 0).log_bytes);
+        world.thaw(slow);
+        world.run_ms(3_000)?;
+        assert!(!status(&world, 1).is_witness, "with queues of {kibibytes} KiB");
+    }
+    assert!(fullest >= 48 << 10, "the reserve was never used up: {fullest}");
+    Ok(())
+}
+
+#[test]
+fn the_logs_that_have_waited_for_a_slow_member_do_not_overfill_the_memory() -> Checked {
+    let mut plan = Plan::fixed(0, &[SmallLog]);
+    (plan.load.gap_us, plan.load.log_bytes, plan.timing.slow_member_ms) = (10_000, 1_000, 10_000);
+    let limits = &mut plan.limits;
+    (limits.log_memory_bytes, limits.window_min_bytes) = (32 << 10, 256 << 10);
+    (limits.queue_bytes, limits.outbox_bytes) = (256 << 10, 256 << 10);
+    let mut world = serving(plan)?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
+    world.run_ms(3_000)?;
+    world.with(1, |threads, _| threads.applier.set_blocked(0, false));
+    for _ in 0..1_000 {
+        world.run_ms(1)?;
+        let bytes = status(&world, 0).log_bytes;
+        assert!(bytes < 48 << 10, "{bytes}");
+    }
+    Ok(())
+}

@@ -205,7 +205,7 @@ impl Dispatcher {
                 if !node.is_leader()
                     && self.streams.is_complete()
                     && node.level() >= Level::LOG_STARTS
-                    && !self.memory(Some(node)).has_reserve() =>
+                    && self.memory(Some(node)).is_doubled() =>
             {
                 self.held_index()
             }

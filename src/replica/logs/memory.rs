@@ -19,6 +19,11 @@ impl Usage {
         Self { limit, log, workers: workers.min(limit / 2) }
     }
 
+    /// With a log that is longer by `bytes`.
+    pub fn plus(self, bytes: usize) -> Self {
+        Self { log: self.log + bytes, ..self }
+    }
+
     pub fn bytes(self) -> usize {
         self.log + self.workers
     }

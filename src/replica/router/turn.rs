@@ -17,6 +17,7 @@ use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
+use crate::storage::memory::cost;
 use crate::types::snapshot::DatabaseState;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
@@ -35,7 +36,7 @@ impl Replica {
             || self.can_replay()
             || self.next_answer().is_some()
             || self.node().is_some() && self.dispatcher.can_release(self.release_rule())
-            || self.may_propose() && self.outbox.has_proposals()
+            || self.may_propose(0) && self.outbox.has_proposals()
     }
 
     /// Ends a turn, and adds what the runtime must do to `out`. Long work, such as the replay after
@@ -130,12 +131,13 @@ impl Replica {
 
     // Proposing.
 
-    fn may_propose(&self) -> bool {
+    /// `proposed_bytes` reach the log in memory only with the next pass over raft-rs.
+    fn may_propose(&self, proposed_bytes: usize) -> bool {
         let (Some(node), Some(leading)) = (self.node(), &self.leading) else { return false };
         // A larger window would only let a long log delay the short ones of other partitions.
         let window = leading.window();
         // A transfer must commit the accepted logs, even if a stuck callback has filled the memory.
-        let memory = self.dispatcher.memory(Some(node));
+        let memory = self.dispatcher.memory(Some(node)).plus(proposed_bytes);
         let is_draining = || {
             self.transfer.is_active() || self.host.is_stopping(self.incarnation.is_shutting_down)
         };
@@ -150,7 +152,8 @@ impl Replica {
     }
 
     fn propose_queued(&mut self) {
-        while self.may_propose() && self.outbox.has_proposals() {
+        let mut proposed_bytes = 0;
+        while self.may_propose(proposed_bytes) && self.outbox.has_proposals() {
             let Some(node) = self.phase.node_mut() else { return };
             let term = node.term();
             let chunks = self.outbox.take(term, self.config.limits.proposal_bytes());
@@ -158,6 +161,7 @@ impl Replica {
                 return self.outbox.put_back(chunks);
             };
             for (chunk, index) in chunks.into_iter().zip(first.0..) {
+                proposed_bytes += chunk.bytes.len() + cost(&Entry::default());
                 self.outbox.proposed(chunk, LogIndex(index), term);
             }
         }
