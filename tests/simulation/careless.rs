@@ -11,7 +11,7 @@ use crate::script::{self, process, step_until};
 use crate::sim::checks::lineages::reachable_voters;
 use crate::sim::checks::recovery::finish;
 use crate::sim::operator::members;
-use crate::sim::plan::Feature::{self, Careless, Discovery, Disks, Name, Reckless};
+use crate::sim::plan::Feature::{self, Careless, Discovery, Disks, Formats, Name, Reckless};
 use crate::sim::plan::Plan;
 use crate::sim::world::files::{address_of, render};
 use crate::sim::world::{MachineId, Software, World};
@@ -277,4 +277,37 @@ fn a_waiting_process_takes_the_id_under_which_it_is_added() {
     run_until(&mut world, |it| {
         (0..5).all(|machine| process(it, machine).seen.serving_since.is_some())
     });
+}
+
+#[test]
+fn a_replaced_process_writes_no_newer_format() {
+    let mut world = script::started(script::bank(1, &[Careless, Disks, Formats]));
+    let writable = |it: &World| process(it, 2).status.host_format.map_or(0, |it| it.writable);
+    run_until(&mut world, |it| all_serve(it) && writable(it) == 2);
+    world.run_ms(2_000).unwrap();
+    let machine = move_member(&mut world, "p2");
+    set_frozen(&mut world, 2, true);
+    start_with_current_file(&mut world, machine);
+    run_until(&mut world, |it| process(it, machine).seen.serving_since.is_some());
+    world.run_ms(2_000).unwrap();
+    set_frozen(&mut world, 2, false);
+    run_until(&mut world, |it| process(it, 2).replica.is_fenced());
+    assert_eq!(writable(&world), 0);
+}
+
+#[test]
+fn a_process_with_the_file_of_another_lineage_joins_only_with_the_table_of_its_leader() {
+    let mut other = serving(3);
+    move_member(&mut other, "p1");
+    for delay_ms in (0..200).step_by(TICK_MS as usize) {
+        let mut world = serving(3);
+        world.add_machine(0, "p1");
+        world.wipe(2);
+        world.run_ms(delay_ms).unwrap();
+        world.machines[2].file = Some(process(&other, LEADER).table.clone());
+        world.network.datagram.loss = 300;
+        world.start_as_it_is(2);
+        run_until(&mut world, |it| process(it, 2).lineage.is_some());
+        assert_eq!(process(&world, 2).table, process(&world, LEADER).table, "{delay_ms} ms");
+    }
 }

@@ -5,6 +5,7 @@
 //! counts, also one that Raft has not admitted yet, because it will have to read the logs.
 
 use super::peers::Peer;
+use super::registry::Exclusion;
 use super::view::{member_processes, View};
 use crate::ids::{Level, ProcessId};
 use crate::replica::node::Node;
@@ -17,7 +18,8 @@ pub fn lowest(view: &View, node: Option<&Node>, declared: u32) -> (u32, Option<F
     if !view.config.levels.know(LEVEL) {
         return (0, Some(FormatObstacle::OwnLevel));
     }
-    if view.is_removed() {
+    // Such a process has forgotten its peers, and would find none with an older format.
+    if matches!(view.exclusion, Some(Exclusion::Removed | Exclusion::Replaced)) {
         return (0, Some(FormatObstacle::Removed));
     }
     let of_peer = |(process, peer): (ProcessId, &Peer)| match peer.levels {

@@ -212,7 +212,9 @@ impl Replica {
             self.leave_lineage();
             // The founders have agreed on their table before the bootstrap.
             if lineage.member_of(self.config.me, self.config.run).is_none() {
-                self.follow_table_of(from, lineage.id);
+                if !self.follow_table_of(from, lineage.id) {
+                    return;
+                }
             } else if let Some(mandate) = mandate {
                 self.record_creation(mandate);
             }

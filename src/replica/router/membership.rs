@@ -49,7 +49,7 @@ impl Replica {
                 }
                 self.take_peers_table(from, theirs, &table);
                 self.choose_member_table();
-                if theirs.is_none() && self.node().is_some() && self.registry.table().is_none() {
+                if theirs.is_none() && self.node().is_some() {
                     self.send_member_table(from);
                 }
             }
@@ -134,10 +134,19 @@ impl Replica {
         self.phase = Phase::Bootstrapping(Box::new(bootstrap));
     }
 
-    /// Takes the table of the lineage to which `leader` admits this process.
-    pub(super) fn follow_table_of(&mut self, leader: ProcessId, lineage: u64) {
-        let sent = self.peers.get(leader).and_then(|peer| peer.table_in(Some(lineage)));
-        self.replace_member_table(table_choice::table_of_member(sent, &self.view()).cloned());
+    /// Takes the table of the lineage to which `leader` admits this process. Returns false if that
+    /// table has not arrived. Ours may be from another lineage, so it is sent as a request.
+    pub(super) fn follow_table_of(&mut self, leader: ProcessId, lineage: u64) -> bool {
+        let Some(peer) = self.peers.get(leader) else { return true };
+        let table = table_choice::table_of_member(peer.table_in(Some(lineage)), &self.view());
+        let is_answered = peer.knows(Level::DETAILS) && self.config.levels.know(Level::DETAILS);
+        let is_missing = table.is_none() && self.registry.first().is_some() && is_answered;
+        if is_missing {
+            self.send_member_table(leader);
+        } else {
+            self.replace_member_table(table.cloned());
+        }
+        !is_missing
     }
 
     fn replace_member_table(&mut self, table: Option<Arc<MemberTable>>) {

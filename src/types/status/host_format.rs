@@ -46,7 +46,7 @@ impl HostFormatStatus {
                 format!("the host of {} reads only format {format}", it.name())
             }
             FormatObstacle::Uncommitted => format!("the shard has not committed {level} yet"),
-            FormatObstacle::Removed => "this process has been removed from the shard".to_owned(),
+            FormatObstacle::Removed => "this process has been removed or replaced".to_owned(),
         };
         let Self { declared, writable, .. } = self;
         Some(format!("The host writes format {writable} instead of {declared}, because {cause}"))
