@@ -27,9 +27,9 @@ pub const CORE_SERVES: &str = "a working core acknowledges in nine seconds of te
 pub const MEMORY_IS_BOUNDED: &str = "a faulty member does not fill the others' memory";
 
 const WINDOW_SECONDS: usize = 20;
-/// A fault that comes and goes may take most of a minute to cost the leadership, and leadership must
-/// have failed three times before it stays away for a whole window.
-const INTERMITTENT_MS: u64 = 240_000;
+/// Leadership must have failed four times on a voter before it stays away for longer than a window.
+/// A fault that comes and goes may take most of a minute to cause each failure.
+const RETURNS_MS: u64 = 240_000;
 const COMPACTION_MS: u64 = 90_000;
 /// A hung save cannot be told from a slow one, so the leader waits this long for it.
 const HUNG_SAVE_MS: u64 = 250_000;
@@ -54,8 +54,10 @@ pub fn check(world: &mut World) -> Checked {
     let is_on = Rc::new(Cell::new(true));
     let is_intermittent = infect(world, &core, &is_on)?;
     // Each shard may have a faulty voter that attracts the leaders, and they take turns.
+    let mut voters = world.shards().flat_map(|shard| world.voters(shard));
+    let may_return = voters.any(|it| !core.contains(&it) && attracts_leadership(world, it));
     let settle_ms = u64::from(world.cx.plan.shards)
-        * if is_intermittent { INTERMITTENT_MS } else { LIVENESS_MS };
+        * if is_intermittent || may_return { RETURNS_MS } else { LIVENESS_MS };
     await_service(world, &core, settle_ms)?;
     if world.cx.random.chance(500) && unseat_leader(world, &core)? {
         await_service(world, &core, settle_ms)?;
@@ -291,11 +293,12 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
     let allowed = |machine: MachineId| {
         let started = world.lives[start.lives..].iter().filter(|it| it.machine == machine);
         let empty_starts = started.filter(|it| it.seen.is_empty).count() as u64;
-        // Without credit, what exceeds the follower's memory is discarded and sent again.
+        // Without credit, a full follower keeps only one message of each window, and the rest is sent again.
         let mut members = world.members(world.machines[machine].shard).into_iter();
         let has_credit =
             members.all(|it| world.machines[it].software.max_level >= Level::SNAPSHOTS);
-        let excess = (plan.limits.window_min_bytes / plan.limits.log_memory_bytes) as u64;
+        let kept = plan.limits.message_bytes.min(plan.limits.log_memory_bytes as u64);
+        let excess = plan.limits.window_min_bytes as u64 / kept;
         let copies = if has_credit { 3 } else { 3 + excess };
         copies * usual + WINDOW_SECONDS as u64 * repeated + empty_starts * history
     };
