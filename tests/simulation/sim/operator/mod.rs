@@ -28,6 +28,7 @@ use super::checks::{ensure, reads, tolerance, Checked, Violation};
 use super::coverage::Count;
 use super::faults::{self, Fault, Scope, Struck};
 use super::plan::Feature;
+use super::process::Process;
 use super::world::files::voters_in;
 use super::world::{MachineId, World, LIVENESS_MS, POLL_US};
 
@@ -94,6 +95,7 @@ fn tend(world: &mut World, number: usize) {
                 ledger.on_step_down() != OnStepDown::Reload
                     && world.is_calm
                     && (shard.is_moving || !members::is_settled(world, number))
+                    && !loses_early_logs_at_each_start(world, life)
             }
             // A sole voter that has no snapshot yet still has its whole Raft log.
             None => {
@@ -114,6 +116,13 @@ fn tend(world: &mut World, number: usize) {
             world.start(machine);
         }
     }
+}
+
+/// The host executes from its start, and cannot lead before it has caught up.
+fn loses_early_logs_at_each_start(world: &World, life: &Process) -> bool {
+    let starts = world.incarnations(life.shard).rev().filter(|it| it.machine == life.machine);
+    let has_lost = |it: &&Process| it.account().announcements == 0 && it.status.lost_accepted;
+    starts.take_while(has_lost).count() >= 3
 }
 
 /// Starts a member with the current file and software.
