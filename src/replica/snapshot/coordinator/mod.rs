@@ -218,6 +218,9 @@ impl Snapshots {
         let (id, is_saved) = (manifest.id(), self.saver.owns(job));
         let source = self.receiver.owns(job).then(|| self.receiver.stored(view, &mut self.out));
         self.catalog.replace(manifest, source.flatten().unwrap_or(view.me), view);
+        if self.receiver.index().is_some_and(|index| index < id.index) {
+            self.receiver.cancel("a newer snapshot has been stored", &mut self.out);
+        }
         if is_saved {
             self.saver.stored(id.index, self.catalog.bytes(), view, &mut self.out);
         }

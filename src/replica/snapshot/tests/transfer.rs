@@ -9,7 +9,8 @@ use crate::replica::snapshot::sources::Sources;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
 use crate::replica::snapshot::transfer::receiver::{Receiver, Wanted};
 use crate::replica::snapshot::transfer::sender::{Sender, LEVEL_2_WINDOW_BYTES};
-use crate::types::snapshot::{Advert, Manifest, Part, SnapshotMessage, SnapshotTask, StoreTask};
+use crate::types::snapshot::StoreTask::{self, Commit};
+use crate::types::snapshot::{Advert, Manifest, Part, SnapshotMessage, SnapshotTask};
 
 use super::{at, drain, log_start, Action, Actions, View, FIRST, LEADER, SECOND};
 
@@ -47,6 +48,23 @@ fn another_source_resumes_after_the_last_piece_that_arrived_in_order() {
     assert_eq!(request(&mut out).1, [(PART, 10)]);
     receiver.fetch(SECOND, Wanted::Stored(snapshot(31).id), &view, &mut out);
     assert_eq!(request(&mut out).1, []);
+}
+
+#[test]
+fn a_fetched_snapshot_is_committed_only_once_the_store_has_written_it() {
+    let (mut receiver, mut out, view) = (Receiver::default(), Actions::default(), at(0));
+    let Stored { id, manifest, .. } = snapshot(10);
+    receiver.fetch(FIRST, Wanted::Stored(id), &view, &mut out);
+    let transfer = (FIRST, request(&mut out).0);
+    receiver.manifest(transfer, manifest, &view, &mut out);
+    for step in [StateMessage::Piece(PART, 0, vec![1; 10].into()), StateMessage::Ends(PART, 10)] {
+        receiver.step(transfer, step, &view, &mut out);
+    }
+    let is_commit = |it: &Action| matches!(it, Action::Task(SnapshotTask::Store(Commit(_))));
+    assert!(!drain(&mut out).iter().any(is_commit));
+    receiver.written(PART, 10, &view, &mut out);
+    receiver.poll(&view, &mut out);
+    assert!(drain(&mut out).iter().any(is_commit));
 }
 
 #[test]

@@ -66,8 +66,11 @@ impl Download {
     }
 
     fn try_commit(&mut self, view: &View, out: &mut Actions) {
-        self.awaits_commit =
-            self.awaits_entries(view) || !out.try_commit(self.job, &self.draft.start, view);
+        // The store works in order, so the result of any earlier commit is known by then.
+        let is_written = self.flows.values().all(|flow| flow.written == flow.received);
+        self.awaits_commit = !is_written
+            || self.awaits_entries(view)
+            || !out.try_commit(self.job, &self.draft.start, view);
     }
 
     /// A peer of level 2 may have saved beyond the local log. A data directory that relied on that
