@@ -40,6 +40,7 @@ type Core = Rc<[MachineId]>;
 struct Mark {
     sent_bytes: Vec<u64>,
     lives: usize,
+    loads: u64,
 }
 
 pub fn check(world: &mut World) -> Checked {
@@ -202,7 +203,8 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
         let served =
             |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
         let before = served(world);
-        let start = Mark { sent_bytes: world.network.sent_bytes.clone(), lives: world.lives.len() };
+        let (sent_bytes, lives) = (world.network.sent_bytes.clone(), world.lives.len());
+        let start = Mark { sent_bytes, lives, loads: world.count(Count::Load) };
         for _ in 0..4 {
             let reader = world.cx.random.pick(core);
             reads::start(world, reader);
@@ -282,7 +284,7 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
 }
 
 /// A message is repeated once a second and after each new connection, and so may a snapshot be. A
-/// process that starts empty may need everything that the others have been sent.
+/// process that starts empty, or loads an old snapshot, may need all that the others have been sent.
 fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
     let (plan, totals) = (&world.cx.plan, &world.network.sent_bytes);
     let sent = |it: MachineId| totals[it] - start.sent_bytes[it];
@@ -300,7 +302,8 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
         let kept = plan.limits.message_bytes.min(plan.limits.log_memory_bytes as u64);
         let excess = plan.limits.window_min_bytes as u64 / kept;
         let copies = if has_credit { 3 } else { 3 + excess };
-        copies * usual + WINDOW_SECONDS as u64 * repeated + empty_starts * history
+        let rebuilds = empty_starts.max(world.count(Count::Load) - start.loads);
+        copies * usual + WINDOW_SECONDS as u64 * repeated + rebuilds * history
     };
     let flooded = (0..start.sent_bytes.len()).find(|&it| sent(it) > allowed(it));
     ensure(flooded.is_none(), "a faulty member is sent little", || {

@@ -4,6 +4,7 @@ use super::disks::with_defect;
 use super::processes::freeze_for;
 use super::{Scope, Struck};
 use crate::sim::checks::recovery::bank;
+use crate::sim::checks::Checked;
 use crate::sim::host::bank::{Activity, Bank};
 use crate::sim::operator;
 use crate::sim::plan::Feature;
@@ -114,7 +115,6 @@ pub fn submit_stray_log(world: &mut World, machine: MachineId) -> Struck {
 
 /// A client sends a log that is too long to each new leader, while saves take three seconds.
 pub fn retry_refused_log(world: &mut World, machine: MachineId) -> Struck {
-    const CHECK: &str = "the shard recovers from a log that every leader refuses";
     world.repair_all();
     world.end_noise();
     if !world.poll(10_000, |it| bank::is_healthy(it).is_ok() && operator::is_idle(it))? {
@@ -124,20 +124,27 @@ pub fn retry_refused_log(world: &mut World, machine: MachineId) -> Struck {
         (world.machines[machine].shard, 3_000_000 / world.cx.plan.partitions as u64);
     let usual_us = std::mem::replace(&mut world.cx.plan.table_us, slow_us);
     for _ in 0..5 {
-        world.expect(CHECK, |it| it.is_serving())?;
+        await_with_help(world, |it| it.is_serving())?;
         let leader = world.executing(shard);
         refuse_log(world, machine)?;
         world.run_until(2_000_000, |it| it.executing(shard) != leader)?;
     }
     world.cx.plan.table_us = usual_us;
-    // With little space to spill, a rebuild may need a pause of the load, and the replicas say so.
-    let had_load = world.cx.has_load;
-    if world.cx.plan.has(Feature::SmallSpill) {
-        world.cx.has_load &= world.poll(LIVENESS_MS, |it| bank::is_healthy(it).is_ok())?;
-    }
-    world.await_within(CHECK, LIVENESS_MS, |it| bank::is_healthy(it))?;
-    world.cx.has_load = had_load;
+    await_with_help(world, |it| bank::is_healthy(it).is_ok())?;
     Ok(true)
+}
+
+/// With little space to spill, a rebuild may need a pause of the load. If the entries after every
+/// snapshot have been dropped, it needs an adoption. The replicas say so in both cases.
+fn await_with_help(world: &mut World, holds: fn(&mut World) -> bool) -> Checked {
+    let had_load = world.cx.has_load;
+    if world.cx.plan.has(Feature::SmallSpill) && !world.poll(LIVENESS_MS, holds)? {
+        world.cx.has_load = false;
+        bank::adopt_last_databases(world);
+    }
+    world.expect("the shard recovers from a log that every leader refuses", holds)?;
+    world.cx.has_load = had_load;
+    Ok(())
 }
 
 fn set_activity(
