@@ -156,7 +156,9 @@ impl Adoption {
                 (self.stage, self.since) = (Stage::Draining, view.now);
             }
             Stage::Pausing if pause.is_backing_off(view.now) => {
-                return Step::Fail("the pause exceeded raft.pause_timeout_ms");
+                return Step::Fail(
+                    "the pause exceeded raft.pause_timeout_ms; raise that, or reduce the load",
+                );
             }
             Stage::Draining if is_drained && view.leader.is_some() => {
                 self.stage = Stage::SteppingDown;

@@ -198,8 +198,8 @@ fn repair_difference(world: &mut World, shard: usize) -> Result<bool, Violation>
     let check = world.leader(shard).and_then(|it| it.status.check);
     let is_reported = check.is_some_and(|it| it.difference.is_some());
     if std::mem::take(&mut world.cx.shards[shard].has_seen_difference) || is_reported {
-        let adoptions = world.count(Count::Adoption);
-        // The error of a failed adoption says to transfer leadership first.
+        let (adoptions, had_load) = (world.count(Count::Adoption), world.cx.has_load);
+        // The error of a failed adoption says to transfer leadership first, or to reduce the load.
         let mut transfer_at_us = Some(world.now() + ADOPTION_US);
         world.expect("a database can be adopted", |world| {
             let complete = world.running(shard).filter(|it| !it.status.is_witness && it.has_vote());
@@ -207,12 +207,14 @@ fn repair_difference(world: &mut World, shard: usize) -> Result<bool, Violation>
                 complete.min_by_key(|it| (is_diverged(it), is_wrong(it))).map(|it| it.machine)
             {
                 if transfer_at_us.take_if(|at| world.now() >= *at).is_some() {
+                    world.cx.has_load &= world.executing(shard) != Some(machine);
                     operator::prefer(world, machine, Some(machine));
                 }
                 operator::adopt(world, machine);
             }
             world.count(Count::Adoption) > adoptions
         })?;
+        world.cx.has_load = had_load;
         world.expect("the status returns to 0", |world| status::is_zero(world, shard))?;
         return Ok(true);
     }
