@@ -1,5 +1,7 @@
 //! Which snapshot this replica needs, fetches and loads.
 
+use std::cmp::Reverse;
+
 use crate::ids::{LogIndex, ProcessId};
 use crate::replica::snapshot::catalog::Stored;
 use crate::replica::snapshot::context::View;
@@ -220,24 +222,26 @@ impl Policy<'_> {
         let is_new = |id: &SnapshotId| self.catalog.candidate() != Some(*id);
         let offered = self.offers(view).filter(|id| useful.contains(&id.index) && is_new(id));
         let resumable = self.receiver.resumable().filter(|_| self.receiver.withheld().is_none());
-        // A peer that saves but cannot send may always have the newest snapshot.
-        let silent = self.receiver.silent_source();
         let from_level2 = |attempt| {
             Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
         };
         // A peer of level 2 offers nothing, so it gets every other attempt while the offers fail.
         let mut attempt = self.receiver.attempts();
-        if silent.is_some() && self.level2.followers(view).next().is_some() {
+        if self.receiver.silent_source().is_some() && self.level2.followers(view).next().is_some() {
             if attempt.is_multiple_of(2) {
                 return from_level2(attempt / 2);
             }
             attempt /= 2;
         }
-        let has_other_source =
-            |id| self.sources.all().any(|(it, its)| Some(it) != silent && its.snapshot == Some(id));
-        let rank = |&id: &SnapshotId| (Some(id) == resumable, has_other_source(id), id);
-        if let Some(id) = offered.max_by_key(rank) {
-            let from = self.sources.pick(attempt, view, |advert| advert.snapshot == Some(id))?;
+        // Peers that save but cannot send may always have the newest snapshot, so the sources take
+        // turns. The leader's link is the busiest.
+        let rank = |&(from, id): &(ProcessId, SnapshotId)| {
+            let failure = self.receiver.last_failure(from);
+            (Some(id) != resumable, failure, Reverse(id), Some(from) == view.leader)
+        };
+        let holders = |id| self.sources.all().filter(move |(_, its)| its.snapshot == Some(id));
+        let choices = offered.flat_map(|id| holders(id).map(move |(from, _)| (from, id)));
+        if let Some((from, id)) = choices.min_by_key(rank) {
             return Some((from, Wanted::Stored(id)));
         }
         // A peer of level 2 does not know whether it has diverged, so it is asked last.

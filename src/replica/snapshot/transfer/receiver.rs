@@ -92,8 +92,10 @@ pub struct Receiver {
     transfer: Option<Transfer>,
     download: Option<Download>,
     last_progress: Time,
-    /// Selects the source: each failure moves on to the next one.
+    /// The attempts that have failed since the last snapshot was stored.
     attempts: u32,
+    /// The sources of those attempts, each with the number of its latest one.
+    failed_sources: BTreeMap<ProcessId, u32>,
     /// The attempts that have ended in silence since data last arrived.
     silences: u32,
     /// The source of the latest of those attempts.
@@ -128,6 +130,11 @@ impl Receiver {
 
     pub fn attempts(&self) -> u32 {
         self.attempts
+    }
+
+    /// Orders the sources by their latest failure. `None` for one that has not failed.
+    pub fn last_failure(&self, source: ProcessId) -> Option<u32> {
+        self.failed_sources.get(&source).copied()
     }
 
     /// The index of the snapshot that is being fetched, once it is known.
@@ -303,6 +310,7 @@ impl Receiver {
         let download = self.download.take()?;
         let (source, took_ms) = (download.source, view.ms_since(download.since));
         (self.completed, self.last_duration_ms, self.attempts) = (self.completed + 1, took_ms, 0);
+        self.failed_sources.clear();
         self.backoff.reset();
         out.info(format!(
             "fetched the snapshot at entry {} from {source}: {} bytes in {took_ms} ms",
@@ -336,6 +344,7 @@ impl Receiver {
     /// Ends the transfer, and keeps the draft if another transfer can continue it.
     pub fn interrupt(&mut self, reason: &str, view: &View, out: &mut Actions) {
         let Some(from) = self.source() else { return };
+        self.failed_sources.insert(from, self.attempts);
         if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
             (self.silences, self.silent_source) = (self.silences.saturating_add(1), Some(from));
             // A short outage must not cost a draft that was growing until then.
@@ -359,6 +368,8 @@ impl Receiver {
     }
 
     pub fn fail(&mut self, reason: &str, view: &View, out: &mut Actions) {
+        let source = self.source().or(self.download.as_ref().map(|it| it.source));
+        self.failed_sources.extend(source.map(|it| (it, self.attempts)));
         self.cancel(reason, out);
         self.failed += 1;
         self.retry_later(&format!("snapshot fetch failed: {reason}"), view, out);
