@@ -239,7 +239,7 @@ fn rendered_for_five(features: &[Feature]) -> World {
     for name in ["p3", "p4"] {
         world.add_machine(0, name);
     }
-    let file = render(&[0, 1, 2, 3, 4], &world.machines, 0);
+    let file = render(&[0, 1, 2, 3, 4], &world, 0);
     world.machines.iter_mut().for_each(|machine| machine.file = Some(file.clone()));
     world
 }

@@ -206,7 +206,10 @@ fn awaits_upgrade(world: &World, lost: &Process) -> bool {
         Software::FIRST => plan.may_compact(),
         software => software.is_old_host && !lost.software.is_old_host,
     };
-    !plan.is_durable() && world.running(lost.shard).any(|it| it.id != lost.id && is_old(it))
+    // No upgrade can count on a machine that has been replaced.
+    !plan.is_durable()
+        && world.shard_of(lost).members.contains(&lost.machine)
+        && world.running(lost.shard).any(|it| it.id != lost.id && is_old(it))
 }
 
 /// Whether a majority without `machine` has on disk all that it has acknowledged, and nobody will

@@ -229,7 +229,7 @@ fn back_up_cluster(world: &mut World) -> Result<Option<Vec<Backup>>, Violation> 
 /// Every machine is held, empty, with the current software and a plain file.
 fn wipe(world: &mut World, number: usize) {
     let (members, edition) = (world.members(number), world.next_number() as u64);
-    let file = render(&members, &world.machines, edition);
+    let file = render(&members, world, edition);
     for id in members {
         world.wipe(id);
         let machine = &mut world.machines[id];

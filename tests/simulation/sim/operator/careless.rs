@@ -342,7 +342,7 @@ pub fn render_for_another_size(world: &mut World, _: MachineId) -> Struck {
         listed.push(world.add_machine(SHARD, &format!("n{}", world.machines.len())));
     }
     listed.rotate_left(world.cx.random.chance(200).into());
-    let file = render(&listed, &world.machines, 0);
+    let file = render(&listed, world, 0);
     if voters_in(&file).next().is_none() {
         return Ok(false);
     }

@@ -45,7 +45,7 @@ pub fn begin(world: &mut World, _: MachineId) -> Struck {
     let new: Vec<MachineId> =
         (listed.len()..size).map(|at| world.add_machine(SHARD, &format!("p{at}"))).collect();
     let edition = world.next_number() as u64;
-    let file = render(&[&listed[..], &new].concat(), &world.machines, edition);
+    let file = render(&[&listed[..], &new].concat(), world, edition);
     world.cx.random.shuffle(&mut listed);
     world.cx.note(|| format!("the files will list {:?}", machines_in(&file).collect::<Vec<_>>()));
     let shard = &mut world.cx.shards[SHARD];

@@ -6,7 +6,7 @@ use mako_raft::ids::{PartitionId, ProcessId, SiteId};
 use mako_raft::transport::handshake::NameTag;
 use mako_raft::types::members::{Address, MemberRecord, MemberTable, ShardId, SiteRecord};
 
-use super::{Machine, MachineId};
+use super::{MachineId, World};
 
 const FIRST_PORT: u16 = 7_000;
 
@@ -51,25 +51,27 @@ pub fn lists(table: &MemberTable, machine: MachineId) -> bool {
 }
 
 /// Plain files that list these machines in this order. Each `edition` has another fingerprint.
-pub fn render(listed: &[MachineId], machines: &[Machine], edition: u64) -> Arc<MemberTable> {
+pub fn render(listed: &[MachineId], world: &World, edition: u64) -> Arc<MemberTable> {
+    let (count, partitions) = (listed.len() as u16, world.cx.plan.partitions as u16);
+    let site = |process: u16, partition: u16| SiteRecord {
+        id: SiteId(partition * count + process),
+        partition: PartitionId(partition.into()),
+        name: format!("s{process}"),
+    };
     let member = |(id, &machine): (u16, &MachineId)| MemberRecord {
         id: ProcessId(id),
-        name: machines[machine].name.clone(),
+        name: world.machines[machine].name.clone(),
         address: address_of(machine),
         is_leaving: false,
-        sites: vec![SiteRecord {
-            id: SiteId(id),
-            partition: PartitionId(0),
-            name: format!("s{id}"),
-        }],
+        sites: (0..partitions).map(|partition| site(id, partition)).collect(),
     };
     let mix = |hash: u64, &machine: &MachineId| hash.wrapping_mul(251) + machine as u64 + 1;
-    let (fingerprint, count) = (listed.iter().fold(edition, mix), listed.len() as u16);
+    let fingerprint = listed.iter().fold(edition, mix);
     Arc::new(MemberTable {
         shard: ShardId { fingerprint, names: fingerprint, handshake: fingerprint },
         members: (0..).zip(listed).map(member).collect(),
         next_process: count,
-        next_site: count,
+        next_site: count * partitions,
         ..MemberTable::default()
     })
 }

@@ -141,7 +141,7 @@ impl World {
         let name = |id| if id < voters { format!("p{id}") } else { format!("learner{id}") };
         let all: Vec<_> =
             (0..voters + learners).map(|id| self.new_machine(shard, name(id))).collect();
-        let table = files::render(&all, &self.machines, 0);
+        let table = files::render(&all, self, 0);
         self.cx.shards.push(Shard::new(&self.cx.plan, all.clone(), table.clone()));
         if self.cx.plan.has(Feature::Reckless) {
             self.cx.shards[shard].exceed_tolerance();
