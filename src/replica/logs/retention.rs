@@ -136,10 +136,10 @@ impl Retention {
         let droppable = self.droppable;
         // A member that has not answered this leader yet may be such a one.
         let may_have_log = |other: &Standpoint| other.matched >= gone || other.matched == LogIndex(0);
-        // The last other database is awaited as long as it can follow the log, even if its callbacks lag behind the log's start.
-        let successors = others.iter().filter(|other| other.could_lead).count();
-        let is_last = |other: &Standpoint| other.could_lead && successors == 1;
-        let can_follow = |other: &Standpoint| other.has >= gone || (other.has >= droppable || is_last(other)) && may_have_log(other);
+        // The best other database is awaited as long as it can follow the log, even if its callbacks lag behind the log's start.
+        let best = others.iter().filter(|other| other.could_lead).map(|other| other.has).max();
+        let is_best = |other: &Standpoint| other.could_lead && Some(other.has) == best;
+        let can_follow = |other: &Standpoint| other.has >= gone || (other.has >= droppable || is_best(other)) && may_have_log(other);
         // A starved member is as useless as a silent one. A log start looks like progress, so it is remembered as given up.
         let is_served = |other: &Standpoint| can_follow(other) && !other.is_starved;
         self.abandoned.extend(others.iter().filter(|other| is_full && other.is_starved).map(|other| (other.member, now)));
@@ -344,6 +344,15 @@ mod tests {
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), Some((2, true))));
         r.decide(LogIndex(90), &[returned, at(3, 90)], LogIndex(60), true, RULE, ms(0));
         assert_eq!((r.droppable(), holds(&r)), (LogIndex(90), None));
+    }
+
+    #[test]
+    fn a_database_that_is_far_behind_is_no_reason_to_give_up_a_better_one() {
+        let mut r = Retention::default();
+        r.heard_from_leader(LogIndex(60));
+        let others = [Standpoint { matched: LogIndex(80), ..at(2, 50) }, at(3, 10)];
+        r.decide(LogIndex(90), &others, LogIndex(60), true, RULE, ms(0));
+        assert_eq!((r.droppable(), holds(&r)), (LogIndex(60), Some((2, true))));
     }
 
     #[test]
