@@ -431,9 +431,9 @@ impl Host {
         self.pause.poll(demand, view.moment)
     }
 
-    /// An operator's request does not wait out the delay after a late commit.
+    /// An operator's check does not wait out the delay after a failed pause.
     pub fn retry_pause(&mut self) {
-        self.pause.retry();
+        self.pause.skip_delay();
     }
 
     /// Completes a pause once its stop is committed. A host that has stepped down does not wait.

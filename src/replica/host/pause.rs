@@ -136,8 +136,12 @@ impl Pause {
     /// Allows one pause at once, unless the host was the cause of the last failure.
     pub(super) fn retry(&mut self) {
         if self.was_commit_late {
-            self.backoff.skip_delay();
+            self.skip_delay();
         }
+    }
+
+    pub(super) fn skip_delay(&mut self) {
+        self.backoff.skip_delay();
     }
 
     pub(super) fn end(&mut self) {

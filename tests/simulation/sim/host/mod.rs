@@ -167,7 +167,7 @@ impl Host {
     }
 
     /// How long `call` takes, or the notifier's thread needs to wake if there is none.
-    pub fn callback_us(&mut self, call: Option<Call>, cx: &mut Context) -> u64 {
+    pub fn callback_us(&self, call: Option<Call>, cx: &mut Context) -> u64 {
         either!(self, it => it.callback_us(call, cx))
     }
 

@@ -176,10 +176,7 @@ fn check_digests(world: &mut World) -> Checked {
         {
             return Ok(());
         }
-        // Each pause that times out doubles the delay before the next.
-        let banks = world.running(shard).filter_map(|it| it.host.bank());
-        let doublings = banks.map(|it| it.slow_callbacks.min(5)).max().unwrap_or(0);
-        world.run_ms(1_000 + (world.cx.plan.timing.pause_timeout_ms << doublings))?;
+        world.run_ms(2_000)?;
     }
     Violation::new("a check of a healthy shard completes", format!("shard {shard}"))
 }

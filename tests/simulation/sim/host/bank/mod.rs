@@ -64,8 +64,6 @@ pub struct Bank {
     pub fails_next_undo: bool,
     /// The next stop callback outlasts the timeout of its pause, and its last batch is refused.
     pub stops_late: bool,
-    /// The number of callbacks that may have made a pause time out.
-    pub slow_callbacks: u32,
 }
 
 impl Bank {
@@ -87,7 +85,6 @@ impl Bank {
             has_undone: false,
             fails_next_undo: false,
             stops_late: false,
-            slow_callbacks: 0,
         }
     }
 
@@ -168,15 +165,13 @@ impl Bank {
 
     // The notifier's callbacks.
 
-    pub fn callback_us(&mut self, call: Option<Call>, cx: &mut Context) -> u64 {
+    pub fn callback_us(&self, call: Option<Call>, cx: &mut Context) -> u64 {
         let timeout_us = 1_000 * cx.plan.timing.pause_timeout_ms;
-        let us = match call {
+        match call {
             Some(Call::Stop) if self.stops_late => timeout_us + timeout_us / 5,
             _ if cx.host_fails(60) => cx.random.within(1, 2 * timeout_us),
             _ => cx.random.within(1, 10_000),
-        };
-        self.slow_callbacks += u32::from(us > timeout_us / 2);
-        us
+        }
     }
 
     pub fn begin_call(&mut self, call: Call, cx: &mut Context) -> Checked {
