@@ -52,7 +52,8 @@ impl Replica {
         let (election_ms, now) = (self.election_timeout.ms(), self.now());
         let observed = self.followers().map(|it| (it.replication(), it.faulty_links()));
         let Some((seen, (faulty, voters))) = observed else {
-            let has_leader = self.node().is_some_and(|node| node.leader().is_some());
+            // Witnesses that elect each other are no reason to keep abstaining.
+            let has_leader = self.leader_process().is_some() && !self.is_leader_witness();
             let has_log_end = self.links.is_suspected()
                 && self
                     .node()
@@ -64,6 +65,11 @@ impl Replica {
             self.log(Severity::Warning, text);
             self.step_down();
         }
+    }
+
+    pub(super) fn is_leader_witness(&self) -> bool {
+        let leader = self.leader_process().and_then(|it| self.peers.get(it));
+        leader.and_then(|it| it.standing.as_ref()).is_some_and(|it| it.is_witness)
     }
 
     /// No replica can save while a fragmented log is open, and only a new term discards one.

@@ -171,9 +171,7 @@ impl Replica {
             is_about_to_lead: self.leads() && impediments.is_about_to_lead(),
             has_deposed: self.leads()
                 && node.is_some_and(|it| !self.election.is_transfer(it.term())),
-            is_leader_witness: leader
-                .and_then(|it| self.peers.get(it)?.standing.as_ref())
-                .is_some_and(|it| it.is_witness),
+            is_leader_witness: self.is_leader_witness(),
             is_only_candidate: impediments.is_only_candidate(),
             earlier_releases: policy
                 .catalog
