@@ -87,7 +87,8 @@ impl Scheduler {
         let adverts = || shard.adverts.iter().map(|(_, advert)| advert);
         let newest = adverts().filter_map(|advert| advert.snapshot).map(|id| id.index).max();
         let unmet = needs.filter(|need| Some(need.index) > newest && need.index <= view.applied);
-        let starved_since = self.starved_since.take().unwrap_or(view.now);
+        let was_starved_since = self.starved_since.take();
+        let starved_since = was_starved_since.unwrap_or(view.now);
         let is_urgent = unmet.map(|need| need.is_urgent).max()?;
         // The retries of a replica whose saves fail must not postpone the fallback for ever.
         let is_promising = |it: &Advert| {
@@ -113,8 +114,12 @@ impl Scheduler {
             self.last_work = view.now;
             return None;
         }
+        // A request that starts no save, as when the level must rise first, does not restart the wait.
+        if self.requested.values().any(|&at| is_recent(at, answer_ms)) {
+            self.starved_since = self.starved_since.or(was_starved_since);
+            return None;
+        }
         if !is_urgent && is_recent(self.last_work, longest_save_ms.min(REST_MS_MAX))
-            || self.requested.values().any(|&at| is_recent(at, answer_ms))
             || view.is_transferring
         {
             return None;

@@ -52,6 +52,13 @@ fn followers_save_one_at_a_time_and_take_turns() {
 }
 
 #[test]
+fn a_request_for_the_last_resort_is_repeated_without_another_wait() {
+    let shard = [able(Unable), able(Unable), able(LastResort)];
+    let chosen = choices([0, 5_000, 5_100, 5_200].map(|ms| (ms, shard)));
+    assert_eq!(chosen, [None, Some(SECOND), None, Some(SECOND)]);
+}
+
+#[test]
 fn the_retries_of_a_failing_replica_do_not_postpone_the_last_resort() {
     let shard = |it| [able(Unable), Advert { has_failed_save: true, ..it }, able(LastResort)];
     let (waits, retries) = (shard(able(Unable)), shard(saving(0)));
