@@ -12,7 +12,7 @@ use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::hosts::replay_wrongly;
-use crate::sim::faults::links::{around, block, both_ways, fail, unblock};
+use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
 use crate::sim::plan::Feature::{Disks, MixedDisks, SavesAsLeader, SmallLog, Snapshots};
@@ -427,5 +427,41 @@ fn a_leader_finds_the_one_follower_whose_snapshots_arrive() -> Checked {
             assert!(world.poll(60_000, has_compacted)?, "seed {seed}");
         }
     }
+    Ok(())
+}
+
+#[test]
+fn the_last_database_leads_again_after_its_entries_were_lost_beside_two_witnesses() -> Checked {
+    for seed in 0..4 {
+        let features = Plan::fixed(0, &[SmallLog]).features;
+        let mut world = compacted(Plan { features, ..bank(seed, &[]) })?;
+        for id in [1, 2] {
+            world.kill(id, "crash");
+            world.start(id);
+            world.expect("a witness votes", |it| process(it, id).votes())?;
+            world.run_ms(1_000)?;
+        }
+        world.cx.plan.load.log_bytes = 4_000;
+        fail(&mut world, vec![(0, 1), (0, 2)], Loss::LargeFrames, (7_000, 7_000), None)?;
+        world.run_ms(20_000)?;
+        assert_eq!(seconds_served(&mut world, 5)?, 5, "seed {seed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_failover_does_not_wait_for_a_member_that_was_already_disconnected() -> Checked {
+    let mut plan = Plan { voters: 5, ..bank(0, &[SmallLog]) };
+    (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
+    plan.limits.log_memory_bytes = 32 << 10;
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    let paths = around(&world, &[4]);
+    block(&mut world, &paths);
+    disconnect(&mut world, &paths);
+    world.run_ms(1_000)?;
+    world.kill(0, "crash");
+    world.run_ms(2_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
 }

@@ -152,11 +152,22 @@ impl Followers<'_> {
         let is_silent_for = |ms| !peer.was_heard_as(member, view.now, ms);
         // The database of a vanished leader that executes first needs an undo or a reload anyway,
         // and a snapshot can replace any other.
-        let has_vanished = self.predecessor == Some(member.process)
+        let is_predecessor = self.predecessor == Some(member.process);
+        let has_vanished = is_predecessor
             && (self.database.executes_first() || self.database.has_snapshots())
             && is_silent_for(led_ms + view.election_ms / 2);
-        has_vanished
-            || peer.run.is_none() && is_silent_for(led_ms + view.config.timing.slow_member_ms)
+        // A failover is outage enough, and the former leader may have given the member up already.
+        let limit_ms = || match !is_predecessor && self.is_predecessor_silent() {
+            true => view.election_ms,
+            false => view.config.timing.slow_member_ms,
+        };
+        has_vanished || peer.run.is_none() && is_silent_for(led_ms + limit_ms())
+    }
+
+    fn is_predecessor_silent(&self) -> bool {
+        let peer = self.predecessor.and_then(|it| self.view.peers.get(it));
+        let ms = self.leading.led_ms(self.view.now).max(self.view.election_ms / 2);
+        peer.is_some_and(|it| it.heard.is_none_or(|at| self.view.ms_since(at) >= ms))
     }
 
     /// The followers that have been heard recently and lack entries up to `index`.
