@@ -235,7 +235,8 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
 }
 
 /// A leader that cannot save waits for ever for the last database besides its own, even if the
-/// callbacks of that replica hang. Giving it up could not be undone.
+/// callbacks of that replica hang. Giving it up could not be undone. It also keeps the pace of a slow
+/// one until another is rebuilt, which needs space to spill.
 fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bool {
     let Some(leader) = world.leader(shard) else { return false };
     let is_spare = |it: &&Process| {
@@ -245,8 +246,12 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
             && has_complete_database(world, it)
     };
     let spares: Vec<&Process> = world.running(shard).filter(is_spare).collect();
-    !can_save_as_leader(world, leader)
-        && matches!(spares[..], [it] if !core.contains(&it.machine) && it.applier.is_blocked())
+    let is_awaited = |it: &Process| {
+        let is_slow = world.machines[it.machine].defects.replay_us.is_some();
+        it.applier.is_blocked() && !can_save_as_leader(world, leader)
+            || is_slow && world.cx.plan.has(Feature::SmallSpill) && !world.cx.plan.is_durable()
+    };
+    matches!(spares[..], [it] if !core.contains(&it.machine) && is_awaited(it))
 }
 
 /// A leader outside the core has compacted its log in memory past every clean database of the core,
@@ -339,8 +344,18 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
             it.status.commit.0 + 100 > world.shard_of(it).log.commit_index(it.lineage)
                 && it.status.leader.is_some()
         };
-        let has_source =
-            |shard| lives().any(|it| it.shard == shard && can_save(world, it) && grows(it));
+        // A speculative database is saved only if no replica keeps saving a clean one.
+        let is_preferred = |it: &Process| {
+            let is_sound = |it: &Process| it.is_announced() || is_clean(world, it.machine);
+            is_sound(it)
+                || !world
+                    .running(it.shard)
+                    .any(|it| is_sound(it) && can_save(world, it) && grows(it))
+        };
+        let has_source = |shard| {
+            lives()
+                .any(|it| it.shard == shard && can_save(world, it) && grows(it) && is_preferred(it))
+        };
         let is_late = |&(&it, &end): &(&MachineId, &u64)| {
             // Only its reports show where its log starts, and it sends none while it is alone.
             let has_compacted = world.machines[it].disk().compactions() > compactions[&it] + 1;

@@ -385,7 +385,13 @@ pub(super) fn check_every_log_is_somewhere(world: &World, number: usize) -> Chec
     let log_of = |life: &Process| {
         let (has_disk, status) = (world.machines[life.machine].has_disk, life.replica.status());
         let first = if has_disk { life.holdings.start + 1 } else { status.first_in_memory.0 };
-        (first, life.holdings.through(&status), status.is_witness && !is_reloading(life))
+        // A member that has restarted from its disk still has what it acknowledged before.
+        let is_same = |it: &&Process| (it.lineage, it.member) == (life.lineage, life.member);
+        let acknowledged =
+            world.incarnations(number).filter(is_same).map(|it| it.holdings.acknowledged.1);
+        let last =
+            life.holdings.through(&status).max(acknowledged.max().unwrap_or(0).min(status.last.0));
+        (first, last, status.is_witness && !is_reloading(life))
     };
     let logs: Vec<(u64, u64, bool)> =
         world.incarnations(number).filter(is_there).map(log_of).collect();
