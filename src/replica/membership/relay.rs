@@ -39,7 +39,8 @@ pub fn route(
         }
         _ if without_quorum_ms >= NO_QUORUM_TIMEOUTS * view.election_ms => Verdict::Refused(
             "the shard has no quorum. Start the missing voters; if they are lost for good, use \
-             mako-raft force-new-cluster on a survivor"
+             mako-raft force-new-cluster on a survivor. If the change has already been proposed, it \
+             may complete once the quorum returns"
                 .to_owned(),
         ),
         _ if node.is_none() => pending("this replica to join the shard"),

@@ -71,7 +71,9 @@ pub(super) fn tend(world: &mut World, number: usize) {
     if let Some(request) = world.cx.shards[number].request.clone() {
         let via = world.any_member(number);
         if let Some(verdict) = repeat(world, via, &request) {
+            let has_leader = world.process(via).is_some_and(|it| it.status.leader.is_some());
             let shard = &mut world.cx.shards[number];
+            shard.has_open_change |= verdict != Verdict::Done && !has_leader;
             shard.request = None;
             let is_true = verdict != Verdict::Done || request.change.is_done(&shard.table);
             world.verify(|_| {

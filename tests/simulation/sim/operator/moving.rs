@@ -37,7 +37,8 @@ pub fn begin(world: &mut World, _: MachineId) -> Struck {
     let former = world.cx.shards[SHARD].table.clone();
     let has_same_files = world.running(SHARD).all(|it| it.table == former)
         && world.members(SHARD).len() == world.voters(SHARD).len();
-    if !super::is_idle(world) || !former.is_seed() || !has_same_files || world.machines.len() > 10 {
+    let may_have_table = !former.is_seed() || world.cx.shards[SHARD].has_open_change;
+    if !super::is_idle(world) || may_have_table || !has_same_files || world.machines.len() > 10 {
         return Ok(false);
     }
     let (mut listed, size) = (world.members(SHARD), world.cx.random.within(3, 5) as usize);

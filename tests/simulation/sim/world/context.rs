@@ -65,6 +65,8 @@ pub struct Shard {
     pub level: Level,
     /// The operator's running command.
     pub request: Option<MemberRequest>,
+    /// A command has failed without a leader's answer, so its change may still be committed.
+    pub has_open_change: bool,
     /// The operator is changing the files.
     pub is_moving: bool,
     /// The operator is in the middle of a rescue or a restore, and does nothing else.
@@ -114,6 +116,7 @@ impl Shard {
             name: plan.has(Feature::Name).then_some(Name::Production),
             level: Level(0),
             request: None,
+            has_open_change: false,
             is_moving: false,
             is_recovering: false,
             is_replacing: false,
