@@ -415,11 +415,11 @@ fn the_logs_that_have_waited_for_a_slow_member_do_not_overfill_the_memory() -> C
 }
 
 #[test]
-fn a_leader_finds_the_one_follower_whose_snapshots_arrive() -> Checked {
-    for seed in 0..3 {
+fn a_leader_finds_the_one_follower_whose_snapshots_arrive_or_saves_itself() -> Checked {
+    for seed in 0..4 {
         let mut world = compacted(Plan { voters: 5, ..bank(seed, &[Disks, SmallLog]) })?;
         world.cx.plan.load.gap_us *= 2;
-        let paths = vec![(1, 0), (2, 0), (3, 0)];
+        let paths = (1..4 + seed as usize % 2).map(|it| (it, 0)).collect();
         world.for_good(|it| fail(it, paths, Loss::LargeFrames, (1, 1), None))?;
         for _ in 0..2 {
             let end = process(&world, 0).status.commit.0;

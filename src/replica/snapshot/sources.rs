@@ -121,16 +121,16 @@ impl Sources {
 
     /// The adverts by which saves are scheduled. A stalled follower offers to save, but would never
     /// reach the requested entry, and may never send its snapshot. A save that has already started may
-    /// still finish. The same holds for a `silent` peer, from which this replica could fetch nothing.
-    pub fn for_scheduling(
-        &self,
-        silent: Option<ProcessId>,
+    /// still finish. The same holds for the `silent` peers, from which this replica could fetch nothing.
+    pub fn for_scheduling<'a>(
+        &'a self,
+        silent: &'a [ProcessId],
         view: &View,
-    ) -> impl Iterator<Item = (ProcessId, Advert)> + '_ {
+    ) -> impl Iterator<Item = (ProcessId, Advert)> + 'a {
         let stalled = if view.is_leader() { &self.stalled[..] } else { &[] };
         self.all().map(move |(process, &advert)| {
             let is_saving = advert.saving.is_some_and(|save| save.index.is_some());
-            let advert = match stalled.contains(&process) || silent == Some(process) {
+            let advert = match stalled.contains(&process) || silent.contains(&process) {
                 true if is_saving => Advert { snapshot: None, ..advert },
                 true => {
                     Advert { ability: SaveAbility::Unable, saving: None, snapshot: None, ..advert }

@@ -227,7 +227,7 @@ impl Policy<'_> {
         };
         // A peer of level 2 offers nothing, so it gets every other attempt while the offers fail.
         let mut attempt = self.receiver.attempts();
-        if self.receiver.silent_source().is_some() && self.level2.followers(view).next().is_some() {
+        if self.receiver.meets_silence() && self.level2.followers(view).next().is_some() {
             if attempt.is_multiple_of(2) {
                 return from_level2(attempt / 2);
             }
@@ -246,8 +246,7 @@ impl Policy<'_> {
         }
         // A peer of level 2 does not know whether it has diverged, so it is asked last.
         let is_source = |ability| ability >= SaveAbility::WithPause;
-        let mut savers =
-            self.sources.for_scheduling(self.receiver.recently_silent_source(view), view);
+        let mut savers = self.sources.for_scheduling(self.receiver.silent_sources(view), view);
         if savers.any(|(_, its)| is_source(its.ability)) || is_source(self.ability(view)) {
             return None;
         }

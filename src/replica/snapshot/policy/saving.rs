@@ -166,7 +166,7 @@ impl Policy<'_> {
         view: &View,
     ) -> (Vec<(ProcessId, Advert)>, Vec<Need>) {
         let own = self.advert(view);
-        let silent = self.receiver.recently_silent_source(view);
+        let silent = self.receiver.silent_sources(view);
         let adverts: Vec<_> =
             self.sources.for_scheduling(silent, view).chain([(view.me, own)]).collect();
         let needs = match view.leader {

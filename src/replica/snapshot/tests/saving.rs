@@ -93,7 +93,7 @@ fn a_stalled_follower_delays_the_fallback_only_if_its_save_has_started() {
         sources.record(FIRST, follower, &at(0));
         sources.set_stalled(vec![stalled]);
         let shard =
-            [able(WithPause), sources.for_scheduling(None, &at(0)).next().unwrap().1, able(Unable)];
+            [able(WithPause), sources.for_scheduling(&[], &at(0)).next().unwrap().1, able(Unable)];
         choices([(0, shard), (2_000, shard)])[1]
     };
     let pending = Advert { saving: Some(SaveProgress { index: None, bytes: 0 }), ..able(Later) };
@@ -111,7 +111,7 @@ fn a_snapshot_that_cannot_be_fetched_does_not_prevent_the_fallback() {
     let chosen = [None, Some(FIRST)].map(|silent| {
         let mut sources = Sources::default();
         sources.record(FIRST, Advert { snapshot, ..able(Now) }, &at(0));
-        let follower = sources.for_scheduling(silent, &at(0)).next().unwrap().1;
+        let follower = sources.for_scheduling(Option::as_slice(&silent), &at(0)).next().unwrap().1;
         let shard = [able(WithPause), follower, able(Unable)];
         choices([(0, shard), (2_000, shard)])[1]
     });

@@ -98,8 +98,8 @@ pub struct Receiver {
     failed_sources: BTreeMap<ProcessId, u32>,
     /// The attempts that have ended in silence since data last arrived.
     silences: u32,
-    /// The source of the latest of those attempts.
-    silent_source: Option<ProcessId>,
+    /// The sources of those attempts.
+    silent_sources: Vec<ProcessId>,
     written_at: Option<Time>,
     withheld: Option<LogIndex>,
     backoff: Backoff,
@@ -151,14 +151,17 @@ impl Receiver {
         self.withheld
     }
 
-    /// The peer that was asked last, if attempts keep ending in silence.
-    pub fn silent_source(&self) -> Option<ProcessId> {
-        self.silent_source.filter(|_| self.silences >= SILENCES_MAX)
+    /// Attempts keep ending in silence.
+    pub fn meets_silence(&self) -> bool {
+        self.silences >= SILENCES_MAX
     }
 
-    /// The same, unless no attempt has been made for so long that its fault may have ended.
-    pub fn recently_silent_source(&self, view: &View) -> Option<ProcessId> {
-        self.silent_source().filter(|_| view.ms_since(self.last_progress) < RESUME_MS)
+    /// Their sources, unless no attempt has been made for so long that the fault may have ended.
+    pub fn silent_sources(&self, view: &View) -> &[ProcessId] {
+        match self.meets_silence() && view.ms_since(self.last_progress) < RESUME_MS {
+            true => &self.silent_sources,
+            false => &[],
+        }
     }
 
     /// The snapshot of which a part has already arrived.
@@ -299,6 +302,7 @@ impl Receiver {
         let flow = self.download.as_mut().and_then(|download| download.flows.get_mut(&part));
         flow.into_iter().for_each(|flow| flow.written = bytes);
         (self.last_progress, self.silences, self.withheld) = (view.now, 0, None);
+        self.silent_sources.clear();
         self.written_at = Some(view.now);
         if let Some(transfer) = &self.transfer {
             out.send_step(transfer.from, transfer.number, StateMessage::Taken(part, bytes));
@@ -346,13 +350,16 @@ impl Receiver {
         let Some(from) = self.source() else { return };
         self.failed_sources.insert(from, self.attempts);
         if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
-            (self.silences, self.silent_source) = (self.silences.saturating_add(1), Some(from));
+            self.silences = self.silences.saturating_add(1);
+            if !self.silent_sources.contains(&from) {
+                self.silent_sources.push(from);
+            }
             // A short outage must not cost a draft that was growing until then.
             let timeout_ms = u64::from(SILENCES_MAX) * SILENCE_MS;
             let is_overdue = self.written_at.is_none_or(|at| view.ms_since(at) >= timeout_ms);
             // The fault may be this replica's own, so it asks for a new save less and less often.
             let is_due = self.withheld.is_none() || self.silences.is_power_of_two();
-            if is_overdue && is_due && self.silences >= SILENCES_MAX {
+            if is_overdue && is_due && self.meets_silence() {
                 self.withheld = self.index();
             }
         }
