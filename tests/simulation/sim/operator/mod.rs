@@ -173,6 +173,19 @@ pub fn complete(world: &mut World) -> Struck {
     Ok(true)
 }
 
+/// With little space to spill, a rebuild may need a pause of the load, and the replicas say so.
+/// Returns whether there was such a rebuild, and it has completed.
+pub fn pause_load_for_rebuild(world: &mut World) -> Struck {
+    let is_whole = |world: &mut World| !world.all_running().any(|it| it.status.is_witness);
+    if !world.cx.plan.has(Feature::SmallSpill) || is_whole(world) {
+        return Ok(false);
+    }
+    let had_load = std::mem::take(&mut world.cx.has_load);
+    let is_rebuilt = world.poll(LIVENESS_MS, is_whole)?;
+    world.cx.has_load = had_load;
+    Ok(is_rebuilt)
+}
+
 /// The operator completes what has begun, and then does nothing more. Returns whether that is so.
 pub fn leave(world: &mut World) -> Struck {
     (world.is_calm, world.cx.plan.load.batch) = (true, 1);

@@ -28,6 +28,7 @@ use super::checks::{self, Checked, Violation};
 use super::coverage::{Count, Coverage};
 use super::faults::{Fault, Repair};
 use super::host::bank::teller::Message;
+use super::operator;
 use super::plan::{Feature, Plan};
 use super::process::Process;
 use super::random::Random;
@@ -364,8 +365,14 @@ impl World {
     }
 
     /// Runs until `holds`, which the world must achieve.
-    pub fn expect(&mut self, check: &'static str, holds: impl FnMut(&mut Self) -> bool) -> Checked {
-        match self.poll(LIVENESS_MS, holds)? {
+    pub fn expect(
+        &mut self,
+        check: &'static str,
+        mut holds: impl FnMut(&mut Self) -> bool,
+    ) -> Checked {
+        let is_achieved = self.poll(LIVENESS_MS, &mut holds)?
+            || operator::pause_load_for_rebuild(self)? && self.poll(LIVENESS_MS, holds)?;
+        match is_achieved {
             true => Ok(()),
             false => Violation::new(check, self.summary()),
         }
