@@ -280,9 +280,19 @@ fn check_memory(world: &World, core: &[MachineId]) -> Checked {
         it.status.log_bytes
             > 2 * (plan.limits.log_memory_bytes + in_flight) + it.seen.largest_append_bytes
     };
+    // A follower at level 0 may drop nothing, and an earlier release cannot tell it when to refuse.
+    let is_bounded = |it: &&Process| {
+        let is_older = |other: &Process| !other.software.has_observations();
+        let has_disk = |other: &Process| world.machines[other.machine].has_disk;
+        let mut leaders = world.running(it.shard).filter(|it| it.account().announcements > 0);
+        has_disk(it)
+            || it.status.level >= Some(Level::LOG_STARTS)
+            || !leaders.any(|leader| has_disk(leader) && (is_older(leader) || is_older(it)))
+    };
     let full = core
         .iter()
         .filter_map(|&it| world.process(it))
+        .filter(is_bounded)
         .find(is_full)
         .map(|it| (it.machine, it.status.log_bytes));
     ensure(full.is_none(), MEMORY_IS_BOUNDED, || format!("{full:?}"))
