@@ -106,7 +106,12 @@ impl Recovery {
         let mut available = allowed.max(sources.entries_after(view));
         // An advert does not say where a Raft log ends, so the last database is never given up for a
         // peer's entries. A peer that does have them all can load the snapshot itself, and then save.
-        if view.is_only_candidate && !view.has_gap {
+        // Nor is any other while a new snapshot can be saved, because that peer may fail.
+        let can_wait = || {
+            let is_saver = |its: &Advert| can_save(its) && !its.has_failed_save;
+            !view.is_durable && sources.reliable().any(|(_, its)| is_saver(its))
+        };
+        if !view.has_gap && (view.is_only_candidate || can_wait()) {
             available = available.max(view.entries_after);
         }
         if sources.any(|its| can_provide(its, self.unobtainable_through)) {

@@ -25,7 +25,8 @@ fn a_reload_gives_up_the_database_only_after_the_log_callbacks_have_returned() {
 
 #[test]
 fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
-    let view = View { entries_after: LogIndex(10_000), entry_bytes: 1_000_000, ..at(0) };
+    let view =
+        View { entries_after: LogIndex(10_000), entry_bytes: 1_000_000, has_gap: true, ..at(0) };
     let oldest = [SaveAbility::Unable, SaveAbility::Now].map(|ability| {
         let mut sources = Sources::default();
         let advert = Advert { ability, entries_after: LogIndex(7), ..Advert::default() };
@@ -37,7 +38,7 @@ fn a_snapshot_far_before_the_local_log_is_used_only_if_no_replica_can_save() {
 
 #[test]
 fn the_entries_of_a_stalled_peer_are_relied_on_only_if_there_is_no_alternative() {
-    let view = View { entries_after: LogIndex(250), ..at(0) };
+    let view = View { entries_after: LogIndex(250), has_gap: true, ..at(0) };
     let oldest = |ability, stalled| {
         let mut sources = Sources::default();
         let advert = |ability, after| Advert {
@@ -66,6 +67,17 @@ fn the_last_database_is_not_given_up_for_a_peers_log_that_may_end_early() {
         });
         assert_eq!(oldest, [1, 100], "{database:?}");
     }
+}
+
+#[test]
+fn no_database_is_given_up_for_a_peers_entries_while_a_new_snapshot_can_be_saved() {
+    let oldest = [SaveAbility::Unable, SaveAbility::Now].map(|ability| {
+        let (view, mut sources) =
+            (View { entries_after: LogIndex(100), ..at(0) }, Sources::default());
+        sources.record(FIRST, Advert { ability, ..Advert::default() }, &view);
+        Recovery::default().oldest_usable(LogIndex(1), &sources, &view).0
+    });
+    assert_eq!(oldest, [1, 100]);
 }
 
 #[test]
