@@ -465,3 +465,18 @@ fn a_failover_does_not_wait_for_a_member_that_was_already_disconnected() -> Chec
     assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
 }
+
+#[test]
+fn the_last_clean_database_is_saved_after_a_transfer_while_an_earlier_leader_is_frozen() -> Checked
+{
+    let mut world = serving(bank(0, &[Disks]))?;
+    let deposed = process(&world, 0).id;
+    world.freeze(deposed);
+    let successor = |it: &World| [1, 2].into_iter().find(|&id| process(it, id).is_executing());
+    world.expect("another replica executes", |it| successor(it).is_some())?;
+    let second = successor(&world).expect("it has just begun");
+    refuse_next_log(&mut world, second);
+    world.expect("the last one executes", |it| successor(it) == Some(3 - second))?;
+    assert!(status(&world, 3 - second).snapshot.stored.is_some());
+    Ok(())
+}

@@ -169,8 +169,10 @@ impl Replica {
             round_trip_ms: self.peers.round_trip_ms(),
             leader,
             is_about_to_lead: self.leads() && impediments.is_about_to_lead(),
-            has_deposed: self.leads()
-                && node.is_some_and(|it| !self.election.is_transfer(it.term())),
+            transferred_from: self
+                .trimmer
+                .predecessor()
+                .filter(|_| node.is_some_and(|it| self.election.is_transfer(it.term()))),
             is_leader_witness: self.is_leader_witness(),
             is_only_candidate: impediments.is_only_candidate(),
             earlier_releases: policy

@@ -29,8 +29,9 @@ pub struct View {
     pub leader: Option<ProcessId>,
     /// This replica is the Raft leader, and its host will be told soon.
     pub is_about_to_lead: bool,
-    /// This replica leads without a transfer, so its predecessor may have executed until the end.
-    pub has_deposed: bool,
+    /// The replica that has transferred leadership to this one. Any other former leader may have
+    /// executed until its end.
+    pub transferred_from: Option<ProcessId>,
     /// The leader has reported that it has no complete database.
     pub is_leader_witness: bool,
     /// The host must not execute on this database, and no other voter could lead instead.

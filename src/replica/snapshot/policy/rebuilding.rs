@@ -29,11 +29,11 @@ impl Policy<'_> {
     /// clean. It is therefore saved before the host executes on it, for as long as a save can succeed.
     pub fn must_save_first(&self, view: &View) -> bool {
         // A leader that has paused for a transfer is speculative until it has stepped down.
-        let is_source = |its: &Advert| {
+        let is_source = |(process, its): (ProcessId, &Advert)| {
             its.database == DatabaseState::Clean
                 || its.database == DatabaseState::Speculative
                     && its.need.is_none()
-                    && !view.has_deposed
+                    && view.transferred_from == Some(process)
                 || its.snapshot.is_some_and(|id| id.index >= self.sources.entries_after(view))
         };
         // A whole Raft log rebuilds a process that starts, but not one that has diverged. If a host with
@@ -45,7 +45,7 @@ impl Policy<'_> {
         self.database.reloads_after_step_down()
             && (has_diverged_peer || !self.database.has_undo() && needs_snapshot)
             && !self.catalog.is_usable(view)
-            && !self.sources.any(is_source)
+            && !self.sources.all().any(is_source)
             && self.level2.followers(view).next().is_none()
             && self.adoption.is_none()
             && self.database_state(view) == DatabaseState::Clean
