@@ -6,7 +6,9 @@ use mako_raft::ids::Level;
 use mako_raft::replica::output::{Status, WaitsFor};
 use mako_raft::types::digest::CheckVerdict;
 
-use crate::script::{bank, gathered, process, refuse_next_log, seconds_served, serving, status};
+use crate::script::{
+    bank, gathered, process, refuse_next_log, seconds_served, serving, started, status,
+};
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
@@ -15,7 +17,9 @@ use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
-use crate::sim::plan::Feature::{Disks, MixedDisks, SavesAsLeader, SmallLog, Snapshots};
+use crate::sim::plan::Feature::{
+    Compression, Disks, Formats, MixedDisks, SavesAsLeader, SmallLog, Snapshots,
+};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
@@ -478,5 +482,16 @@ fn the_last_clean_database_is_saved_after_a_transfer_while_an_earlier_leader_is_
     refuse_next_log(&mut world, second);
     world.expect("the last one executes", |it| successor(it) == Some(3 - second))?;
     assert!(status(&world, 3 - second).snapshot.stored.is_some());
+    Ok(())
+}
+
+#[test]
+fn a_leader_proposes_each_level_once_however_long_the_commit_takes() -> Checked {
+    let mut world =
+        started(Plan { latency_us: (200_000, 200_000), ..bank(0, &[Compression, Formats]) });
+    world.cx.has_load = false;
+    world.expect("the level rises", |it| status(it, 0).level == Some(Level::HOST_FORMATS))?;
+    let last = status(&world, 0).last;
+    assert!(last.0 < 10, "{last}");
     Ok(())
 }

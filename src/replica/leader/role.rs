@@ -30,8 +30,8 @@ pub struct Leading {
     ticked: u64,
     /// The window that a majority needs, in bytes.
     window: usize,
-    /// The last control entry that the snapshot components have had proposed.
-    proposed: Option<Control>,
+    /// The levels and adoptions that it has proposed. Several may wait for their commit at once.
+    proposed: Vec<Control>,
     /// The followers whose latest advert was sent in this term.
     advertisers: BTreeSet<ProcessId>,
     /// What each member had acknowledged when it last held a backlog.
@@ -59,7 +59,7 @@ impl Leading {
             processed_at_election: processed,
             ticked: 0,
             window: 0,
-            proposed: None,
+            proposed: Vec::new(),
             advertisers: BTreeSet::new(),
             backlogged: BTreeMap::new(),
             marks: Marks::default(),
@@ -161,11 +161,11 @@ impl Leading {
     }
 
     pub fn has_proposed(&self, control: &Control) -> bool {
-        self.proposed.as_ref() == Some(control)
+        self.proposed.contains(control)
     }
 
     pub fn proposed(&mut self, control: Control) {
-        self.proposed = Some(control);
+        self.proposed.push(control);
     }
 
     /// An advert has arrived. It is of this term if it follows an acknowledgement on the same link.
