@@ -95,7 +95,10 @@ impl Election {
     pub fn leader_ended(&mut self, view: &View, rng: &mut SmallRng) -> Vec<Action> {
         let handicap_ms = view.eligibility.delay() as u64 * FAST_FAILOVER_MS.end;
         let wait_ms = rng.gen_range(FAST_FAILOVER_MS).max(view.round_trip_ms) + handicap_ms;
-        self.candidate().due_at = Some(view.now.plus_millis(wait_ms));
+        // The others may notice only by their timeout. Such a leader could not even hand over.
+        if !view.eligibility.has_stalled_links {
+            self.candidate().due_at = Some(view.now.plus_millis(wait_ms));
+        }
         vec![Action::ForgetLeader]
     }
 

@@ -25,6 +25,8 @@ pub struct Eligibility {
     /// An impediment keeps it from campaigning at all.
     pub abstains: bool,
     pub candidacy: Candidacy,
+    /// Its entries would not reach a majority.
+    pub has_stalled_links: bool,
     /// A snapshot is being installed.
     pub is_loading: bool,
     /// The host can save and load snapshots.

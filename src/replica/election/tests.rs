@@ -45,6 +45,7 @@ impl Member {
         let eligibility = Eligibility {
             abstains: false,
             candidacy: Candidacy::Full,
+            has_stalled_links: false,
             is_loading: false,
             has_snapshots: true,
         };
@@ -214,6 +215,16 @@ fn a_known_leader_ends_the_candidacy() {
         }
         assert!(ticks.contains(&member.ticks_to_campaign()));
     }
+}
+
+#[test]
+fn a_member_whose_links_stall_waits_for_the_timeouts_of_the_others_after_a_crash() {
+    let mut member = Member::follower(|view| {
+        (view.eligibility.candidacy, view.eligibility.has_stalled_links) =
+            (Candidacy::Behind, true);
+    });
+    member.election.leader_ended(&member.view, &mut member.rng);
+    assert!(member.ticks_to_campaign() > 2 * TIMEOUT_TICKS);
 }
 
 #[test]

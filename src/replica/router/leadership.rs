@@ -130,6 +130,7 @@ impl Replica {
             eligibility: election::Eligibility {
                 abstains: impediments.abstains(),
                 candidacy: impediments.candidacy(),
+                has_stalled_links: impediments.has(Impediment::StalledLinks),
                 is_loading: self.is_loading(),
                 has_snapshots: self.host.has_snapshots(),
             },
