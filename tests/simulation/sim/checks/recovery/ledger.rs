@@ -220,6 +220,8 @@ fn adopt_if_needed(world: &mut World) -> Checked {
     {
         return world.await_within("an adoption repairs the databases", SETTLE_MS, is_repaired);
     }
+    // A load that has failed for lack of space is repeated once the shard has been idle for a while.
+    operator::pause_load_for_rebuild(world)?;
     // It was refused because a snapshot exists, which is too old for a host that must not see a slot
     // twice. The status then advises a restart.
     const CHECK: &str = "a restart repairs the database";
@@ -227,6 +229,10 @@ fn adopt_if_needed(world: &mut World) -> Checked {
         |world: &World| world.leader(SHARD).is_some_and(|it| it.status.snapshot.sources == 0);
     for id in world.members(SHARD) {
         if world.process(id).is_some_and(should_load) {
+            // Two voters survive the loss of neither.
+            if world.voters(SHARD).len() == 2 && world.machines[id].is_voter() {
+                return Ok(());
+            }
             world.wipe(id);
             operator::reinstall(world, id);
             world.await_within(CHECK, SETTLE_MS, |world| {
