@@ -25,8 +25,9 @@ pub(super) fn finish(world: &mut World) -> Checked {
     await_health(world)?;
     await_compaction(world)?;
     world.cx.has_load = false;
-    world
-        .await_within("streams are equal when submissions stop", SETTLE_MS, |it| is_settled(it))?;
+    // After pauses that have timed out under load, the leader delays the next one by up to this.
+    let ms = SETTLE_MS + 32 * world.cx.plan.timing.pause_timeout_ms;
+    world.await_within("streams are equal when submissions stop", ms, |it| is_settled(it))?;
     probe(world)?;
     adopt_if_needed(world)
 }
