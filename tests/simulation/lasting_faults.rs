@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mako_raft::ids::Level;
+use mako_raft::ids::{Level, ProcessId};
 use mako_raft::replica::output::{Status, WaitsFor};
 use mako_raft::types::digest::CheckVerdict;
 
@@ -494,4 +494,18 @@ fn a_leader_proposes_each_level_once_however_long_the_commit_takes() -> Checked 
     let last = status(&world, 0).last;
     assert!(last.0 < 10, "{last}");
     Ok(())
+}
+
+#[test]
+fn a_leader_whose_links_have_all_stalled_steps_down_and_gives_up_no_database() -> Checked {
+    let features = Plan::fixed(0, &[SmallLog]).features;
+    let mut world = compacted(Plan { features, ..bank(0, &[]) })?;
+    world.kill(2, "crash");
+    world.start(2);
+    world.expect("a witness votes", |it| process(it, 2).votes())?;
+    world.cx.plan.load.log_bytes = 4_000;
+    world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
+    // The witness has acknowledged all entries, so only a snapshot could stall its link.
+    world.every(3_000_000, |it| it.ask(0, |it| it.link_stalled(ProcessId(2))).is_some());
+    world.expect("the other database leads", |it| it.executing(0) == Some(1))
 }

@@ -130,7 +130,15 @@ impl Followers<'_> {
     /// The fault may be this leader's, so a stalled link is first reopened.
     fn is_starved(&self, peer: &Peer) -> bool {
         let limit_ms = self.silence_limit_ms().max(link_monitor::PATIENCE_MS);
-        peer.progress.starved_ms(self.view.now) >= limit_ms && !self.health.has_stuck_callbacks
+        peer.progress.starved_ms(self.view.now) >= limit_ms
+            && !self.health.has_stuck_callbacks
+            && !self.has_stalled_links()
+    }
+
+    /// This leader's links have stalled to so many voters that the fault is probably its own. Small
+    /// entries may still commit. It steps down instead of giving up a member.
+    fn has_stalled_links(&self) -> bool {
+        self.links.is_some_and(|it| it.stalls_without(None, &self.view.config.voters))
     }
 
     /// Its callbacks have hung for as long as a silent member is waited for, and this leader could
@@ -187,7 +195,9 @@ impl Followers<'_> {
     pub fn replication(&self) -> Option<link_monitor::Observation> {
         let (node, commit) = (self.node, self.node.commit_index());
         let hidden_successor = self.hidden_successor();
-        if commit == node.last_index() && hidden_successor.is_none() {
+        let withholds_entries =
+            || self.has_stalled_links() && self.members().any(|it| node.matched(it.id) < commit);
+        if commit == node.last_index() && hidden_successor.is_none() && !withholds_entries() {
             return None;
         }
         let (mut ready, mut arrived_bytes) = (usize::from(node.is_written()), Vec::new());

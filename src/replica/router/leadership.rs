@@ -260,6 +260,13 @@ impl Replica {
             has_database: view.has_database,
             has_snapshots: self.host.has_snapshots(),
             is_held_up_by_host: impediments.has(Impediment::HeldUpByHost),
+            avoided: match self.host.is_announced()
+                && impediments.has(Impediment::AwaitsReload)
+                && !self.is_stuck()
+            {
+                true => self.setbacks.avoided(view.now).into_iter().map(|(it, _)| it).collect(),
+                false => Vec::new(),
+            },
             is_stuck_without_memory: !self.dispatcher.memory(Some(node)).has_reserve()
                 && self.is_stuck(),
             first_index: self.leading.as_ref().map_or(LogIndex(0), Leading::first_index),

@@ -28,7 +28,7 @@ const ABSTENTION_TIMEOUTS: u64 = 10;
 /// the first to campaign again.
 const LATER_ABSTENTION_TIMEOUTS: u64 = 5;
 
-/// One tick of a leader that has uncommitted entries, or needs a successor.
+/// One tick of a leader that has uncommitted entries or stalled links, or needs a successor.
 pub struct Observation {
     pub commit: LogIndex,
     /// A majority is connected, grants credit and does not wait for a disk.

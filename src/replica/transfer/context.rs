@@ -38,6 +38,9 @@ pub struct View {
     /// The log callbacks keep this replica from serving: one does not return, or they are so far
     /// behind that the host has not been announced for `raft.slow_member_ms`.
     pub is_held_up_by_host: bool,
+    /// The voters on which leadership keeps failing, if this leader's host executes although its
+    /// database is not clean.
+    pub avoided: Vec<ProcessId>,
     /// A callback does not return, and the Raft log has also used the reserve for a transfer.
     pub is_stuck_without_memory: bool,
     /// The first entry of the term.

@@ -101,6 +101,7 @@ pub fn substitute(view: &View, stages: &Stages) -> Option<Target> {
         .filter(|it| it.may_be_asked(view, stages))
         .filter(|it| !(it.follower.is_being_removed && view.is_being_removed))
         .filter(|it| !it.follower.is_drained || view.cannot_serve)
+        .filter(|it| !view.avoided.contains(&it.follower.process))
         .min_by_key(|it| {
             let is_preferred = view.preferred == Some(it.follower.process);
             (it.is_last_choice(), !is_preferred, !it.follower.is_paused_for)

@@ -53,6 +53,7 @@ fn view() -> View {
         is_drained: true,
         is_settled: true,
         is_held_up_by_host: false,
+        avoided: Vec::new(),
         is_stuck_without_memory: false,
         first_index: LogIndex(60),
         has_takeovers: false,

@@ -321,8 +321,9 @@ fn check_another_database(world: &World, gives_up: &Process) -> Checked {
                 || is_superseded_leader && life.holdings.complete_us.is_some_and(is_unheard))
             && life.account().logs() > 0
     };
-    // A bank's database that has diverged is of no use, and it reloads as soon as there is a snapshot.
-    let has_snapshot = gives_up.host.bank().is_some() && is_reloading(gives_up);
+    // A database that has diverged is of no use, and it reloads as soon as there is a snapshot.
+    let may_have_diverged = gives_up.host.bank().is_some() || gives_up.account().totals.lost > 0;
+    let has_snapshot = may_have_diverged && is_reloading(gives_up);
     // The adopter may have crashed, and left its database with those that load its snapshot.
     let is_adopted =
         world.running(gives_up.shard).any(|it| it.id != gives_up.id && loads_candidate(world, it));
