@@ -221,7 +221,10 @@ impl Policy<'_> {
         // An adopted snapshot that is already stored becomes usable when the log reaches its adoption.
         let is_new = |id: &SnapshotId| self.catalog.candidate() != Some(*id);
         let offered = self.offers(view).filter(|id| useful.contains(&id.index) && is_new(id));
-        let resumable = self.receiver.resumable().filter(|_| self.receiver.withheld().is_none());
+        let resumable = self
+            .receiver
+            .resumable()
+            .filter(|_| self.receiver.has_data() && self.receiver.withheld().is_none());
         let from_level2 = |attempt| {
             Some((self.level2.pick(attempt, view)?, Wanted::Level2(need.index.max(view.applied))))
         };

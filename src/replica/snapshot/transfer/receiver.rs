@@ -94,8 +94,8 @@ pub struct Receiver {
     last_progress: Time,
     /// The attempts that have failed since the last snapshot was stored.
     attempts: u32,
-    /// The sources of those attempts, each with the number of its latest one.
-    failed_sources: BTreeMap<ProcessId, u32>,
+    /// When each source last failed, unless it has sent a whole snapshot since.
+    failed_sources: BTreeMap<ProcessId, Time>,
     /// The attempts that have ended in silence since data last arrived.
     silences: u32,
     /// The sources of those attempts.
@@ -132,8 +132,7 @@ impl Receiver {
         self.attempts
     }
 
-    /// Orders the sources by their latest failure. `None` for one that has not failed.
-    pub fn last_failure(&self, source: ProcessId) -> Option<u32> {
+    pub fn last_failure(&self, source: ProcessId) -> Option<Time> {
         self.failed_sources.get(&source).copied()
     }
 
@@ -164,7 +163,12 @@ impl Receiver {
         }
     }
 
-    /// The snapshot of which a part has already arrived.
+    /// Some data of the draft has arrived.
+    pub fn has_data(&self) -> bool {
+        self.download.as_ref().is_some_and(|download| download.received() > 0)
+    }
+
+    /// The snapshot for which a draft exists.
     pub fn resumable(&self) -> Option<SnapshotId> {
         self.download.as_ref()?.draft.expected_id
     }
@@ -314,7 +318,7 @@ impl Receiver {
         let download = self.download.take()?;
         let (source, took_ms) = (download.source, view.ms_since(download.since));
         (self.completed, self.last_duration_ms, self.attempts) = (self.completed + 1, took_ms, 0);
-        self.failed_sources.clear();
+        self.failed_sources.remove(&source);
         self.backoff.reset();
         out.info(format!(
             "fetched the snapshot at entry {} from {source}: {} bytes in {took_ms} ms",
@@ -348,7 +352,7 @@ impl Receiver {
     /// Ends the transfer, and keeps the draft if another transfer can continue it.
     pub fn interrupt(&mut self, reason: &str, view: &View, out: &mut Actions) {
         let Some(from) = self.source() else { return };
-        self.failed_sources.insert(from, self.attempts);
+        self.failed_sources.insert(from, view.now);
         if view.ms_since(self.last_progress) >= INTERRUPTED_SILENCE_MS && self.index().is_some() {
             self.silences = self.silences.saturating_add(1);
             if !self.silent_sources.contains(&from) {
@@ -376,7 +380,7 @@ impl Receiver {
 
     pub fn fail(&mut self, reason: &str, view: &View, out: &mut Actions) {
         let source = self.source().or(self.download.as_ref().map(|it| it.source));
-        self.failed_sources.extend(source.map(|it| (it, self.attempts)));
+        self.failed_sources.extend(source.map(|it| (it, view.now)));
         self.cancel(reason, out);
         self.failed += 1;
         self.retry_later(&format!("snapshot fetch failed: {reason}"), view, out);
