@@ -10,7 +10,7 @@ use mako_raft::types::lineage::introduction::BootstrapMode;
 use mako_raft::types::members::MemberTable;
 
 use super::machine::Storage;
-use super::{LifeId, MachineId, Software, World};
+use super::{LifeId, MachineId, Software, World, POLL_US};
 use crate::sim::checks::{lineages, Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::plan::{position, Feature};
@@ -61,12 +61,19 @@ impl World {
         let mut config = self.replica_config(id, &table, me, &clock);
         let recovered = self.open_disk(id, &mut config)?;
         let machine = &mut self.machines[id];
-        if recovered.as_ref().is_some_and(|it| machine.is_foreign(&table, &it.lineage))
-            && self.cx.plan.has(Feature::Careless)
+        if let Some(found) = recovered.as_ref().filter(|it| machine.is_foreign(&table, &it.lineage))
         {
-            machine.storage.disk.close();
-            self.cx.tell(id, || "does not start: another lineage has written its file".into());
-            return Ok(());
+            // A bootstrap that never led to an election leaves a directory without entries.
+            let is_careless = self.cx.plan.has(Feature::Careless);
+            if is_careless || found.last_index == 0 {
+                machine.storage.disk.close();
+                self.cx.tell(id, || "does not start: another lineage has written its file".into());
+                if !is_careless {
+                    self.wipe(id);
+                    self.start_after(POLL_US, id);
+                }
+                return Ok(());
+            }
         }
         machine.storage.owner = Some((table.shard, me));
         let found = recovered.as_ref().map_or("nothing".into(), |found| {
