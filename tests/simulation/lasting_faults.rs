@@ -509,3 +509,15 @@ fn a_leader_whose_links_have_all_stalled_steps_down_and_gives_up_no_database() -
     world.every(3_000_000, |it| it.ask(0, |it| it.link_stalled(ProcessId(2))).is_some());
     world.expect("the other database leads", |it| it.executing(0) == Some(1))
 }
+
+#[test]
+fn a_leader_names_the_member_that_keeps_it_from_compacting() -> Checked {
+    let mut plan = Plan::fixed(0, &[Snapshots, Disks, SmallLog]);
+    (plan.limits.log_disk_bytes, plan.timing.absent_ms) = (8 << 10, 2_000);
+    let mut world = World::new(plan, Detail::Story);
+    world.machines[2].software = Software::FIRST;
+    (0..3).for_each(|it| world.start(it));
+    world.run_ms(10_000)?;
+    assert!(world.cx.trace.text().contains("is not compacted until process 2 supports level 1"));
+    Ok(())
+}

@@ -28,6 +28,7 @@ impl Replica {
     pub(super) fn raise_levels(&mut self) {
         self.raise_level_for_scans();
         self.raise_level_for_compression();
+        self.explain_missing_compaction();
         let (level, declared) = (Level::HOST_FORMATS, self.host.format());
         if self.leads_below(level) && host_format::lowest(&self.view(), self.node(), declared).0 > 0
         {
@@ -39,6 +40,25 @@ impl Replica {
     pub(super) fn raise_level_for_scans(&mut self) {
         if self.host.saves_by_scan() && self.leads_below(Level::WATERMARK) {
             self.propose_once(Control::Level(Level::WATERMARK));
+        }
+    }
+
+    /// The disk fills while a member keeps the shard below the level of checkpoints.
+    fn explain_missing_compaction(&mut self) {
+        let level = Level::LOG_STARTS;
+        let is_due =
+            self.leads_below(level) && self.config.levels.know(level) && self.will_compact();
+        let led_ms = self.leading.as_ref().filter(|_| is_due).map(|it| it.led_ms(self.now()));
+        if led_ms < Some(self.config.timing.absent_ms) {
+            return;
+        }
+        let lacking = self.peers.all().find(|(_, peer)| !peer.knows(level));
+        if let Some(process) = lacking.map(|(process, _)| process) {
+            let text = format!(
+                "the log on disk is not compacted until {process} supports {level}; start it, \
+                 upgrade it, or remove its raft.level_max"
+            );
+            self.remind("compaction level", "", Severity::Warning, text);
         }
     }
 

@@ -332,6 +332,16 @@ fn check_compaction(world: &mut World, core: &[MachineId]) -> Checked {
     if !plan.is_durable() || !plan.has(Feature::Snapshots) || !plan.has(Feature::SmallLog) {
         return Ok(());
     }
+    // The leader must assume that a lost member still runs the first release.
+    let is_held_at_level_0 = |shard| {
+        let is_lost = |id| world.awake(id).is_none();
+        world.leader(shard).is_some_and(|it| it.status.level == Some(Level(0)))
+            && plan.has(Feature::FirstRelease)
+            && world.members(shard).into_iter().any(is_lost)
+    };
+    if world.shards().any(is_held_at_level_0) {
+        return Ok(());
+    }
     let is_saving =
         |it: &Process| it.status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving);
     let may_hang = world.all_running().any(|it| !core.contains(&it.machine) && is_saving(it));
