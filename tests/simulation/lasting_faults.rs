@@ -2,38 +2,26 @@
 
 use std::collections::BTreeSet;
 
-use mako_raft::ids::{Level, ProcessId};
-use mako_raft::replica::output::{Status, WaitsFor};
+use mako_raft::ids::Level;
+use mako_raft::replica::output::Status;
 use mako_raft::types::digest::CheckVerdict;
 
 use crate::script::{
-    bank, gathered, process, refuse_next_log, seconds_served, serving, started, status,
+    bank, compacted, gathered, process, refuse_next_log, seconds_served, serving, started, status,
 };
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::bank::is_healthy;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::hosts::replay_wrongly;
-use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
+use crate::sim::faults::links::{around, block, both_ways, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
-use crate::sim::plan::Feature::{
-    Compression, Disks, Formats, MixedDisks, SavesAsLeader, SmallLog, Snapshots,
-};
+use crate::sim::plan::Feature::{Compression, Disks, Formats, SavesAsLeader, SmallLog, Snapshots};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
 use crate::sim::world::{Software, World};
-
-/// A shard that has dropped the beginning of its Raft log, and keeps no entries for a snapshot.
-fn compacted(mut plan: Plan) -> Result<World, Violation> {
-    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (32 << 10, 16 << 10);
-    (plan.timing.absent_ms, plan.spill_bytes) = (2_000, 0);
-    let mut world = serving(plan)?;
-    world.run_ms(10_000)?;
-    assert!(world.executing(0) == Some(0) && process(&world, 0).status.first_in_memory.0 > 1);
-    Ok(world)
-}
 
 #[test]
 fn a_newcomer_whose_disk_hangs_does_not_keep_the_leader_from_compacting() -> Checked {
@@ -44,53 +32,6 @@ fn a_newcomer_whose_disk_hangs_does_not_keep_the_leader_from_compacting() -> Che
     world.run_ms(3_000)?;
     let end = process(&world, 0).status.commit.0;
     world.expect("the leader compacts", |it| process(it, 0).holdings.start > end)
-}
-
-/// Replica 1 has the last database besides the leader's, and nothing could rebuild it.
-fn beside_a_witness() -> Result<World, Violation> {
-    let plan = bank(0, &[SmallLog]);
-    let mut world = compacted(Plan { features: plan.features.without(Snapshots), ..plan })?;
-    world.kill(2, "crash");
-    world.start(2);
-    world.expect("a witness votes", |it| process(it, 2).votes())?;
-    Ok(world)
-}
-
-#[test]
-fn the_last_other_database_is_kept_while_its_stalled_link_is_reopened() -> Checked {
-    let mut world = beside_a_witness()?;
-    (world.cx.plan.load.gap_us, world.cx.plan.load.log_bytes) = (40_000, 4_000);
-    fail(&mut world, vec![(0, 1)], Loss::LargeFrames, (1_000, 1_000), None)?;
-    world.run_ms(10_000)?;
-    assert!(!status(&world, 1).is_witness);
-    Ok(())
-}
-
-#[test]
-fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
-    let mut world = beside_a_witness()?;
-    world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
-    world.run_ms(10_000)?;
-    assert_eq!(seconds_served(&mut world, 40)?, 40);
-    Ok(())
-}
-
-#[test]
-fn a_hung_callback_on_the_last_other_database_does_not_prevent_a_rebuild() -> Checked {
-    let mut world = compacted(bank(0, &[SmallLog]))?;
-    world.cx.plan.load.gap_us /= 4;
-    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = true);
-    world.kill(2, "crash");
-    world.start(2);
-    world.expect("a witness votes", |it| process(it, 2).votes())?;
-    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(1_900)?;
-    assert_eq!(status(&world, 0).waits_for, WaitsFor::NeededMember);
-    world.machines[0].defects.saves_fail = false;
-    world.expect("the newcomer is rebuilt", |it| process(it, 2).snapshots.has_loaded)?;
-    world.run_ms(5_000)?;
-    assert_eq!(seconds_served(&mut world, 10)?, 10);
-    Ok(())
 }
 
 #[test]
@@ -115,49 +56,6 @@ fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit()
     world.for_good(|it| fail(it, both_ways(&[0], &[1, 2]), Loss::LargeFrames, (1, 1), None))?;
     world.run_ms(20_000)?;
     assert_eq!(seconds_served(&mut world, 5)?, 5);
-    Ok(())
-}
-
-#[test]
-fn a_new_leader_with_a_full_log_does_not_wait_for_its_silent_predecessor() -> Checked {
-    let with_watermark = bank(0, &[SmallLog]);
-    let features = Plan::fixed(0, &[Snapshots, SmallLog]).features;
-    for mut plan in [Plan { features, ..with_watermark.clone() }, with_watermark] {
-        (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
-        plan.limits.log_memory_bytes = 32 << 10;
-        let mut world = serving(plan)?;
-        world.run_ms(5_000)?;
-        let predecessor = process(&world, 0).id;
-        world.freeze(predecessor);
-        world.run_ms(2_000)?;
-        assert_eq!(seconds_served(&mut world, 10)?, 10);
-    }
-    Ok(())
-}
-
-#[test]
-fn a_witness_without_a_disk_keeps_a_bounded_log_for_a_member_whose_callback_hangs() -> Checked {
-    let plan = bank(0, &[Disks, MixedDisks, SmallLog]);
-    let mut plan = Plan { features: plan.features.without(Snapshots), ..plan };
-    plan.limits.log_memory_bytes = 32 << 10;
-    let mut world = World::new(plan, Detail::Nothing);
-    for machine in 0..3 {
-        world.machines[machine].has_disk = machine == 1;
-        world.start(machine);
-    }
-    world.run_ms(10_000)?;
-    world.kill(2, "crash");
-    world.start(2);
-    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
-    operator::prefer(&mut world, 0, Some(1));
-    world.expect("the replica with a disk leads", |it| it.executing(0) == Some(1))?;
-    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(30_000)?;
-    let bytes = status(&world, 2).log_bytes;
-    assert!((64 << 10..96 << 10).contains(&bytes), "{bytes}");
-    world.with(0, |threads, _| threads.applier.set_blocked(0, false));
-    world.run_ms(2_000)?;
-    assert_eq!((seconds_served(&mut world, 5)?, status(&world, 0).is_witness), (5, false));
     Ok(())
 }
 
@@ -229,70 +127,6 @@ fn a_move_drops_nothing_because_the_commit_in_an_earlier_pause_was_late() -> Che
 }
 
 #[test]
-fn a_leader_at_level_0_without_a_majority_keeps_the_log_for_an_absent_member() -> Checked {
-    let mut plan = Plan::fixed(0, &[SmallLog]);
-    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (16 << 10, 1_000);
-    plan.timing.absent_ms = 3_000;
-    let mut world = World::new(plan, Detail::Nothing);
-    world.machines[1].software = Software::FIRST;
-    (0..3).for_each(|it| world.start(it));
-    world.run_ms(2_000)?;
-    let absent = process(&world, 2).id;
-    world.freeze(absent);
-    world.run_ms(2_800)?;
-    assert!(status(&world, 0).commit > status(&world, 2).last);
-    world.close(1);
-    world.run_ms(2_000)?;
-    world.thaw(absent);
-    world.run_ms(3_000)?;
-    assert_eq!(seconds_served(&mut world, 5)?, 5);
-    Ok(())
-}
-
-#[test]
-fn a_leader_whose_callback_hangs_gives_way_to_a_database_that_only_a_witness_reaches() -> Checked {
-    let plan = bank(0, &[SmallLog]);
-    let mut world = compacted(Plan { features: Plan::fixed(0, &[SmallLog]).features, ..plan })?;
-    world.kill(2, "crash");
-    world.start(2);
-    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
-    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(300)?;
-    block(&mut world, &both_ways(&[0], &[1]));
-    world.run_ms(15_000)?;
-    assert_eq!((world.executing(0), seconds_served(&mut world, 5)?), (Some(1), 5));
-    Ok(())
-}
-
-#[test]
-fn a_leader_whose_callback_hangs_keeps_the_log_for_a_database_that_it_does_not_hear() -> Checked {
-    let mut world = beside_a_witness()?;
-    block(&mut world, &both_ways(&[0], &[1]));
-    world.run_ms(500)?;
-    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(20_000)?;
-    assert_eq!((world.executing(0), seconds_served(&mut world, 5)?), (Some(1), 5));
-    Ok(())
-}
-
-#[test]
-fn a_leader_whose_callback_hangs_gives_up_no_slow_member() -> Checked {
-    let plan = bank(0, &[SmallLog]);
-    let mut world = compacted(Plan { features: Plan::fixed(0, &[SmallLog]).features, ..plan })?;
-    let slow = process(&world, 1).id;
-    world.freeze(slow);
-    world.run_ms(300)?;
-    world.with(0, |threads, _| threads.applier.set_blocked(0, true));
-    // Replica 2 could not take over yet.
-    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(3_000)?;
-    world.thaw(slow);
-    world.run_ms(5_000)?;
-    assert_eq!(world.executing(0), Some(1));
-    Ok(())
-}
-
-#[test]
 fn the_last_of_three_leaders_whose_entries_were_lost_is_not_elected_for_ever() -> Checked {
     let mut plan = Plan::fixed(0, &[]);
     (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
@@ -344,27 +178,6 @@ fn a_leader_that_has_lost_logs_does_not_wait_for_a_follower_that_has_too() -> Ch
 }
 
 #[test]
-fn a_follower_without_a_disk_keeps_a_bounded_log_at_level_0() -> Checked {
-    let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
-    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 1_000);
-    (plan.timing.absent_ms, plan.load.gap_us) = (20_000, 40_000);
-    let mut world = World::new(plan, Detail::Nothing);
-    for machine in 0..3 {
-        world.machines[machine].has_disk = machine == 0;
-        world.start(machine);
-    }
-    world.run_ms(1_000)?;
-    world.with(2, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(15_000)?;
-    let Status { level, log_bytes, .. } = status(&world, 1);
-    assert_eq!((world.executing(0), level), (Some(0), Some(Level(0))));
-    assert!((64 << 10..96 << 10).contains(&log_bytes), "{log_bytes}");
-    world.run_ms(10_000)?;
-    assert_eq!(seconds_served(&mut world, 5)?, 5);
-    Ok(())
-}
-
-#[test]
 fn an_adoption_waits_for_the_save_of_a_replica_in_doubt() -> Checked {
     let mut world = compacted(Plan { voters: 2, ..bank(0, &[Disks, SmallLog]) })?;
     replay_wrongly(&mut world, 1)?;
@@ -373,49 +186,6 @@ fn an_adoption_waits_for_the_save_of_a_replica_in_doubt() -> Checked {
     world.expect("the leader saves", |it| !status(it, 0).snapshot.progress.is_empty())?;
     assert!(operator::adopt(&mut world, 0));
     world.expect("its database is adopted", |it| it.count(Count::Adoption) == 1)
-}
-
-/// The queues are committed in the memory's reserve, which the followers must hold too.
-#[test]
-fn a_transfer_from_a_leader_with_a_full_log_costs_no_slow_member_its_database() -> Checked {
-    let mut fullest = 0;
-    for kibibytes in 4..12 {
-        let mut plan = Plan { features: Plan::fixed(0, &[SmallLog]).features, ..bank(0, &[]) };
-        (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
-        (plan.limits.log_memory_bytes, plan.limits.queue_bytes) = (32 << 10, kibibytes << 10);
-        let mut world = serving(plan)?;
-        world.run_ms(3_000)?;
-        let slow = process(&world, 1).id;
-        world.freeze(slow);
-        world.run_ms(2_000)?;
-        operator::prefer(&mut world, 0, Some(2));
-        world.run_ms(2_000)?;
-        fullest = fullest.max(status(&world, 0).log_bytes);
-        world.thaw(slow);
-        world.run_ms(3_000)?;
-        assert!(!status(&world, 1).is_witness, "with queues of {kibibytes} KiB");
-    }
-    assert!(fullest >= 48 << 10, "the reserve was never used up: {fullest}");
-    Ok(())
-}
-
-#[test]
-fn the_logs_that_have_waited_for_a_slow_member_do_not_overfill_the_memory() -> Checked {
-    let mut plan = Plan::fixed(0, &[SmallLog]);
-    (plan.load.gap_us, plan.load.log_bytes, plan.timing.slow_member_ms) = (10_000, 1_000, 10_000);
-    let limits = &mut plan.limits;
-    (limits.log_memory_bytes, limits.window_min_bytes) = (32 << 10, 256 << 10);
-    (limits.queue_bytes, limits.outbox_bytes) = (256 << 10, 256 << 10);
-    let mut world = serving(plan)?;
-    world.with(1, |threads, _| threads.applier.set_blocked(0, true));
-    world.run_ms(3_000)?;
-    world.with(1, |threads, _| threads.applier.set_blocked(0, false));
-    for _ in 0..1_000 {
-        world.run_ms(1)?;
-        let bytes = status(&world, 0).log_bytes;
-        assert!(bytes < 48 << 10, "{bytes}");
-    }
-    Ok(())
 }
 
 #[test]
@@ -431,42 +201,6 @@ fn a_leader_finds_the_one_follower_whose_snapshots_arrive_or_saves_itself() -> C
             assert!(world.poll(60_000, has_compacted)?, "seed {seed}");
         }
     }
-    Ok(())
-}
-
-#[test]
-fn the_last_database_leads_again_after_its_entries_were_lost_beside_two_witnesses() -> Checked {
-    for seed in 0..4 {
-        let features = Plan::fixed(0, &[SmallLog]).features;
-        let mut world = compacted(Plan { features, ..bank(seed, &[]) })?;
-        for id in [1, 2] {
-            world.kill(id, "crash");
-            world.start(id);
-            world.expect("a witness votes", |it| process(it, id).votes())?;
-            world.run_ms(1_000)?;
-        }
-        world.cx.plan.load.log_bytes = 4_000;
-        fail(&mut world, vec![(0, 1), (0, 2)], Loss::LargeFrames, (7_000, 7_000), None)?;
-        world.run_ms(20_000)?;
-        assert_eq!(seconds_served(&mut world, 5)?, 5, "seed {seed}");
-    }
-    Ok(())
-}
-
-#[test]
-fn a_failover_does_not_wait_for_a_member_that_was_already_disconnected() -> Checked {
-    let mut plan = Plan { voters: 5, ..bank(0, &[SmallLog]) };
-    (plan.timing.slow_member_ms, plan.load.gap_us) = (10_000, 40_000);
-    plan.limits.log_memory_bytes = 32 << 10;
-    let mut world = serving(plan)?;
-    world.run_ms(3_000)?;
-    let paths = around(&world, &[4]);
-    block(&mut world, &paths);
-    disconnect(&mut world, &paths);
-    world.run_ms(1_000)?;
-    world.kill(0, "crash");
-    world.run_ms(2_000)?;
-    assert_eq!(seconds_served(&mut world, 5)?, 5);
     Ok(())
 }
 
@@ -494,20 +228,6 @@ fn a_leader_proposes_each_level_once_however_long_the_commit_takes() -> Checked 
     let last = status(&world, 0).last;
     assert!(last.0 < 10, "{last}");
     Ok(())
-}
-
-#[test]
-fn a_leader_whose_links_have_all_stalled_steps_down_and_gives_up_no_database() -> Checked {
-    let features = Plan::fixed(0, &[SmallLog]).features;
-    let mut world = compacted(Plan { features, ..bank(0, &[]) })?;
-    world.kill(2, "crash");
-    world.start(2);
-    world.expect("a witness votes", |it| process(it, 2).votes())?;
-    world.cx.plan.load.log_bytes = 4_000;
-    world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
-    // The witness has acknowledged all entries, so only a snapshot could stall its link.
-    world.every(3_000_000, |it| it.ask(0, |it| it.link_stalled(ProcessId(2))).is_some());
-    world.expect("the other database leads", |it| it.executing(0) == Some(1))
 }
 
 #[test]

@@ -16,6 +16,7 @@ mod profiles;
 mod promises;
 mod recoveries;
 mod regressions;
+mod retention;
 mod scenarios;
 mod script;
 mod sim;

@@ -44,6 +44,16 @@ pub fn serving(plan: Plan) -> Result<World, Violation> {
     Ok(world)
 }
 
+/// A shard that has dropped the beginning of its Raft log, and keeps no entries for a snapshot.
+pub fn compacted(mut plan: Plan) -> Result<World, Violation> {
+    (plan.limits.log_memory_bytes, plan.limits.log_disk_bytes) = (32 << 10, 16 << 10);
+    (plan.timing.absent_ms, plan.spill_bytes) = (2_000, 0);
+    let mut world = serving(plan)?;
+    world.run_ms(10_000)?;
+    assert!(world.executing(0) == Some(0) && process(&world, 0).status.first_in_memory.0 > 1);
+    Ok(world)
+}
+
 /// Two shards, whose regions are 50 ms apart, and whose leaders are in the first.
 pub fn gathered(seed: u64, features: &[Feature]) -> Result<World, Violation> {
     let plan = bank(seed, &[&[Feature::Cluster, Feature::Undo], features].concat());
