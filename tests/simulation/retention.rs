@@ -280,3 +280,17 @@ fn a_leader_whose_links_have_all_stalled_steps_down_and_gives_up_no_database() -
     world.every(3_000_000, |it| it.ask(0, |it| it.link_stalled(ProcessId(2))).is_some());
     world.expect("the other database leads", |it| it.executing(0) == Some(1))
 }
+
+#[test]
+fn one_stall_of_its_only_link_does_not_depose_an_idle_leader() -> Checked {
+    let mut world = serving(Plan::fixed(0, &[]))?;
+    world.kill(2, "crash");
+    world.run_ms(1_000)?;
+    world.cx.has_load = false;
+    world.run_ms(1_000)?;
+    let term = status(&world, 0).term;
+    world.ask(0, |it| it.link_stalled(ProcessId(1)));
+    world.run_ms(15_000)?;
+    assert_eq!((world.executing(0), status(&world, 0).term), (Some(0), term));
+    Ok(())
+}

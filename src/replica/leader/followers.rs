@@ -195,8 +195,11 @@ impl Followers<'_> {
     pub fn replication(&self) -> Option<link_monitor::Observation> {
         let (node, commit) = (self.node, self.node.commit_index());
         let hidden_successor = self.hidden_successor();
-        let withholds_entries =
-            || self.has_stalled_links() && self.members().any(|it| node.matched(it.id) < commit);
+        let is_deprived = |it: &Member| {
+            self.links.is_some_and(|own| own.stalled.contains(&it.process))
+                && node.matched(it.id) < commit
+        };
+        let withholds_entries = || self.has_stalled_links() && self.members().any(is_deprived);
         if commit == node.last_index() && hidden_successor.is_none() && !withholds_entries() {
             return None;
         }
