@@ -96,7 +96,7 @@ finds! {
     a_leader_that_executes_before_its_opening_commits_is_found: StartBeforeOpening, Cluster, 0..20;
     a_new_leader_that_continues_an_open_epoch_is_found: ContinueOpenEpoch, Cluster, 0..20;
     a_refusal_that_later_logs_overtake_is_found: RefusalAfterLogs, Bank, 9..80, "refusal,preemption", "";
-    a_pause_that_overtakes_queued_logs_is_found: PauseBeforeLogs, Bank, 6..50;
+    a_pause_that_overtakes_queued_logs_is_found: PauseBeforeLogs, Bank, 4..50, "small-buffers,preemption,prefer,snapshot", "";
     a_shutdown_that_overtakes_queued_logs_is_found: RetireBeforeLogs, Bank, 6..50, "shutdown,preemption", "";
 }
 
