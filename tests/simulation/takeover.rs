@@ -3,14 +3,15 @@
 use mako_raft::replica::Replica;
 use mako_raft::types::members::Verdict;
 
-use crate::script::{bank, gathered, refuse_next_log, seconds_served, serving, status};
+use crate::script::{bank, gathered, process, refuse_next_log, seconds_served, serving, status};
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
+use crate::sim::faults::hosts::submit_stray_log;
 use crate::sim::faults::links::{self, block, both_ways};
 use crate::sim::operator::status::{allows_stop, is_zero, problem};
-use crate::sim::operator::{prefer, request_snapshot};
-use crate::sim::plan::Feature::{Disks, Pause, Snapshots};
+use crate::sim::operator::{adopt, prefer, request_snapshot};
+use crate::sim::plan::Feature::{Disks, Pause, Reload, Snapshots};
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run;
 use crate::sim::trace::Detail;
@@ -85,6 +86,21 @@ fn leadership_returns_to_the_only_voter_that_reaches_the_other_shard() -> Checke
     world.start(0);
     world.run_ms(10_000)?;
     assert_eq!((seconds_served(&mut world, 20)?, world.executing(0)), (20, Some(0)));
+    Ok(())
+}
+
+/// An adoption supersedes the leader's database, and its load ends before its successor has won.
+#[test]
+fn a_leader_that_recovers_during_its_transfer_does_not_start_its_host() -> Checked {
+    for table_us in [5_000, 10_000, 20_000, 40_000] {
+        let mut world = healthy(Plan { table_us, ..Plan::fixed(0, &[Snapshots, Reload]) })?;
+        world.machines[1].defects.saves_fail = true;
+        assert!(submit_stray_log(&mut world, 2)?);
+        world.expect("the adoption begins", |it| adopt(it, 2))?;
+        world.expect("the leader loads", |it| process(it, 0).snapshots.has_loaded)?;
+        world.run_ms(2_000)?;
+        assert_eq!(status(&world, 0).snapshot.counters.loads, 1);
+    }
     Ok(())
 }
 

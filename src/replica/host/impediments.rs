@@ -192,7 +192,7 @@ impediments! {
     }
     /// The host leads for one epoch of a cluster at a time.
     EpochEnded: Counts::Yes => { announcement: Announcement::Withdrawn }
-    /// It may execute only an epoch that this leader has opened, and will not leave to a successor.
+    /// It may execute only an epoch that this leader has opened.
     AwaitsOpening: Counts::Yes => {
         announcement: Announcement::Delayed,
         obstacle: Some("the host cannot execute until the next cluster epoch has been opened"),
@@ -254,6 +254,8 @@ impediments! {
              clean database or a snapshot"
         ),
     }
+    /// It is passing leadership on. A host that began to execute now would not be paused for that.
+    Transferring: Counts::Yes => { announcement: Announcement::Delayed }
     /// The host's transactions would get into a snapshot.
     Saving: Counts::Yes => { announcement: Announcement::Delayed }
     /// The same, and the save runs on the host's own threads.
@@ -327,7 +329,7 @@ impl<'a> Impediments<'a> {
             EpochEnded => view.cluster.is_some_and(Cluster::has_ended),
             AwaitsOpening => {
                 let opening = view.cluster.and_then(Cluster::opening_index);
-                view.epoch().is_some() && (opening.is_none_or(is_pending) || view.is_transferring)
+                view.epoch().is_some() && opening.is_none_or(is_pending)
             }
             AwaitsUndo => database.awaits_undo(),
             AheadOfLog => database.must_not_execute() && !self.has(AwaitsUndo),
@@ -344,6 +346,7 @@ impl<'a> Impediments<'a> {
                 .adoption
                 .is_some_and(|it| it == AdoptionClaim::NoLeadership || !database.is_leading()),
             LastDatabase => view.claims.is_last_database && self.unannounced_ms().is_some(),
+            Transferring => view.is_transferring,
             Saving => view.claims.is_saving && !database.can_execute_during_save(),
             Scanning => view.claims.is_scanning && self.has(Saving),
             Backlog => view.dispatcher.backlog().is_active(),

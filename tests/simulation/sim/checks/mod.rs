@@ -80,6 +80,8 @@ pub struct Seen {
     /// The bytes of its held logs, and how many of them have arrived in a single burst.
     pub held_bytes: (usize, usize),
     pub largest_append_bytes: usize,
+    /// The lineage and the term in which it last told another member to campaign.
+    pub last_transfer: Option<(u64, u64)>,
     pub seal: Option<Seal>,
     pub reads: reads::Reads,
 

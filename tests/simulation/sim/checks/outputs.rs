@@ -194,6 +194,12 @@ fn announce(world: &mut World, id: LifeId, change: Leadership) -> Checked {
         let executes = life.host.saving_ledger().is_some_and(|it| !it.is_paused());
         return ensure(!(can_pause && executes), "the host is paused throughout a transfer", name);
     }
+    let leadership = life.lineage.map(|it| (it, life.replica.status().term.0));
+    ensure(
+        life.seen.last_transfer != leadership,
+        "no host is started after its successor was told to campaign",
+        name,
+    )?;
     world.cx.count(Count::Announcement);
     let shard = world.shard_of(life);
     // A leader that was frozen may not have heard yet that its term is over.
