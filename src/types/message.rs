@@ -116,9 +116,15 @@ pub struct Report {
 }
 
 impl Report {
-    /// The follower has space for entries, or lacks it only because of its disk.
-    pub(crate) fn wants_entries(&self) -> bool {
-        self.credit.is_some_and(|it| it.bytes > 0) || self.health.is_some_and(|it| it.waits_for_disk)
+    /// The follower has space for entries after `matched`. An earlier release grants no credit, but
+    /// has space once its host has caught up.
+    pub(crate) fn has_space(&self, matched: LogIndex) -> bool {
+        self.credit.map_or(self.delivered >= matched, |it| it.bytes > 0)
+    }
+
+    /// It has space, or lacks it only because of its disk.
+    pub(crate) fn wants_entries(&self, matched: LogIndex) -> bool {
+        self.has_space(matched) || self.health.is_some_and(|it| it.waits_for_disk)
     }
 }
 

@@ -43,6 +43,23 @@ fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
 }
 
 #[test]
+fn a_starved_database_of_an_earlier_release_is_given_up_too() -> Checked {
+    let mut plan = Plan { features: Plan::fixed(0, &[SmallLog]).features, ..bank(0, &[]) };
+    (plan.limits.log_memory_bytes, plan.timing.absent_ms) = (32 << 10, 2_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines[1].software.max_level = Level::HOST_STATE;
+    operator::deploy(&mut world)?;
+    world.run_ms(10_000)?;
+    world.kill(2, "crash");
+    world.start(2);
+    world.expect("a witness votes", |it| process(it, 2).votes() && status(it, 2).is_witness)?;
+    world.for_good(|it| fail(it, both_ways(&[0], &[1]), Loss::LargeFrames, (1, 1), None))?;
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 40)?, 40);
+    Ok(())
+}
+
+#[test]
 fn a_hung_callback_on_the_last_other_database_does_not_prevent_a_rebuild() -> Checked {
     let mut world = compacted(bank(0, &[SmallLog]))?;
     world.cx.plan.load.gap_us /= 4;

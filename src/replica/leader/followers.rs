@@ -209,11 +209,10 @@ impl Followers<'_> {
             let is_heard =
                 peer.heard.is_some_and(|at| self.view.ms_since(at) < self.view.election_ms);
             let can_take = peer.report.is_some_and(|report| {
-                // An earlier release grants no credit, but has space once its host has caught up.
-                let Some(credit) = report.credit else { return report.delivered >= matched };
-                let waits_for_disk =
-                    report.health.map_or(credit.received > matched, |it| it.waits_for_disk);
-                credit.bytes > 0 && !waits_for_disk
+                let waits_for_disk = report.credit.is_some_and(|credit| {
+                    report.health.map_or(credit.received > matched, |it| it.waits_for_disk)
+                });
+                report.has_space(matched) && !waits_for_disk
             });
             ready += usize::from(matched > commit || is_heard && can_take);
             arrived_bytes.extend((matched <= commit).then_some((process, peer.link.arrived_bytes)));

@@ -123,7 +123,7 @@ impl Leading {
                 let delivered = peer.report.map(|report| report.delivered);
                 peer.progress
                     .observe(Observation { matched, last, commit, keeps_up, delivered }, now);
-                if peer.report.is_some_and(|it| !it.wants_entries()) {
+                if peer.report.is_some_and(|it| !it.wants_entries(matched)) {
                     peer.progress.observe_refusal(now);
                 }
                 if let Some(report) = peer.report {
