@@ -106,6 +106,8 @@ pub struct Completeness {
     stage: Stage,
     /// The snapshot that the database descends from.
     base: Option<SnapshotId>,
+    /// After a load: the last entry that its Raft log lacks. It may hold nothing but a promise.
+    gap_end: u64,
     /// The snapshot that it has saved for an adoption.
     candidate: Option<SnapshotId>,
     /// The index of the last log start that was installed, and the number of logs that it skips.
@@ -159,6 +161,7 @@ impl Completeness {
             (index, skipped) if index == dropped => skipped,
             _ => logs,
         };
+        self.gap_end = if snapshot.index.0 >= dropped { 0 } else { dropped };
         (self.stage, self.base) = (Stage::Replaying(needed), Some(snapshot));
     }
 
@@ -190,7 +193,9 @@ pub(super) fn track(world: &mut World, id: LifeId) {
     match database.stage {
         // The replica already had the first fragments of the open log.
         Stage::Skipped if has_received && !status.is_witness => database.stage = Stage::Complete,
-        Stage::Replaying(_) if account.logs() >= log.logs(life.lineage) => {
+        Stage::Replaying(_)
+            if account.logs() >= log.logs(life.lineage) && status.delivered.0 >= database.gap_end =>
+        {
             database.stage = Stage::Complete
         }
         // The entries that it still had to replay may be among those that have left its memory.
@@ -224,6 +229,13 @@ pub(super) fn current_epoch(shard: &Shard, lineage: Option<u64>) -> Epoch {
     shard.log.milestones.epoch(lineage, shard.log.commit_index(lineage))
 }
 
+/// The entry of the adoption that this database descends from, if its replay has yet to reach it.
+pub(super) fn adoption_ahead(world: &World, life: &Process) -> Option<LogIndex> {
+    let epoch = current_epoch(world.shard_of(life), life.lineage);
+    (epoch.entry > life.status.delivered && life.holdings.database.belongs_to(epoch))
+        .then_some(epoch.entry)
+}
+
 /// Whether an adoption has replaced the history of this database.
 fn is_superseded(world: &World, life: &Process) -> bool {
     !life.holdings.database.belongs_to(current_epoch(world.shard_of(life), life.lineage))
@@ -234,7 +246,10 @@ fn is_superseded(world: &World, life: &Process) -> bool {
 pub fn has_complete_database(world: &World, life: &Process) -> bool {
     let is_continuous = match life.holdings.database.stage {
         Stage::Complete => true,
-        Stage::Replaying(logs) => life.account().logs() >= logs,
+        Stage::Replaying(logs) => {
+            life.account().logs() >= logs
+                && life.status.delivered.0 >= life.holdings.database.gap_end
+        }
         Stage::Skipped | Stage::Loading(_) => false,
     };
     is_continuous && !is_superseded(world, life)

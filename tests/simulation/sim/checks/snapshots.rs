@@ -12,6 +12,7 @@ use mako_raft::types::snapshot::{
     DatabaseState, Job, Manifest, OnStepDown, Provenance, SnapshotEvent, SnapshotId, SnapshotTask,
 };
 
+use super::completeness::adoption_ahead;
 use super::excuses::Exposure;
 use super::{ensure, Checked};
 use crate::sim::coverage::Count;
@@ -23,8 +24,9 @@ use crate::sim::world::{LifeId, MachineId, Shard, World};
 /// What the clean databases of a shard have shown.
 #[derive(Debug, Default)]
 pub struct CleanDatabases {
-    /// By lineage and entry: the first that was clean there, and its difference from a replay.
-    seen: BTreeMap<(u64, u64), (MachineId, Effect)>,
+    /// By lineage, entry and any later adoption that they descend from: the first that was clean
+    /// there, and its difference from a replay.
+    seen: BTreeMap<(u64, u64, Option<LogIndex>), (MachineId, Effect)>,
     /// A speculative database was saved below the level that can mark it. Databases that load that
     /// snapshot cannot know of its difference, and the save has warned of this.
     pub has_unmarked_snapshot: bool,
@@ -94,13 +96,14 @@ pub(super) fn check_database(world: &mut World, id: LifeId) -> Checked {
         format!("p{}: {difference:?}", life.machine)
     })?;
     // Each equals a replay apart from what was excused, so that has to be the same.
+    let adoption = adoption_ahead(world, life);
     let shard = &mut world.cx.shards[life.shard];
     let is_compared = shard.log.must_agree() && !shard.clean.has_unmarked_snapshot;
     let Some(lineage) = life.lineage.filter(|_| is_compared) else { return Ok(()) };
     let tables = (0..world.cx.plan.partitions).map(|partition| ledger.delivered_table(partition));
     let (own, entry) =
         (tables.map(|table| table.excused).fold(Effect::NONE, Effect::then), life.status.delivered);
-    let (first, its) = *shard.clean.seen.entry((lineage, entry.0)).or_insert((life.machine, own));
+    let (first, its) = *shard.clean.seen.entry((lineage, entry.0, adoption)).or_insert((life.machine, own));
     ensure(its == own, "clean databases are equal", || {
         format!("p{first} and p{} at entry {entry}", life.machine)
     })

@@ -14,7 +14,7 @@ use crate::sim::plan::Feature;
 use crate::sim::process::Process;
 use crate::sim::world::files::{lists, machines_in, render};
 use crate::sim::world::network::Loss;
-use crate::sim::world::{MachineId, World, POLL_US};
+use crate::sim::world::{MachineId, Software, World, POLL_US};
 
 /// A cluster does not move by files.
 const SHARD: usize = 0;
@@ -83,6 +83,7 @@ impl Move {
             None => self.start_new(world),
         }
         self.stop_going(world);
+        self.upgrade_stopped(world);
         let is_moving = !self.left.is_empty() || !self.new.is_empty() || !self.going.is_empty();
         world.cx.shards[SHARD].is_moving = is_moving;
         is_moving
@@ -139,6 +140,22 @@ impl Move {
             world.cx.shards[SHARD].members.push(machine);
             Self::start_soon(world, machine);
         }
+    }
+
+    /// A member of the first release holds the shard at level 0 even after it has been stopped. The
+    /// leader then asks for its upgrade, because it cannot admit the restarted processes.
+    fn upgrade_stopped(&mut self, world: &mut World) {
+        let is_in_the_way = |&it: &MachineId| {
+            world.process(it).is_none() && world.machines[it].software == Software::FIRST
+        };
+        let machine = self.going.iter().copied().find(is_in_the_way);
+        let Some(machine) = machine.filter(|_| world.is_calm && self.is_rash) else { return };
+        (self.is_rash, world.machines[machine].software) = (false, Software::CURRENT);
+        let members = &mut world.cx.shards[SHARD].members;
+        if !members.contains(&machine) {
+            members.push(machine);
+        }
+        world.start(machine);
     }
 
     fn stop_going(&mut self, world: &mut World) {

@@ -45,9 +45,17 @@ pub(super) fn tend(world: &mut World, machine: MachineId) {
 fn blocks(world: &World, machine: MachineId) -> bool {
     let (software, shard) =
         (world.machines[machine].software, &world.cx.shards[world.machines[machine].shard]);
+    let is_only_source = || {
+        let mut others = world.running(world.machines[machine].shard);
+        world.cx.plan.has(Feature::Snapshots)
+            && world.process(machine).is_some_and(|it| it.is_announced())
+            && others.all(|it| it.machine == machine || it.holdings.database.needs_load())
+    };
     software == Software::FIRST
         || world.cx.plan.has(Feature::Watermark) && software.blocks_the_bank()
-        || shard.is_moving && shard.has_damaged_snapshot && !software.knows_inquiries()
+        || shard.is_moving
+            && !software.knows_inquiries()
+            && (shard.has_damaged_snapshot || is_only_source())
 }
 
 pub(super) fn is_blocking(world: &World) -> bool {

@@ -59,13 +59,7 @@ pub(super) fn finish(world: &mut World) -> Checked {
     })?;
     audit(world)?;
     if world.cx.plan.shards > 1 {
-        let seals = world.count(Count::Seal) + 2 * u64::from(world.cx.plan.shards);
-        world.run_ms(2_000)?;
-        ensure(
-            world.count(Count::Seal) <= seals,
-            "a cluster without faults keeps its epoch",
-            String::new,
-        )?;
+        await_lasting_epoch(world)?;
     }
     check_digests(world)?;
     world.expect(formats::ARE_AGREED, |it| formats::are_agreed(it))?;
@@ -130,6 +124,26 @@ pub fn have_gathered(world: &World) -> bool {
     let regions: Vec<_> = world.shards().map(|shard| world.executing(shard).map(name)).collect();
     world.is_serving()
         && (!world.voters(0).iter().any(is_common) || regions.iter().all(|it| *it == regions[0]))
+}
+
+/// The leaders may still be on their way to the preferred region. That takes one epoch, or two if the
+/// shards do not move together.
+fn await_lasting_epoch(world: &mut World) -> Checked {
+    let epoch = |world: &World| {
+        world.all_running().filter_map(|it| Some(it.status.cluster.as_ref()?.epoch)).max().unwrap_or(0)
+    };
+    let first = epoch(world);
+    loop {
+        let before = epoch(world);
+        world.run_ms(2_000)?;
+        let now = epoch(world);
+        ensure(now <= first + 2, "a cluster without faults keeps its epoch", || {
+            format!("it went from {first} to {now}")
+        })?;
+        if now == before {
+            return Ok(());
+        }
+    }
 }
 
 /// In memory, the last clean database can diverge before the others are rebuilt. The library refuses
