@@ -10,9 +10,11 @@ use crate::sim::checks::audit::MONEY_IS_CONSERVED;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count::*;
+use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::host::bank::Activity;
 use crate::sim::host::Mistake;
 use crate::sim::operator;
+use crate::sim::operator::status::is_zero;
 use crate::sim::plan::Feature::Disks;
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run_world;
@@ -66,6 +68,27 @@ fn a_follower_that_cannot_spill_like_its_leader_is_rebuilt() -> Checked {
         assert!(world.count(Overflow) > 0, "{}", world.cx.coverage);
         finish(&mut world)?;
     }
+    Ok(())
+}
+
+/// Below level 8 only an entry records a difference. The leader repeats it every five seconds.
+#[test]
+fn a_difference_below_level_8_outlasts_compaction_and_a_restart_of_all_replicas() -> Checked {
+    let mut plan = bank(0, &[Disks]);
+    (plan.limits.log_disk_bytes, plan.load.gap_us) = (8 << 10, 40_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    world.machines[2].software.max_level = Level::WATERMARK;
+    operator::deploy(&mut world)?;
+    world.expect("the shard serves", |it| it.is_serving() && is_zero(it, 0))?;
+    assert!(replay_wrongly(&mut world, 1)?);
+    assert_eq!(operator::check(&mut world, 0, 10_000)?, Some(CheckVerdict::Different));
+    let compactions = world.machines[1].disk().compactions();
+    world.run_ms(19_000)?;
+    assert!(world.machines[1].disk().compactions() > compactions);
+    (0..3).for_each(|machine| world.kill(machine, "crash"));
+    (0..3).for_each(|machine| world.start(machine));
+    world.run_ms(3_000)?;
+    assert!(world.is_serving() && !is_zero(&world, 0));
     Ok(())
 }
 

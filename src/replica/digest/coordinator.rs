@@ -119,8 +119,13 @@ impl Checks {
         self.participant.entry_reached(index, view, &mut self.out);
     }
 
-    pub fn finding_applied(&mut self, finding: Finding, now: Time) {
-        self.findings.apply(finding, now);
+    /// The last entry that records the open difference.
+    pub fn open_record(&self) -> Option<LogIndex> {
+        self.findings.open_record()
+    }
+
+    pub fn finding_applied(&mut self, finding: Finding, entry: LogIndex, now: Time) {
+        self.findings.apply(finding, entry, now);
         if let Some(round) = self.scheduler.round_mut() {
             round.finding_applied(finding);
         }

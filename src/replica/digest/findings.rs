@@ -8,7 +8,7 @@ use crate::types::digest::{
 use super::context::{Action, View};
 
 /// Below level 8 a log start has no findings. The leader then records an open difference again after
-/// each log start that it sends, and at this interval so that it outlasts compaction.
+/// each log start that it sends, and at this interval because no disk is compacted past that entry.
 const RECORD_AGAIN_MS: u64 = 5_000;
 
 /// The origin of each compared database. A replica below level 8 reports none.
@@ -17,6 +17,8 @@ pub type Origins<'a> = &'a dyn Fn(ProcessId) -> Option<DatabaseOrigin>;
 #[derive(Debug, Default)]
 pub struct Findings {
     history: CheckHistory,
+    /// The entry that has last recorded a difference.
+    recorded_at: LogIndex,
     record_again_at: Time,
     /// In this term, the leader's database was entitled to outvote when it was compared.
     reference: Option<Term>,
@@ -27,10 +29,15 @@ impl Findings {
         self.history
     }
 
-    pub fn apply(&mut self, finding: Finding, now: Time) {
+    /// The last entry that records the open difference.
+    pub fn open_record(&self) -> Option<LogIndex> {
+        self.history.difference().and(Some(self.recorded_at)).filter(|&it| it > LogIndex(0))
+    }
+
+    pub fn apply(&mut self, finding: Finding, entry: LogIndex, now: Time) {
         self.history.apply(finding);
         if let Finding::Different(..) = finding {
-            self.record_again_at = now.plus_millis(RECORD_AGAIN_MS);
+            (self.recorded_at, self.record_again_at) = (entry, now.plus_millis(RECORD_AGAIN_MS));
         }
     }
 
@@ -40,7 +47,7 @@ impl Findings {
 
     /// A log start has replaced the entries so far.
     pub fn restart(&mut self, history: CheckHistory) {
-        self.history = history;
+        (self.history, self.recorded_at) = (history, LogIndex(0));
     }
 
     /// Its receiver may lead next, and would close a difference that it has never heard of.

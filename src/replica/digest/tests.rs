@@ -80,7 +80,7 @@ impl Shard {
                     Action::ProposeCheck(number) => self.proposed.push(number),
                     Action::ProposeFindings(findings) => {
                         for finding in findings {
-                            self.replicas[at].checks.finding_applied(finding, now);
+                            self.replicas[at].checks.finding_applied(finding, finding.index(), now);
                         }
                         due.push_back(at);
                     }
@@ -246,7 +246,7 @@ fn a_difference_is_resolved_only_by_a_check_of_everyone_who_had_a_part_in_it() {
     ];
     let mut checks = Checks::new(0);
     for (finding, is_open) in steps {
-        checks.finding_applied(Finding::decode(finding.encode()).unwrap(), Time(0));
+        checks.finding_applied(Finding::decode(finding.encode()).unwrap(), finding.index(), Time(0));
         assert_eq!(checks.has_difference(), is_open, "{finding:?}");
     }
 }
@@ -255,7 +255,7 @@ fn a_difference_is_resolved_only_by_a_check_of_everyone_who_had_a_part_in_it() {
 fn the_leader_records_an_unresolved_difference_again() {
     let [Replica { mut checks, mut view, .. }, ..] = Shard::new().replicas;
     let finding = Finding::Different(LogIndex(4), None);
-    checks.finding_applied(finding, view.now);
+    checks.finding_applied(finding, finding.index(), view.now);
     assert_eq!(checks.poll(&view), []);
     view.now = view.now.plus_millis(60_000);
     assert_eq!(checks.poll(&view), [Action::ProposeFindings(vec![finding])]);

@@ -48,6 +48,7 @@ impl Replica {
         CheckView {
             occupies_host: self.checks.participant().occupies_host(),
             has_difference: self.checks.has_difference() || self.is_database_in_doubt(),
+            only_record: self.checks.open_record().filter(|_| !self.records_origins()),
         }
     }
 
@@ -215,14 +216,14 @@ impl Replica {
             Finding::Outvoted(_, process) if !self.records_origins() => {
                 if pass == Pass::Commit {
                     let difference = Finding::Different(entry, self.checks.history().exempt());
-                    self.checks.finding_applied(difference, self.clock.moment());
+                    self.checks.finding_applied(difference, entry, self.clock.moment());
                 }
                 Finding::Outvoted(entry, process)
             }
             finding => finding,
         };
         if pass == Pass::Commit {
-            self.checks.finding_applied(finding, self.clock.moment());
+            self.checks.finding_applied(finding, entry, self.clock.moment());
             self.follow_findings();
         }
         if self.dispatcher.streams().is_complete() {

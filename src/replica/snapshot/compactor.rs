@@ -198,11 +198,12 @@ impl Compactor {
         } else {
             policy.catalog.completed_index(view).unwrap_or_default()
         };
-        let covered = match policy.database.trust().outvoted_at() {
-            // The wrong database outlasts a restart, so the finding against it must too.
-            Some(entry) if self.host_files.exist() => covered.min(LogIndex(entry.0 - 1)),
-            _ => covered,
-        };
+        // A wrong database outlasts a restart in its files or its snapshot, so the finding must too.
+        let findings = [
+            policy.database.trust().outvoted_at().filter(|_| self.host_files.exist()),
+            view.check.only_record.filter(|_| !self.is_nearly_full()),
+        ];
+        let covered = findings.into_iter().flatten().map(|it| LogIndex(it.0 - 1)).fold(covered, Ord::min);
         policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))
     }
 
@@ -217,10 +218,13 @@ impl Compactor {
 
     /// Whether the leader keeps the log for this follower. `can_rebuild`: a snapshot source exists.
     pub fn waits_for(&self, laggard: &Laggard, can_rebuild: bool) -> bool {
-        let reserve = NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2);
-        let is_nearly_full = self.free_bytes.is_some_and(|free| free < reserve);
-        !(is_nearly_full
+        !(self.is_nearly_full()
             || laggard.has_stopped && can_rebuild && self.is_far_behind(laggard.matched))
+    }
+
+    fn is_nearly_full(&self) -> bool {
+        let reserve = NEARLY_FULL_BYTES.max(self.log_disk_bytes / 2);
+        self.free_bytes.is_some_and(|free| free < reserve)
     }
 
     /// The log after `index` is much longer than compaction would normally leave it.

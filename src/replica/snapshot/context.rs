@@ -95,6 +95,8 @@ pub struct CheckView {
     pub occupies_host: bool,
     /// The databases differ, or this one is in doubt, so a clean one is not necessarily right.
     pub has_difference: bool,
+    /// The entry that records the open difference, if checkpoints cannot do so at the shard's level.
+    pub only_record: Option<LogIndex>,
 }
 
 impl View {
