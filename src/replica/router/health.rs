@@ -53,7 +53,7 @@ impl Replica {
         let observed = self.followers().map(|it| (it.replication(), it.faulty_links()));
         let Some((seen, (faulty, voters))) = observed else {
             // Witnesses that elect each other are no reason to keep abstaining.
-            let has_leader = self.leader_process().is_some() && !self.is_leader_witness();
+            let has_leader = self.has_leader_with_database();
             let has_log_end = self.links.is_suspected()
                 && self
                     .node()
@@ -67,9 +67,10 @@ impl Replica {
         }
     }
 
-    pub(super) fn is_leader_witness(&self) -> bool {
+    /// Another replica leads, is connected, and has reported a complete database.
+    pub(super) fn has_leader_with_database(&self) -> bool {
         let leader = self.leader_process().and_then(|it| self.peers.get(it));
-        leader.and_then(|it| it.standing.as_ref()).is_some_and(|it| it.is_witness)
+        leader.and_then(|it| it.standing.as_ref()).is_some_and(|it| !it.is_witness)
     }
 
     /// No replica can save while a fragmented log is open, and only a new term discards one.

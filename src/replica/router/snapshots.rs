@@ -173,7 +173,7 @@ impl Replica {
                 .trimmer
                 .predecessor()
                 .filter(|_| node.is_some_and(|it| self.election.is_transfer(it.term()))),
-            is_leader_witness: self.is_leader_witness(),
+            has_leader_with_database: self.has_leader_with_database(),
             is_only_candidate: impediments.is_only_candidate(),
             earlier_releases: policy
                 .catalog

@@ -32,8 +32,8 @@ pub struct View {
     /// The replica that has transferred leadership to this one. Any other former leader may have
     /// executed until its end.
     pub transferred_from: Option<ProcessId>,
-    /// The leader has reported that it has no complete database.
-    pub is_leader_witness: bool,
+    /// Another replica leads, is connected, and has reported a complete database.
+    pub has_leader_with_database: bool,
     /// The host must not execute on this database, and no other voter could lead instead.
     pub is_only_candidate: bool,
     /// The number of other processes in the shard.

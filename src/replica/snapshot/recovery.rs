@@ -38,8 +38,7 @@ fn lacks_database(state: DatabaseState) -> bool {
 /// replica leads with a database, unless it must not execute and no clean voter can take over.
 pub fn is_wanted(database: &Database, sources: &Sources, view: &View) -> bool {
     let follows_a_database = view.leader.is_some_and(|leader| {
-        leader != view.me
-            && !view.is_leader_witness
+        view.has_leader_with_database
             && sources.get(leader).is_none_or(|its| !lacks_database(its.database))
     });
     let is_last_hope = view.is_only_candidate && view.leader.is_some();
