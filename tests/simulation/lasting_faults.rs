@@ -35,6 +35,22 @@ fn a_newcomer_whose_disk_hangs_does_not_keep_the_leader_from_compacting() -> Che
 }
 
 #[test]
+fn the_only_source_saves_although_it_never_catches_up() -> Checked {
+    let mut plan = Plan::fixed(0, &[Disks, Snapshots]);
+    (plan.load.gap_us, plan.load.log_bytes, plan.limits.log_disk_bytes) = (40_000, 1_000, 64 << 10);
+    let mut world = serving(plan)?;
+    world.machines[1].defects.saves_fail = true;
+    world.network.lines[2].nanos_per_byte = 60_000;
+    world.run_ms(30_000)?;
+    let saves = status(&world, 2).snapshot.counters.saves;
+    world.run_ms(40_000)?;
+    let [leader, source] = [0, 2].map(|it| status(&world, it));
+    assert!(source.commit.0 < leader.commit.0 * 3 / 4, "it does not lag: {source:?}");
+    assert!(source.snapshot.counters.saves > saves, "{source:?}");
+    Ok(())
+}
+
+#[test]
 fn a_leader_whose_disk_hangs_gives_way_although_it_reaches_only_one_follower() -> Checked {
     let mut world = compacted(bank(0, &[Disks, SmallLog]))?;
     block(&mut world, &both_ways(&[0], &[2]));

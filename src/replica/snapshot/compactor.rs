@@ -203,7 +203,8 @@ impl Compactor {
             policy.database.trust().outvoted_at().filter(|_| self.host_files.exist()),
             view.check.only_record.filter(|_| !self.is_nearly_full()),
         ];
-        let covered = findings.into_iter().flatten().map(|it| LogIndex(it.0 - 1)).fold(covered, Ord::min);
+        let covered =
+            findings.into_iter().flatten().map(|it| LogIndex(it.0 - 1)).fold(covered, Ord::min);
         policy.retained(view).desired.map_or(covered, |retained| retained.min(covered))
     }
 

@@ -198,6 +198,15 @@ impl Saver {
         });
     }
 
+    /// Lets the pending save start at the last applied entry, if it has waited in vain for a later one.
+    pub fn lower_target(&mut self, view: &View) {
+        let Some(save) = &mut self.save else { return };
+        let is_behind = matches!(save.stage, Stage::Pending(index) if view.applied < index);
+        if is_behind && view.ms_since(save.since) >= PENDING_MS {
+            (save.stage, save.since) = (Stage::Pending(view.applied), view.now);
+        }
+    }
+
     /// `newest_elsewhere` is the index of the newest snapshot that a peer has.
     pub fn poll(&mut self, newest_elsewhere: Option<LogIndex>, view: &View, out: &mut Actions) {
         self.backoff.poll(view.applied, view.now);

@@ -324,6 +324,12 @@ impl Snapshots {
         if let Some(reason) = self.policy(host).objection_to_scan(view) {
             self.saver.cancel_scan(reason, &mut self.out);
         }
-        self.saver.poll(self.sources.snapshots().map(|id| id.index).max(), view, &mut self.out);
+        let newest_elsewhere = self.sources.snapshots().map(|id| id.index).max();
+        // If the only source lags for good, its snapshots still let the others compact.
+        let is_newest = Some(view.applied) > newest_elsewhere.max(self.catalog.index());
+        if is_newest && !self.sources.any(can_save) {
+            self.saver.lower_target(view);
+        }
+        self.saver.poll(newest_elsewhere, view, &mut self.out);
     }
 }
