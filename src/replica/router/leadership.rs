@@ -263,6 +263,8 @@ impl Replica {
             avoided: match self.host.is_announced()
                 && impediments.has(Impediment::AwaitsReload)
                 && !self.is_stuck()
+                && !impediments.has(Impediment::Drained)
+                && !impediments.has(Impediment::BeingRemoved)
             {
                 true => self.setbacks.avoided(view.now).into_iter().map(|(it, _)| it).collect(),
                 false => Vec::new(),

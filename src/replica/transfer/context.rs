@@ -39,7 +39,7 @@ pub struct View {
     /// behind that the host has not been announced for `raft.slow_member_ms`.
     pub is_held_up_by_host: bool,
     /// The voters on which leadership keeps failing, if this leader's host executes although its
-    /// database is not clean.
+    /// database is not clean, and the operator has not asked it to leave.
     pub avoided: Vec<ProcessId>,
     /// A callback does not return, and the Raft log has also used the reserve for a transfer.
     pub is_stuck_without_memory: bool,
