@@ -17,7 +17,7 @@ use crate::types::snapshot::Spill;
 
 /// What an entry costs in memory beside its payload: the `Entry` itself (104), as much again where the window has just
 /// grown, and what sharing and allocating a payload take.
-const ENTRY_OVERHEAD_BYTES: usize = 272;
+pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 272;
 
 /// Entries `first..` of the log, hard state and configuration.
 ///

@@ -246,7 +246,11 @@ fn a_difference_is_resolved_only_by_a_check_of_everyone_who_had_a_part_in_it() {
     ];
     let mut checks = Checks::new(0);
     for (finding, is_open) in steps {
-        checks.finding_applied(Finding::decode(finding.encode()).unwrap(), finding.index(), Time(0));
+        checks.finding_applied(
+            Finding::decode(finding.encode()).unwrap(),
+            finding.index(),
+            Time(0),
+        );
         assert_eq!(checks.has_difference(), is_open, "{finding:?}");
     }
 }

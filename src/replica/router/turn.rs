@@ -17,7 +17,7 @@ use crate::replica::phase::Phase;
 use crate::replica::reads::{self, Exchange, Obstacle};
 use crate::replica::replication::{reports, windows};
 use crate::replica::snapshot;
-use crate::storage::memory::cost;
+use crate::storage::memory::ENTRY_OVERHEAD_BYTES;
 use crate::types::snapshot::DatabaseState;
 
 /// The limit on passes over raft-rs in one turn, so that heartbeats are answered in time.
@@ -161,7 +161,7 @@ impl Replica {
                 return self.outbox.put_back(chunks);
             };
             for (chunk, index) in chunks.into_iter().zip(first.0..) {
-                proposed_bytes += chunk.bytes.len() + cost(&Entry::default());
+                proposed_bytes += chunk.bytes.len() + ENTRY_OVERHEAD_BYTES;
                 self.outbox.proposed(chunk, LogIndex(index), term);
             }
         }
