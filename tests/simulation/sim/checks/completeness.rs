@@ -194,7 +194,8 @@ pub(super) fn track(world: &mut World, id: LifeId) {
         // The replica already had the first fragments of the open log.
         Stage::Skipped if has_received && !status.is_witness => database.stage = Stage::Complete,
         Stage::Replaying(_)
-            if account.logs() >= log.logs(life.lineage) && status.delivered.0 >= database.gap_end =>
+            if account.logs() >= log.logs(life.lineage)
+                && status.delivered.0 >= database.gap_end =>
         {
             database.stage = Stage::Complete
         }

@@ -40,7 +40,8 @@ type Core = Rc<[MachineId]>;
 struct Mark {
     sent_bytes: Vec<u64>,
     lives: usize,
-    loads: u64,
+    /// By machine.
+    loads: Vec<u64>,
 }
 
 pub fn check(world: &mut World) -> Checked {
@@ -196,6 +197,15 @@ fn unseat_leader(world: &mut World, core: &[MachineId]) -> Result<bool, Violatio
     faults::strike(world, fault, leader)
 }
 
+/// The snapshots that the hosts of each machine have loaded.
+fn loads(world: &World) -> Vec<u64> {
+    let mut loads = vec![0; world.machines.len()];
+    for life in &world.lives {
+        loads[life.machine] += life.status.snapshot.counters.loads;
+    }
+    loads
+}
+
 /// Runs until the last [`WINDOW_SECONDS`] were good enough.
 fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Checked {
     let mut window = VecDeque::new();
@@ -204,7 +214,7 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
             |world: &World| world.cx.shards.iter().map(|it| it.served_us).collect::<Vec<_>>();
         let before = served(world);
         let (sent_bytes, lives) = (world.network.sent_bytes.clone(), world.lives.len());
-        let start = Mark { sent_bytes, lives, loads: world.count(Count::Load) };
+        let start = Mark { sent_bytes, lives, loads: loads(world) };
         for _ in 0..4 {
             let reader = world.cx.random.pick(core);
             reads::start(world, reader);
@@ -307,6 +317,7 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
     let history = core.iter().map(|&it| totals[it]).max().unwrap_or(0);
     let repeated =
         4 * plan.limits.message_bytes.max(16 << 10) + plan.partitions as u64 * plan.part_bytes;
+    let loaded = loads(world);
     let allowed = |machine: MachineId| {
         let started = world.lives[start.lives..].iter().filter(|it| it.machine == machine);
         let empty_starts = started.filter(|it| it.seen.is_empty).count() as u64;
@@ -317,7 +328,7 @@ fn check_traffic(world: &World, core: &[MachineId], start: &Mark) -> Checked {
         let kept = plan.limits.message_bytes.min(plan.limits.log_memory_bytes as u64);
         let excess = plan.limits.window_min_bytes as u64 / kept;
         let copies = if has_credit { 3 } else { 3 + excess };
-        let rebuilds = empty_starts.max(world.count(Count::Load) - start.loads);
+        let rebuilds = empty_starts.max(loaded[machine] - start.loads[machine]);
         copies * usual + WINDOW_SECONDS as u64 * repeated + rebuilds * history
     };
     let flooded = (0..start.sent_bytes.len()).find(|&it| sent(it) > allowed(it));

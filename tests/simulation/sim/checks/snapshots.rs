@@ -103,7 +103,8 @@ pub(super) fn check_database(world: &mut World, id: LifeId) -> Checked {
     let tables = (0..world.cx.plan.partitions).map(|partition| ledger.delivered_table(partition));
     let (own, entry) =
         (tables.map(|table| table.excused).fold(Effect::NONE, Effect::then), life.status.delivered);
-    let (first, its) = *shard.clean.seen.entry((lineage, entry.0, adoption)).or_insert((life.machine, own));
+    let (first, its) =
+        *shard.clean.seen.entry((lineage, entry.0, adoption)).or_insert((life.machine, own));
     ensure(its == own, "clean databases are equal", || {
         format!("p{first} and p{} at entry {entry}", life.machine)
     })

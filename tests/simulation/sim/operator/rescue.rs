@@ -182,6 +182,7 @@ impl Rescue {
             let pause_us =
                 if self.dies_in_between { world.cx.random.scale(1_000, 500_000) } else { 500_000 };
             world.run_us(pause_us)?;
+            Self::upgrade_refused(world);
             // A leader learns within two election timeouts that its majority is gone.
             let is_majority_known =
                 blank_voters(world, SHARD, None).len() <= world.voters(SHARD).len() / 2;
@@ -211,6 +212,18 @@ impl Rescue {
         ensure(is_excused, "the operator's command takes effect", || {
             format!("{self:?}: {}", world.summary())
         })
+    }
+
+    /// The survivor may raise the level before it has admitted a process of an earlier release.
+    fn upgrade_refused(world: &mut World) {
+        let level = world.cx.shards[SHARD].level;
+        let is_refused = |it: &&Process| it.software.max_level < level && it.member.is_none();
+        let refused: Vec<_> =
+            world.running(SHARD).filter(is_refused).map(|it| it.machine).collect();
+        for machine in refused {
+            world.kill(machine, "it is upgraded");
+            world.start(machine);
+        }
     }
 
     /// The survivor has begun the next generation, or needs none because a majority is left.

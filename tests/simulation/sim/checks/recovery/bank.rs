@@ -130,7 +130,11 @@ pub fn have_gathered(world: &World) -> bool {
 /// shards do not move together.
 fn await_lasting_epoch(world: &mut World) -> Checked {
     let epoch = |world: &World| {
-        world.all_running().filter_map(|it| Some(it.status.cluster.as_ref()?.epoch)).max().unwrap_or(0)
+        world
+            .all_running()
+            .filter_map(|it| Some(it.status.cluster.as_ref()?.epoch))
+            .max()
+            .unwrap_or(0)
     };
     let first = epoch(world);
     loop {

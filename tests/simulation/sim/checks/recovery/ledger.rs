@@ -230,11 +230,14 @@ fn adopt_if_needed(world: &mut World) -> Checked {
         |world: &World| world.leader(SHARD).is_some_and(|it| it.status.snapshot.sources == 0);
     for id in world.members(SHARD) {
         if world.process(id).is_some_and(should_load) {
-            // Two voters survive the loss of neither.
-            if world.voters(SHARD).len() == 2 && world.machines[id].is_voter() {
+            // Two voters survive the loss of neither, so one of them can only keep its disk.
+            if world.voters(SHARD).len() != 2 || !world.machines[id].is_voter() {
+                world.wipe(id);
+            } else if world.cx.plan.is_durable() {
+                world.kill(id, "its database needs a restart");
+            } else {
                 return Ok(());
             }
-            world.wipe(id);
             operator::reinstall(world, id);
             world.await_within(CHECK, SETTLE_MS, |world| {
                 if has_no_source(world) {
