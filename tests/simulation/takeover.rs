@@ -1,9 +1,12 @@
 //! A voter counts only if it could take over, and leadership moves to where it works.
 
+use mako_raft::ids::ProcessId;
 use mako_raft::replica::Replica;
 use mako_raft::types::members::Verdict;
 
-use crate::script::{bank, gathered, process, refuse_next_log, seconds_served, serving, status};
+use crate::script::{
+    bank, compacted, gathered, process, refuse_next_log, seconds_served, serving, status,
+};
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{Checked, Violation};
@@ -11,7 +14,7 @@ use crate::sim::faults::hosts::submit_stray_log;
 use crate::sim::faults::links::{self, block, both_ways};
 use crate::sim::operator::status::{allows_stop, is_zero, problem};
 use crate::sim::operator::{adopt, prefer, request_snapshot};
-use crate::sim::plan::Feature::{Disks, Pause, Reload, Snapshots};
+use crate::sim::plan::Feature::{Disks, Pause, Reload, SmallLog, Snapshots};
 use crate::sim::plan::{Plan, Profile, Request};
 use crate::sim::run::run;
 use crate::sim::trace::Detail;
@@ -101,6 +104,19 @@ fn a_leader_that_recovers_during_its_transfer_does_not_start_its_host() -> Check
         world.run_ms(2_000)?;
         assert_eq!(status(&world, 0).snapshot.counters.loads, 1);
     }
+    Ok(())
+}
+
+#[test]
+fn a_new_setting_of_the_preferred_leader_takes_effect_after_compaction() -> Checked {
+    let plan = bank(0, &[Disks, SmallLog]);
+    let mut world = compacted(Plan { preferred: Some(ProcessId(0)), ..plan })?;
+    world.expect("every disk is compacted", |it| it.running(0).all(|it| it.holdings.start > 0))?;
+    world.cx.plan.preferred = Some(ProcessId(2));
+    (0..3).for_each(|it| world.kill(it, "it gets the new setting"));
+    (0..3).for_each(|it| world.start(it));
+    world.run_ms(5_000)?;
+    assert_eq!((world.executing(0), status(&world, 0).preferred), (Some(2), Some(ProcessId(2))));
     Ok(())
 }
 

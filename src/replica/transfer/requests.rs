@@ -14,6 +14,8 @@ const REPEAT_MS: u64 = 100;
 #[derive(Debug)]
 pub struct TransferRequests {
     preferred: Option<ProcessId>,
+    /// The preference in the configuration, which holds until a request is committed.
+    default: Option<ProcessId>,
     /// A request for any other process has no effect.
     voters: Vec<ProcessId>,
     seen: BTreeMap<(ProcessId, u64), u64>,
@@ -28,6 +30,7 @@ impl TransferRequests {
     pub fn new(preferred: Option<ProcessId>, voters: Vec<ProcessId>) -> Self {
         Self {
             preferred,
+            default: preferred,
             voters,
             seen: BTreeMap::new(),
             pending: None,
@@ -45,6 +48,7 @@ impl TransferRequests {
     /// The configured preference now means `process`. A committed request still takes precedence,
     /// unless it names a process that is gone.
     pub fn set_default(&mut self, process: ProcessId) {
+        self.default = Some(process);
         if self.seen.is_empty() || self.preferred.is_some_and(|it| !self.voters.contains(&it)) {
             self.preferred = Some(process);
         }
@@ -75,7 +79,8 @@ impl TransferRequests {
 
     /// Continues from a log start. A pending request that it covers is not repeated.
     pub fn restart(&mut self, start: &LogStart) {
-        self.preferred = start.preferred;
+        // Without a request it has only the setting of its writer, which may have been changed since.
+        self.preferred = if start.wishes.is_empty() { self.default } else { start.preferred };
         self.seen = start
             .wishes
             .iter()
