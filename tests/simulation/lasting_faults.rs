@@ -51,6 +51,24 @@ fn the_only_source_saves_although_it_never_catches_up() -> Checked {
 }
 
 #[test]
+fn the_only_source_is_asked_again_as_soon_as_its_snapshots_can_arrive() -> Checked {
+    let mut world = serving(Plan { part_bytes: 4_000, ..Plan::fixed(0, &[Snapshots]) })?;
+    world.machines[2].defects.saves_fail = true;
+    world.for_good(|it| fail(it, vec![(1, 0)], Loss::LargeFrames, (1, 1), None))?;
+    assert!(operator::request_snapshot(&mut world, 0)?);
+    world.run_ms(12_000)?;
+    world.kill(2, "crash");
+    world.run_ms(25_000)?;
+    assert!(status(&world, 0).snapshot.stored.is_none());
+    world.repair_all();
+    world.run_ms(1_000)?;
+    operator::request_snapshot(&mut world, 0)?;
+    world.await_within("the snapshot arrives", 15_000, |it| {
+        status(it, 0).snapshot.stored.map(drop).ok_or_else(|| it.summary())
+    })
+}
+
+#[test]
 fn a_leader_whose_disk_hangs_gives_way_although_it_reaches_only_one_follower() -> Checked {
     let mut world = compacted(bank(0, &[Disks, SmallLog]))?;
     block(&mut world, &both_ways(&[0], &[2]));

@@ -5,7 +5,7 @@ use crate::replica::host::Database;
 use crate::types::snapshot::{Advert, DatabaseState, Epoch, OnStepDown, SnapshotId};
 
 use super::context::View;
-use super::sources::{can_provide, can_save, Sources};
+use super::sources::{can_provide, can_save, can_save_reliably, Sources};
 
 /// The rate at which entries arrive from a peer in another region.
 const FETCHED_BYTES_PER_MS: u64 = 64_000;
@@ -106,10 +106,8 @@ impl Recovery {
         // An advert does not say where a Raft log ends, so the last database is never given up for a
         // peer's entries. A peer that does have them all can load the snapshot itself, and then save.
         // Nor is any other while a new snapshot can be saved, because that peer may fail.
-        let can_wait = || {
-            let is_saver = |its: &Advert| can_save(its) && !its.has_failed_save;
-            !view.is_durable && sources.reliable().any(|(_, its)| is_saver(its))
-        };
+        let can_wait =
+            || !view.is_durable && sources.reliable().any(|(_, its)| can_save_reliably(its));
         if !view.has_gap && (view.is_only_candidate || can_wait()) {
             available = available.max(view.entries_after);
         }

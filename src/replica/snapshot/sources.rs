@@ -59,6 +59,11 @@ pub fn can_save(advert: &Advert) -> bool {
         || advert.database == DatabaseState::Clean && advert.ability != SaveAbility::Unable
 }
 
+/// Whether it can save, and its last attempt has not failed.
+pub fn can_save_reliably(advert: &Advert) -> bool {
+    can_save(advert) && !advert.has_failed_save
+}
+
 /// Whether the replica has such a database, even if its saves fail at present.
 pub fn may_save(advert: &Advert) -> bool {
     can_save(advert) || advert.database == DatabaseState::Clean && advert.has_failed_save

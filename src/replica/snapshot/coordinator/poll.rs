@@ -11,7 +11,7 @@ use crate::replica::snapshot::context::{Action, View};
 use crate::replica::snapshot::restart::Choice;
 use crate::replica::snapshot::saver::Basis;
 use crate::replica::snapshot::scheduler::Shard;
-use crate::replica::snapshot::sources::can_save;
+use crate::replica::snapshot::sources::{can_save, can_save_reliably};
 use crate::replica::snapshot::status;
 use crate::replica::snapshot::transfer::entry_fetcher::EntryFetcher;
 use crate::replica::timing::backoff::Cost;
@@ -327,7 +327,7 @@ impl Snapshots {
         let newest_elsewhere = self.sources.snapshots().map(|id| id.index).max();
         // If the only source lags for good, its snapshots still let the others compact.
         let is_newest = Some(view.applied) > newest_elsewhere.max(self.catalog.index());
-        if is_newest && !self.sources.any(can_save) {
+        if is_newest && !self.sources.any(can_save_reliably) {
             self.saver.lower_target(view);
         }
         self.saver.poll(newest_elsewhere, view, &mut self.out);

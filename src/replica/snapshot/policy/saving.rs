@@ -167,6 +167,13 @@ impl Policy<'_> {
     ) -> (Vec<(ProcessId, Advert)>, Vec<Need>) {
         let own = self.advert(view);
         let silent = self.receiver.silent_sources(view);
+        // Their fault may have ended, so they are passed over only in favour of another replica.
+        let has_substitute = own.ability != SaveAbility::Unable
+            || self
+                .sources
+                .for_scheduling(silent, view)
+                .any(|it| it.1.ability != SaveAbility::Unable);
+        let silent = if has_substitute { silent } else { &[] };
         let adverts: Vec<_> =
             self.sources.for_scheduling(silent, view).chain([(view.me, own)]).collect();
         let needs = match view.leader {
