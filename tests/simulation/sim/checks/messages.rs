@@ -112,8 +112,10 @@ fn check_raft_message(life: &Process, receiver: Option<&Process>, message: &Mess
         return Ok(());
     };
     let has_database = receiver.account().logs() > 0 && !receiver.replica.status().is_witness;
+    // A member ignores the log start of a leader that was deposed.
+    let is_obeyed = receiver.account().term <= message.term;
     ensure(
-        !(has_database && life.replica.status().is_witness),
+        !(has_database && is_obeyed && life.replica.status().is_witness),
         "a witness that leads throws no database away",
         || format!("p{}, a witness, to p{}", life.machine, receiver.machine),
     )
