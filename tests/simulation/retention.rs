@@ -43,6 +43,18 @@ fn the_last_other_database_is_given_up_if_no_entry_reaches_it() -> Checked {
 }
 
 #[test]
+fn the_last_other_database_is_kept_if_the_leaders_own_path_fails_while_the_log_is_full() -> Checked
+{
+    let mut world = beside_a_witness()?;
+    (world.cx.plan.load.gap_us, world.cx.plan.load.log_bytes) = (40_000, 4_000);
+    world.for_good(|it| fail(it, vec![(0, 1)], Loss::LargeFrames, (1, 1), None))?;
+    world.run_ms(5_000)?;
+    assert_eq!(status(&world, 0).waits_for, WaitsFor::NeededMember);
+    world.for_good(|it| fail(it, vec![(0, 2)], Loss::LargeFrames, (1, 1), None))?;
+    world.expect("the other database leads", |it| it.executing(0) == Some(1))
+}
+
+#[test]
 fn a_starved_database_of_an_earlier_release_is_given_up_too() -> Checked {
     let mut plan = Plan { features: Plan::fixed(0, &[SmallLog]).features, ..bank(0, &[]) };
     (plan.limits.log_memory_bytes, plan.timing.absent_ms) = (32 << 10, 2_000);

@@ -33,7 +33,8 @@ impl Usage {
         self.bytes() >= self.limit
     }
 
-    /// A leadership transfer, and the appends in flight to a follower, may exceed the bound by a half.
+    /// A leadership transfer, a leader's test of its links, and the appends in flight to a follower
+    /// may exceed the bound by a half.
     pub fn has_reserve(self) -> bool {
         self.bytes() < self.limit + self.limit / 2
     }

@@ -51,6 +51,7 @@ pub struct Retention {
     holding: Option<Holding>,
     /// When each member was last given up.
     abandoned: BTreeMap<MemberId, Time>,
+    is_probing: bool,
 }
 
 /// The member that keeps the log from being cut.
@@ -116,7 +117,22 @@ impl Retention {
 
     /// How long a former leader was held up does not count.
     pub fn begin_leadership(&mut self) {
-        self.holding = None;
+        (self.holding, self.is_probing) = (None, false);
+    }
+
+    /// The leader may propose into its reserve of memory, to find out whether its own links work.
+    pub fn is_probing(&self) -> bool {
+        self.is_probing
+    }
+
+    /// The last database beside the leader's counts as starved only once new entries have reached a majority
+    /// without it (`has_proof`). Otherwise the fault may be the leader's, which would then need that successor.
+    pub fn probe(&mut self, others: &mut [Standpoint], has_proof: bool) {
+        let has_successor = others.iter().any(|other| other.could_lead && !other.is_starved);
+        self.is_probing = false;
+        for other in others.iter_mut().filter(|other| !has_proof && !has_successor && other.is_starved && !other.is_dispensable) {
+            (other.is_starved, self.is_probing) = (false, true);
+        }
     }
 
     /// The leader's view. `gone`: through here the log is cut already; how far it may be cut says nothing of that, since a new

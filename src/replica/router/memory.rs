@@ -40,6 +40,9 @@ impl Replica {
         let is_full = is_full && !followers.impediments.has(Impediment::SlowCallback);
         let mut others = followers.standpoints();
         let rule = Rule::of(node, &mut others, &followers.view);
+        let has_committed_reserve = !self.dispatcher.memory(Some(node)).has_reserve()
+            && node.commit_index() == node.last_index();
+        self.retention.probe(&mut others, is_on_disk || has_committed_reserve);
         let (own, now) = (self.dispatcher.held_index(), self.now());
         let abandoned = self.retention.decide(own, &others, gone, is_full, rule, now);
         // With the log on disk, that member loses nothing.

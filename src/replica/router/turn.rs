@@ -141,7 +141,8 @@ impl Replica {
         let is_draining = || {
             self.transfer.is_active() || self.host.is_stopping(self.incarnation.is_shutting_down)
         };
-        let has_space = !memory.is_full() || is_draining() && memory.has_reserve();
+        let may_use_reserve = || is_draining() || self.retention.is_probing();
+        let has_space = !memory.is_full() || may_use_reserve() && memory.has_reserve();
         node.is_leader()
             && has_space
             && leading.pacing.allows(node.last_index(), |learner| node.matched(learner))
