@@ -40,6 +40,8 @@ pub struct Holdings {
     /// How far its Raft log reached while its leader could take it to hold such entries.
     backlog_end: u64,
     droppable: u64,
+    /// Without a disk: the first entry of its Raft log when it last followed.
+    first_as_follower: u64,
     /// Since when each peer has been heard without a long pause, and when last.
     heard: BTreeMap<ProcessId, (u64, u64)>,
     /// By member: its last acknowledgement that has arrived here, and since when.
@@ -157,6 +159,9 @@ pub(super) fn check(world: &mut World, id: LifeId) -> Checked {
     }
     if holdings.backlog_us.is_some_and(|at| now - at < HEARD_US) {
         holdings.backlog_end = holdings.through(status);
+    }
+    if status.role_kind != Role::Leader && !world.machines[life.machine].has_disk {
+        holdings.first_as_follower = status.first_in_memory.0;
     }
     let dropped = std::mem::replace(&mut holdings.droppable, status.droppable.0);
     let becomes_witness =
@@ -294,7 +299,12 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
         .collect();
     let is_cut = |(process, has): &(ProcessId, u64)| {
         let speaks = |&(since, last): &(u64, u64)| now - last < HEARD_US && now - since > HEARD_US;
-        leader.holdings.heard.get(process).is_some_and(speaks) && (before..after).contains(has)
+        // A follower without a disk cannot keep all that a leader with one keeps for a slow member.
+        let was_gone =
+            world.cx.plan.has(Feature::MixedDisks) && has + 1 < leader.holdings.first_as_follower;
+        leader.holdings.heard.get(process).is_some_and(speaks)
+            && (before..after).contains(has)
+            && !was_gone
     };
     let holds = databases.len() > 2 || !databases.iter().any(is_cut);
     ensure(holds, "the last database beside the leader's is waited for", || {
