@@ -20,6 +20,8 @@ pub struct Histories {
     /// snapshot may have come from there.
     peers: BTreeMap<ProcessId, TermTable>,
     contradictions: BTreeMap<ProcessId, LogIndex>,
+    /// The terms that this incarnation has begun as leader, and that are not committed.
+    own_terms: Vec<TermStart>,
 }
 
 impl Histories {
@@ -53,8 +55,20 @@ impl Histories {
             || committed.excludes_entry(entry).is_some()
     }
 
-    /// The first entry of a term has been committed.
-    pub fn term_began(&mut self, start: TermStart) {
+    /// This incarnation has been elected, and has appended the first entry of its term.
+    pub fn elected(&mut self, start: TermStart) {
+        self.own_terms.push(start);
+    }
+
+    /// The first entry of a term has been committed. If this incarnation has appended it, the term is
+    /// its own even under another leader, whose history may have the same term at the same index.
+    pub fn term_committed(&mut self, term: Term, first: LogIndex) {
+        let own = self.own_terms.iter().find(|it| (it.term, it.first) == (term, first)).copied();
+        self.own_terms.retain(|it| it.term > term);
+        self.term_began(own.unwrap_or(TermStart { term, first, leader: 0 }));
+    }
+
+    fn term_began(&mut self, start: TermStart) {
         let terms = &mut self.record.terms;
         let adds_nothing = |it: &TermStart| {
             (it.term, it.first) == (start.term, start.first)
@@ -137,6 +151,23 @@ impl Histories {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_term_belongs_to_this_incarnation_only_at_the_index_where_it_began_it() {
+        let mut histories = Histories::default();
+        for term in [4, 6] {
+            histories.elected(TermStart {
+                term: Term(term),
+                first: LogIndex(10 * term),
+                leader: 7,
+            });
+        }
+        for (term, first) in [(4, 40), (5, 50), (6, 61)] {
+            histories.term_committed(Term(term), LogIndex(first));
+        }
+        let leaders: Vec<_> = histories.record.terms.iter().map(|it| it.leader).collect();
+        assert_eq!(leaders, [7, 0, 0]);
+    }
 
     #[test]
     fn the_latest_terms_are_kept_and_a_replay_changes_nothing() {

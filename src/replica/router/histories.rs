@@ -7,7 +7,6 @@ use super::Replica;
 use crate::ids::{LogIndex, ProcessId, Term};
 use crate::replica::message::Standing;
 use crate::replica::output::{Event, Severity};
-use crate::types::lineage::history::TermStart;
 
 impl Replica {
     /// Called before each committed entry is applied. Returns whether it begins a term.
@@ -15,9 +14,12 @@ impl Replica {
         let (term, first) = (Term(entry.term), LogIndex(entry.index));
         let is_new = term != self.dispatcher.head().last_applied().1;
         if is_new {
-            let is_own = self.node().is_some_and(|node| node.is_leader() && node.term() == term);
-            let leader = if is_own { self.config.run.tag() } else { 0 };
-            self.histories.term_began(TermStart { term, first, leader });
+            debug_assert!(
+                self.node().is_none_or(|it| !it.is_leader() || it.term() != term)
+                    || self.leading.as_ref().is_some_and(|it| it.first_index() == first),
+                "the election was not observed before its first entry"
+            );
+            self.histories.term_committed(term, first);
         }
         is_new
     }

@@ -14,6 +14,7 @@ use crate::replica::output::Severity;
 use crate::replica::phase::Phase;
 use crate::replica::timing::round_trips;
 use crate::replica::transfer::{self, Action, Applied, Target};
+use crate::types::lineage::history::TermStart;
 
 impl Replica {
     // The host's requests.
@@ -68,7 +69,10 @@ impl Replica {
                     if let Some(cluster) = self.cluster.as_mut().filter(|_| !is_announced) {
                         cluster.follow();
                     }
-                    Leading::new(node, self.dispatcher.processed_index(), now)
+                    let leading = Leading::new(node, self.dispatcher.processed_index(), now);
+                    let (first, leader) = (leading.first_index(), self.config.run.tag());
+                    self.histories.elected(TermStart { term: node.term(), first, leader });
+                    leading
                 });
                 RaftView::Leading { since: leading.first_index() }
             }
