@@ -23,6 +23,10 @@ pub const SETTLE_MS: u64 = 1_000;
 /// The longest rest between two saves for compaction, in which a leadership transfer can start.
 const REST_MS_MAX: u64 = 2_000;
 
+fn answer_ms(view: &View) -> u64 {
+    ANSWER_MS + 2 * view.round_trip_ms
+}
+
 /// What the scheduler knows about the shard.
 pub struct Shard<'a> {
     /// The adverts of the connected replicas, including this one.
@@ -47,6 +51,8 @@ pub struct Scheduler {
     relaxed_wait_ms: u64,
     is_alone: bool,
     requested: BTreeMap<ProcessId, Time>,
+    /// The replica whose advert does not show the requested save yet, and since when.
+    unanswered: Option<(ProcessId, Time)>,
     /// The last progress of each busy replica, and when it was first seen.
     busy: BTreeMap<ProcessId, (Work, Time)>,
     /// The last time that a replica was saving or replaying.
@@ -65,6 +71,7 @@ impl Scheduler {
             relaxed_wait_ms: timing.absent_ms.max(SETTLE_MS),
             is_alone,
             requested: BTreeMap::new(),
+            unanswered: None,
             busy: BTreeMap::new(),
             last_work: Time(0),
             rebuilding_since: None,
@@ -74,6 +81,11 @@ impl Scheduler {
 
     pub fn set_alone(&mut self, is_alone: bool) {
         self.is_alone = is_alone;
+    }
+
+    /// Whether `process` has been asked to save so recently that its advert cannot show that yet.
+    pub fn awaits_answer(&self, process: ProcessId, view: &View) -> bool {
+        self.unanswered.is_some_and(|(it, at)| it == process && view.ms_since(at) < answer_ms(view))
     }
 
     /// Returns the replica that should save now, and the ability that it must still have.
@@ -101,7 +113,6 @@ impl Scheduler {
         let longest_save_ms = adverts().map(|advert| advert.last_save_ms).max().unwrap_or(0);
         let patience_ms = STALLED_SAVE_MS.max(longest_save_ms.saturating_mul(2));
         let is_recent = |since: Time, limit_ms: u64| view.ms_since(since) < limit_ms;
-        let answer_ms = ANSWER_MS + 2 * view.round_trip_ms;
         // Compaction also waits for the replay, so that one follower is always ready to lead.
         // Not for a long rebuild, or the next one would begin with an even older snapshot.
         let is_rebuild_long = self.rebuilding_since.is_some_and(|at| !is_recent(at, patience_ms));
@@ -115,7 +126,7 @@ impl Scheduler {
             return None;
         }
         // A request that starts no save, as when the level must rise first, does not restart the wait.
-        if self.requested.values().any(|&at| is_recent(at, answer_ms)) {
+        if self.requested.values().any(|&at| is_recent(at, answer_ms(view))) {
             self.starved_since = self.starved_since.or(was_starved_since);
             return None;
         }
@@ -160,6 +171,7 @@ impl Scheduler {
                 self.busy.insert(*process, unchanged.copied().unwrap_or((work, view.now)));
             }
         }
+        self.unanswered.take_if(|(process, _)| self.busy.contains_key(process));
         let work = || self.busy.values().map(|(work, _)| work);
         let is_rebuilding = work().any(|it| it.is_rebuild) && work().all(|it| it.save.is_none());
         self.rebuilding_since = self.rebuilding_since.or(Some(view.now)).filter(|_| is_rebuilding);
@@ -177,6 +189,9 @@ impl Scheduler {
             .map(|&(process, _)| process)
             .min_by_key(|process| (Some(*process) == view.leader, self.requested.get(process)))?;
         self.requested.insert(process, view.now);
+        // Requests that it keeps ignoring must not hold up a leadership transfer for ever.
+        self.unanswered =
+            self.unanswered.filter(|it| it.0 == process).or(Some((process, view.now)));
         Some((process, ability))
     }
 }

@@ -103,6 +103,7 @@ impl Snapshots {
             level2: &self.level2,
             pause: host.pause(),
             saver: &self.saver,
+            scheduler: &self.scheduler,
             sender: &self.sender,
             receiver: &self.receiver,
             recovery: &self.recovery,

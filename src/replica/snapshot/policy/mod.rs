@@ -23,6 +23,7 @@ use super::recovery::Recovery;
 use super::request::Request;
 use super::restart::Restart;
 use super::saver::Saver;
+use super::scheduler::Scheduler;
 use super::sources::{can_save, Sources};
 use super::transfer::level2::Level2Peers;
 use super::transfer::receiver::Receiver;
@@ -40,6 +41,7 @@ pub struct Policy<'a> {
     pub level2: &'a Level2Peers,
     pub pause: &'a Pause,
     pub saver: &'a Saver,
+    pub scheduler: &'a Scheduler,
     pub sender: &'a Sender,
     pub receiver: &'a Receiver,
     pub recovery: &'a Recovery,
@@ -177,8 +179,9 @@ impl Policy<'_> {
     pub fn is_successor_ready(&self, to: ProcessId, view: &View) -> bool {
         // The replicas of a shard run the same host.
         let blocks = self.database.save_mode() == SaveMode::Blocking;
-        let is_behind =
-            |advert: &Advert| advert.holds_backlog() || blocks && advert.saving.is_some();
+        let is_saving =
+            |advert: &Advert| advert.saving.is_some() || self.scheduler.awaits_answer(to, view);
+        let is_behind = |advert: &Advert| advert.holds_backlog() || blocks && is_saving(advert);
         // Its save would wait for this leader to end the open log, which only a new term discards.
         let waits_in_vain = view.is_stuck_within_log
             && self
