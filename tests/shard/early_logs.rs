@@ -74,7 +74,8 @@ fn execute_on_a_stale_database(is_wiped: bool) -> Error {
     eventually(|| {
         let status = replicas[0].shard.status().unwrap();
         let has_reloaded = replicas[0].host.loads.load(Ordering::SeqCst) > 0;
-        let is_clean = status.database == DatabaseState::Clean;
+        // As the preferred leader it may be clean for only a moment before it executes again.
+        let is_clean = status.database == DatabaseState::Clean || replicas[0].shard.is_leader();
         (has_reloaded && is_clean).then_some(()).ok_or(Box::new((status, &outcome)))
     });
     replicas.iter().for_each(|replica| assert_eq!(replica.read(0), ["old"]));

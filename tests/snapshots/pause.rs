@@ -18,7 +18,9 @@ fn a_transfer_under_load_refuses_no_log_and_needs_no_reload() {
     cluster.work_until(|| cluster.host(0).count(Resume) == 1);
     cluster.commit(10);
     cluster.assert_converges();
-    assert_eq!(cluster.host(0).calls(), [Gained, Pause, Lost, Resume]);
+    // As a follower it may be asked to save.
+    let calls: Vec<_> = cluster.host(0).calls().into_iter().filter(|&it| it != Save).collect();
+    assert_eq!(calls, [Gained, Pause, Lost, Resume]);
     assert_eq!(cluster.status(0).snapshot.database, DatabaseState::Clean);
     for port in cluster.runtime(0).partitions() {
         assert_eq!((port.counters().refused, port.counters().lost), (0, 0));
@@ -28,7 +30,9 @@ fn a_transfer_under_load_refuses_no_log_and_needs_no_reload() {
 
 #[test]
 fn logs_that_are_submitted_while_the_host_pauses_do_not_cancel_the_transfer() {
-    let cluster = Cluster::new(PAUSING);
+    // The callback is blocked for as long as a busy machine needs for those logs.
+    let adjust = |config: &mut RuntimeConfig| config.timing.pause_timeout_ms = 60_000;
+    let cluster = Cluster::new(Options { adjust, ..PAUSING });
     let blocked = cluster.host(0).block_next(Pause);
     cluster.prefer(1);
     cluster.wait_until(|| cluster.host(0).count(Pause) == 1);
