@@ -85,6 +85,22 @@ pub fn change_of_region(seed: u64) -> Checked {
 }
 
 #[test]
+fn a_move_waits_for_the_next_pause_if_one_was_late() -> Checked {
+    for seed in 0..4 {
+        let mut world = gathered(seed, &[])?;
+        let epoch = |world: &World| status(world, 0).cluster.map_or(0, |it| it.epoch);
+        let before = epoch(&world);
+        world.with(0, |threads, _| threads.host.bank_mut().unwrap().stops_late = true);
+        operator::prefer(&mut world, 0, Some(1));
+        world.run_ms(12_000)?;
+        assert!(have_gathered(&world) && world.executing(0) == Some(1), "seed {seed}");
+        // The other shard has moved first, and its seal cannot be withdrawn.
+        assert!(epoch(&world) <= before + 2, "seed {seed}: {before}, then {}", epoch(&world));
+    }
+    Ok(())
+}
+
+#[test]
 fn a_leader_saves_only_what_every_shard_keeps() -> Checked {
     (0..4).try_for_each(save_ahead_of_another_shard)
 }

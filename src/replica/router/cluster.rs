@@ -172,9 +172,19 @@ impl Replica {
     pub(super) fn wants_planned_seal(&self) -> bool {
         let hands_over = || {
             let is_ready = |to| self.policy().is_successor_ready(to, &self.snapshot_view());
-            self.cluster_epoch().is_some() && self.snapshots.successor().is_some_and(is_ready)
+            self.cluster_epoch().is_some()
+                && self.snapshots.successor().is_some_and(is_ready)
+                && (!self.host.pause().has_timed_out(self.clock.moment()) || self.must_move())
         };
         self.cluster.as_deref().is_some_and(|it| it.wants_planned_end() || hands_over())
+    }
+
+    /// Leadership moves even after an epoch that has ended without a pause. A leader that merely
+    /// gathers would open the next epoch, and end that one too.
+    fn must_move(&self) -> bool {
+        let impediments = self.impediments();
+        self.relocation.pending().is_some()
+            || impediments.reason_to_yield().or(impediments.reason_to_resign()).is_some()
     }
 
     // Each turn.
@@ -229,11 +239,9 @@ impl Replica {
         if self.transfer.is_active() || self.host.takeover().is_none() {
             return;
         }
-        let impediments = self.impediments();
         // A process that shuts down opens at once, because its clients wait for the cut.
-        let should_hand_over = !self.incarnation.is_shutting_down
-            && (self.preferred().is_some()
-                || impediments.reason_to_yield().or(impediments.reason_to_resign()).is_some());
+        let should_hand_over =
+            !self.incarnation.is_shutting_down && (self.preferred().is_some() || self.must_move());
         let wait_ms = HANDOVER_TIMEOUTS * self.election_timeout.ms();
         let due = |it: &mut Cluster, view: &View| it.due_opening(view, wait_ms, should_hand_over);
         if let Some(entry) = self.with_cluster(due).flatten() {

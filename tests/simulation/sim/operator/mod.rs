@@ -97,14 +97,7 @@ fn tend(world: &mut World, number: usize) {
                     && (shard.is_moving || !members::is_settled(world, number))
                     && !loses_early_logs_at_each_start(world, life)
             }
-            // A sole voter that has no snapshot yet still has its whole Raft log.
-            None => {
-                !world.cx.plan.has(Feature::Snapshots)
-                    || world.is_calm
-                        && world.cx.plan.is_durable()
-                        && world.members(number).len() == 1
-                        && life.status.snapshot.stored.is_none()
-            }
+            None => !world.cx.plan.has(Feature::Snapshots) || needs_replay(world, number),
         };
         let is_diverged = life.status.snapshot.database == DatabaseState::Diverged && is_needed;
         let blank = || tolerance::blank_voters(world, number, Some(life.id)).len();
@@ -116,6 +109,15 @@ fn tend(world: &mut World, number: usize) {
             world.start(machine);
         }
     }
+}
+
+/// Every database has diverged before the first snapshot, so the disks still have the whole Raft log.
+fn needs_replay(world: &World, shard: usize) -> bool {
+    let has_no_source = |it: &Process| {
+        it.status.snapshot.database == DatabaseState::Diverged
+            && it.status.snapshot.stored.is_none()
+    };
+    world.is_calm && world.cx.plan.is_durable() && world.running(shard).all(has_no_source)
 }
 
 /// The host executes from its start, and cannot lead before it has caught up.
