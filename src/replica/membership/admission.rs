@@ -87,7 +87,17 @@ impl Admission {
     pub fn is_level_due(&self, leader: &Leader, will_compact_disk: bool) -> bool {
         let log = leader.node.log();
         let is_half_full = log.bytes() >= leader.view.config.limits.log_memory_bytes / 2;
-        let compacts_soon = if log.has_older() { will_compact_disk } else { is_half_full };
+        // A member without a disk may lead next, with only what this leader has in memory.
+        let lacks_disk =
+            |(_, peer): (ProcessId, &Peer)| peer.observations().is_some_and(|it| !it.has_disk);
+        let compacts_soon = match log.has_older() {
+            true => {
+                will_compact_disk
+                    || (is_half_full || log.first_in_memory() > 1)
+                        && leader.view.peers.connected().any(lacks_disk)
+            }
+            false => is_half_full,
+        };
         let is_needed = !log.reaches_back_to_the_start() || compacts_soon;
         is_needed && !self.has_raised_level && leader.view.can_raise_the_level(leader.node)
     }
