@@ -3,9 +3,10 @@
 use mako_raft::ids::{Level, ProcessId};
 use mako_raft::replica::output::{Status, WaitsFor};
 
-use crate::script::{bank, compacted, process, seconds_served, serving, status};
+use crate::script::{bank, compacted, process, seconds_served, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
-use crate::sim::faults::links::{around, block, both_ways, disconnect, fail};
+use crate::sim::coverage::Count;
+use crate::sim::faults::links::{around, block, both_ways, disconnect, fail, unblock};
 use crate::sim::operator;
 use crate::sim::plan::Feature::{Disks, MixedDisks, SmallLog, Snapshots};
 use crate::sim::plan::Plan;
@@ -52,6 +53,26 @@ fn the_last_other_database_is_kept_if_the_leaders_own_path_fails_while_the_log_i
     assert_eq!(status(&world, 0).waits_for, WaitsFor::NeededMember);
     world.for_good(|it| fail(it, vec![(0, 2)], Loss::LargeFrames, (1, 1), None))?;
     world.expect("the other database leads", |it| it.executing(0) == Some(1))
+}
+
+#[test]
+fn a_member_that_stops_the_shard_again_and_again_is_given_up() -> Checked {
+    let mut world = compacted(bank(0, &[SmallLog]))?;
+    (world.cx.plan.load.gap_us, world.cx.plan.load.log_bytes) = (10_000, 4_000);
+    let mut waits = 0;
+    while world.count(Count::Load) == 0 {
+        assert!(waits < 10, "the shard has waited {waits} times");
+        world.with(2, |threads, _| threads.applier.set_blocked(0, true));
+        step_until(&mut world, 1_000, |it| {
+            status(it, 0).waits_for == WaitsFor::SlowMember || status(it, 2).is_witness
+        });
+        world.run_ms(600)?;
+        world.with(2, |threads, _| threads.applier.set_blocked(0, false));
+        world.run_ms(500)?;
+        waits += 1;
+    }
+    assert!(waits > 1, "one wait is shorter than raft.slow_member_ms");
+    Ok(())
 }
 
 #[test]
@@ -197,11 +218,34 @@ fn a_leader_whose_callback_hangs_gives_up_no_slow_member() -> Checked {
 }
 
 #[test]
+fn a_follower_without_a_disk_can_succeed_a_leader_that_kept_entries_for_an_absent_member() -> Checked
+{
+    let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
+    (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 1_000);
+    (plan.timing.absent_ms, plan.load.gap_us) = (1_000, 40_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..3 {
+        world.machines[machine].has_disk = machine == 0;
+        world.start(machine);
+    }
+    world.expect("all vote", |it| it.is_serving() && process(it, 2).votes())?;
+    let paths = around(&world, &[2]);
+    block(&mut world, &paths);
+    world.run_ms(10_000)?;
+    world.kill(0, "crash");
+    unblock(&mut world, &paths);
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 5)?, 5);
+    Ok(())
+}
+
+#[test]
 fn a_follower_without_a_disk_keeps_a_bounded_log_at_level_0() -> Checked {
     let mut plan = Plan::fixed(0, &[Disks, MixedDisks, SmallLog]);
     (plan.limits.log_memory_bytes, plan.load.log_bytes) = (32 << 10, 1_000);
     (plan.timing.absent_ms, plan.load.gap_us) = (20_000, 40_000);
     let mut world = World::new(plan, Detail::Nothing);
+    world.machines[2].software.max_level = Level(0);
     for machine in 0..3 {
         world.machines[machine].has_disk = machine == 0;
         world.start(machine);

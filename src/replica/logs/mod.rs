@@ -7,7 +7,8 @@
 //! - `backlog.rs`: the entries that wait for a save or a load
 //! - `replay_floor.rs`: the timestamp up to which the host has applied everything
 //! - `history.rs`: evicts old entries from memory, and reads them again
-//! - `memory.rs`, `retention.rs`, `refused.rs`: how much of the Raft log stays in memory, and for whom
+//! - `memory.rs`, `retention.rs`, `stalls.rs`, `refused.rs`: how much of the Raft log stays in memory,
+//!   and for whom
 //! - `trimming.rs`: what may leave memory before the limit is reached
 //!
 //! # Design
@@ -28,6 +29,7 @@ pub(super) mod outbox;
 pub(super) mod refused;
 mod replay_floor;
 pub(super) mod retention;
+mod stalls;
 pub(super) mod streams;
 #[cfg(test)]
 mod tests;

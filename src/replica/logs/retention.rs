@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use super::stalls::Stalls;
 use crate::ids::{Level, LogIndex, MemberId, Time};
 use crate::replica::membership::View;
 use crate::replica::node::Node;
@@ -51,6 +52,7 @@ pub struct Retention {
     holding: Option<Holding>,
     /// When each member was last given up.
     abandoned: BTreeMap<MemberId, Time>,
+    stalls: Stalls,
     is_probing: bool,
 }
 
@@ -117,7 +119,7 @@ impl Retention {
 
     /// How long a former leader was held up does not count.
     pub fn begin_leadership(&mut self) {
-        (self.holding, self.is_probing) = (None, false);
+        (self.holding, self.stalls, self.is_probing) = (None, Stalls::default(), false);
     }
 
     /// The leader may propose into its reserve of memory, to find out whether its own links work.
@@ -162,6 +164,7 @@ impl Retention {
         let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
+        let has_stalled = self.stalls.observe(slowest.filter(|_| is_full).map(|it| (it.member, it.has)), rule.patience_ms, now);
         let Some(slowest) = slowest else {
             self.droppable = self.droppable.max(own_delivered);
             self.holding = None;
@@ -186,7 +189,7 @@ impl Retention {
         self.holding =
             Some(Holding { member: slowest.member, is_needed: without_it.is_none(), full_since });
         let is_overdue =
-            full_since.is_some_and(|(since, _)| now.millis_since(since) >= rule.patience_ms);
+            has_stalled || full_since.is_some_and(|(since, _)| now.millis_since(since) >= rule.patience_ms);
         self.abandoned.retain(|_, at| now.millis_since(*at) < rule.patience_ms.saturating_mul(RELAPSE_PATIENCES));
         let has_relapsed = is_full && slowest.has_stopped && self.abandoned.contains_key(&slowest.member);
         // Otherwise the wait of the former leader would be repeated, and lengthen the failover.
