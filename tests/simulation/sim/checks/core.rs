@@ -232,8 +232,11 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
             window.pop_front();
         }
     }
-    let is_impossible =
-        |shard| has_blocked_last_spare(world, core, shard) || has_lost_database(world, core, shard);
+    let is_impossible = |shard| {
+        has_blocked_last_spare(world, core, shard)
+            || has_lost_database(world, core, shard)
+            || has_only_right_database_hung(world, core, shard)
+    };
     if world.shards().any(is_impossible) {
         return Ok(());
     }
@@ -278,6 +281,17 @@ fn has_lost_database(world: &World, core: &[MachineId], shard: usize) -> bool {
     };
     let mut clean = inside.into_iter().filter(|it| is_clean(world, it.machine)).peekable();
     !world.cx.plan.is_durable() && clean.peek().is_some() && clean.all(|it| is_given_up(&it))
+}
+
+/// A host that saves only committed state counts as clean after it has lost logs, but it would execute
+/// on top of them. A leader whose callback hangs therefore does not give way to it.
+fn has_only_right_database_hung(world: &World, core: &[MachineId], shard: usize) -> bool {
+    let is_hung = |it: &Process| !core.contains(&it.machine) && it.applier.is_blocked();
+    let mut clean =
+        world.running(shard).filter(|it| core.contains(&it.machine) && is_clean(world, it.machine));
+    world.leader(shard).is_some_and(is_hung)
+        && clean.clone().next().is_some()
+        && clean.all(|it| it.status.lost_accepted)
 }
 
 fn check_memory(world: &World, core: &[MachineId]) -> Checked {

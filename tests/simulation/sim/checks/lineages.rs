@@ -72,6 +72,15 @@ pub fn count_start(world: &mut World, id: LifeId) {
     world.cx.count_if(is_replaced, Count::ReplacedMachineStarted);
 }
 
+/// It has returned with a disk from the time when it was the only voter, so it is a majority that has
+/// lost what it had acknowledged.
+fn has_forgotten_other_voters(world: &World, life: &Process) -> bool {
+    let knows_more = |it: &Process| it.lineage == life.lineage && it.status.voter_members.len() > 1;
+    world.shard_of(life).has_forgotten
+        && life.status.voter_members.len() == 1
+        && world.running(life.shard).any(knows_more)
+}
+
 pub(super) fn check_event(world: &mut World, id: LifeId, event: &Event) -> Checked {
     let (now, life) = (world.now(), &world.lives[id]);
     let shard = life.shard;
@@ -106,6 +115,10 @@ pub(super) fn check_event(world: &mut World, id: LifeId, event: &Event) -> Check
             if let Some((lineage, member)) =
                 life.lineage.zip(life.member).filter(|_| is_lasting && term == life.status.term)
             {
+                if has_forgotten_other_voters(world, life) {
+                    world.cx.shards[shard].exceed_tolerance();
+                    world.cx.shards[shard].log.let_replicas_differ();
+                }
                 world.cx.shards[shard].log.leads(lineage, term.0, member.get())?;
             }
         }

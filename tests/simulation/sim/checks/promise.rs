@@ -111,6 +111,7 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
         Err(it) if it.check == FAILS_OVER && is_paced_by_second_voter(world, shard) => {
             return Ok(())
         }
+        Err(it) if it.check == FAILS_OVER && has_hidden_its_backlog(world, shard) => return Ok(()),
         Err(it) if it.check == FAILS_OVER && has_waited.get() => {
             world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
             await_failover(world)?;
@@ -167,6 +168,16 @@ fn is_paced_by_second_voter(world: &World, shard: usize) -> bool {
     };
     let voters = world.voters(shard);
     voters.len() == 2 && voters.iter().any(is_behind)
+}
+
+/// Below level 10, a follower reports the logs that have waited for the watermark as delivered. The
+/// former leader therefore could not know how much its slow successor still had to replay.
+fn has_hidden_its_backlog(world: &World, shard: usize) -> bool {
+    let is_replaying =
+        |it: &Process| !it.is_announced() && world.machines[it.machine].defects.replay_us.is_some();
+    world.cx.plan.has(Feature::Watermark)
+        && world.members(shard).iter().any(|&it| !world.machines[it].software.has_observations())
+        && world.leader(shard).is_some_and(is_replaying)
 }
 
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
