@@ -135,6 +135,25 @@ fn a_shard_is_not_reduced_to_a_voter_that_is_listed_at_another_machine() {
     finish(&mut world).unwrap();
 }
 
+/// It would be half of the majority, and lose its links as soon as the new machine starts.
+#[test]
+fn a_newcomer_that_is_moved_before_its_promotion_votes_only_from_its_new_machine() {
+    let mut world = serving(1);
+    let first = world.add_machine(0, "p1");
+    let add = MemberChange::Add("p1".to_owned(), address_of(first));
+    assert_eq!(command(&mut world, add), Verdict::Done);
+    start_with_current_file(&mut world, first);
+    run_until(&mut world, |it| process(it, first).member.is_some());
+    set_frozen(&mut world, first, true);
+    let second = move_member(&mut world, "p1");
+    set_frozen(&mut world, first, false);
+    world.run_ms(3_000).unwrap();
+    assert_eq!(process(&world, LEADER).status.voter_members.len(), 1);
+    world.kill(first, "the operator stops it");
+    start_with_current_file(&mut world, second);
+    run_until(&mut world, |it| process(it, second).votes());
+}
+
 /// The leader has heard the two within an election timeout, so it accepts the command.
 #[test]
 fn a_removal_waits_for_voters_that_fell_silent_just_before_it() {

@@ -170,10 +170,22 @@ impl Admission {
             // The report may be older than the log start that this leader has given it.
             let start =
                 peer.report?.start.max(self.starts.get(&member.id).copied().unwrap_or_default());
-            (is_voter && is_connected && has_answered && others_hold(leader, member, start))
-                .then_some(*member)
+            let is_eligible =
+                is_voter && is_connected && has_answered && !is_left_behind(leader, member, peer);
+            (is_eligible && others_hold(leader, member, start)).then_some(*member)
         })
     }
+}
+
+/// A newcomer runs on the machine from which it is being moved. The move was allowed because the
+/// majority did not need it, and it loses its links once the new machine starts.
+fn is_left_behind(Leader { node, view, .. }: &Leader, member: &Member, peer: &Peer) -> bool {
+    let Some(table) = view.registry.table().filter(|it| it.unfinished_move(member.process)) else {
+        return false;
+    };
+    let address = peer.standing.as_ref().and_then(Standing::address);
+    let adds_voter = remaining_voters(node, member).len() == node.log().conf_state().voters.len();
+    adds_voter && address.is_some() && address != table.address_digest(member.process)
 }
 
 /// The messages that tell admitted processes their member ids.
