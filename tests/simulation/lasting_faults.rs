@@ -93,6 +93,28 @@ fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit()
     Ok(())
 }
 
+/// The two exchange the small entries of their own terms, so neither ever lacks the other's log.
+#[test]
+fn two_voters_whose_entries_are_lost_do_not_take_turns_as_the_leader() -> Checked {
+    for seed in 0..8 {
+        let mut plan = Plan { voters: 5, ..Plan::fixed(seed, &[]) };
+        (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);
+        let mut world = serving(plan)?;
+        let leader = world.executing(0).expect("it serves");
+        let [second, core @ ..] = [1, 2, 3, 4].map(|it| (leader + it) % 5);
+        let paths = both_ways(&[leader, second], &core);
+        world.for_good(|it| fail(it, paths, Loss::LargeFrames, (1, 1), None))?;
+        // The others cannot elect one of themselves until each of the two has failed once.
+        let inside = both_ways(&core[..1], &core[1..]);
+        block(&mut world, &inside);
+        world.run_ms(16_000)?;
+        unblock(&mut world, &inside);
+        world.run_ms(15_000)?;
+        assert_eq!(seconds_served(&mut world, 5)?, 5, "seed {seed}");
+    }
+    Ok(())
+}
+
 #[test]
 fn the_last_clean_database_is_saved_although_a_deposed_leader_has_not_diverged_yet() -> Checked {
     for seed in 0..16 {

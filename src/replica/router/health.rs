@@ -54,11 +54,12 @@ impl Replica {
         let Some((seen, (faulty, voters))) = observed else {
             // Witnesses that elect each other are no reason to keep abstaining.
             let has_leader = self.has_leader_with_database();
-            let has_log_end = self.links.is_suspected()
-                && self
-                    .node()
-                    .is_some_and(|node| self.peers.furthest_log_end(node) == node.log_end());
-            return self.links.tick_follower(has_leader, has_log_end, election_ms, now);
+            let is_complete = |node: &Node| {
+                self.peers.furthest_log_end(node) == node.log_end()
+                    && node.commit_index() == node.last_index()
+            };
+            let is_current = self.links.is_suspected() && self.node().is_some_and(is_complete);
+            return self.links.tick_follower(has_leader, is_current, election_ms, now);
         };
         self.links.observe_voters(faulty, voters);
         if let Some(text) = self.links.tick_leader(seen, (elapsed_ms, election_ms), now) {

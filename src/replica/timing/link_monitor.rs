@@ -48,7 +48,7 @@ pub struct LinkMonitor {
     step_downs: u32,
     /// While the link is suspected: when that ends, unless a leader is known by then.
     suspected: Option<Time>,
-    /// When this replica last lacked entries that a peer has, or had no leader.
+    /// When this replica last lacked entries that a peer has or their commit, or had no leader.
     behind_at: Time,
     /// Logs have arrived since the link was suspected.
     has_received_logs: bool,
@@ -125,11 +125,12 @@ impl LinkMonitor {
         })
     }
 
-    /// `has_log_end`: no connected member has a longer log.
+    /// `is_current`: no connected member has a longer log, and all of it is committed. A leader that
+    /// commits nothing may have the same fault, and must not make the shard look idle.
     pub fn tick_follower(
         &mut self,
         has_leader: bool,
-        has_log_end: bool,
+        is_current: bool,
         election_ms: u64,
         now: Time,
     ) {
@@ -146,7 +147,7 @@ impl LinkMonitor {
             // Another leader commits, so more patience here would only lengthen the next outage.
             (self.suspected, self.step_downs) = (None, 0);
         }
-        if !(has_leader && has_log_end) {
+        if !(has_leader && is_current) {
             self.behind_at = now;
         }
         // An idle shard sends no logs that could clear the suspicion.
