@@ -119,6 +119,8 @@ pub struct Completeness {
     received: u64,
     /// As of the previous turn: the first entry in memory.
     first: u64,
+    /// As of the previous turn: the loads that the replica has given up.
+    failed_loads: u64,
 }
 
 impl Completeness {
@@ -190,7 +192,13 @@ pub(super) fn track(world: &mut World, id: LifeId) {
         && (plan.spill_bytes < AMPLE_BYTES as u64 || plan.without_spill == Some(life.machine));
     let received = account.totals.own + account.totals.foreign;
     let has_received = std::mem::replace(&mut database.received, received) < received;
+    let failed_loads = status.snapshot.counters.failed_loads;
+    let has_given_up = std::mem::replace(&mut database.failed_loads, failed_loads) < failed_loads;
     match database.stage {
+        // Nobody has provided the entries after the snapshot, and the host gets no later ones.
+        Stage::Replaying(_) if has_given_up && database.gap_end > 0 => {
+            database.stage = Stage::Skipped;
+        }
         // The replica already had the first fragments of the open log.
         Stage::Skipped if has_received && !status.is_witness => database.stage = Stage::Complete,
         Stage::Replaying(_)

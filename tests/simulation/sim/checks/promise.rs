@@ -173,11 +173,10 @@ fn is_paced_by_second_voter(world: &World, shard: usize) -> bool {
 /// Below level 10, a follower reports the logs that have waited for the watermark as delivered. The
 /// former leader therefore could not know how much its slow successor still had to replay.
 fn has_hidden_its_backlog(world: &World, shard: usize) -> bool {
-    let is_replaying =
-        |it: &Process| !it.is_announced() && world.machines[it.machine].defects.replay_us.is_some();
+    let is_slow = |it: &Process| world.machines[it.machine].defects.replay_us.is_some();
     world.cx.plan.has(Feature::Watermark)
         && world.members(shard).iter().any(|&it| !world.machines[it].software.has_observations())
-        && world.leader(shard).is_some_and(is_replaying)
+        && world.leader(shard).is_some_and(is_slow)
 }
 
 /// Whether a path between two remaining voters of a shard has only just turned out to lose large
