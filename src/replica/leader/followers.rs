@@ -209,8 +209,12 @@ impl Followers<'_> {
             let is_heard =
                 peer.heard.is_some_and(|at| self.view.ms_since(at) < self.view.election_ms);
             let can_take = peer.report.is_some_and(|report| {
+                // An earlier release does not say whether it has a disk, or whether its
+                // acknowledgement was lost with a link.
+                let may_have_disk = node.log().has_older() && peer.stalled_at.is_none();
                 let waits_for_disk = report.credit.is_some_and(|credit| {
-                    report.health.map_or(credit.received > matched, |it| it.waits_for_disk)
+                    let may_wait = may_have_disk && credit.received > matched;
+                    report.health.map_or(may_wait, |it| it.waits_for_disk)
                 });
                 report.has_space(matched) && !waits_for_disk
             });
