@@ -264,7 +264,7 @@ fn has_blocked_last_spare(world: &World, core: &[MachineId], shard: usize) -> bo
         it.applier.is_blocked() && !can_save_as_leader(world, leader)
             || is_slow && world.cx.plan.has(Feature::SmallSpill) && !world.cx.plan.is_durable()
     };
-    matches!(spares[..], [it] if !core.contains(&it.machine) && is_awaited(it))
+    !spares.is_empty() && spares.iter().all(|it| !core.contains(&it.machine) && is_awaited(it))
 }
 
 /// A leader outside the core has compacted its log in memory past every clean database of the core,

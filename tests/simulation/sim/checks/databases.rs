@@ -46,6 +46,8 @@ pub struct Holdings {
     heard: BTreeMap<ProcessId, (u64, u64)>,
     /// By member: its last acknowledgement that has arrived here, and since when.
     told: BTreeMap<u64, (u64, u64)>,
+    /// By member: when a new acknowledgement last ended a long pause, and how long that was.
+    resumed: BTreeMap<u64, (u64, u64)>,
     /// While it leads: since when, its voters, and its commit index at some moments.
     leads_since: Option<u64>,
     voters: Vec<MemberId>,
@@ -58,6 +60,9 @@ impl Holdings {
         if let Some(answer) = acknowledgement(message) {
             let told = self.told.entry(answer.from).or_insert((answer.index, now_us));
             if told.0 != answer.index {
+                if now_us - told.1 > HEARD_US {
+                    self.resumed.insert(answer.from, (now_us, now_us - told.1));
+                }
                 *told = (answer.index, now_us);
             }
         }
@@ -236,11 +241,13 @@ fn check_newcomers(world: &mut World, id: LifeId) -> Checked {
         // A member that is behind the cut needs a log start itself, and one that has acknowledged
         // nothing for `absent_ms` is not waited for. Clocks are wrong by less than a fifth.
         let is_awaited = |life: &&Process| {
-            let told = life.member.and_then(|member| leader.holdings.told.get(&member.get()));
-            told.is_some_and(|&(told, at)| {
-                told + 1 >= status.first_in_memory.0
-                    && now - at < world.cx.plan.timing.absent_ms * 800
-            })
+            let Some(member) = life.member.map(MemberId::get) else { return false };
+            let absent_us = world.cx.plan.timing.absent_ms * 800;
+            // It may have returned only after the promotion was proposed.
+            let was_absent = |&(at, pause_us): &(u64, u64)| !was_there(at) && pause_us >= absent_us;
+            leader.holdings.told.get(&member).is_some_and(|&(told, at)| {
+                told + 1 >= status.first_in_memory.0 && now - at < absent_us
+            }) && !leader.holdings.resumed.get(&member).is_some_and(was_absent)
         };
         let start = newcomer.holdings.start;
         for other in
