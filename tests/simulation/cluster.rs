@@ -1,6 +1,6 @@
 //! Several shards of the bank, with transfers between them.
 
-use crate::script::{gathered, process, status, step_until};
+use crate::script::{bank, gathered, process, serving, status, step_until};
 use crate::sim::checks::recovery::bank::{await_service, have_gathered};
 use crate::sim::checks::recovery::finish;
 use crate::sim::checks::{ensure, Checked};
@@ -8,7 +8,7 @@ use crate::sim::coverage::Count;
 use crate::sim::faults::links::{block, unblock};
 use crate::sim::host::Mistake;
 use crate::sim::operator;
-use crate::sim::plan::{Plan, Profile, Request};
+use crate::sim::plan::{Feature, Plan, Profile, Request};
 use crate::sim::run::run_world;
 use crate::sim::trace::Detail;
 use crate::sim::world::World;
@@ -97,6 +97,25 @@ fn a_move_waits_for_the_next_pause_if_one_was_late() -> Checked {
         // The other shard has moved first, and its seal cannot be withdrawn.
         assert!(epoch(&world) <= before + 2, "seed {seed}: {before}, then {}", epoch(&world));
     }
+    Ok(())
+}
+
+/// The stop callback may be waiting for a call to that leader, which only the end of the epoch cancels.
+#[test]
+fn an_epoch_ends_if_a_leader_is_lost_after_its_planned_seal() -> Checked {
+    let mut plan = bank(0, &[Feature::Cluster, Feature::Undo]);
+    (plan.shards, plan.timing.pause_timeout_ms) = (2, 10_000);
+    let mut world = serving(plan)?;
+    world.run_ms(3_000)?;
+    assert_eq!([0, 1].map(|it| world.executing(it)), [Some(0), Some(3)]);
+    world.with(3, |threads, _| threads.host.bank_mut().unwrap().stops_late = true);
+    operator::prefer(&mut world, 0, Some(1));
+    step_until(&mut world, 1_000, |it| it.leader(0).is_some_and(|it| it.machine == 1));
+    world.run_ms(3_000)?;
+    assert!(process(&world, 3).is_announced(), "a slow stop alone must drop nothing");
+    world.kill(0, "crash");
+    let ms = step_until(&mut world, 1_000, |it| !process(it, 3).is_announced());
+    assert!(ms < 2_500, "after {ms} ms");
     Ok(())
 }
 

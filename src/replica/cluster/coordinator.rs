@@ -1,13 +1,14 @@
 //! Takes the leader of one shard through an epoch: it opens, runs, releases and ends.
 
 use super::gathering;
+use super::links::ShardLinks;
 use super::opening::{self, has_listed_lineage, Obstacle};
 use super::reports::Reports;
 use crate::ids::{LogIndex, RunId, Term, Time};
 use crate::replica::log_start::Timestamps;
 use crate::types::cluster::{
     BackupStage, ClusterEntry, ClusterEpoch, ClusterState, ClusterStatus, Incarnations, Place,
-    RunningEpoch, Seal, ShardMember, ShardReport,
+    RunningEpoch, Seal, ShardMember, ShardReport, HEARTBEAT_MS,
 };
 
 /// Releases are at least this far apart.
@@ -30,6 +31,7 @@ pub struct View<'a> {
     pub leading: Option<(u64, Term)>,
     /// The lineages that this one was forced from.
     pub ancestors: &'a [u64],
+    pub links: &'a ShardLinks,
     /// This leader hands over because it has no link to the leader of that shard.
     pub cut_off_from: Option<u16>,
     pub is_announced: bool,
@@ -353,10 +355,16 @@ impl Cluster {
 
     fn reason_to_end(&self, running: &Running, view: &View) -> Option<String> {
         let epoch = view.committed.cluster()?;
+        // A report may have arrived before the first heartbeat.
+        let had_heartbeats = view.now.millis_since(running.since) >= 2 * HEARTBEAT_MS;
         let ending =
             self.reports.known().zip(&running.leaders).find_map(|((shard, report), leader)| {
                 let event = match report.seal {
                     _ if !is_in_epoch(shard, report, epoch) => "is in another epoch or lineage",
+                    // The host may be unable to stop, because a call to that leader gets no answer.
+                    Some(_) if had_heartbeats && view.links.is_silent(shard, &leader.name) => {
+                        "has lost the leader of that epoch"
+                    }
                     Some(seal) if seal.is_planned() => return None,
                     Some(_) => "has ended it",
                     None if report.executes && !leader.has_sent(report) => "has another leader",

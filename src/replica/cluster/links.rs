@@ -56,6 +56,11 @@ impl ShardLinks {
         std::mem::take(&mut self.has_changed)
     }
 
+    /// Whether the heartbeats of the voter `name` of `shard` have stopped.
+    pub fn is_silent(&self, shard: u16, name: &str) -> bool {
+        self.others.get(&shard).is_some_and(|it| !it.heard.contains_key(name))
+    }
+
     /// The heartbeats to send now. `own` lacks only the names that this voter hears.
     pub fn take_due(&mut self, own: Heartbeat, now: Time) -> Vec<(u16, Heartbeat)> {
         let is_due = now >= self.repeat_at || own != self.own;

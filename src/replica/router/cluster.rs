@@ -115,6 +115,7 @@ impl Replica {
             applied: head.applied(),
             leading: self.lineage_id().zip(leading.map(|it| it.term())).filter(|_| self.leads()),
             ancestors: self.node().map_or(&[], |it| &it.lineage().ancestors),
+            links: &self.shard_links,
             cut_off_from: self.relocation.pending().map(|it| it.shard),
             is_announced: self.host.is_announced(),
             has_stopped: self.host.has_stopped(&self.outbox),
