@@ -162,6 +162,9 @@ impl Snapshots {
         if view.is_stuck && self.loader.is_draining() {
             self.loader.cancel("a log callback does not return", &mut self.out);
         }
+        if self.policy(host).is_load_futile(view) {
+            self.loader.cancel("no replica has the entries after it any more", &mut self.out);
+        }
         if self.policy(host).is_load_held_up_by_fetch(view) {
             self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
         }

@@ -121,6 +121,14 @@ impl Policy<'_> {
             && self.catalog.epoch() == Epoch::default()
     }
 
+    /// The host still has its database, and the peer with the entries after the snapshot has gone
+    /// while the load waited for the log callbacks.
+    pub fn is_load_futile(&self, view: &View) -> bool {
+        let waiting = self.loader.installing().filter(|_| self.loader.is_draining());
+        !view.has_gap
+            && waiting.is_some_and(|it| self.backfill.reach(it) < self.sources.entries_after(view))
+    }
+
     /// A fetched snapshot waits for entries that only a leader can send, and the stored one would do.
     pub fn is_load_held_up_by_fetch(&self, view: &View) -> bool {
         self.receiver.awaits_entries(view)

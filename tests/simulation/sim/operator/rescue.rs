@@ -42,6 +42,8 @@ struct Rescue {
     way: Way,
     /// The survivor is killed as soon as it has begun the next generation.
     dies_in_between: bool,
+    /// The survivor has begun a load while a peer with the later entries was still there.
+    has_begun_load: bool,
 }
 
 pub fn run(world: &mut World, target: MachineId) -> Struck {
@@ -119,6 +121,7 @@ fn plan(world: &mut World, survivor: MachineId, away: Option<MachineId>) -> Resc
         returning,
         way: if way == Way::Order && !has_empty_voter { Way::Command } else { way },
         dies_in_between: is_durable && random.chance(300),
+        has_begun_load: false,
     }
 }
 
@@ -131,6 +134,8 @@ impl Rescue {
         let isolated = self.returning.filter(|_| !world.cx.plan.is_durable());
         let paths = isolated.map_or(Vec::new(), |it| around(world, &[it]));
         for &machine in &others {
+            let survivor = world.process(self.survivor);
+            self.has_begun_load |= survivor.is_some_and(|it| !has_complete_database(world, it));
             world.machines[machine].is_held = Some(machine) != isolated;
             if Some(machine) == isolated {
                 block(world, &paths);
@@ -245,7 +250,7 @@ impl Rescue {
         family().any(leads)
     }
 
-    /// The survivor was sent a log start, or loaded a snapshot beyond its log, before the others were
+    /// The survivor was sent a log start, or loaded a snapshot that its log does not continue, before the others were
     /// lost. It is right to refuse the command, because it lacks committed logs.
     fn was_outrun(&self, world: &World, survivor: &Process) -> bool {
         let status = &survivor.status;
@@ -253,7 +258,8 @@ impl Rescue {
             status.is_recoverable != Some(true) && status.first_in_memory.0 > self.last.0 + 1;
         let has_loaded_beyond = survivor.snapshots.has_loaded
             && status.snapshot.stored.is_some_and(|it| it.index > status.last);
-        status.is_witness && (may_be_witness(world, survivor) && starts_later || has_loaded_beyond)
+        let lacks_entries = starts_later || self.has_begun_load && !world.cx.plan.is_durable();
+        status.is_witness && (may_be_witness(world, survivor) && lacks_entries || has_loaded_beyond)
     }
 }
 
