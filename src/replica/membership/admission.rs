@@ -177,15 +177,17 @@ impl Admission {
     }
 }
 
-/// A newcomer runs on the machine from which it is being moved. The move was allowed because the
-/// majority did not need it, and it loses its links once the new machine starts.
+/// A newcomer runs on the machine from which it is being moved, and every majority would need it. It
+/// loses its links once the new machine starts, and nobody could then admit that one.
 fn is_left_behind(Leader { node, view, .. }: &Leader, member: &Member, peer: &Peer) -> bool {
     let Some(table) = view.registry.table().filter(|it| it.unfinished_move(member.process)) else {
         return false;
     };
     let address = peer.standing.as_ref().and_then(Standing::address);
-    let adds_voter = remaining_voters(node, member).len() == node.log().conf_state().voters.len();
-    adds_voter && address.is_some() && address != table.address_digest(member.process)
+    let others = remaining_voters(node, member).len();
+    others < majority_of(others + 1)
+        && address.is_some()
+        && address != table.address_digest(member.process)
 }
 
 /// The messages that tell admitted processes their member ids.
