@@ -212,6 +212,15 @@ impl Cluster {
         self.await_service();
     }
 
+    /// After a failure the leaders move to one region, which would cancel a check.
+    #[track_caller]
+    pub fn await_gathering(&mut self) {
+        self.wait_for("the leaders to gather", |cluster| {
+            cluster.await_service();
+            (cluster.leaders[0] == cluster.leaders[1]).then_some(())
+        });
+    }
+
     /// Runs `mako-raft` for the cluster. It must succeed.
     #[track_caller]
     pub fn tool(&mut self, arguments: &str) {

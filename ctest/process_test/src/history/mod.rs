@@ -39,9 +39,11 @@ pub fn run(
         fault.inject(cluster, injector);
         cluster.await_health();
         if number % CHECK_EVERY == 0 {
+            cluster.await_gathering();
             cluster.tool("check");
         }
     }
+    cluster.await_gathering();
     cluster.read_everything();
     cluster.tool("check");
     cluster.shut_down();
