@@ -74,6 +74,8 @@ pub struct Rule {
     pub companions: usize,
     /// The log has been full for so long.
     pub patience_ms: u64,
+    /// A member that is given up can continue from a log start, so its earlier stalls may count too.
+    pub has_log_starts: bool,
 }
 
 impl Rule {
@@ -83,15 +85,15 @@ impl Rule {
         let companions = node.log().conf_state().voters.len() / 2;
         let lacks_majority = others.iter().filter(|other| other.could_lead).count() < companions;
         if node.level() >= Level::LOG_STARTS {
-            Self { companions: 1, patience_ms: timing.slow_member_ms }
+            Self { companions: 1, patience_ms: timing.slow_member_ms, has_log_starts: true }
         } else if !node.log().has_older() && (view.can_raise_the_level(node) || lacks_majority) {
             // In a moment every member can be given a log start, so none is cut off before.
             // Without a majority, an absent member may be the only one that can restore it.
             others.iter_mut().for_each(|other| (other.is_awaited, other.is_starved) = (true, false));
-            Self { companions: 1, patience_ms: u64::MAX }
+            Self { companions: 1, patience_ms: u64::MAX, has_log_starts: false }
         } else {
             // A member that cannot be given a log start would be lost to the majority.
-            Self { companions, patience_ms: timing.absent_ms }
+            Self { companions, patience_ms: timing.absent_ms, has_log_starts: false }
         }
     }
 }
@@ -164,7 +166,8 @@ impl Retention {
         let awaited = others.iter().filter(|other| other.is_awaited && is_served(other));
         let slowest =
             awaited.min_by_key(|other| other.has).filter(|other| other.has < own_delivered);
-        let has_stalled = self.stalls.observe(slowest.filter(|_| is_full).map(|it| (it.member, it.has)), rule.patience_ms, now);
+        let holder = slowest.filter(|_| is_full && rule.has_log_starts).map(|it| (it.member, it.has));
+        let has_stalled = self.stalls.observe(holder, rule.patience_ms, now);
         let Some(slowest) = slowest else {
             self.droppable = self.droppable.max(own_delivered);
             self.holding = None;
@@ -221,7 +224,20 @@ mod tests {
 
     /// Nothing of the log is gone.
     const WHOLE: LogIndex = LogIndex(0);
-    const RULE: Rule = Rule { companions: 1, patience_ms: 1_000 };
+    const RULE: Rule = Rule { companions: 1, patience_ms: 1_000, has_log_starts: true };
+
+    #[test]
+    fn stalls_add_up_only_if_the_member_can_be_given_a_log_start() {
+        let is_given_up = |has_log_starts| {
+            let (mut r, rule) = (Retention::default(), Rule { has_log_starts, ..RULE });
+            // The log is full for 800 ms of each second.
+            (0..100).any(|step| {
+                let (has, is_full) = (step / 10, step % 10 < 8);
+                r.decide(LogIndex(50), &[at(2, has), at(3, 50)], WHOLE, is_full, rule, ms(step * 100)).is_some()
+            })
+        };
+        assert_eq!((is_given_up(true), is_given_up(false)), (true, false));
+    }
 
     #[test]
     fn a_starved_member_is_given_up_and_gets_no_second_wait_after_its_log_start() {

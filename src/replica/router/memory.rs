@@ -49,9 +49,8 @@ impl Replica {
         if let Some(member) = abandoned.filter(|_| !is_on_disk) {
             let text = format!(
                 "no longer waiting for {member}, which has kept the log at its memory limit for \
-                 {} ms; it becomes a witness if it needs a compacted entry. Check its callbacks \
-                 and network",
-                rule.patience_ms
+                 too long; it becomes a witness if it needs a compacted entry. Check its callbacks \
+                 and network"
             );
             self.log(Severity::Warning, text);
             // The followers must make room before the logs that have been waiting reach them.
