@@ -211,12 +211,12 @@ impl Followers<'_> {
             let can_take = peer.report.is_some_and(|report| {
                 // An earlier release does not say whether it has a disk, or whether its
                 // acknowledgement was lost with a link.
-                let may_have_disk = node.log().has_older() && peer.stalled_at.is_none();
+                let may_have_disk = node.log().has_older() && !peer.has_stalled(self.view.now);
                 let waits_for_disk = report.credit.is_some_and(|credit| {
                     let may_wait = may_have_disk && credit.received > matched;
                     report.health.map_or(may_wait, |it| it.waits_for_disk)
                 });
-                report.has_space(matched) && !waits_for_disk
+                report.has_space(peer.last_entry(matched)) && !waits_for_disk
             });
             ready += usize::from(matched > commit || is_heard && can_take);
             arrived_bytes.extend((matched <= commit).then_some((process, peer.link.arrived_bytes)));

@@ -123,10 +123,7 @@ impl Leading {
                 let delivered = peer.report.map(|report| report.delivered);
                 peer.progress
                     .observe(Observation { matched, last, commit, keeps_up, delivered }, now);
-                // A follower whose memory is full may never have answered this leader.
-                let unanswered = peer.standing.as_ref().filter(|_| matched == LogIndex(0));
-                let log_end = unanswered.map_or(matched, |it| it.log_end.1);
-                if peer.report.is_some_and(|it| !it.wants_entries(log_end)) {
+                if peer.report.is_some_and(|it| !it.wants_entries(peer.last_entry(matched))) {
                     peer.progress.observe_refusal(now);
                 }
                 if let Some(report) = peer.report {

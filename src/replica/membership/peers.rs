@@ -17,6 +17,10 @@ use crate::types::link::LinkStatus;
 use crate::types::members::MemberTable;
 use crate::types::snapshot::SnapshotMessage;
 
+/// A stalled link is missing for this long, unless entries arrive on the next one. That spans the
+/// pause before a transfer is repeated and the time in which it stalls again.
+const STALLED_MS: u64 = 10_000;
+
 /// Who acknowledges nothing for so long may have lost what it was sent.
 const STANDS_STILL_MS: u64 = 1_000;
 
@@ -93,6 +97,18 @@ impl Peer {
     /// From its last standing on this connection. An earlier release sends none.
     pub fn observations(&self) -> Option<&Observations> {
         self.standing.as_ref()?.observations.as_deref()
+    }
+
+    /// A link to it has stalled within the last [`STALLED_MS`].
+    pub fn has_stalled(&self, now: Time) -> bool {
+        self.stalled_at.is_some_and(|at| now.millis_since(at) < STALLED_MS)
+    }
+
+    /// Its last entry, given what it has acknowledged. A follower whose memory is full may never
+    /// have answered this leader.
+    pub fn last_entry(&self, matched: LogIndex) -> LogIndex {
+        let unanswered = self.standing.as_ref().filter(|_| matched == LogIndex(0));
+        unanswered.map_or(matched, |it| it.log_end.1)
     }
 
     /// The operator is about to stop it. An earlier release tells only its leader or its followers.

@@ -12,9 +12,6 @@ use crate::types::message::LinkReport;
 
 /// A link is missing after this many standings or heartbeats have failed to arrive.
 const SILENT_INTERVALS: u64 = 4;
-/// A stalled link is missing for this long, unless entries arrive on the next one. That spans the
-/// pause before a transfer is repeated and the time in which it stalls again.
-const STALLED_MS: u64 = 10_000;
 
 impl Replica {
     /// After [`Replica::peer_down`]: the link carried heartbeats, but no entries or snapshots to `peer`.
@@ -43,8 +40,7 @@ impl Replica {
             report.heard = heard().collect();
         }
         let is_stalled = |(_, it): &(ProcessId, &Peer)| {
-            it.stalled_at.is_some_and(|at| now.millis_since(at) < STALLED_MS)
-                && it.link.arrived_bytes < PROGRESS_BYTES
+            it.has_stalled(now) && it.link.arrived_bytes < PROGRESS_BYTES
         };
         let stalled = || self.peers.all().filter(is_stalled).map(|(process, _)| process);
         if !stalled().eq(report.stalled.iter().copied()) {
