@@ -361,12 +361,12 @@ impl Cluster {
             self.reports.known().zip(&running.leaders).find_map(|((shard, report), leader)| {
                 let event = match report.seal {
                     _ if !is_in_epoch(shard, report, epoch) => "is in another epoch or lineage",
+                    Some(seal) if !seal.is_planned() => "has ended it",
                     // The host may be unable to stop, because a call to that leader gets no answer.
                     Some(_) if had_heartbeats && view.links.is_silent(shard, &leader.name) => {
                         "has lost the leader of that epoch"
                     }
-                    Some(seal) if seal.is_planned() => return None,
-                    Some(_) => "has ended it",
+                    Some(_) => return None,
                     None if report.executes && !leader.has_sent(report) => "has another leader",
                     None if self.reports.is_silent(shard, view.silence_ms, view.now) => "is silent",
                     None => return None,

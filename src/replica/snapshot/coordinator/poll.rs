@@ -163,7 +163,9 @@ impl Snapshots {
             self.loader.cancel("a log callback does not return", &mut self.out);
         }
         if self.policy(host).is_load_futile(view) {
-            self.loader.cancel("no replica has the entries after it any more", &mut self.out);
+            let reason = "no replica has the entries after it any more";
+            self.loader.cancel(reason, &mut self.out);
+            self.out.info(format!("the snapshot is not loaded, because {reason}"));
         }
         if self.policy(host).is_load_held_up_by_fetch(view) {
             self.receiver.cancel("the entries that it needs do not arrive", &mut self.out);
