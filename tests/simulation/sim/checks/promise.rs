@@ -111,7 +111,13 @@ fn take_away(world: &mut World, victim: MachineId) -> Checked {
         Err(it) if it.check == FAILS_OVER && is_paced_by_second_voter(world, shard) => {
             return Ok(())
         }
-        Err(it) if it.check == FAILS_OVER && has_hidden_its_backlog(world, shard) => return Ok(()),
+        Err(it) if it.check == FAILS_OVER && has_hidden_its_backlog(world, shard) => {
+            // The slow replay is the only excuse, so the shard must serve as soon as that ends.
+            for id in world.members(shard) {
+                world.machines[id].defects.replay_us = None;
+            }
+            await_failover(world)?;
+        }
         Err(it) if it.check == FAILS_OVER && has_waited.get() => {
             world.run_ms(world.cx.plan.timing.slow_member_ms.saturating_sub(MARGIN_MS))?;
             await_failover(world)?;
