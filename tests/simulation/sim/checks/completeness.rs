@@ -1,5 +1,6 @@
 //! Whether a host's database has every log. This follows from the messages, disks and work items
-//! that the simulator has seen, and never from what a replica says about its database.
+//! that the simulator has seen. The replica's status only tells when a recovery has ended, and its
+//! claim to be complete counts only once the host has received the logs.
 //!
 //! A database becomes incomplete in three ways: its Raft log restarts after logs that it lacks, its
 //! host begins a load, or an adoption supersedes it.

@@ -264,7 +264,7 @@ pub fn blank_voters(world: &World, shard: usize, lost: Option<LifeId>) -> Vec<Ma
 
 /// Whether, without `lost`, the blank voters could bootstrap a second lineage while they cannot
 /// reach the first.
-fn may_bootstrap(world: &World, lost: &Process) -> bool {
+pub fn may_bootstrap(world: &World, lost: &Process) -> bool {
     let blank = blank_voters(world, lost.shard, Some(lost.id));
     // While the number of voters in the files changes, a process bootstraps only with all of them.
     let is_bound = |id: &MachineId| {

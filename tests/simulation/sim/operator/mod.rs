@@ -101,7 +101,12 @@ fn tend(world: &mut World, number: usize) {
         };
         let is_diverged = life.status.snapshot.database == DatabaseState::Diverged && is_needed;
         let blank = || tolerance::blank_voters(world, number, Some(life.id)).len();
-        if is_superseded && blank() <= world.voters(number).len() / 2 {
+        // The newcomers of a move stay blank until this machine has joined again.
+        let is_safe = || {
+            blank() <= world.voters(number).len() / 2
+                || shard.is_moving && !tolerance::may_bootstrap(world, life)
+        };
+        if is_superseded && is_safe() {
             world.wipe(machine);
             reinstall(world, machine);
         } else if is_diverged && tolerance::may_crash(world, life.id) {

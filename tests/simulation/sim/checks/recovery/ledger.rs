@@ -2,7 +2,7 @@
 
 use mako_raft::ids::Level;
 use mako_raft::replica::output::Gate;
-use mako_raft::types::snapshot::{DatabaseState, OnStepDown};
+use mako_raft::types::snapshot::{DatabaseState, OnStepDown, RequestState};
 
 use super::has_all_members;
 use crate::sim::checks::completeness::{has_complete_database, may_be_witness};
@@ -216,9 +216,16 @@ fn adopt_if_needed(world: &mut World) -> Checked {
         Some(life) => Err(format!("p{} is {}", life.machine, state(life))),
         None => is_settled(world),
     };
-    if operator::adopt(world, world.lives[leader].machine)
-        || world.lives[leader].status.snapshot.sources == 0
-    {
+    let is_accepted = operator::adopt(world, world.lives[leader].machine);
+    // The adoption of a follower's database can fail under load. The operator then repeats the command.
+    let is_adopting = |it: &Process| {
+        it.snapshots.is_asked_to_adopt && it.status.snapshot.request == RequestState::Running
+    };
+    if !is_accepted && world.running(SHARD).any(|it| it.id != leader && is_adopting(it)) {
+        world.expect("an adoption ends", |it| !it.running(SHARD).any(is_adopting))?;
+        return adopt_if_needed(world);
+    }
+    if is_accepted || world.lives[leader].status.snapshot.sources == 0 {
         return world.await_within("an adoption repairs the databases", SETTLE_MS, is_repaired);
     }
     // A load that has failed for lack of space is repeated once the shard has been idle for a while.
