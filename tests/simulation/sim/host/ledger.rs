@@ -36,6 +36,8 @@ pub struct Ledger {
     reads: HashMap<LogName, u64>,
     leads: bool,
     is_paused: bool,
+    /// When the last pause began.
+    paused_us: u64,
     is_in_callback: bool,
     is_retired: bool,
     /// It submits at its start, without waiting for leadership.
@@ -56,6 +58,7 @@ impl Ledger {
             reads: HashMap::new(),
             leads: false,
             is_paused: false,
+            paused_us: 0,
             is_in_callback: false,
             is_retired: false,
             is_eager: cx.random.chance(200),
@@ -292,7 +295,9 @@ impl Ledger {
             }
             Call::Announce(Leadership::Lost) => {
                 self.leads = false;
-                self.has_stepped_down_unpaused |= !self.is_paused;
+                // The replica may have given up its transfer, and with it the pause, a moment before.
+                let is_overdue = cx.now() - self.paused_us >= 1_000 * cx.plan.timing.election_ms;
+                self.has_stepped_down_unpaused |= !self.is_paused || is_overdue;
                 if self.on_step_down != OnStepDown::Unknown {
                     self.partitions.iter_mut().for_each(|partition| partition.batch.clear());
                 } else if self.has_snapshots {
@@ -306,6 +311,7 @@ impl Ledger {
                     return Ok(None);
                 }
                 let was_paused = std::mem::replace(&mut self.is_paused, pauses);
+                self.paused_us = cx.now();
                 ensure(was_paused != pauses, "every pause gets one resume", || {
                     format!("{call:?}")
                 })?;
