@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the simulator on every profile in turn, with new seeds, and lists the failures at the end:
+# Runs the simulator on every profile in turn, with new seeds on every core, and lists the failures at the end:
 #   scripts/soak.sh [MINUTES]            (default 60)
 #
 # Or a shard in memory under load (`mako-raft-bench comeback` and `soak`):
@@ -149,30 +149,45 @@ esac
 minutes="${1:-60}"
 whole_number MINUTES "$minutes"
 [ $# -le 1 ] || wrong_line "nothing is done with \"$2\""
-end=$(( $(date +%s) + minutes * 60 ))
-first=$(( $(date +%s) * 1000 ))
-seeds=0
-failures=$(mktemp)
-step=$(mktemp)
-trap 'rm -f "$failures" "$step"' EXIT
 cargo build --quiet --locked --workspace --example simulate
-while :; do
-    for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise; do
-        if [ "$(date +%s)" -ge "$end" ]; then break 2; fi
-        # Not through a pipe: its status would hide that the simulator itself failed.
-        if ! scripts/simulate.sh --profile "$profile" --first "$first" --seeds 50 >"$step" 2>&1; then
-            cat "$step"
-            echo "-- failed: scripts/simulate.sh --profile $profile --first $first --seeds 50" >>"$failures"
-            cat "$step" >>"$failures"
-        fi
-        first=$(( first + 50 ))
-        seeds=$(( seeds + 50 ))
-        echo "$seeds seeds, last $profile, $(( end > $(date +%s) ? (end - $(date +%s)) / 60 : 0 )) minutes left"
+work=$(mktemp -d)
+trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
+# A copy, so that every seed runs on the same code even if the source is rebuilt meanwhile.
+cp "${CARGO_TARGET_DIR:-$root_dir/target}/debug/examples/simulate" "$work/simulate"
+touch "$work/failures" "$work/batches"
+cores=$(nproc)
+batch=50
+began=$(date +%s)
+end=$(( began + minutes * 60 ))
+
+# Runs every `cores`-th batch of seeds, beginning with the batch $1.
+run_batches() {
+    local first=$(( began * 1000 + $1 * batch )) output="$work/output$1" profile command
+    while :; do
+        for profile in memory durable default replaced reckless rescue old-copy calm moving snapshots members mixed sick adoption careless bank undo cluster doubt promise; do
+            [ "$(date +%s)" -lt "$end" ] || return 0
+            command=(--profile "$profile" --first "$first" --seeds "$batch")
+            if ! "$work/simulate" "${command[@]}" >"$output" 2>&1; then
+                { echo "-- failed: scripts/simulate.sh ${command[*]}"; cat "$output"; } | tee -a "$work/failures"
+            fi
+            first=$(( first + cores * batch ))
+            echo >>"$work/batches"
+            echo "$(( $(wc -l <"$work/batches") * batch )) seeds, last $profile, $(( end > $(date +%s) ? (end - $(date +%s)) / 60 : 0 )) minutes left"
+        done
     done
+}
+
+workers=()
+for (( core = 0; core < cores; core++ )); do
+    run_batches "$core" &
+    workers+=($!)
 done
-if [ -s "$failures" ]; then
+for worker in "${workers[@]}"; do
+    wait "$worker"
+done
+if [ -s "$work/failures" ]; then
     echo "Failures:"
-    cat "$failures"
+    cat "$work/failures"
     exit 1
 fi
-echo "no invariant was broken by $seeds seeds in $minutes minutes"
+echo "no invariant was broken by $(( $(wc -l <"$work/batches") * batch )) seeds in $minutes minutes on $cores cores"
