@@ -280,14 +280,20 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
         return Ok(());
     }
     // A faulty host's callback may be so late that it cannot be told from a hung one.
-    let is_late = |life: &Process| {
+    let seems_stuck = |life: &Process| {
         let mut voters = leader.status.assessment.iter().flat_map(|it| &it.voters);
-        world.cx.plan.has(Feature::FaultyHosts)
-            && voters
-                .any(|it| it.process == life.me && it.shortfall == Some(Shortfall::StuckCallbacks))
+        voters.any(|it| it.process == life.me && it.shortfall == Some(Shortfall::StuckCallbacks))
     };
-    let has_hung =
-        |it: &Process| it.applier.is_blocked() || it.applier.has_met_cut() || is_late(it);
+    let has_hung = |it: &Process| {
+        let is_late = world.cx.plan.has(Feature::FaultyHosts) && seems_stuck(it);
+        it.applier.is_blocked() || it.applier.has_met_cut() || is_late
+    };
+    // A hung save looks like a long one at first, and its backlog keeps all that is dropped.
+    let seems_to_save = |it: &Process| {
+        it.status.snapshot.progress.iter().any(|it| it.activity == Activity::Saving)
+            && !seems_stuck(it)
+            && through(it) >= after
+    };
     // The leader takes a process for dead once its twin has connected.
     let counts = |it: &&Process| {
         it.lineage == leader.lineage
@@ -295,7 +301,10 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
             && it.member.is_some_and(|it| leader.status.voter_members.contains(&it))
             && world.machines[it.machine].twin.is_none()
             && !world.machines[it.machine].defects.is_disk_hung
-            && !(it.id != leader.id && has_hung(it) && can_save_as_leader(world, leader))
+            && !(it.id != leader.id
+                && has_hung(it)
+                && !seems_to_save(it)
+                && can_save_as_leader(world, leader))
     };
     let voters = world.running(leader.shard).filter(counts);
     let statuses =
