@@ -85,7 +85,10 @@ fn end_a_twin(world: &mut World, machine: MachineId) -> bool {
 
 pub fn end_newer_twin(world: &mut World, machine: MachineId) {
     world.kill(machine, "the newer twin is stopped");
-    world.machines[machine].process = world.machines[machine].twin.take();
+    let it = &mut world.machines[machine];
+    it.process = it.twin.take();
+    // Only the newer twin may have been upgraded.
+    it.software = it.process.map_or(it.software, |older| world.lives[older].software);
 }
 
 /// In a planned run, the operator asks the guard first, and the shutdown has enough time.
