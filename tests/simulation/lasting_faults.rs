@@ -79,6 +79,18 @@ fn a_leader_whose_disk_hangs_gives_way_although_it_reaches_only_one_follower() -
 }
 
 #[test]
+fn a_leader_whose_majority_needs_a_blocked_follower_gives_way_to_one_with_more_links() -> Checked {
+    let mut world = serving(Plan { voters: 5, ..bank(0, &[Disks]) })?;
+    block(&mut world, &both_ways(&[0], &[3, 4]));
+    world.run_ms(3_000)?;
+    assert!(process(&world, 0).is_executing(), "its majority still works");
+    world.machines[1].defects.is_disk_hung = true;
+    world.run_ms(10_000)?;
+    assert_eq!(seconds_served(&mut world, 10)?, 10);
+    Ok(())
+}
+
+#[test]
 fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit() -> Checked {
     let mut plan = Plan::fixed(0, &[]);
     (plan.load.gap_us, plan.load.burst, plan.load.log_bytes) = (160_000, 4, 4_000);

@@ -203,7 +203,8 @@ impl Followers<'_> {
         if commit == node.last_index() && hidden_successor.is_none() && !withholds_entries() {
             return None;
         }
-        let (mut ready, mut arrived_bytes) = (usize::from(node.is_written()), Vec::new());
+        let mut ready = Vec::from_iter(node.is_written().then_some(self.view.config.me));
+        let mut arrived_bytes = Vec::new();
         for Voter { process, matched, .. } in self.voters() {
             let Some(peer) = self.view.peers.get(process) else { continue };
             let is_heard =
@@ -218,16 +219,36 @@ impl Followers<'_> {
                 });
                 report.has_space(peer.last_entry(matched)) && !waits_for_disk
             });
-            ready += usize::from(matched > commit || is_heard && can_take);
+            ready.extend((matched > commit || is_heard && can_take).then_some(process));
             arrived_bytes.extend((matched <= commit).then_some((process, peer.link.arrived_bytes)));
         }
-        let is_majority_ready = ready >= majority_of(node.log().conf_state().voters.len());
+        let lacking = majority_of(node.log().conf_state().voters.len()).saturating_sub(ready.len());
         Some(link_monitor::Observation {
             commit,
-            is_majority_ready,
+            is_majority_ready: lacking == 0,
             arrived_bytes,
-            hidden_successor,
+            hidden_successor: hidden_successor.or_else(|| self.hidden_majority(&ready, lacking)),
         })
+    }
+
+    /// A voter that this leader does not hear, if a `ready` follower reaches enough of those to
+    /// replace the voters that are `lacking`. A blocked follower still answers heartbeats, so
+    /// Raft would keep this leader for ever.
+    fn hidden_majority(&self, ready: &[ProcessId], lacking: usize) -> Option<ProcessId> {
+        let (config, own) = (self.view.config, self.links.filter(|_| lacking > 0)?);
+        ready.iter().filter(|&&it| it != config.me).find_map(|&follower| {
+            let links = self.links_of(follower)?;
+            let is_hidden =
+                |it: &ProcessId| *it != config.me && !own.heard.contains(it) && links.reaches(*it);
+            let mut hidden = config.voters.iter().copied().filter(is_hidden);
+            let has_database =
+                hidden.clone().chain([follower]).any(|it| self.may_have_database(it));
+            hidden.nth(lacking - 1).filter(|_| has_database)
+        })
+    }
+
+    fn may_have_database(&self, voter: ProcessId) -> bool {
+        self.view.peers.get(voter).is_some_and(|it| !it.report.is_some_and(|it| it.is_witness))
     }
 
     /// If this leader cannot serve: a voter that may have a database, and that only other voters hear.
@@ -235,9 +256,8 @@ impl Followers<'_> {
         use Impediment::{AheadOfLog, NoDatabase, StuckCallback};
         let (voters, own) = (&self.view.config.voters, self.links?);
         let is_hidden = |voter: &ProcessId| {
-            let may_lead = |it: &Peer| !it.report.is_some_and(|it| it.is_witness);
             !own.heard.contains(voter)
-                && self.view.peers.get(*voter).is_some_and(may_lead)
+                && self.may_have_database(*voter)
                 && voters
                     .iter()
                     .filter_map(|&it| self.links_of(it))

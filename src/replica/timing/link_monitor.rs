@@ -35,7 +35,7 @@ pub struct Observation {
     pub is_majority_ready: bool,
     /// What has arrived on the link to each voter that lacks the next entry to commit.
     pub arrived_bytes: Vec<(ProcessId, u64)>,
-    /// The leader cannot serve, and only its followers hear this voter, which might.
+    /// The leader cannot serve, and only its followers hear this voter, with which the shard might.
     pub hidden_successor: Option<ProcessId>,
 }
 
