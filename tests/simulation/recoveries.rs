@@ -84,3 +84,32 @@ fn a_replica_whose_backlog_kept_overflowing_recovers_when_the_load_stops() {
     assert!(has_complete_database(&world, process(&world, 2)));
     assert_eq!(status(&world, 2).snapshot.database, DatabaseState::Clean);
 }
+
+#[test]
+fn the_entries_that_a_replica_fetches_do_not_overflow_its_backlog_again_and_again() {
+    use Feature::{Disks, MixedDisks, Reload, SmallLog, Snapshots};
+    let mut plan = Plan::fixed(1, &[Snapshots, Reload, Disks, MixedDisks, SmallLog]);
+    (plan.limits.log_disk_bytes, plan.timing.slow_member_ms) = (32 << 10, 1_000);
+    (plan.spill_bytes, plan.limits.log_memory_bytes, plan.load.log_bytes) = (0, 64 << 10, 800);
+    (plan.limits.message_bytes, plan.apply_us) = (2 << 10, 2_000);
+    let mut world = World::new(plan, Detail::Nothing);
+    for machine in 0..3 {
+        world.machines[machine].has_disk = machine < 2;
+        world.start(machine);
+    }
+    world.run_ms(10_000).unwrap();
+    assert!(process(&world, 0).holdings.start > 0, "the Raft log on disk is compacted");
+    world.machines.iter_mut().for_each(|it| it.defects.saves_fail = true);
+    world.run_ms(10_000).unwrap();
+    world.machines[2].defects.replay_us = Some(200_000);
+    restart(&mut world, 2);
+    world.run_ms(20_000).unwrap();
+    assert!(!has_complete_database(&world, process(&world, 2)), "{:?}", status(&world, 2));
+
+    (world.cx.has_load, world.machines[2].defects.replay_us) = (false, None);
+    let failed_loads = |world: &World| status(world, 2).snapshot.counters.failed_loads;
+    let before = failed_loads(&world);
+    world.run_ms(SETTLE_MS).unwrap();
+    assert!(has_complete_database(&world, process(&world, 2)), "{:?}", status(&world, 2));
+    assert!(failed_loads(&world) <= before + 1, "{:?}", status(&world, 2));
+}

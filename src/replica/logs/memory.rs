@@ -24,6 +24,11 @@ impl Usage {
         Self { log: self.log + bytes, ..self }
     }
 
+    /// With the most that the workers may hold.
+    pub fn during_replay(self) -> Self {
+        Self::new(self.limit, self.log, usize::MAX)
+    }
+
     pub fn bytes(self) -> usize {
         self.log + self.workers
     }

@@ -4,6 +4,7 @@ use super::{shard_view, Replica};
 use crate::ids::LogIndex;
 use crate::replica::host::Impediment;
 use crate::replica::logs::history::{self, Retained};
+use crate::replica::logs::memory::Usage;
 use crate::replica::logs::retention::Rule;
 use crate::replica::output::Severity;
 
@@ -61,8 +62,17 @@ impl Replica {
 
     /// Drops the oldest entries from memory once it is nearly full.
     pub(super) fn evict_entries(&mut self) {
-        let (memory, has_snapshots) =
-            (self.dispatcher.memory(self.node()), self.host.has_snapshots());
+        let has_overflowed = self.evict_to_fit(self.dispatcher.memory(self.node()));
+        // Replayed entries count against the same limit, so the next load would overflow even in
+        // an idle shard.
+        if has_overflowed && !self.has_database() {
+            self.evict_to_fit(self.dispatcher.memory(self.node()).during_replay());
+        }
+    }
+
+    /// Returns whether entries that a save or a load needs did not fit.
+    fn evict_to_fit(&mut self, memory: Usage) -> bool {
+        let has_snapshots = self.host.has_snapshots();
         let uses_backlog = self.host.uses_backlog() || self.dispatcher.backlog().is_active();
         let may_spill = uses_backlog && !self.config.durable;
         let retained = if may_spill && (memory.is_nearly_full() || self.history.has_spilled()) {
@@ -71,17 +81,19 @@ impl Replica {
             Retained::default()
         };
         self.history.keep_after(retained.desired);
-        let Some(node) = self.phase.node_mut().filter(|_| memory.is_nearly_full()) else { return };
+        let Some(node) = self.phase.node_mut().filter(|_| memory.is_nearly_full()) else {
+            return false;
+        };
         let through = self.dispatcher.evictable_through(node, self.retention.droppable());
         let eviction = self.history.evict(node, through, memory.log_target(), retained);
         if let Some(limit) = eviction.dropped_desired {
             let text = format!("dropping entries that were kept for use with a snapshot: {limit}");
             self.remind("spill", "", Severity::Warning, text);
         }
-        if let Some(limit) = eviction.overflowed {
-            self.checks.backlog_overflowed(&limit);
+        if let Some(limit) = &eviction.overflowed {
+            self.checks.backlog_overflowed(limit);
             self.with_snapshots(|snapshots, host, view| {
-                snapshots.backlog_overflowed(host, &limit, view)
+                snapshots.backlog_overflowed(host, limit, view)
             });
         }
         if eviction.is_first {
@@ -89,6 +101,7 @@ impl Replica {
             let (severity, text) = history::first_eviction_notice(elapsed_ms, has_snapshots);
             self.log(severity, text);
         }
+        eviction.overflowed.is_some()
     }
 
     /// Without a data directory: the log has lost entries, or is long enough to lose some soon.
