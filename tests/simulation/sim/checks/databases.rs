@@ -48,6 +48,8 @@ pub struct Holdings {
     told: BTreeMap<u64, (u64, u64)>,
     /// By member: when a new acknowledgement last ended a long pause, and how long that was.
     resumed: BTreeMap<u64, (u64, u64)>,
+    /// By process: when its acknowledgement last ended before the entries that may be dropped.
+    lagged_us: BTreeMap<ProcessId, u64>,
     /// While it leads: since when, its voters, and its commit index at some moments.
     leads_since: Option<u64>,
     voters: Vec<MemberId>,
@@ -58,6 +60,7 @@ impl Holdings {
     pub fn hears(&mut self, from: ProcessId, message: &PeerMessage, now_us: u64) {
         self.database.hears(message);
         if let Some(answer) = acknowledgement(message) {
+            self.lagged_us.extend((answer.index < self.droppable).then_some((from, now_us)));
             let told = self.told.entry(answer.from).or_insert((answer.index, now_us));
             if told.0 != answer.index {
                 if now_us - told.1 > HEARD_US {
@@ -318,9 +321,13 @@ fn check_cut(world: &World, leader: &Process, before: u64) -> Checked {
         // A follower without a disk cannot keep all that a leader with one keeps for a slow member.
         let was_gone =
             world.cx.plan.has(Feature::MixedDisks) && has + 1 < leader.holdings.first_as_follower;
+        // The status is seen late, so it may have been catching up from the leader's disk by then.
+        let was_behind = world.machines[leader.machine].has_disk
+            && leader.holdings.lagged_us.get(process).is_some_and(|at| now - at < HEARD_US);
         leader.holdings.heard.get(process).is_some_and(speaks)
             && (before..after).contains(has)
             && !was_gone
+            && !was_behind
     };
     let holds = databases.len() > 2 || !databases.iter().any(is_cut);
     ensure(holds, "the last database beside the leader's is waited for", || {
