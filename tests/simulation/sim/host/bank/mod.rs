@@ -330,9 +330,8 @@ impl Bank {
         let is_due =
             self.accounts.batch_len(partition) >= cx.plan.load.batch || cx.random.chance(600);
         if is_due && self.flush(partition, intakes, cx) {
-            if let Some(timestamp) = self.teller.promise(partition, &mut self.accounts, cx) {
-                intakes.promise(partition, timestamp, cx);
-            }
+            let timestamp = self.teller.promise(partition, &mut self.accounts, cx);
+            intakes.promise(partition, timestamp, cx);
         }
     }
 

@@ -154,7 +154,7 @@ impl Teller {
     }
 
     /// A promise stays below every transaction that a helper may still log to the partition.
-    pub fn promise(&self, partition: usize, host: &mut Accounts, cx: &Context) -> Option<u64> {
+    pub fn promise(&self, partition: usize, host: &mut Accounts, cx: &Context) -> u64 {
         if cx.plan.mistake != Some(Mistake::KeepsOwnClock) {
             host.raise_clock(partition, self.heard_clock);
         }
@@ -162,8 +162,9 @@ impl Teller {
         let helpers = self.helpers.iter().filter(|(caller, _)| {
             caller.partition == partition && cx.plan.mistake != Some(Mistake::IgnoresHelpers)
         });
-        let is_clear = self.unsubmitted.iter().all(|&(it, _)| it != partition);
-        is_clear.then(|| helpers.map(|(_, it)| it.clock).fold(clock, u64::min))
+        let unsubmitted = self.unsubmitted.iter().filter(|&&(it, _)| it == partition);
+        let limits = unsubmitted.map(|(_, it)| it.timestamp - 1);
+        helpers.map(|(_, it)| it.clock).chain(limits).fold(clock, u64::min)
     }
 
     /// A worker that does not wait for another shard begins a transfer.
