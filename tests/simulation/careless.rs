@@ -10,6 +10,7 @@ use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
 use crate::script::{self, process, step_until};
 use crate::sim::checks::lineages::reachable_voters;
 use crate::sim::checks::recovery::finish;
+use crate::sim::operator::backup::Backup;
 use crate::sim::operator::members;
 use crate::sim::plan::Feature::{self, Careless, Discovery, Disks, Formats, Name, Reckless};
 use crate::sim::plan::Plan;
@@ -329,4 +330,21 @@ fn a_process_with_the_file_of_another_lineage_joins_only_with_the_table_of_its_l
         run_until(&mut world, |it| process(it, 2).lineage.is_some());
         assert_eq!(process(&world, 2).table, process(&world, LEADER).table, "{delay_ms} ms");
     }
+}
+
+#[test]
+fn a_restored_process_waits_until_the_live_shard_has_finished_its_shutdown() {
+    let mut world = serving(3);
+    let backup = Backup::take(&mut world, LEADER, None).expect("the leader supplies a backup");
+    (0..3).for_each(|machine| _ = world.wipe(machine));
+    for machine in 0..2 {
+        backup.restore(&mut world, machine).unwrap();
+        world.start(machine);
+    }
+    run_until(&mut world, |it| it.executing(0) == Some(0));
+    world.with(0, |threads, _| threads.shut_down());
+    world.run_ms(5_000).unwrap();
+    assert!(!process(&world, 1).is_announced());
+    world.close(0);
+    run_until(&mut world, |it| process(it, 1).is_announced());
 }

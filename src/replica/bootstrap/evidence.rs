@@ -56,8 +56,12 @@ pub fn unanswered_voter(view: &View, accepted: &[Presence]) -> Option<ProcessId>
     })
 }
 
-/// A process of another lineage that has a leader or can elect one, and the id of that lineage.
-/// An ancestor does not count, because it gives way when the two meet.
+/// An ancestor is no rival, because it gives way when the two meet.
+pub fn is_rival(ours: &Lineage, theirs: u64) -> bool {
+    theirs != ours.id && !ours.ancestors.contains(&theirs)
+}
+
+/// A process of a rival lineage that has a leader or can elect one, and the id of that lineage.
 pub fn live_rival(ours: &Lineage, view: &View) -> Option<(ProcessId, u64)> {
     // An earlier release reports no details, but a majority of its voters shows as much.
     let has_majority = |lineage: u64| {
@@ -67,9 +71,7 @@ pub fn live_rival(ours: &Lineage, view: &View) -> Option<(ProcessId, u64)> {
     };
     view.acquaintances().find_map(|it| {
         let theirs = it.lineage()?.id;
-        let is_rival = theirs != ours.id
-            && !ours.ancestors.contains(&theirs)
-            && (it.is_live() || it.standing.details.is_none() && has_majority(theirs));
-        is_rival.then_some((it.process, theirs))
+        let is_live = it.is_live() || it.standing.details.is_none() && has_majority(theirs);
+        (is_live && is_rival(ours, theirs)).then_some((it.process, theirs))
     })
 }

@@ -48,6 +48,14 @@ impl Hold {
                 .is_some_and(|theirs| (it.standing.log_end.1, Reverse(it.process), theirs.id) > own)
         });
         let live = evidence::live_rival(node.lineage(), view).map(|(process, _)| process);
-        live.or(first.map(|it| it.process))
+        live.or_else(|| Self::leaving_rival(node, view)).or(first.map(|it| it.process))
+    }
+
+    /// A process that shuts down no longer calls itself live, but its host may still lead.
+    fn leaving_rival(node: &Node, view: &View) -> Option<ProcessId> {
+        view.peers.connected().find_map(|(process, peer)| {
+            let (theirs, _) = peer.standing.as_ref()?.seat()?;
+            (peer.is_leaving() && evidence::is_rival(node.lineage(), theirs)).then_some(process)
+        })
     }
 }
