@@ -17,7 +17,9 @@ use crate::sim::faults::hosts::replay_wrongly;
 use crate::sim::faults::links::{around, block, both_ways, fail, unblock};
 use crate::sim::host::bank::Activity;
 use crate::sim::operator;
-use crate::sim::plan::Feature::{Compression, Disks, Formats, SavesAsLeader, SmallLog, Snapshots};
+use crate::sim::plan::Feature::{
+    Compression, Disks, Formats, Reload, SavesAsLeader, SmallLog, Snapshots,
+};
 use crate::sim::plan::Plan;
 use crate::sim::trace::Detail;
 use crate::sim::world::network::Loss;
@@ -106,6 +108,30 @@ fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit()
 }
 
 /// The two exchange the small entries of their own terms, so neither ever lacks the other's log.
+#[test]
+fn a_leader_that_is_not_clean_stops_yielding_to_a_voter_whose_entries_are_lost() -> Checked {
+    for is_preferred in [false, true] {
+        let mut plan = Plan { part_bytes: 4_000, ..Plan::fixed(0, &[Snapshots, Reload, Disks]) };
+        (plan.load.log_bytes, plan.load.gap_us) = (4_000, 200_000);
+        let mut world = serving(plan)?;
+        // Only p2 can save, and neither its snapshots nor its entries arrive.
+        (0..2).for_each(|it| world.machines[it].defects.saves_fail = true);
+        world.for_good(|it| fail(it, vec![(2, 0), (2, 1)], Loss::LargeFrames, (1, 1), None))?;
+        operator::request_snapshot(&mut world, 2)?;
+        for (from, to) in [(0, 1), (1, 2)] {
+            operator::prefer(&mut world, from, Some(to));
+            world.expect("leadership moves", |it| it.executing(0) == Some(to))?;
+        }
+        world.expect("another leads", |it| it.executing(0).is_some_and(|leader| leader < 2))?;
+        let leader = world.executing(0).expect("it has just begun");
+        operator::prefer(&mut world, leader, Some(leader).filter(|_| is_preferred));
+        world.run_ms(150_000)?;
+        let served = seconds_served(&mut world, 150)?;
+        assert!(served >= 135, "{served} seconds, preferred: {is_preferred}");
+    }
+    Ok(())
+}
+
 #[test]
 fn two_voters_whose_entries_are_lost_do_not_take_turns_as_the_leader() -> Checked {
     for seed in 0..8 {

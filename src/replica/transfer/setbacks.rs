@@ -35,7 +35,7 @@ pub struct Setbacks {
 }
 
 impl Setbacks {
-    /// A planned stop of a cluster announces that leadership may move.
+    /// A planned stop of a cluster, or this leader's own transfer, announces that leadership may move.
     pub fn move_seen(&mut self, now: Time) {
         self.move_seen_at = Some(now);
     }
