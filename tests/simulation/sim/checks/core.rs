@@ -60,11 +60,14 @@ pub fn check(world: &mut World) -> Checked {
     let may_return = voters.any(|it| !core.contains(&it) && attracts_leadership(world, it));
     let settle_ms = u64::from(world.cx.plan.shards)
         * if is_intermittent || may_return { RETURNS_MS } else { LIVENESS_MS };
-    await_service(world, &core, settle_ms)?;
+    let mut serves = await_service(world, &core, settle_ms)?;
     if world.cx.random.chance(500) && unseat_leader(world, &core)? {
-        await_service(world, &core, settle_ms)?;
+        serves = await_service(world, &core, settle_ms)?;
     }
-    check_compaction(world, &core)?;
+    // The Raft logs of a shard that commits nothing do not grow, so nothing would compact them.
+    if serves {
+        check_compaction(world, &core)?;
+    }
     world.cx.count(Count::CoreTested);
     is_on.set(false);
     Ok(())
@@ -206,8 +209,8 @@ fn loads(world: &World) -> Vec<u64> {
     loads
 }
 
-/// Runs until the last [`WINDOW_SECONDS`] were good enough.
-fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Checked {
+/// Runs until the last [`WINDOW_SECONDS`] were good enough. Returns false if the core cannot serve.
+fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Result<bool, Violation> {
     let mut window = VecDeque::new();
     for _ in 0..settle_ms / 1_000 {
         let served =
@@ -227,7 +230,7 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
         ));
         if window.len() == WINDOW_SECONDS {
             if 10 * window.iter().filter(|it| it.0).count() >= 9 * WINDOW_SECONDS {
-                return check_traffic(world, core, &window[0].1);
+                return check_traffic(world, core, &window[0].1).map(|()| true);
             }
             window.pop_front();
         }
@@ -238,7 +241,7 @@ fn await_service(world: &mut World, core: &[MachineId], settle_ms: u64) -> Check
             || has_only_right_database_hung(world, core, shard)
     };
     if world.shards().any(is_impossible) {
-        return Ok(());
+        return Ok(false);
     }
     let seconds: String = window.iter().map(|it| if it.0 { '+' } else { '-' }).collect();
     Violation::new(
