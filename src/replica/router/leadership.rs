@@ -330,10 +330,12 @@ impl Replica {
     }
 
     pub(super) fn send_transfer_request(&mut self) {
+        // An attempt without a leader would delay the request, which could then undo a later one.
+        let Some(leader) = self.leader_process() else { return };
         let Some(request) = self.transfer_requests.due(self.now()) else { return };
         if self.leads() {
             self.propose_transfer_request(request);
-        } else if let Some(leader) = self.leader_process() {
+        } else {
             self.send(leader, PeerMessage::Prefer(request));
         }
     }
