@@ -107,7 +107,6 @@ fn a_leader_whose_entries_are_lost_gives_way_to_followers_that_grant_no_credit()
     Ok(())
 }
 
-/// The two exchange the small entries of their own terms, so neither ever lacks the other's log.
 #[test]
 fn a_leader_that_is_not_clean_stops_yielding_to_a_voter_whose_entries_are_lost() -> Checked {
     for is_preferred in [false, true] {
@@ -132,6 +131,7 @@ fn a_leader_that_is_not_clean_stops_yielding_to_a_voter_whose_entries_are_lost()
     Ok(())
 }
 
+/// The two exchange the small entries of their own terms, so neither ever lacks the other's log.
 #[test]
 fn two_voters_whose_entries_are_lost_do_not_take_turns_as_the_leader() -> Checked {
     for seed in 0..8 {
