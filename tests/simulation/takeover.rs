@@ -6,6 +6,7 @@ use mako_raft::types::members::Verdict;
 
 use crate::script::{
     bank, compacted, gathered, process, refuse_next_log, seconds_served, serving, status,
+    step_until,
 };
 use crate::sim::checks::promise::await_failover;
 use crate::sim::checks::recovery::finish;
@@ -117,6 +118,22 @@ fn a_new_setting_of_the_preferred_leader_takes_effect_after_compaction() -> Chec
     (0..3).for_each(|it| world.start(it));
     world.run_ms(5_000)?;
     assert_eq!((world.executing(0), status(&world, 0).preferred), (Some(2), Some(ProcessId(2))));
+    Ok(())
+}
+
+#[test]
+fn a_transfer_request_from_before_an_election_does_not_undo_a_later_one() -> Checked {
+    for seed in 0..8 {
+        let mut world = serving(Plan { latency_us: (100, 200), ..bank(seed, &[Disks]) })?;
+        (0..3).for_each(|it| world.kill(it, "crash"));
+        (0..3).for_each(|it| world.start(it));
+        assert!(prefer(&mut world, 1, Some(1)));
+        step_until(&mut world, 100, |it| status(it, 1).leader.is_some());
+        world.run_ms(2 * world.cx.plan.timing.tick_ms)?;
+        assert!(prefer(&mut world, 2, Some(2)));
+        world.run_ms(3_000)?;
+        assert_eq!(status(&world, 0).preferred, Some(ProcessId(2)), "seed {seed}");
+    }
     Ok(())
 }
 
