@@ -2,14 +2,15 @@
 
 use mako_raft::types::cluster::ClusterState;
 
-use crate::script::{bank, gathered, serving, status};
+use crate::script::{bank, gathered, serving, status, step_until};
 use crate::sim::checks::{Checked, Violation};
 use crate::sim::coverage::Count;
 use crate::sim::faults::disks::restore_copies;
-use crate::sim::faults::links::{around, block};
-use crate::sim::operator::force;
+use crate::sim::faults::links::{around, block, unblock};
 use crate::sim::operator::status::{is_zero, problem};
+use crate::sim::operator::{force, prefer};
 use crate::sim::plan::Feature::Disks;
+use crate::sim::plan::Plan;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::{MachineId, World};
 
@@ -57,6 +58,52 @@ fn a_replica_that_contradicts_a_restored_majority_is_reported_and_never_used() -
         world.wipe(2);
         world.start(2);
         world.expect("the shard is whole again", |it| is_zero(it, 0))?;
+    }
+    Ok(())
+}
+
+/// Starts `machines`, and returns their leader at the moment of its election.
+fn elect(world: &mut World, machines: &[MachineId]) -> MachineId {
+    machines.iter().for_each(|&it| world.start(it));
+    step_until(world, 100, |it| it.leader(0).is_some());
+    world.leader(0).unwrap().machine
+}
+
+/// Raft takes two entries with the same index and term for equal, so it would keep the earlier ones.
+#[test]
+fn uncommitted_entries_do_not_pass_for_those_of_another_leader_of_their_term() -> Checked {
+    for was_leader in [false, true] {
+        let plan = Plan { voters: 5, latency_us: (20_000, 25_000), ..bank(0, &[Disks]) };
+        let (mut world, all) = (serving(plan)?, [0, 1, 2, 3, 4]);
+        world.cx.has_load = false;
+        world.run_ms(2_000)?;
+        all.iter().for_each(|&it| world.kill(it, "crash"));
+        let mut copies = copy(&world, &all);
+
+        let leader = elect(&mut world, &all);
+        let (follower, elected) = ((leader + 1) % 5, status(&world, leader));
+        let paths = around(&world, &[leader, follower]);
+        block(&mut world, &paths);
+        prefer(&mut world, leader, Some(leader));
+        world.run_ms(300)?;
+        let holder = if was_leader { leader } else { follower };
+        let held = status(&world, holder);
+        assert!(held.commit < elected.last && elected.last < held.last, "{held:?}");
+
+        world.kill(holder, "crash");
+        copies.remove(holder);
+        let others: Vec<_> = copies.iter().map(|it| it.0).collect();
+        restore_copies(&mut world, copies);
+        unblock(&mut world, &paths);
+        let successor = elect(&mut world, &others);
+        let reused = status(&world, successor);
+        assert_eq!((reused.term, reused.last), (elected.term, elected.last));
+        world.cx.has_load = true;
+        world.run_ms(2_000)?;
+        world.start(holder);
+        world.run_ms(5_000)?;
+        let problem = problem(&world, 0);
+        assert!(problem.contains(&format!("which p{holder} has committed")), "{problem}");
     }
     Ok(())
 }

@@ -20,8 +20,6 @@ pub struct Histories {
     /// snapshot may have come from there.
     peers: BTreeMap<ProcessId, TermTable>,
     contradictions: BTreeMap<ProcessId, LogIndex>,
-    /// The terms that this incarnation has begun as leader, and that are not committed.
-    own_terms: Vec<TermStart>,
 }
 
 impl Histories {
@@ -33,6 +31,7 @@ impl Histories {
                 && node.term_at(it.first).is_none_or(|term| term == it.term)
                 && it.contradiction(node.last_committed()).is_none()
         });
+        record.uncommitted.retain(|it| node.term_at(it.first) == Some(it.term));
         Self { record, ..Self::default() }
     }
 
@@ -55,17 +54,24 @@ impl Histories {
             || committed.excludes_entry(entry).is_some()
     }
 
-    /// This incarnation has been elected, and has appended the first entry of its term.
-    pub fn elected(&mut self, start: TermStart) {
-        self.own_terms.push(start);
+    /// The Raft log has entries of this leader, and none of them is known to be committed.
+    pub fn term_appended(&mut self, start: TermStart) {
+        let terms = &mut self.record.uncommitted;
+        if terms.last().is_none_or(|it| it.term < start.term) {
+            terms.retain(|it| it.first < start.first);
+            terms.push(start);
+            terms.drain(..terms.len().saturating_sub(TERMS_MAX));
+            self.is_unsaved = true;
+        }
     }
 
-    /// The first entry of a term has been committed. If this incarnation has appended it, the term is
-    /// its own even under another leader, whose history may have the same term at the same index.
+    /// The first entry of a term has been committed. It belongs to the leader that appended it here,
+    /// because the present one's history may have the same term at the same index.
     pub fn term_committed(&mut self, term: Term, first: LogIndex) {
-        let own = self.own_terms.iter().find(|it| (it.term, it.first) == (term, first)).copied();
-        self.own_terms.retain(|it| it.term > term);
-        self.term_began(own.unwrap_or(TermStart { term, first, leader: 0 }));
+        let uncommitted = &mut self.record.uncommitted;
+        let known = uncommitted.iter().find(|it| (it.term, it.first) == (term, first)).copied();
+        uncommitted.retain(|it| it.term > term);
+        self.term_began(known.unwrap_or(TermStart { term, first, leader: 0 }));
     }
 
     fn term_began(&mut self, start: TermStart) {
@@ -102,6 +108,13 @@ impl Histories {
         node: &Node,
         leader: Option<ProcessId>,
     ) -> Vec<(ProcessId, LogIndex)> {
+        // Entries are applied some time after their commit, and must not get the leader's name meanwhile.
+        let is_committed = |it: &&TermStart| {
+            it.first <= node.commit_index() && node.term_at(it.first) == Some(it.term)
+        };
+        while let Some(&start) = self.record.uncommitted.iter().find(is_committed) {
+            self.term_committed(start.term, start.first);
+        }
         let own = self.table(node);
         let found = self.peers.iter().filter_map(|(&it, its)| Some((it, own.contradiction(its)?)));
         let known = std::mem::replace(&mut self.contradictions, found.collect());
@@ -153,10 +166,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_term_belongs_to_this_incarnation_only_at_the_index_where_it_began_it() {
+    fn a_term_belongs_to_a_leader_only_at_the_index_where_that_began_it() {
         let mut histories = Histories::default();
         for term in [4, 6] {
-            histories.elected(TermStart {
+            histories.term_appended(TermStart {
                 term: Term(term),
                 first: LogIndex(10 * term),
                 leader: 7,

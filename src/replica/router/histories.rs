@@ -7,6 +7,7 @@ use super::Replica;
 use crate::ids::{LogIndex, ProcessId, Term};
 use crate::replica::message::Standing;
 use crate::replica::output::{Event, Severity};
+use crate::types::lineage::history::TermStart;
 
 impl Replica {
     /// Called before each committed entry is applied. Returns whether it begins a term.
@@ -22,6 +23,19 @@ impl Replica {
             self.histories.term_committed(term, first);
         }
         is_new
+    }
+
+    /// Called after an append that `leader` has sent in `term`.
+    pub(super) fn note_uncommitted_term(&mut self, leader: ProcessId, term: Term) {
+        let Some(node) = self.node().filter(|it| it.last_committed().0 < term) else { return };
+        let uncommitted = (node.commit_index().0 + 1..=node.last_index().0).rev().map(LogIndex);
+        let of_term = uncommitted.take_while(|&it| node.term_at(it) == Some(term));
+        // A term begins with an empty entry, so two histories can differ only if it has another.
+        let Some(first) = of_term.skip(1).last() else { return };
+        if let Some(run) = self.peers.get(leader).and_then(|it| it.run) {
+            self.histories.term_appended(TermStart { term, first, leader: run.tag() });
+            self.store_history();
+        }
     }
 
     /// A standing precedes every Raft message and every snapshot on its link.

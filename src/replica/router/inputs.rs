@@ -321,8 +321,11 @@ impl Replica {
         if peer.is_some_and(|peer| windows::proves_no_loss(node, peer, &message, now)) {
             return node.lives(&message);
         }
-        if let Err(why) = node.step(message) {
-            self.refuse_message(from, why);
+        let (term, has_entries) = (Term(message.term), !message.entries.is_empty());
+        match node.step(message) {
+            Err(why) => self.refuse_message(from, why),
+            Ok(()) if has_entries => self.note_uncommitted_term(from, term),
+            Ok(()) => {}
         }
         self.observe_role();
     }

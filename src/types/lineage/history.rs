@@ -2,7 +2,7 @@
 //!
 //! A majority that returns from old copies of its directories reuses indexes, and even terms. Two
 //! histories can differ only in where a term ends, or only in who led it, so replicas compare both.
-//! Everything here is committed, so any disagreement proves that committed entries were lost.
+//! A table has only committed terms, so any disagreement proves that committed entries were lost.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,7 +17,7 @@ use crate::types::reader::{Malformed, Reader};
 pub const TERMS_MAX: usize = 40;
 const TERM_BYTES: usize = 8 + 8 + 4;
 
-/// The beginning of a term in the committed log.
+/// The beginning of a term in the Raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermStart {
     /// The term.
@@ -99,6 +99,8 @@ pub struct HistoryRecord {
     pub lineage: u64,
     /// See [`TermTable::terms`].
     pub terms: Vec<TermStart>,
+    /// The later terms in the Raft log, as far as their leaders are known.
+    pub uncommitted: Vec<TermStart>,
     /// A leader's committed history has differed from this one at this entry.
     pub contradicted_at: Option<LogIndex>,
     /// The host has rejected the last snapshot that it was given, so a restart prefers a replay.
@@ -113,8 +115,10 @@ impl HistoryRecord {
 impl fmt::Display for HistoryRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = format!("lineage {:016x}\n", self.lineage);
-        for TermStart { term, first, leader } in &self.terms {
-            text += &format!("term {term} first {first} leader {leader:08x}\n");
+        for (kind, terms) in [("term", &self.terms), ("uncommitted", &self.uncommitted)] {
+            for TermStart { term, first, leader } in terms {
+                text += &format!("{kind} {term} first {first} leader {leader:08x}\n");
+            }
         }
         text.extend(self.contradicted_at.map(|index| format!("contradicted_at {index}\n")));
         text.extend(self.has_failed_load.then_some("failed_load\n"));
@@ -138,11 +142,15 @@ impl FromStr for HistoryRecord {
         for line in body.lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["lineage", id] => record.lineage = number(id, 16)?,
-                ["term", term, "first", first, "leader", leader] => record.terms.push(TermStart {
-                    term: Term(number(term, 10)?),
-                    first: LogIndex(number(first, 10)?),
-                    leader: number(leader, 16)? as u32,
-                }),
+                [kind @ ("term" | "uncommitted"), term, "first", first, "leader", leader] => {
+                    let terms =
+                        if kind == "term" { &mut record.terms } else { &mut record.uncommitted };
+                    terms.push(TermStart {
+                        term: Term(number(term, 10)?),
+                        first: LogIndex(number(first, 10)?),
+                        leader: number(leader, 16)? as u32,
+                    });
+                }
                 ["contradicted_at", index] => {
                     record.contradicted_at = Some(LogIndex(number(index, 10)?));
                 }
@@ -150,7 +158,8 @@ impl FromStr for HistoryRecord {
                 _ => {}
             }
         }
-        is_table(&record.terms).then_some(record).ok_or_else(|| "its terms are out of order".into())
+        let is_ordered = is_table(&record.terms) && is_table(&record.uncommitted);
+        is_ordered.then_some(record).ok_or_else(|| "its terms are out of order".into())
     }
 }
 
@@ -189,6 +198,7 @@ mod tests {
         let record = HistoryRecord {
             lineage: 0xab,
             terms: table(&[(1, 1, 0), (4, 20, u32::MAX)], 30).terms,
+            uncommitted: table(&[(6, 31, 9)], 30).terms,
             contradicted_at: Some(LogIndex(25)),
             has_failed_load: true,
         };
