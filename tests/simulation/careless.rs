@@ -10,6 +10,7 @@ use mako_raft::types::members::{MemberChange, MemberRequest, Verdict};
 use crate::script::{self, process, step_until};
 use crate::sim::checks::lineages::reachable_voters;
 use crate::sim::checks::recovery::finish;
+use crate::sim::faults::links::{block, both_ways};
 use crate::sim::operator::backup::Backup;
 use crate::sim::operator::members;
 use crate::sim::plan::Feature::{self, Careless, Discovery, Disks, Formats, Name, Reckless};
@@ -276,6 +277,25 @@ fn an_empty_majority_of_a_larger_template_does_not_bootstrap() {
         let advice = process(&world, 3).status.advice.clone().unwrap();
         assert!(advice.contains("mako-raft member add p3 m3:7003"), "{advice}");
     }
+}
+
+#[test]
+fn the_only_empty_process_that_reaches_a_shard_with_other_files_is_not_outvoted() {
+    let mut world = serving(1);
+    for name in ["p1", "p2", "p3", "p4"] {
+        world.add_machine(0, name);
+    }
+    let file = render(&[0, 1, 2, 3, 4], &world, 0);
+    block(&mut world, &both_ways(&[0], &[1, 2, 3]));
+    for machine in 1..5 {
+        world.machines[machine].file = Some(file.clone());
+        world.start(machine);
+    }
+    let lineages = |world: &World| world.cx.shards[0].history.lineages().count();
+    world.run_ms(TIMEOUT_MS).unwrap();
+    assert_eq!(lineages(&world), 1);
+    world.kill(0, "the operator stops it");
+    run_until(&mut world, |it| lineages(it) == 2);
 }
 
 #[test]

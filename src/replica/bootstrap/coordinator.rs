@@ -155,7 +155,8 @@ impl Bootstrap {
 
     /// Returns whether the peers must be told that a voter has come into reach, or has gone.
     pub fn look_for_voter(&mut self, view: &View) -> bool {
-        let reaches = evidence::reachable_voter(view).is_some();
+        let reaches =
+            evidence::reachable_voter(view).or(evidence::peer_in_other_shard(view)).is_some();
         std::mem::replace(&mut self.reaches_voter, reaches) != reaches
     }
 
@@ -289,14 +290,17 @@ impl Bootstrap {
 
     /// Why this process neither proposes nor helps a bootstrap.
     fn objection(&self, unformed: &Unformed, view: &View) -> Option<Obstacle> {
-        if evidence::reachable_voter(view).or(evidence::peer_beside_voter(view)).is_some() {
+        let other_shard = evidence::peer_in_other_shard(view);
+        // A peer does not say what it has found, so a finding of this process gives better advice.
+        let warning = evidence::peer_beside_voter(view).filter(|_| other_shard.is_none());
+        if evidence::reachable_voter(view).or(warning).is_some() {
             return Some(Obstacle::Admission);
         }
         if self.knows_of_a_lineage(unformed) {
             let survivor = self.survivor.filter(|_| self.members_met.is_empty());
             return Some(survivor.map_or(Obstacle::Admission, Obstacle::Survivor));
         }
-        if let Some(peer) = evidence::peer_in_other_shard(view) {
+        if let Some(peer) = other_shard {
             return Some(Obstacle::OtherShard(peer));
         }
         let begins_empty = !view.config.durable && self.paxos.all_unformed(unformed);

@@ -20,7 +20,8 @@ pub fn reachable_voter(view: &View) -> Option<ProcessId> {
     view.acquaintances().find(counts).map(|it| it.process)
 }
 
-/// An empty peer that can reach such a voter. Peers never pass this on, so it ends with the voter.
+/// An empty peer that can reach such a voter, or has a [`peer_in_other_shard`]. Peers never pass this
+/// on, so it ends with that process.
 pub fn peer_beside_voter(view: &View) -> Option<ProcessId> {
     view.peers.connected().find_map(|(process, peer)| {
         peer.standing.as_ref()?.details?.reaches_voter.then_some(process)

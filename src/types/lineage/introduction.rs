@@ -96,7 +96,8 @@ pub struct Details {
     pub is_live: bool,
     /// It has been restored, and is waiting before it leads for the first time.
     pub is_on_hold: bool,
-    /// This empty process can itself reach a voter of a lineage.
+    /// This empty process can itself reach a voter of a lineage, or a shard with other files at a
+    /// listed address.
     pub reaches_voter: bool,
     /// On a leader: the election timeouts for which it has kept its quorum in this term.
     pub quorum_checks: Option<u64>,

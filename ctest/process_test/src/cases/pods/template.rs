@@ -140,6 +140,8 @@ fn a_larger_template_without_a_name_creates_no_second_shard() {
     let set = grow_by_editing(&node, false);
     let is_linked = || set.report(4).replica.is_some_and(|it| it.connected.len() == 2);
     wait::until("the empty pods to form a majority", TIMEOUT, is_linked);
+    // Until its own inquiry has ended, it may only know from a peer that a shard exists.
+    set.await_advice(3, "mako-raft member add db-3 db-3.db:7000");
     assert!(set.tool(3, "init", 1).contains("belongs to a shard with other files"));
     let status = set.tool(3, "status --wait 2", 3);
     assert!(status.contains("member add db-3") && !status.contains("mako-raft init"), "{status}");
